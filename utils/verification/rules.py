@@ -8,7 +8,7 @@ import phonenumbers
 
 from utils.domain.mailbox import is_email
 from utils.domain.order import Address, Customer, OrderItem, Reason
-from utils.i18n.countries import may_be_country
+from utils.i18n.countries import country_name, may_be_country
 from utils.verification.address_rules import address_rules
 
 # Only the format of an email address or phone number is checked. Proving that the contact exists would require sending
@@ -98,7 +98,7 @@ def check_address(address: Address, kind: Literal["billing", "shipping"]) -> Ite
         if rules.needs_postal_code or not has_country:
             yield _missing(kind, "zip", "postal code")
     elif not rules.fits(address.zip):
-        message = f"Enter a valid postal code for {address.country.strip()}, for example {rules.example}."
+        message = f"Enter a valid postal code for {country_name(rules.country)}, for example {rules.example}."
         yield Reason("zip_invalid", message, f"/{kind}Address/zip")
 
 

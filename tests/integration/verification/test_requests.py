@@ -55,7 +55,7 @@ async def test_a_shipping_address_is_checked_like_the_billing_address(services: 
     verified, _ = await outcomes(services, {"shipping_address": address}, {})
     assert [(reason.field, reason.message) for reason in verified.outcome.reasons] == [
         ("/shippingAddress/street", "Your shipping address has no street."),
-        ("/shippingAddress/zip", "Enter a valid postal code for US, for example 95014."),
+        ("/shippingAddress/zip", "Enter a valid postal code for United States, for example 95014."),
     ]
 
 

@@ -78,7 +78,7 @@ def test_a_correction_can_be_repeated_but_a_stale_one_is_refused(order: Order) -
         ({"street": " "}, "street", "The shipping address has no street."),
         ({"city": "x" * 501}, "city", "The city should have at most 500 characters."),
         ({"zip": "\0"}, "zip", "The postal code should be one line"),
-        ({"zip": "ABC"}, "zip", "Enter a valid postal code for US"),
+        ({"zip": "ABC"}, "zip", "Enter a valid postal code for United States"),
         ({"country": "France", "zip": "75001"}, "country", "The shop does not offer Standard delivery to this"),
         ({"country": "Australia", "zip": "2000"}, "country", "The delivery price is different for this country."),
         ({"country": "Germany", "zip": "10115"}, "country", "The tax is different for this country."),
