@@ -24,7 +24,7 @@ from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_te
 from bookstore.launcher.system import ORCHESTRATOR, PAYMENT
 from bookstore.shop import settings
 from bookstore.shop.books.publishers import books_by_publisher
-from bookstore.shop.checks import duties
+from bookstore.shop.checks import delivery_prices, duties
 from bookstore.shop.checks.settings_checklist import stripe_problem
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
@@ -137,6 +137,7 @@ def _warnings(preview: SettingsPreview) -> Iterator[str]:
         yield from _about_prices(preview)
     yield from _about_live_mode(preview)
     yield from _about_omissions(preview.before, preview.after)
+    yield from delivery_prices.warnings(preview.after, remedy='give it countries = ["others"]')
     language_notice = settings.language_notice(preview.after.locale)
     if language_notice:
         yield language_notice

@@ -13,7 +13,7 @@ import msgspec
 
 from orchestrator.model.problems import NotOffered, RequestInvalid
 from orchestrator.model.stages import CheckoutRequest, RequestedItem, payment_method_of
-from shop_rules.settings.charges import options_named, options_serving
+from shop_rules.settings.charges import options_named, options_serving, preferred_options
 from shop_rules.settings.schema import DEMONSTRATION, DeliveryOption, ShopSettings
 from utils.domain import spelling
 from utils.domain.delivery import ADDRESS_SPELLING, Delivery
@@ -204,7 +204,8 @@ def parse_quote(body: Mapping[str, Any], settings: ShopSettings) -> QuoteRequest
     quote = _Object(body)
     written = quote.line("country")
     country = _destination(written, settings) if written else ""
-    options = options_serving(_options_named(quote, settings) or settings.delivery, country)
+    named = _options_named(quote, settings)
+    options = [option for option in options_serving(settings.delivery, country) if not named or option in named]
     items = tuple(_items(quote.array("items", ITEMS_MAX)))
     if quote.errors:
         raise quote.errors[0]
@@ -289,7 +290,7 @@ def _option(
         else:
             message = "You can pay on collection only if you collect the books in the shop."
             checkout.errors.append(NotOffered.about("/paymentMethod", "collection_required", message))
-    if serving := options_serving(wanted, country):
+    if serving := preferred_options(wanted, country):
         return serving[0]
     checkout.errors.append(_not_served(settings, country, country_field))
     return wanted[0]

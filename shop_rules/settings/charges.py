@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from shop_rules.settings.other_countries import options_for_others
 from shop_rules.settings.schema import DeliveryOption, ShopSettings
 from utils.domain.amounts import AmountLine, Amounts
 from utils.domain.order import PricedItem
@@ -21,15 +22,24 @@ def options_named(options: Sequence[DeliveryOption], name: str) -> list[Delivery
 
 
 def options_serving(options: Sequence[DeliveryOption], country: str | None) -> list[DeliveryOption]:
-    """`country` is an ISO 3166 code, "" for any country that no option lists, or None if nothing can be sent there."""
+    """`country` is an ISO 3166 code, "" for any country that no option names, or None if nothing can be sent there."""
     listed = {option.name.casefold() for option in options if country in option.countries}
+    for_others = options_for_others(options) if country == "" else []
     return [
         option
         for option in options
         if option.collect
+        or option in for_others
         or country in option.countries
         or (country is not None and not option.countries and option.name.casefold() not in listed)
     ]
+
+
+def preferred_options(options: Sequence[DeliveryOption], country: str | None) -> list[DeliveryOption]:
+    """Like `options_serving`, but leaves out the worldwide options if the country has one of its own."""
+    serving = options_serving(options, country)
+    has_own = any(option.countries for option in serving)
+    return [option for option in serving if not (has_own and option.is_worldwide)]
 
 
 def items_cents(items: Sequence[PricedItem]) -> int:

@@ -850,9 +850,9 @@ components:
         shippingMethod:
           description: |
             The name of a `delivery` option of `GET /shop`. Case, accents and punctuation are ignored, and `Overnight`
-            means Next-Day. An empty text means the first option that delivers to the country; it means collection only
-            with `onCollection`, or if the shop delivers nowhere. In a shop without settings, Standard is free, Express
-            costs 499 cents, and Next-Day 999.
+            means Next-Day. An empty text means the first option that lists the country, or else the first worldwide
+            one. It means collection only with `onCollection`, or if the shop delivers nowhere. In a shop without
+            settings, Standard is free, Express costs 499 cents, and Next-Day 999.
           $ref: "#/components/schemas/Line"
           examples: [Standard, Express, Next-Day]
         giftWrapping: {type: boolean}
@@ -968,7 +968,9 @@ components:
                 description: The delivery time in the owner's words. It may be empty.
                 type: string
               countries:
-                description: ISO 3166 codes. If empty, the option serves the countries that no other of its name lists.
+                description: |
+                  ISO 3166 codes. An option for "all other countries" lists them all. If empty, the option is worldwide:
+                  it serves the countries that no other of its name lists.
                 type: array
                 items: {type: string}
               priceCents: {$ref: "#/components/schemas/Cents"}

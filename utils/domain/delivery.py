@@ -43,6 +43,10 @@ class DeliveryOption(msgspec.Struct, frozen=True):
         return self.price_cents + max(0, copies - 1) * self.each_further_book_cents
 
     @property
+    def is_worldwide(self) -> bool:
+        return not (self.countries or self.collect)
+
+    @property
     def is_always_free(self) -> bool:
         return self.free_from_cents == 0 or not (
             self.price_cents or self.each_further_book_cents or self.flat_price_cents

@@ -23,7 +23,7 @@ from bookstore.back_office.pages import settings_words as words
 from bookstore.shop import settings, storage
 from bookstore.shop.books.cover_images import FILE_BYTES_MAX
 from bookstore.shop.books.publishers import books_by_publisher
-from bookstore.shop.checks import duties
+from bookstore.shop.checks import delivery_prices, duties
 from bookstore.shop.checks.settings_checklist import checklist
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
 from bookstore.shop.settings import SettingsPreview
@@ -81,6 +81,8 @@ def edit(section: str) -> str:
     fields = form.fields_of(current, section) | {"seen": form.fingerprint(current, section)}
     if section == "publishers":
         return _edit_publishers(current, fields["seen"])
+    if section == "delivery":
+        return _render(section, fields, price_warnings=delivery_prices.warnings(current))
     if "featured" in fields:
         fields["featured"] = "\n".join(featured.names_of(shop(), current.featured))
     return _render(section, fields)

@@ -12,7 +12,7 @@ from babel import Locale, localedata
 from babel.languages import get_official_languages
 
 from bookstore.shop.books.publishers import books_by_publisher
-from bookstore.shop.checks import duties
+from bookstore.shop.checks import delivery_prices, duties
 from bookstore.shop.checks.settings_checklist import checklist, stripe_problem
 from bookstore.shop.connection import Shop
 from bookstore.shop.settings import SettingsPreview
@@ -113,6 +113,8 @@ def warnings(shop: Shop, preview: SettingsPreview) -> Iterator[str]:
         yield f"The prices of your books are not converted. {preview.price_example('becomes')}.{advice}"
     if after.is_live and not before.is_live:
         yield from _about_going_live(shop, preview)
+    known = delivery_prices.warnings(before)
+    yield from (warning for warning in delivery_prices.warnings(after) if warning not in known)
     yield from duties.warnings(before, after, partial(books_by_publisher, shop))
     if before.is_live and not after.is_live:
         yield "Your shop returns to test mode: payments are simulated, so anybody can order without paying."

@@ -13,6 +13,7 @@ import msgspec
 from bookstore.shop.settings_file.problems import SettingsProblem, problem
 from bookstore.shop.settings_file.reading import InvalidSettingsError, read_document
 from bookstore.shop.settings_file.writing import as_document, leaves
+from shop_rules.settings.other_countries import OTHERS
 from shop_rules.settings.schema import EVERYWHERE, SETTINGS, Publisher, ShopSettings, publisher_key, settings_in
 from utils.i18n.countries import country_code, country_name
 
@@ -50,10 +51,10 @@ def fields_of(settings: ShopSettings, section: str) -> dict[str, str]:
     options = document.pop("delivery", ())
     fields = dict(leaves(document)) | {f"payment.{method}": "on" for method in document.get("payment", ())}
     for number, option in enumerate(options, 1):
-        countries = option.get("countries", ())
-        kind = "collect" if option.get("collect") else "elsewhere" if EVERYWHERE in countries else "countries"
+        kind = _kind(option)
+        countries = option["countries"] if kind == "countries" else ()
         # Commas separate the countries, so a name that contains one would not be read back.
-        names = ", ".join(c if "," in country_name(c) else country_name(c) for c in countries if c != EVERYWHERE)
+        names = ", ".join(code if "," in country_name(code) else country_name(code) for code in countries)
         shown = {key: option.get(key, "") for key in _OPTION_KEYS} | {"kind": kind, "countries": names}
         fields |= {f"delivery[{number}].{key}": value for key, value in shown.items()}
     return fields
@@ -136,6 +137,12 @@ def _publishers(fields: Fields, settings: ShopSettings) -> list[dict[str, str] |
     return [*(row if (row["address"] + row["contact"]).strip() else None for row in rows), *others]
 
 
+def _kind(option: Mapping[str, Any]) -> str:
+    if option.get("collect"):
+        return "collect"
+    return {EVERYWHERE: "elsewhere", OTHERS: "others"}.get(option["countries"][0], "countries")
+
+
 def _options(fields: Fields) -> list[dict[str, Any] | None]:
     """A removed or empty row is None, so that each option has the same number in messages as in the form."""
     last = max((int(row.removeprefix("delivery[").removesuffix("]")) for row in delivery_rows(fields)), default=0)
@@ -149,6 +156,8 @@ def _option(fields: Fields, row: str) -> dict[str, Any] | None:
     match fields.get(f"{row}.kind"):
         case "collect":
             return option | {"countries": "", "collect": True}
+        case "others":
+            return option | {"countries": [OTHERS]}
         case "elsewhere":
             return option | {"countries": [EVERYWHERE]}
     return option | {"countries": list(_countries(option["countries"])) or ""}

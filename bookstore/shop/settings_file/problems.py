@@ -30,7 +30,7 @@ MESSAGES: Final = {
     "locale": "{value} is not a known language tag, such as en-GB, de or ja",
     "time_zone": "{value} is not an IANA time zone{hint}",
     "country": "{value} is not a two-letter ISO 3166 country code{hint}",
-    "countries": 'must be either country codes, or only ["*"] for everywhere else',
+    "countries": 'must be either country codes, or only ["others"] for all other countries, or ["*"] for worldwide',
     "country_twice": "{country} is listed twice",
     "negative": "{field} must not be negative",
     "amount": "{value} cannot be used: {cause}",
@@ -52,7 +52,8 @@ MESSAGES: Final = {
     "rate_without_country": "choose the country for this rate",
     "euro_prices": "{field} is missing: the default prices are in euros, so a shop in {currency} needs its own",
     "option_count": "must have from 1 to {maximum} options",
-    "no_countries": 'is missing: list codes such as ["GB", "IE"], or write ["*"] for everywhere else',
+    "no_countries": 'is missing: list codes such as ["GB", "IE"], or write ["others"] for all other countries',
+    "no_other_countries": "the other options already name every country",
     "collection_countries": "cannot limit a collection option, because collection needs no address",
     "collection_name": "delivery[{other}] is also called {name}, and a collection option needs a name of its own",
     "shared_countries": "delivery[{other}] is also called {name} and also serves {countries}",
@@ -80,7 +81,7 @@ _IN_A_FORM: Final = {
     "no_countries": "name at least one country",
     "collection_name": "option {other} is also called {name}, and a collection option needs a name of its own",
     "shared_countries": "option {other} is also called {name} and also serves {countries}",
-    "shared_elsewhere": "option {other} is also called {name} and also serves all other countries",
+    "shared_elsewhere": "option {other} is also called {name} and is also worldwide",
     "no_collection": "paying on collection needs a delivery option with which customers collect their books",
 }
 

@@ -8,12 +8,15 @@ from functools import partial, reduce
 from pathlib import Path
 from typing import IO, Any, Final
 
+from msgspec.structs import replace
+
 from bookstore.shop.book_lists.encodings import unicode_encoding
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.settings_file import values
 from bookstore.shop.settings_file.problems import SettingsProblem, problem, problem_of
 from bookstore.shop.settings_file.table import Parse, Table
 from shop_rules.settings import stored
+from shop_rules.settings.other_countries import OTHERS, unlisted_countries
 from shop_rules.settings.schema import (
     EVERYWHERE,
     NEEDED_LIVE,
@@ -208,7 +211,7 @@ def _delivery(root: Table, currency: str | None) -> tuple[DeliveryOption, ...]:
         root.refuse("delivery", problem("option_count", maximum=DELIVERY_OPTIONS_MAX))
         return ()
     options = [(table, _option(table, currency)) for table in tables]
-    # An option whose countries could not be read has none, which must not count as "everywhere else".
+    # An option whose countries could not be read has none, which must not count as worldwide.
     valid = [(table, option) for table, option in options if not table.is_refused("countries")]
     for index, (table, option) in enumerate(valid):
         for other_table, other in valid[:index]:
@@ -219,9 +222,20 @@ def _delivery(root: Table, currency: str | None) -> tuple[DeliveryOption, ...]:
                 table.refuse("name", clash("collection_name"))
             elif not option.countries and not other.countries:
                 table.refuse("countries", clash("shared_elsewhere"))
+            elif option.countries == other.countries == (OTHERS,):
+                table.refuse("countries", clash("shared_countries", countries="all other countries"))
             elif shared := set(option.countries) & set(other.countries):
                 table.refuse("countries", clash("shared_countries", countries=", ".join(sorted(shared))))
-    return tuple(option for _, option in options)
+    others = unlisted_countries(option for _, option in options)
+    return tuple(_with_others(table, option, others) for table, option in options)
+
+
+def _with_others(table: Table, option: DeliveryOption, others: tuple[str, ...]) -> DeliveryOption:
+    if option.countries != (OTHERS,):
+        return option
+    if not others:
+        table.refuse("countries", problem("no_other_countries"))
+    return replace(option, countries=others)
 
 
 def _option(table: Table, currency: str | None) -> DeliveryOption:

@@ -20,6 +20,7 @@ from stdnum.exceptions import InvalidChecksum, ValidationError
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.settings_file import logo
 from bookstore.shop.settings_file.problems import problem, problem_of
+from shop_rules.settings.other_countries import OTHERS
 from shop_rules.settings.schema import EVERYWHERE
 from shop_rules.text.money_text import parse_amount
 from utils.domain import spelling
@@ -132,11 +133,13 @@ def country(value: object) -> str:
 
 
 def countries(value: object) -> tuple[str, ...]:
-    """Returns no codes for everywhere else."""
+    """Returns no codes for a worldwide option. OTHERS is returned as it is, because it depends on the other options."""
     listed = value if isinstance(value, list) else [value]
     if listed == [EVERYWHERE]:
         return ()
-    if not listed or EVERYWHERE in listed:
+    if listed == [OTHERS]:
+        return (OTHERS,)
+    if not listed or EVERYWHERE in listed or OTHERS in listed:
         raise ValueError(problem("countries"))
     codes, problems = [], []
     for each in listed:

@@ -10,6 +10,7 @@ import tomlkit
 
 from bookstore.shop import owner_money
 from bookstore.shop.settings_file.logo import to_data_url
+from shop_rules.settings.other_countries import OTHERS, options_for_others
 from shop_rules.settings.schema import EVERYWHERE, DeliveryOption, ShopSettings, png_size, settings_in
 from utils.domain.money import format_cents
 
@@ -43,13 +44,20 @@ def as_document(settings: ShopSettings) -> dict[str, Any]:
         "texts": settings.texts,
         "notice": msgspec.structs.asdict(settings.notice) | {"image": to_data_url(settings.notice.image)},
         "tax": settings.tax,
-        "delivery": [_option(option, settings.currency) for option in settings.delivery],
+        "delivery": [_option(option, settings.currency) for option in _abbreviated(settings)],
         **({"payment": payment} if payment else {}),
         "limits": settings.unpaid_limits,
         "pause": settings.pause,
         **({"publishers": list(settings.publishers)} if settings.publishers else {}),
     }
     return dict(msgspec.to_builtins(document))
+
+
+def _abbreviated(settings: ShopSettings) -> Iterator[DeliveryOption]:
+    """Yields the delivery options, with OTHERS in place of the list of all other countries."""
+    for_others = options_for_others(settings.delivery)
+    for option in settings.delivery:
+        yield msgspec.structs.replace(option, countries=(OTHERS,)) if option in for_others else option
 
 
 def _option(option: DeliveryOption, currency: str) -> dict[str, object]:
@@ -78,7 +86,7 @@ def _with_long_texts(value: object) -> Any:
 def _flat(settings: ShopSettings) -> dict[str, str]:
     options = {
         f"delivery[{number}]": _described(option, settings.currency)
-        for number, option in enumerate(settings.delivery, 1)
+        for number, option in enumerate(_abbreviated(settings), 1)
     }
     publishers = {f"publishers[{each.name}]": f"{each.address}\n{each.contact}" for each in settings.publishers}
     images = {"logo": _described_image(settings.logo), "notice.image": _described_image(settings.notice.image)}
@@ -101,7 +109,8 @@ def leaves(table: Mapping[str, object], prefix: str = "") -> Iterator[tuple[str,
 
 
 def _described(option: DeliveryOption, currency: str) -> str:
-    place = "in the shop" if option.collect else f"to {' '.join(option.countries) or 'everywhere else'}"
+    countries = "all other countries" if option.countries == (OTHERS,) else " ".join(option.countries)
+    place = "in the shop" if option.collect else f"to {countries}" if countries else "worldwide"
     amount = partial(owner_money.amount, currency=currency)
     parts = [f"{option.name} {place}", amount(option.price_cents)]
     if option.each_further_book_cents:

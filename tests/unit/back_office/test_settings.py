@@ -40,6 +40,29 @@ def test_saving_an_untouched_page_changes_nothing(office: LocalOffice, section: 
     assert read_settings(office.shop) == SHOP
 
 
+@pytest.mark.parametrize(
+    ("world", "undercut"),
+    [
+        (DeliveryOption("World", (), 900), "Australia"),
+        (DeliveryOption("World", (), 2600), "Australia"),
+        (DeliveryOption("World", (), 4000, free_from_cents=9000), "United Kingdom, Australia"),
+        (DeliveryOption("World", (), 2500, 100), None),
+        (DeliveryOption("Air", (), 900), None),
+    ],
+)
+def test_the_owner_is_warned_of_a_worldwide_option_that_undercuts_a_country_s_own(
+    office: LocalOffice, world: DeliveryOption, undercut: str | None
+) -> None:
+    own = DeliveryOption("Inland", ("GB",), 300), DeliveryOption("Air", ("AU",), 2500, 100)
+    store(office, ShopSettings(delivery=(world, *own)))
+    warning = re.compile(r"can cost less than your own delivery options for (.*?)\.")
+    expected = [undercut] if undercut else []
+    assert warning.findall(office.get("/office/settings/delivery").text) == expected
+    assert warning.findall(save(office, "delivery", {"delivery[1].kind": "others"}).text) == []
+    review = save(office, "delivery", {"delivery[1].kind": "elsewhere"}).text
+    assert (warning.findall(review), "Nothing is saved yet" in review) == (expected, bool(undercut))
+
+
 def test_a_logo_is_uploaded_shown_and_removed(office: LocalOffice) -> None:
     page = save(office, "storefront", {"logo_file": (file_of(WORDMARK), "logo.png")})
     assert "Saved Storefront: Logo." in page.text

@@ -1,10 +1,15 @@
 """The settings as forms."""
 
+import io
+
 import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.settings_file.form import SECTIONS, fields_of, read_form, section_of
-from bookstore.shop.settings_file.reading import InvalidSettingsError
+from bookstore.shop.settings_file.reading import InvalidSettingsError, read_file
+from bookstore.shop.settings_file.writing import differences, export_settings
+from shop_rules.settings.charges import options_serving
+from shop_rules.settings.country import home_country
 from shop_rules.settings.schema import DeliveryOption, ShopSettings, Tax
 from tests.unit.bookstore.example_settings import SHOP
 from utils.i18n.countries import CODES
@@ -41,6 +46,36 @@ def test_delivery_options_are_added_and_removed() -> None:
     assert settings.delivery == (SHOP.delivery[0], *SHOP.delivery[2:], courier)
 
 
+def with_option(settings: ShopSettings, name: str, countries: str = "") -> ShopSettings:
+    """Adds an option in the form. Without `countries`, it is for all other countries."""
+    row = {"name": name, "kind": "countries" if countries else "others", "countries": countries}
+    typed = {f"delivery[9].{key}": value for key, value in row.items()}
+    return read_form(settings, "delivery", fields_of(settings, "delivery") | typed)
+
+
+def offered(settings: ShopSettings) -> list[str]:
+    """Returns the options for Britain, Australia, Japan, and a customer who has not named a country."""
+    return [" ".join(each.name for each in options_serving(settings.delivery, code)) for code in ("GB", "AU", "JP", "")]
+
+
+def test_all_other_countries_are_those_that_no_option_names_as_the_options_change() -> None:
+    settings = with_option(ShopSettings(delivery=()), "Rest")
+    assert (offered(settings), home_country(settings)) == (["Rest"] * 4, None)
+    settings = with_option(with_option(with_option(settings, "Inland", "GB"), "Air", "AU"), "Fast")
+    assert (offered(settings), home_country(settings)) == (["Inland", "Air", "Rest Fast", "Rest Fast"], "GB")
+    settings = read_form(settings, "delivery", fields_of(settings, "delivery") | {"delivery[3].remove": "on"})
+    assert offered(settings) == ["Inland", "Rest Fast", "Rest Fast", "Rest Fast"]
+    assert settings.format_version == 1
+
+
+def test_the_owner_never_sees_the_list_of_all_other_countries() -> None:
+    before = ShopSettings(delivery=(DeliveryOption("Inland", ("GB",)),))
+    after = with_option(before, "Rest")
+    assert [change.after for change in differences(before, after)] == ["Rest to all other countries, €0.00"]
+    assert b'countries = ["others"]' in export_settings(after)
+    assert read_file(io.BytesIO(export_settings(after))) == after
+
+
 def test_tax_rates_are_added_and_removed() -> None:
     typed = {"tax.by_country.NL": "", "tax.new_country": "FR", "tax.new_percent": "5,5"}
     assert edited(typed).tax == Tax("0", {"BE": "6", "FR": "5.5"})
@@ -55,7 +90,11 @@ def test_tax_rates_are_added_and_removed() -> None:
         ({"delivery[1].countries": "Oz, Narnia"}, "delivery[1].countries",
          "“Oz” is not a country; “Narnia” is not a country."),
         ({"delivery[1].remove": "on", "delivery[2].kind": "elsewhere"}, "delivery[3].countries",
+         "Option 2 is also called “Post” and is also worldwide."),
+        ({"delivery[2].kind": "others", "delivery[3].kind": "others"}, "delivery[3].countries",
          "Option 2 is also called “Post” and also serves all other countries."),
+        ({"delivery[1].remove": "on", "delivery[2].countries": " ".join(CODES), "delivery[3].kind": "others"},
+         "delivery[3].countries", "The other options already name every country."),
         ({"delivery[4].remove": "on"}, "payment.onCollection",
          "Paying on collection needs a delivery option with which customers collect their books."),
         ({"logo": "logo.png"}, "logo",

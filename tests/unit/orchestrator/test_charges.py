@@ -87,6 +87,15 @@ def test_the_name_and_the_country_choose_the_option(given: dict[str, Any], expec
     assert parse_checkout(given, SETTINGS).option == expected
 
 
+@pytest.mark.parametrize(
+    ("country", "name", "cents"), [("AU", "", 2500), ("GB", "", 300), ("JP", "", 900), ("AU", "World", 900)]
+)
+def test_a_country_gets_its_own_option_unless_a_worldwide_one_is_named(country: str, name: str, cents: int) -> None:
+    own = DeliveryOption("Inland", ("GB",), 300), DeliveryOption("Air", ("AU",), 2500)
+    settings = replace(SETTINGS, delivery=(DeliveryOption("World", (), 900), *own))
+    assert parse_checkout(request(country, shippingMethod=name), settings).option.price_cents == cents
+
+
 def test_an_option_without_countries_serves_the_rest_of_the_known_world() -> None:
     settings = replace(SETTINGS, delivery=(WORLD, HOME))
     assert [parse_checkout(request(country), settings).option for country in ("GB", "NZ")] == [HOME, WORLD]
