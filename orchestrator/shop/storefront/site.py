@@ -9,15 +9,15 @@ from flask import Blueprint, Response, g, request
 
 from orchestrator.model.problems import ComponentUnavailable, Problem, RequestInvalid
 from orchestrator.shop.order_summary import zone_of
+from orchestrator.shop.storefront.delivery_terms import delivery_terms
 from orchestrator.shop.templating import templates_of
-from shop_rules.settings.charges import options_serving
 from shop_rules.settings.country import home_country
 from shop_rules.settings.schema import ShopSettings
 from shop_rules.text.display import display_date, display_time
 from shop_rules.text.money_text import display_amount
 from utils.api.web_page import HOST, security_headers
 from utils.i18n import translation
-from utils.i18n.countries import translated_country_name
+from utils.i18n.countries import CODES
 
 
 class Site:
@@ -41,10 +41,9 @@ class Site:
             "paragraphs": re.compile(r"\n\s*\n").split,
         }
         self.templates.globals |= {
-            "country_name": translated_country_name,
-            "home_country": home_country,
+            "country_codes": CODES,
+            "delivery_terms": delivery_terms,
             "includes_tax": _includes_tax,
-            "options_serving": options_serving,
             "script_messages": translation.script_messages,
         }
 

@@ -17,6 +17,7 @@ from shop_rules.catalogue import CatalogueBook
 from shop_rules.settings.schema import DEMONSTRATION, DeliveryOption, Notice, Publisher, ShopSettings, Stripe, Tax
 from tests.support.logos import logo
 from tests.unit.frontend.fake_catalogue import FakeCatalogue
+from utils.i18n.countries import CODES
 
 LIVE = ShopSettings(
     address="Ring 1\nGermany",
@@ -80,6 +81,22 @@ def test_the_delivery_options_of_the_home_country_are_listed_first(path: str) ->
     )
 
 
+@pytest.mark.parametrize(
+    ("countries", "label"), [((), "Worldwide"), (tuple(sorted({*CODES} - {"DE", "AT", "AU"})), "All other countries")]
+)
+def test_the_rest_of_the_world_is_not_listed_under_the_home_country(countries: tuple[str, ...], label: str) -> None:
+    own = DeliveryOption("Near", ("DE", "AT"), 300), DeliveryOption("Air", ("AU",), 2500)
+    page = client(replace(LIVE, delivery=(DeliveryOption("Far", countries, 900), *own))).get("/info/delivery")
+    abroad = f"Near €3.00 Austria Air €25.00 Australia Far €9.00 {label}"
+    assert f"Delivery (Germany) Near €3.00 Delivery to other countries {abroad}" in words(page.text)
+
+
+@pytest.mark.parametrize("settings", [LIVE, DEMONSTRATION], ids=["live", "demonstration"])
+def test_only_a_live_shop_has_the_withdrawal_link_at_the_top(settings: ShopSettings) -> None:
+    top, _, rest = client(settings).get("/home").text.partition("</header>")
+    assert ('href="/withdraw"' in top, 'href="/withdraw"' in rest) == (settings.is_live, True)
+
+
 @pytest.mark.parametrize("path", ["/home", "/book/book-a"])
 @pytest.mark.parametrize(
     ("settings", "note"),
@@ -91,7 +108,9 @@ def test_the_delivery_options_of_the_home_country_are_listed_first(path: str) ->
 )
 def test_each_price_with_a_button_says_what_it_includes(settings: ShopSettings, note: str, path: str) -> None:
     page = client(settings).get(path).text
-    notes = re.findall(r'class="price-note">(.*?<a href="/info/delivery">.*?)</p>', page)
+    notes = re.findall(
+        r'class="price">[^<]*</span>\s*<small class="price-note">(.*?"/info/delivery">.*?)</small>', page
+    )
     assert list(map(words, notes)) == [note] * 2 == [note] * page.count('class="add-button"')
 
 
