@@ -19,7 +19,7 @@ from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import UNSENT, WITH_CUSTOMER, FulfilmentState, PaymentState
 from shop_rules.record.withdrawal import Withdrawal
 from shop_rules.settings.schema import ShopSettings
-from shop_rules.text.display import display_date, display_time
+from shop_rules.text.display import display_date, display_deadline
 from shop_rules.text.money_text import display_amount
 from utils.domain.order import IN_SHOP, PaymentMethod
 from utils.i18n.translation import _, pgettext, use_locale
@@ -197,7 +197,7 @@ class OrderWords:
             if not bill.collecting:
                 return _("Your books are reserved. We are opening the payment page.")
             amount = self._money(-bill.difference_cents)
-            deadline = display_time(bill.due_at_ms, zone_of(self._shop), self._shop.locale)
+            deadline = display_deadline(bill.due_at_ms, zone_of(self._shop), self._shop.locale)
             return _("Your books are reserved. Please pay %(amount)s by %(date)s.", amount=amount, date=deadline)
         request = self.payment_request(-bill.difference_cents, is_late=bill.due_at_ms < time.time() * 1_000)
         lacks_details = order and self._method is PaymentMethod.PREPAYMENT and not payee_of(order, self._shop)

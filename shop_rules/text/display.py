@@ -4,7 +4,7 @@ import re
 from datetime import UTC, datetime, tzinfo
 
 from babel import Locale
-from babel.dates import format_date, format_datetime
+from babel.dates import format_date, format_datetime, get_timezone_name
 from babel.numbers import get_decimal_symbol
 
 from shop_rules.text.editions import term_text
@@ -22,6 +22,16 @@ def display_time(at_ms: int, zone: tzinfo, locale: str) -> str:
     local, language = _local(at_ms, zone), Locale.parse(locale, sep="-")
     time, offset = format_datetime(local, language.time_formats["medium"], locale=language), f"{local:%z}"
     return f"{display_date(at_ms, zone, locale)}, {time} (UTC{offset[:3]}:{offset[3:5]})"
+
+
+def display_deadline(at_ms: int, zone: tzinfo, locale: str) -> str:
+    """Returns "1 July 2026, 00:30 BST". The seconds are dropped, so the time shown is never too late."""
+    local, language = _local(at_ms, zone), Locale.parse(locale, sep="-")
+    time = format_datetime(local, language.time_formats["short"], locale=language)
+    # A language abbreviates only the zones that its speakers know, and some zones have only an offset.
+    names = (get_timezone_name(local, "short", locale=language), f"{local:%Z}")
+    zone_name = next(filter(str.isalpha, names), f"UTC{local:%Z}")
+    return f"{display_date(at_ms, zone, locale)}, {time} {zone_name}"
 
 
 def display_rate(percent: str) -> str:

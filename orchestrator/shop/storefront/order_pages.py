@@ -10,15 +10,18 @@ from orchestrator.shop.customers.cancellation import CancellingLookup
 from orchestrator.shop.customers.customer_requests import CustomerRequests
 from orchestrator.shop.mail.moment import Moment
 from orchestrator.shop.order_links import OrderLinks
-from orchestrator.shop.order_summary import is_for_collection, summary_of
+from orchestrator.shop.order_summary import Summary, is_for_collection, summary_of
 from orchestrator.shop.responses import book_response
 from orchestrator.shop.storefront.site import Site
 from shop_rules.accounts.ledger import entries_of
 from shop_rules.invoices.document import title_of
 from shop_rules.record.entries import EntryKind, standing
+from shop_rules.record.mail import MailKind, MailState
 from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_states import PaymentState
 from utils.domain.delivery import Delivery
-from utils.i18n.translation import _
+from utils.domain.order import PaymentMethod
+from utils.i18n.translation import _, pgettext
 
 
 @dataclass(frozen=True, repr=False)
@@ -27,6 +30,13 @@ class OwnOrder:
     # None once it is erased, and for an order that was rejected.
     delivery: Delivery | None
     path: str
+
+    @property
+    def instructions_go_to(self) -> str:
+        """The email address that has got or will get the payment instructions, or ""."""
+        contact = self.delivery.customer.contact if self.delivery else ""
+        states = {mail.state for mail in self.record.mails if mail.kind is MailKind.INSTRUCTIONS}
+        return contact if "@" in contact and states & {MailState.WAITING, MailState.SENT} else ""
 
     def redirect(self) -> Response:
         return Response(status=303, headers={"Location": self.path})
@@ -65,6 +75,7 @@ class OrderPages:
         record, entries = own.record, entries_of(own.record)
         is_collection = own.delivery.collect if own.delivery else is_for_collection(record)
         suggested = record.order.suggested_books if record.order and record.payment.is_standing else ()
+        summary = summary_of(record, self._site.shop, is_collection=is_collection)
         return self._site.page(
             "order.html",
             own=own,
@@ -72,7 +83,9 @@ class OrderPages:
             refunds=[
                 entry for entry in standing(entries).values() if entry.kind in (EntryKind.REFUND, EntryKind.CHARGEBACK)
             ],
-            summary=summary_of(record, self._site.shop, is_collection=is_collection),
+            summary=summary,
+            thanks=_is_to_be_paid_later(record) and bool(summary.details),
+            copied=_texts_to_copy(summary),
             is_collection=is_collection,
             suggested=[book_response(book) for book in suggested],
             documents=[
@@ -107,3 +120,15 @@ class OrderPages:
         """The argument is unused, but its name keeps the path out of traces."""
         text = _("There is no order at this address. Please check that you have the whole link from our email.")
         return self._site.page("order_problem.html", 404, heading=_("We cannot find this order"), text=text)
+
+
+def _is_to_be_paid_later(record: OrderRecord) -> bool:
+    """A card order is not complete until it is paid, and then its summary thanks the customer."""
+    is_by_card = record.order is not None and record.order.instrument.method is PaymentMethod.STRIPE
+    return record.payment is PaymentState.DUE and not is_by_card
+
+
+def _texts_to_copy(summary: Summary) -> dict[str, str]:
+    """The IBAN loses its spaces, because a bank's form may count them and cut off the last digits."""
+    names = (_("IBAN"), pgettext("bank transfer", "Reference"))
+    return {name: value.replace(" ", "") for name, value in summary.details if name in names}

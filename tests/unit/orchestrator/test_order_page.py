@@ -62,6 +62,41 @@ def test_an_unpaid_order_shows_its_books_amounts_address_and_how_to_pay() -> Non
     assert "IBAN" not in text
 
 
+@pytest.mark.parametrize(
+    ("sends_email", "contact", "sentence"),
+    [
+        (True, "ada@example.com", "We also send these details by email to ada@example.com."),
+        (True, "+44 20 7946 0958", "Please bookmark or print this page"),
+        (False, "ada@example.com", "Please bookmark or print this page"),
+    ],
+)
+def test_a_transfer_is_confirmed_with_thanks_and_promises_only_an_email_that_is_sent(
+    sends_email: bool, contact: str, sentence: str
+) -> None:
+    customer = Customer(sends_email=sends_email).orders(user={"name": "Ada", "contact": contact})
+    assert not missing(customer.reads(), "Thank you for your order", sentence)
+    assert not re.search(r"<a [^>]*button", main_of(customer.client.get(customer.path)))
+    customer.client.post(f"{customer.path}/cancel")
+    assert missing(customer.reads(), "Thank you", sentence) == ["Thank you", sentence]
+
+
+@pytest.mark.parametrize(
+    ("locale", "zone", "deadline"),
+    [
+        ("en", "", "July 1, 2026, 10:00 AM UTC"),
+        ("en-GB", "Europe/London", "1 July 2026, 11:00 BST"),
+        ("de", "Europe/Berlin", "1. Juli 2026, 12:00 MESZ"),
+        ("en-GB", "Asia/Tokyo", "1 July 2026, 19:00 JST"),
+        ("en-GB", "America/Sao_Paulo", "1 July 2026, 07:00 UTC-03"),
+    ],
+)
+def test_a_deadline_has_minutes_and_the_name_of_its_time_zone(locale: str, zone: str, deadline: str) -> None:
+    record = Customer().orders("stripe").record
+    record = replace(record, bill=replace(record.bill, due_at_ms=JULY_MS + 58_000))
+    [sentence] = summary_of(record, replace(SETTINGS, locale=locale, time_zone=zone)).paragraphs
+    assert deadline in " ".join(sentence.split())
+
+
 def test_the_bank_account_stays_after_transfers_are_switched_off() -> None:
     customer = Customer().orders()
     customer.shop.import_settings(replace(SETTINGS, prepayment=None))
