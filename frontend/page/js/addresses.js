@@ -1,48 +1,61 @@
 // The billing address and the optional delivery address. The ids of the delivery address's fields start with "ship-".
 
 import { _, language } from "./i18n.js";
-import { $, element, write } from "./messages.js";
+import { $, write } from "./messages.js";
 import { settings } from "./settings.js";
 import { countryName } from "./text.js";
 
 const PARTS = ["street", "street2", "city", "state", "zip", "country"];
+const COUNTRIES = $("folds").dataset.countries.split(" ");
 
 const shippingFields = $("shipping-template").content.firstElementChild.cloneNode(true);
-const [billingCountry, shippingCountry] = [$("country"), shippingFields.querySelector("#ship-country")].map((field) => field.parentElement);
-const billingRegion = billingCountry.parentElement;
+const shippingInputs = [...shippingFields.querySelectorAll("input, select")];
+const [billingCountry, shippingCountry] = [$("country"), shippingFields.querySelector("select")];
+const billingRegion = billingCountry.closest(".region");
+
+// The fields of both addresses. Those of the delivery address keep their values while they are not on the page.
+export const addressFields = [...PARTS.map($), ...shippingInputs];
 
 // Shows the delivery address if the customer wants one, and limits the destination to the countries that are served.
 export function showAddresses() {
   const isElsewhere = $("ship-elsewhere").checked;
-  const country = destination().value;
-  const isToggled = isElsewhere !== shippingFields.isConnected;
-  if (isToggled) {
+  if (isElsewhere !== shippingFields.isConnected) {
     $("shipping-address").replaceChildren(...(isElsewhere ? [shippingFields] : []));
-  }
-  askFirst(isElsewhere ? shippingCountry : billingCountry);
-  // A customer who sends a gift may live anywhere.
-  offerCountries($("country"), isElsewhere ? [] : servedCountries());
-  if (isElsewhere) {
-    offerCountries($("ship-country"), servedCountries());
-    // The customer has already said where the parcel goes.
-    if (isToggled && settings.live) {
-      $("ship-country").value = country;
+    // A new delivery address starts in the country that the customer has chosen for the parcel.
+    if (isElsewhere && settings.live && shippingInputs.every((field) => !field.value)) {
+      setValue(shippingCountry, billingCountry.value);
     }
-    write($("ship-country-name"), countryIn($("ship-country")));
+  }
+  askFirst(destination().parentElement);
+  offerCountries(destination(), servedCountries());
+  if (isElsewhere) {
+    // A customer who sends a gift may live anywhere.
+    offerCountries(billingCountry, COUNTRIES);
+    write($("ship-country-name"), shippingCountry.value && countryName(shippingCountry.value));
+  }
+}
+
+// Fills in a field, which may be a list that does not have this country yet. Call `showAddresses` afterwards.
+export function setValue(field, value) {
+  if (field.matches("select")) {
+    offerCountries(field, COUNTRIES);
+    field.value = COUNTRIES.includes(value) ? value : "";
+  } else {
+    field.value = value;
   }
 }
 
 // A live shop asks for the destination's country above the delivery options, which depend on it.
 function askFirst(countryField) {
   if ($("destination")?.contains(countryField) === false) {
-    billingRegion.append(billingCountry);
+    billingRegion.append(billingCountry.parentElement);
     $("destination").replaceChildren(countryField);
   }
 }
 
 // Returns the field with the country that the parcel goes to.
 export function destination() {
-  return $("ship-country") ?? $("country");
+  return shippingFields.isConnected ? shippingCountry : billingCountry;
 }
 
 // Returns the addresses of a checkout request.
@@ -52,35 +65,25 @@ export function addresses() {
   return { billingAddress: read("", PARTS), ...shipping };
 }
 
-// Returns the codes, the shop's own country first. The list is empty if an option serves every country.
 function servedCountries() {
   const sent = settings.delivery.filter((option) => !option.collect);
-  const codes = sent.every((option) => option.countries.length) ? sent.flatMap((option) => option.countries) : [];
-  const isHome = (code) => code === settings.homeCountry;
-  return [...new Set(codes)].sort((one, other) => isHome(other) - isHome(one) || countryName(one).localeCompare(countryName(other), language));
+  const isLimited = sent.length > 0 && sent.every((option) => option.countries.length);
+  return isLimited ? sent.flatMap((option) => option.countries) : COUNTRIES;
 }
 
-function countryIn(field) {
-  return field.matches("select") && field.value ? countryName(field.value) : field.value.trim();
-}
-
-// Replaces the field with a list of these countries, or with a text field if there are none. Keeps the country.
-function offerCountries(field, codes) {
-  if ((field.dataset.codes ?? "") === codes.join()) {
+// Lists these countries, the shop's own first. The selected country stays even if it is not among them, because only
+// the customer may change an address.
+function offerCountries(list, codes) {
+  const selected = list.value;
+  const wanted = new Set(["", selected, ...codes]);
+  // Replacing the options would close an open list, and interrupt autofill.
+  if (list.length === wanted.size && [...list.options].every(({ value }) => wanted.has(value))) {
     return;
   }
-  const country = countryIn(field);
-  const other = element(codes.length ? "select" : "input");
-  for (const { name, value } of field.attributes) {
-    other.setAttribute(name, value);
-  }
-  other.autocomplete = field.getAttribute("autocomplete").replace(/\S+$/, codes.length ? "country" : "country-name");
-  other.dataset.codes = codes.join();
-  if (codes.length) {
-    other.append(new Option(_("Choose…"), ""), ...codes.map((code) => new Option(countryName(code), code)));
-    other.value = codes.find((code) => [code, countryName(code)].some((text) => text.toLowerCase() === country.toLowerCase())) ?? "";
-  } else {
-    other.value = country;
-  }
-  field.replaceWith(other);
+  const isHome = ({ value }) => value === settings.homeCountry;
+  const { compare } = new Intl.Collator(language);
+  const options = [...wanted].filter(Boolean).map((code) => new Option(countryName(code), code));
+  options.sort((one, other) => isHome(other) - isHome(one) || compare(one.text, other.text));
+  list.replaceChildren(new Option(_("Choose…"), ""), ...options);
+  list.value = selected;
 }

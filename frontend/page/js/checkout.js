@@ -373,11 +373,21 @@ function keepInSight(box) {
 }
 
 function showProblem(heading, sentence, reasons = [], order = null, action = null) {
-  const marked = reasons.map((reason) => ({ message: reason.message, field: showError(reason) }));
+  // The box is a to-do list that shrinks, unless it reports on a placed order or offers an action.
+  const tickOff = (item) => {
+    if (!order && !action) {
+      (list.childElementCount > 1 ? item : box).remove();
+    }
+  };
+  const marked = reasons.map((reason) => {
+    const field = showError(reason, () => tickOff(item));
+    const item = reasonItem(reason.message, field);
+    return { field, item };
+  });
   // The list follows the form, whose order depends on the shop and on the destination.
   const fields = [null, ...document.querySelectorAll("[aria-invalid]")];
   marked.sort((one, other) => fields.indexOf(one.field) - fields.indexOf(other.field));
-  const list = marked.length > 0 && element("ul", "", ...marked.map(reasonItem));
+  const list = marked.length > 0 && element("ul", "", ...marked.map(({ item }) => item));
   const box = element("div", "alert error", element("strong", "", heading), order, list, element("p", "", sentence), action);
   box.dataset.cy = "alert-error";
   $("problem").replaceChildren(box);
@@ -385,7 +395,7 @@ function showProblem(heading, sentence, reasons = [], order = null, action = nul
 }
 
 // Returns a list item that links to the field, if there is one.
-function reasonItem({ message, field }) {
+function reasonItem(message, field) {
   if (!field) {
     return element("li", "", message);
   }

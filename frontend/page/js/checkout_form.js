@@ -1,6 +1,6 @@
 // The checkout form's fields, which depend on the shop's settings and on each other.
 
-import { addresses, destination, showAddresses } from "./addresses.js";
+import { addresses, addressFields, destination, setValue, showAddresses } from "./addresses.js";
 import { chosen, offer, radios } from "./choices.js";
 import { addDemoFields, demoPayment, showDemoPayment } from "./demo.js";
 import { summarise } from "./folds.js";
@@ -14,7 +14,7 @@ import { timeout } from "./timeout.js";
 
 // The draft is in sessionStorage, so it ends with the tab. It lets the customer return from the payment page.
 const DRAFT_KEY = "bookstore.draft";
-const DRAFTED = "#customer-fold input, :is(#destination, #address-fold) :is(input:not([type]), select)";
+const DRAFTED = [$("name"), $("contact"), ...addressFields];
 // A customer should not wait long for a check that the checkout repeats.
 const CHECK_TIMEOUT_MS = 5_000;
 const METHODS = {
@@ -27,8 +27,8 @@ const METHODS = {
 
 // Dispatches "change" when the delivery option or the destination may have changed.
 export class CheckoutForm extends EventTarget {
-  // The delivery option that the customer chose, or else the shop's first. It is selected whenever it serves the country.
-  #preferred = settings.delivery[0]?.name;
+  // The delivery option that the customer chose, if any. It is selected whenever it serves the country.
+  #preferred = "";
 
   constructor() {
     super();
@@ -39,13 +39,9 @@ export class CheckoutForm extends EventTarget {
     if (settings.live || performance.getEntriesByType("navigation")[0]?.type === "back_forward") {
       this.#restoreDraft();
     }
-    $("checkout-form").addEventListener("input", ({ target }) => {
-      if (target.name === "shipping-method") {
-        this.#preferred = target.value;
-      }
-      this.#update();
-      this.#saveDraft();
-    });
+    $("checkout-form").addEventListener("input", ({ target }) => this.#onEdit(target));
+    // Some form fillers announce a list's new value only with this event.
+    $("checkout-form").addEventListener("change", ({ target }) => target.matches("select") && this.#onEdit(target));
     // On back navigation, the browser may restore field values after the scripts have run.
     addEventListener("pageshow", () => this.#update());
   }
@@ -58,13 +54,13 @@ export class CheckoutForm extends EventTarget {
     return settings.delivery.some((option) => option.collect && option.name === this.shippingMethod);
   }
 
-  // The destination as a code or as the customer typed it. Until there is one, prices are for the shop's own country.
+  // The destination as a code. Until there is one, prices are for the shop's own country.
   get country() {
-    return destination().value.trim() || (settings.homeCountry ?? "");
+    return destination().value || (settings.homeCountry ?? "");
   }
 
   get hasCountry() {
-    return Boolean(destination().value.trim());
+    return Boolean(destination().value);
   }
 
   // Returns the form's part of a checkout request.
@@ -90,15 +86,15 @@ export class CheckoutForm extends EventTarget {
     }
   }
 
-  // Offers only the options of a quote, and selects the preferred one or else the cheapest that is sent. If nothing can be
-  // sent, the country is missing or half typed, and that is no reason to select collection.
+  // Offers only the options of a quote, and selects the customer's choice or else the country's default. If nothing can
+  // be sent, the country is missing or not served, and that is no reason to select collection.
   limitDelivery(quoted) {
-    const [cheapest] = quoted.filter((option) => !option.collect).sort((one, other) => one.shippingCents - other.shippingCents);
+    const canSend = quoted.some((option) => !option.collect);
     const isQuoted = (name) => quoted.some((option) => option.name === name);
-    const fitting = !cheapest || isQuoted(this.#preferred) ? this.#preferred : cheapest.name;
+    const fitting = !canSend || isQuoted(this.#preferred) ? this.#preferred : defaultDelivery(quoted, this.country);
     const before = this.shippingMethod;
     for (const radio of radios("shipping-method")) {
-      radio.disabled = Boolean(cheapest) && !isQuoted(radio.value);
+      radio.disabled = canSend && !isQuoted(radio.value);
       radio.checked ||= radio.value === fitting;
     }
     if (this.shippingMethod !== before) {
@@ -113,6 +109,14 @@ export class CheckoutForm extends EventTarget {
       const times = new Set((quoted.some(isNamed) ? quoted : settings.delivery).filter(isNamed).map((option) => option.time));
       radio.parentElement.querySelector(".time").textContent = (times.size === 1 && [...times][0]) || "";
     }
+  }
+
+  #onEdit(field) {
+    if (field.name === "shipping-method") {
+      this.#preferred = field.value;
+    }
+    this.#update();
+    this.#saveDraft();
   }
 
   #showOffers() {
@@ -132,6 +136,8 @@ export class CheckoutForm extends EventTarget {
   #update() {
     showAddresses();
     $("address-fold").hidden = this.isCollected;
+    // The country stays in view, because it decides which other options there are.
+    $("destination")?.toggleAttribute("data-unneeded", this.isCollected);
     const methods = radios("payment-method");
     for (const radio of methods) {
       const isReplaceable = isUnavailable(radio.value) && !radio.checked && methods.length > 1;
@@ -151,7 +157,7 @@ export class CheckoutForm extends EventTarget {
   }
 
   #saveDraft() {
-    const values = Object.fromEntries(Array.from(document.querySelectorAll(DRAFTED), ({ id, value }) => [id, value]));
+    const values = Object.fromEntries(DRAFTED.map(({ id, value }) => [id, value]));
     const choices = { "shipping-method": this.#preferred, "payment-method": chosen("payment-method") };
     write(DRAFT_KEY, { live: settings.live, isElsewhere: $("ship-elsewhere").checked, values, choices }, "sessionStorage");
   }
@@ -164,13 +170,13 @@ export class CheckoutForm extends EventTarget {
     }
     $("ship-elsewhere").checked = draft.isElsewhere;
     showAddresses();
-    for (const field of document.querySelectorAll(DRAFTED)) {
-      field.value = draft.values[field.id] ?? "";
+    for (const field of DRAFTED) {
+      setValue(field, draft.values[field.id] ?? "");
     }
     for (const [name, value] of Object.entries(draft.choices)) {
       (radios(name).find((radio) => radio.value === value) ?? {}).checked = true;
     }
-    this.#preferred = this.shippingMethod;
+    this.#preferred = draft.choices["shipping-method"];
     this.#update();
   }
 }
@@ -178,6 +184,15 @@ export class CheckoutForm extends EventTarget {
 // The next customer at this tab must not find the previous one's address.
 export function forgetDraft() {
   write(DRAFT_KEY, null, "sessionStorage");
+}
+
+// Returns the name of the shop's first option, or else of the cheapest that is sent. A worldwide option counts only if
+// the country has none of its own.
+function defaultDelivery(quoted, country) {
+  const isOwn = ({ name }) => settings.delivery.some((option) => option.name === name && option.countries.includes(country));
+  const candidates = quoted.some(isOwn) ? quoted.filter((option) => option.collect || isOwn(option)) : quoted;
+  const [cheapest] = candidates.filter((option) => !option.collect).sort((one, other) => one.shippingCents - other.shippingCents);
+  return (candidates.find(({ name }) => name === settings.delivery[0].name) ?? cheapest).name;
 }
 
 function isUnavailable(method) {

@@ -1,5 +1,6 @@
 // The test data and the simulated payment methods of a shop that is not live. None of it is in a live shop's HTML.
 
+import { setValue } from "./addresses.js";
 import { _ } from "./i18n.js";
 import { $, element } from "./messages.js";
 import { expiryAhead, withoutSeparators, withSlash } from "./text.js";
@@ -11,12 +12,12 @@ const CUSTOMER = {
   zip: "51009",
   city: "Tartu",
   state: "Tartu County",
-  country: "Estonia",
+  country: "EE",
 };
 
 export function addDemoFields() {
   for (const [id, value] of Object.entries(CUSTOMER)) {
-    $(id).value = value;
+    setValue($(id), value);
   }
   const card = element("div", "",
     field("card-number", _("Card number"), "/creditCard/number", { inputmode: "numeric", autocomplete: "cc-number", value: "4111111111111111" }),

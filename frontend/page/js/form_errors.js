@@ -2,30 +2,58 @@
 
 import { $, element } from "./messages.js";
 
+// The errors on the page. Each has a function that reads the entries it is about, and what they were when it was shown.
+const shown = new Set();
+
 export function clearErrors() {
-  document.querySelectorAll("[aria-invalid]").forEach(clear);
-  showText($("items-error"), "");
+  shown.forEach(({ hide }) => hide());
+  shown.clear();
 }
 
-// Shows a reason at its field. Returns the field, or null if the page has none.
-export function showError({ message, field }) {
+// Shows a reason at its field until the customer corrects it, and then calls `onCorrected`. Returns the field, or null if
+// the page has none.
+export function showError({ message, field }, onCorrected = () => {}) {
   const input = inputAt(field);
+  const watch = (read, hide) => shown.add({ read, refused: read(), hide, onCorrected });
   if (input) {
     mark(input, message);
+    // The error of a group of radio buttons is at its first button.
+    const [scope, error] = [input.closest(".choices") ?? input.parentElement, errorOf(input)];
+    watch(() => entriesIn(scope) + contextOf(input), () => clear(input, error));
   } else if (field === "/items") {
     showText($("items-error"), message);
+    watch(() => entriesIn($("basket")), () => showText($("items-error"), ""));
   }
   return input;
 }
 
-// Clears a field's error as soon as the customer edits the field.
-document.addEventListener("input", ({ target }) => {
-  // The error of a group of radio buttons is at its first button.
-  const input = target.closest?.(".choices")?.querySelector("input") ?? target;
-  if (input.hasAttribute?.("aria-invalid")) {
-    clear(input);
+// An edit can also correct other fields: collection, for example, needs no address. The form and the basket have
+// handled an event by the time it reaches the document.
+for (const type of ["input", "change", "click"]) {
+  document.addEventListener(type, () => {
+    for (const error of shown) {
+      if (error.read() !== error.refused) {
+        shown.delete(error);
+        error.hide();
+        error.onCorrected();
+      }
+    }
+  });
+}
+
+// Returns "" if the form no longer asks for the fields.
+function entriesIn(scope) {
+  const isAsked = scope.isConnected && !scope.closest("[hidden], [data-unneeded]");
+  return isAsked ? JSON.stringify(Array.from(scope.querySelectorAll("input, select"), ({ value, checked }) => [value, checked])) : "";
+}
+
+// A postal code may be wrong only for its country, and the billing country only as the parcel's destination.
+function contextOf({ id, value }) {
+  if (value && id.endsWith("zip")) {
+    return $(id.replace("zip", "country"))?.value;
   }
-});
+  return value && id === "country" ? $("ship-elsewhere").checked : "";
+}
 
 // A pointer that matches no input falls back to its parent, such as "/items/0/quantity" to "/items/0".
 function inputAt(pointer) {
@@ -46,8 +74,8 @@ function mark(input, message) {
   input.setAttribute("aria-describedby", error.id);
 }
 
-function clear(input) {
-  showText(errorOf(input), "");
+function clear(input, error) {
+  showText(error, "");
   input.removeAttribute("aria-invalid");
   input.removeAttribute("aria-describedby");
 }

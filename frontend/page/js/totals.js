@@ -51,9 +51,9 @@ export class Totals extends EventTarget {
   // Returns the reasons why the page shows no total, in the form of the server's reasons.
   get obstacles() {
     if (this.#quote) {
-      // The form selects an option that serves the country, and lets the customer type one only if all are served.
-      const unknown = _("We do not recognise this country. Please give its name or its two-letter code.");
-      return [{ message: this.#form.hasCountry ? unknown : _("Tell us the country to deliver to."), field: destination().dataset.pointer }];
+      // The form selects an option that serves the country, if there is one.
+      const message = this.#form.hasCountry ? _("We do not deliver to this country.") : _("Tell us the country to deliver to.");
+      return [{ message, field: destination().dataset.pointer }];
     }
     if (this.#error?.isFinal) {
       return [{ message: this.#error.message, field: "" }];

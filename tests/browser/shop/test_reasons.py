@@ -39,7 +39,10 @@ pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_chromium]
 )
 def test_reason_is_shown_at_its_field(page: Page, label: str, value: str, reason: str) -> None:
     field = page.get_by_label(label, exact=True)
-    field.fill(value)
+    if label == "Country":
+        field.select_option(value)
+    else:
+        field.fill(value)
     order(page)
     expect_rejected(page, reason)
     expect(field).to_have_accessible_description(reason)

@@ -29,7 +29,7 @@ def test_total_never_covers_the_field_that_has_the_focus(
     fields = 0
     while not hook(page, "terms-accepted").evaluate("(terms) => terms === document.activeElement"):
         page.keyboard.press("Tab")
-        if page.evaluate("document.activeElement.matches('.fold-body input')"):
+        if page.evaluate("document.activeElement.matches('.fold-body :is(input, select)')"):
             fields += 1
             field, total = page.evaluate(places)
             assert field["bottom"] <= total["top"]

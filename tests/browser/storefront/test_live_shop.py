@@ -222,8 +222,8 @@ def test_gift_is_priced_for_its_destination_and_a_late_quote_is_ignored(page: Pa
     page.get_by_label("Courier").check()
     page.get_by_label("Ship to a different address").check()
     expect(page.locator("#delivery-fold").get_by_label("Country")).to_have_value("GB")
-    expect(page.locator("#country")).to_have_value("United Kingdom")
-    page.locator("#country").fill("Canada")
+    expect(page.locator("#country")).to_have_value("GB")
+    page.locator("#country").select_option(label="Canada")
     page.locator("#zip").fill("K1A 0B1")
     for part, value in {"name": "Jan Roth", "street": "Ring 1", "zip": "50667", "city": "Köln"}.items():
         page.locator(f"#ship-{part}").fill(value)
@@ -239,6 +239,7 @@ def test_gift_is_priced_for_its_destination_and_a_late_quote_is_ignored(page: Pa
     expect(page.locator("#total-note")).to_have_text("Includes £1.28 tax (7%).")
     held[0].continue_()
     expect(page.get_by_label("Courier")).to_be_disabled()
+    expect(page.get_by_label("Courier")).to_be_hidden()
     expect(page.get_by_role("radio", name="Post")).to_be_checked()
     expect(page.locator("#total-note")).to_have_text("Includes £1.28 tax (7%).")
     reason = ("field_invalid", "The street is missing.", "/shippingAddress/street")
@@ -246,11 +247,7 @@ def test_gift_is_priced_for_its_destination_and_a_late_quote_is_ignored(page: Pa
     press(page)
     expect(page.locator("#ship-street")).to_have_accessible_description("The street is missing.")
     (body,) = (posted.body for posted in shop.posted)
-    assert (body["shownTotalCents"], body["shownCurrency"], body["billingAddress"]["country"]) == (
-        1950,
-        "GBP",
-        "Canada",
-    )
+    assert (body["shownTotalCents"], body["shownCurrency"], body["billingAddress"]["country"]) == (1950, "GBP", "CA")
     assert (body["shippingAddress"]["name"], body["shippingAddress"]["country"]) == ("Jan Roth", "DE")
 
 
