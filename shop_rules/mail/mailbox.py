@@ -1,5 +1,0 @@
-"""The rule for email addresses, which verification shares."""
-
-from utils.domain.mailbox import mailbox
-
-__all__ = ["mailbox"]
