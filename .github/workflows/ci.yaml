@@ -15,7 +15,7 @@ jobs:
       matrix:
         # Both runners come with Google Chrome.
         include:
-          - {os: ubuntu-24.04, must_run: caddy chromium docker etcd faketime git-history pebble}
+          - {os: ubuntu-24.04, must_run: caddy cc chromium docker etcd git-history pebble}
           - {os: macos-15, must_run: chromium git-history loopback-aliases}
     runs-on: ${{ matrix.os }}
     timeout-minutes: 75
@@ -31,7 +31,7 @@ jobs:
         with:
           python-version: "3.11"
       - if: runner.os == 'Linux'
-        run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends etcd-server libfaketime pebble
+        run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends etcd-server pebble
       - if: runner.os == 'macOS'
         run: for host in 2 3 4; do sudo ifconfig lo0 alias "127.0.0.$host"; done
       - run: .ci/run

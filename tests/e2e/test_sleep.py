@@ -1,10 +1,13 @@
 """A shop with mutual TLS sells again after its machine has slept, without restarting a process.
 
-The sleep is simulated: the processes are paused, and libfaketime moves their wall clock. As in a real sleep, the
+The sleep is simulated: the processes are paused, and shifted_clock.c moves their wall clock. As in a real sleep, the
 monotonic clock does not jump. PostgreSQL keeps the real time.
 """
 
 import contextlib
+import shutil
+import subprocess
+import sys
 from pathlib import Path
 
 import httpx
@@ -17,13 +20,12 @@ from bookstore.testing.shop_client import order_body
 from tests.support.needs import needs
 from tests.support.shop import WITHOUT_MODEL
 from tests.support.waiting import eventually
-from utils.storage.durable_files import write_durably
-
-LIBFAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
 
 pytestmark = [
     pytest.mark.system,
-    needs("faketime", is_there=LIBFAKETIME is not None, otherwise="libfaketime is not installed"),
+    needs(
+        "cc", is_there=sys.platform == "linux" and bool(shutil.which("cc")), otherwise="needs Linux and a C compiler"
+    ),
 ]
 
 
@@ -35,7 +37,8 @@ def sleep(system: RunningSystem, clock: Path, until_day: int) -> None:
             with contextlib.suppress(psutil.NoSuchProcess):
                 process.suspend()
                 paused.append(process)
-        write_durably(clock, f"+{until_day}d")
+        with clock.open("r+b") as mapped:
+            mapped.write((until_day * 86_400).to_bytes(8, sys.byteorder))
     finally:
         for process in paused:
             with contextlib.suppress(psutil.NoSuchProcess):
@@ -58,15 +61,10 @@ def buy(http: httpx.Client, key: str) -> dict[str, str]:
 
 def test_the_shop_sells_after_its_certificates_and_then_its_authority_have_expired(tmp_path: Path) -> None:
     clock = tmp_path / "clock"
-    clock.write_text("+0d")
-    settings = {
-        "MUTUAL_TLS": "on",
-        "LD_PRELOAD": str(LIBFAKETIME),
-        "FAKETIME_TIMESTAMP_FILE": str(clock),
-        "FAKETIME_CACHE_DURATION": "1",
-        "FAKETIME_DONT_FAKE_MONOTONIC": "1",
-        "NO_FAKE_STAT": "1",
-    }
+    clock.write_bytes(bytes(8))
+    library = tmp_path / "shifted_clock.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("shifted_clock.c")], check=True)
+    settings = {"MUTUAL_TLS": "on", "LD_PRELOAD": str(library), "CLOCK_SHIFT_FILE": str(clock)}
     with (
         RunningSystem(tmp_path / "shop", settings | WITHOUT_MODEL) as system,
         httpx.Client(base_url=system.orchestrator_url, timeout=60, trust_env=False) as http,
