@@ -15,6 +15,7 @@ from typing import Final
 
 import pycountry
 from babel import Locale
+from babel.core import get_global
 from phonenumbers import country_code_for_region
 
 from utils.domain.spelling import key, line
@@ -57,7 +58,11 @@ _TERRITORIES: Final = {
     "US": ("AS", "GU", "MP", "PR", "UM", "VI"),
 }
 # These countries share a name with a place that has another code, so an unknown remark may mean that place.
-_AMBIGUOUS: Final = frozenset({*_TERRITORIES, "CG", "CY", "DM", "GE", "GN", "GY", "IE", "KR", "MF", "SD", "SX", "WS"})
+_AMBIGUOUS: Final = frozenset({"CG", "CY", "DM", "GE", "GN", "GY", "IE", "KR", "MF", "SD", "SX", "WS"})
+# Words for territories, besides their own names and those of their time zones. The pattern applies to `_english_key`.
+_OVERSEAS: Final = re.compile(
+    r"islands|channel|antill|caribbean|westindies|overseas|outremer|territor|formosa|kowloon|^(roc|sar|dom|tom|domtom)$"
+)
 # ISO lists Taiwan, Åland and Ulster as regions, but addresses there can have another country's code.
 _DOUBTFUL_REGIONS: Final = ("CN-TW", "FI-01", "IE-U")
 # People leave out the ends of ISO's "London, City of" and "Beijing Shi".
@@ -135,7 +140,19 @@ def _with_remark(name: str, remark: str) -> str | None:
         return other
     if other == code or code in _TERRITORIES.get(other or "", ()) or _describes(code, remark):
         return code
-    return None if other or code in _AMBIGUOUS else code
+    return None if other or code in _AMBIGUOUS or _may_mean_territory(code, remark) else code
+
+
+def _may_mean_territory(code: str, remark: str) -> bool:
+    """True for "France (Tahiti)" and "UK (Channel Islands)", but not for "UK (Yorkshire)"."""
+    if code not in _TERRITORIES:
+        return False
+    places = []
+    for territory in _TERRITORIES[code]:
+        zones = get_global("territory_zones").get(territory, ())
+        places += [country_name(territory), *(zone.rpartition("/")[2] for zone in zones)]
+    written = _english_key(remark)
+    return bool(_OVERSEAS.search(written)) or any(_english_key(place) in written for place in places)
 
 
 def _describes(code: str, remark: str) -> bool:

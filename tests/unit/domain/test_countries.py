@@ -22,8 +22,14 @@ def test_a_name_that_may_mean_another_country_is_refused() -> None:
         "Georgia (US)", "Georgia (state)", "Ireland (UK)", "Ireland (Belfast)", "Ireland (Ulster)", "Korea (DPRK)",
         "Saint Martin (Dutch part)", "Netherlands (Antilles)", "UK (Channel Islands)", "Germany (Austria)",
         "China SAR", "Jersey City", "Commonwealth of PA", "Germany (DE) (France)", "Germany" + "(x)" * 2_000,
+        "France (Tahiti)", "China (Taipei)", "China (ROC)", "UK (St Helier, Jersey)",
     )  # fmt: skip
     assert [name for name in names if country_code(name)] == []
+
+
+def test_a_town_or_region_in_brackets_leaves_a_country_with_territories_unchanged() -> None:
+    names = {"USA (NYC)": "US", "UK (Yorkshire)": "GB", "Australia (Sydney)": "AU", "China (Shenzhen)": "CN"}
+    assert {name: country_code(name) for name in names} == names
 
 
 def test_a_word_that_resembles_a_code_is_not_that_code() -> None:
