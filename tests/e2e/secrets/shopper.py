@@ -14,7 +14,7 @@ from tests.unit.orchestrator.fakes import body
 TIMEOUT_S = 60.0
 # An American Express CVV has four digits. 0979 cannot occur in a time of day, so no timestamp matches this CVV.
 CVV = ShortMark("security code", "0979")
-EXPIRY = ShortMark("expiry date", "11/39")
+EXPIRY = ShortMark("expiry date", "11/97")
 # These personal details appear in no other test. Every order contains them, so a few marks cover all orders.
 USER = {"name": "Ottoline Vandermeer", "contact": "ottoline.vandermeer@example.com"}
 ADDRESS = {"street": "17 Larkspurgate", "city": "Wetherfordham", "state": "Kent", "zip": "SW1A 1AA", "country": "UK"}

@@ -99,7 +99,7 @@ def test_a_security_code_is_not_seen_in_other_numbers() -> None:
 
 
 @pytest.mark.parametrize(
-    "leak", [b'"11/39"', rb'"11\/39"', b"date=11/39", msgspec.msgpack.encode(["11/39"]), b"\x12\x0511/39"]
+    "leak", [b'"11/97"', rb'"11\/97"', b"date=11/97", msgspec.msgpack.encode(["11/97"]), b"\x12\x0511/97"]
 )
 def test_an_expiry_date_is_found(leak: bytes) -> None:
     assert forms_in(leak, EXPIRY)

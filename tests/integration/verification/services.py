@@ -37,7 +37,7 @@ from utils.verification.wire import outcome_to_proto
 TODAY = date(2026, 6, 15)
 CUSTOMER = order_pb2.Customer(name="Mari Maasikas", contact="mari@example.com")
 ADDRESS = order_pb2.Address(street="Narva mnt 18", city="Tartu", zip="51009", country="Estonia")
-CARD = order_pb2.PaymentCard(number="4111 1111 1111 1111", expiration_date="12/30", cvv="123")
+CARD = order_pb2.PaymentCard(number="4111 1111 1111 1111", expiration_date="12/99", cvv="123")
 
 Forward = Callable[[verification_pb2.Notification], Awaitable[Any]]
 # A function that a relay calls for each notification, to drop, duplicate or delay it.

@@ -19,7 +19,7 @@ from utils.verification.events import FRAUD_DETECTION, SUGGESTIONS, TRANSACTION_
 SERVICES = (TRANSACTION_VERIFICATION, FRAUD_DETECTION)
 # These log fields contain arbitrary digits, so they could match part of a card number by chance.
 NUMBERS_OF_OTHERS = {"timestamp", "order_id", "run", "address", "port"}
-SECRET_CARD = order_pb2.PaymentCard(number="4012 8888 8888 1881", expiration_date="12/39", cvv="739")
+SECRET_CARD = order_pb2.PaymentCard(number="4012 8888 8888 1881", expiration_date="12/99", cvv="739")
 
 
 @pytest.fixture
@@ -54,7 +54,7 @@ async def test_an_order_passes_and_leaves_no_card_in_any_log(
     known_number = order_pb2.PaymentCard(number=SECRET_CARD.number)
     verified, _ = await asyncio.gather(caller.verify(good, card=SECRET_CARD), caller.detect(good, card=known_number))
     assert verified.instrument.last_four == "1881"
-    wrong = order_pb2.PaymentCard(number="4012 8888 8888 1882", expiration_date="12/39", cvv="739")
+    wrong = order_pb2.PaymentCard(number="4012 8888 8888 1882", expiration_date="12/99", cvv="739")
     rejected, _ = await asyncio.gather(caller.verify(bad, card=wrong), caller.detect(bad, card=known_number))
     assert [reason.code for reason in rejected.outcome.reasons] == ["card_number_invalid"]
     await caller.close()

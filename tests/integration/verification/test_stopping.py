@@ -111,7 +111,7 @@ async def test_user_fraud_stops_the_run_before_the_card_check(services: Verifica
 async def place(services: VerificationServices, number: str, **form: Any) -> Any:
     """Sends one order to both required services. Returns the response of fraud detection."""
     start = services.start_message(deadline_s=30)
-    card = order_pb2.PaymentCard(**{"number": number, "expiration_date": "12/30", "cvv": "123"} | form.pop("card", {}))
+    card = order_pb2.PaymentCard(**{"number": number, "expiration_date": "12/99", "cvv": "123"} | form.pop("card", {}))
     _, detected = await asyncio.gather(
         services.verify(start, card=card, **form), services.detect(start, card=order_pb2.PaymentCard(number=number))
     )
