@@ -16,7 +16,7 @@ from tests.support.logos import logo
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
 from tests.unit.back_office.documents import PERIOD, SELLER, TERMS, erase, issued, reverse, sale, sheets, show
 from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.bookstore.local_queue import ADA
+from tests.unit.bookstore.local_queue import ADA, NOW_MS
 from utils.domain.order import PricedItem, Tender
 
 GERMAN = replace(TERMS, seller=replace(SELLER, locale="de-DE", language="de"))
@@ -40,7 +40,9 @@ def text_of(markup: str) -> str:
 
 
 @pytest.mark.usefixtures("locale")
-def test_no_document_has_an_untranslated_word(office: LocalOffice) -> None:
+def test_no_document_has_an_untranslated_word(office: LocalOffice, monkeypatch: pytest.MonkeyPatch) -> None:
+    # "März" is the only German month that is not an ASCII word.
+    monkeypatch.setattr("order_queue.shop.change_servicer.now_ms", lambda: NOW_MS)
     queue, order = office.queue, sale(office, terms=replace(GERMAN, is_practice=True), tax_percent="5.5")
     queue.happens(order, events.Refund("part", amount_cents=300))
     reverse(office, order, 3)

@@ -128,8 +128,10 @@ def test_the_counter_scans_while_the_queue_is_down(office: LocalOffice, path: st
         assert scan(office, mode="count").status == 503
 
 
-def test_the_movements_have_their_time_and_author(office: LocalOffice, path: str) -> None:
+def test_the_movements_have_their_time_and_author(office: LocalOffice, request: pytest.FixtureRequest) -> None:
     with mock.patch("bookstore.shop.storage.time", time_ns=lambda: 1_800_000_000 * 10**9):
+        # Adding the book is a movement too.
+        path = request.getfixturevalue("path")
         scan(office, mode="receive", copies="4")
         scan(office, mode="write-off")
         count(office, path, 3)

@@ -28,6 +28,11 @@ from utils.domain.order import PaymentMethod
 from utils.pb import billing_pb2 as pb
 
 
+@pytest.fixture(autouse=True)
+def _orders_are_new(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("order_executor.shop.bills._now_ms", lambda: words.order(1).accepted_at_ms)
+
+
 @asynccontextmanager
 async def executing(queue: Queue, provider: Peer, **participants: Peer) -> AsyncIterator[None]:
     """Runs the loop during the block, and for ten more virtual minutes."""
