@@ -18,6 +18,7 @@ from shop_rules.catalogue import CatalogueBook
 from utils.clocks.history import DATABASE
 from utils.cluster.backup_service import BackupServicer, capture_machine
 from utils.cluster.engines import claim, consensus_node
+from utils.cluster.upgrades import MemberServicer
 from utils.config import ConfigError
 from utils.db_client.keys import price_key, stock_key
 from utils.identity.permissions import DB_NODE
@@ -78,7 +79,7 @@ class DatabaseNode:
         witness = DatabaseWitness(self.consensus, self.machine, partial(_unseeded, self.machine, books))
         database = DatabaseServicer(self._node, self.machine, self._freshness, confirm_empty, config.memory_mib)
         decisions = DecisionLogServicer(self.consensus, self.machine)
-        add_servicers(self._server, witness, database, decisions)
+        add_servicers(self._server, witness, database, decisions, MemberServicer(self.consensus))
         BackupServicer(partial(capture_machine, self.consensus, self.machine)).add_to(self._server)
         self._replica = Replica(
             self.consensus,

@@ -11,6 +11,7 @@ from order_executor.consensus_election import ConsensusElection
 from order_executor.executor import Executor
 from order_executor.failing_steps import FailingSteps
 from order_executor.leader_epoch import LeaderEpoch
+from order_executor.level_relay import LevelRelay
 from order_executor.ports import Election
 from order_executor.queue_client import OrderQueueClient
 from order_executor.retry_policy import OPERATION_TIMEOUT_S
@@ -22,6 +23,7 @@ from order_executor.witness import ExecutorWitness
 from utils.clocks.history import DATABASE, PAYMENT
 from utils.cluster.backup_service import BackupServicer
 from utils.cluster.engines import claim, consensus_node
+from utils.cluster.upgrades import MemberServicer
 from utils.identity.permissions import ORDER_EXECUTOR
 from utils.observe import metrics
 from utils.pb.archive_pb2_grpc import ArchiveServiceStub
@@ -99,6 +101,7 @@ class ExecutorNode:
         self.executor = Executor(self.election, new_epoch)
         metrics.watch("bookstore.orders.in_flight", lambda: self.executor.orders_in_flight)
         self._member.add_to(self._server)
+        add_servicers(self._server, MemberServicer(self._member), LevelRelay(queue, config.payment_nodes))
         servicer = ExecutorServicer(self.election, self.executor, ArchiveServiceStub(queue))
         witness = ExecutorWitness(self.election, config.election, participants[PAYMENT], tuple(participants))
         add_servicers(self._server, servicer, witness, BackupServicer(servicer.capture))

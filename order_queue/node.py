@@ -25,11 +25,13 @@ from order_queue.shop.records.totals import CountingMachine
 from order_queue.shop.released import rpcs
 from order_queue.shop.replica import Replica
 from order_queue.shop.wakeups import Wakeups
+from order_queue.upgrade_gate import UpgradeGate, activate
 from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.servicer import CrossCheckServicer
 from order_queue.witnesses.stand_in_marks import StandInMarks
 from utils.cluster.engines import claim, consensus_node
+from utils.cluster.upgrades import MemberServicer
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR
 from utils.observe import metrics
 from utils.observe.logging import get_logger
@@ -81,6 +83,8 @@ class QueueNode:
         self._node: Consensus = self.consensus
         if self._check is not None:
             self._node = GatedNode(self.consensus, self._check.gate, gates_reads=True)
+        self._node = UpgradeGate(self._node, self.machine, config, has_witnesses=self._check is not None)
+        add_servicers(self._server, self._node, MemberServicer(self.consensus))
         self._before_write = self._check.before_recording if self._check else None
         # This PostgreSQL connection is for reads. The recorder has a separate connection, so long writes do not delay
         # reads.
@@ -169,6 +173,7 @@ class QueueNode:
         stubs = {store: WitnessServiceStub(channel) for store, channel in self._witnesses.items()}
         postgres = self._marks_store()
         check = CrossCheck(self.consensus, self.machine, self.claims, self.wakeups, stubs=stubs, postgres=postgres)
+        check.on_new_shop = lambda: activate(self.consensus, self.machine)
         self.wakeups.is_stopped = check.is_stopped
         add_servicers(self._server, CrossCheckServicer(check))
         return check

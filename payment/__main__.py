@@ -4,26 +4,32 @@ With RAFT_PEERS, the process is one node of a cluster. Otherwise it runs alone, 
 """
 
 import asyncio
+import contextlib
+from functools import partial
 from pathlib import Path
 
 from utils.imports import no_garbage_collection
 
 with no_garbage_collection():
     from payment.config import PaymentConfig, PaymentNodeConfig, StripeConfig, read_config
+    from payment.level_follower import LevelFollower
     from payment.node import serve_node
     from payment.payments import JOURNAL_FILE, Charge, Payments, open_journal
     from payment.rebuild import Rebuild, mark_if_new
     from payment.servicer import PaymentServicer
     from payment.shop.provider_servicer import ProviderServicer
     from utils.clocks.history import PAYMENT
+    from utils.cluster.upgrades import MemberServicer
     from utils.config import from_environment
     from utils.observe.logging import configure_logging
     from utils.pb.servicers import add_servicers
     from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
+    from utils.rpc.cluster import ClusterChannel
     from utils.rpc.detours import Origin
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
-    from utils.two_phase_commit.io.journal import JournalledParticipant
+    from utils.storage.format_levels import FIRST_LEVEL, Stored, level_of, version_at
+    from utils.two_phase_commit.io.journal import Journal, JournalledParticipant
     from utils.two_phase_commit.io.journal_health import exit_when_deleted
     from utils.two_phase_commit.io.process import serve_participant
     from utils.two_phase_commit.participant import Record
@@ -53,19 +59,22 @@ async def main(stopping: asyncio.Event) -> None:
 async def _serve_alone(config: PaymentConfig, server: RpcServer, stopping: asyncio.Event) -> None:
     path = Path(config.data_dir) / JOURNAL_FILE
     marker = mark_if_new(path)
-    journal = open_journal(path)
+    journal = open_journal(path, FIRST_LEVEL)
     payments = Payments(journal.database, config.gateway)
     participant = JournalledParticipant(journal, payments, Record[Charge], host=PAYMENT)
     rebuild = Rebuild(participant, payments, config.gateway)
     is_behind = asyncio.Event()
-    add_servicers(server, PaymentServicer(participant, payments, marker.exists, is_behind.set))
+    add_servicers(server, PaymentServicer(participant, payments, marker.exists, is_behind.set), MemberServicer())
     rebuilding = asyncio.create_task(
         rebuild.keep_complete(marker, config.order_executor, is_behind, Origin(config.node_id))
     )
-    rebuilding.add_done_callback(_exit_if_failed)
-    # The rebuild must end before the journal closes.
+    rebuilding.add_done_callback(partial(_exit_if_failed, "the rebuild failed"))
+    following = asyncio.create_task(_follow_level(config, journal, participant))
+    following.add_done_callback(partial(_exit_if_failed, "the journal's migration failed"))
+    # Both tasks must end before the journal closes.
     stopped = asyncio.create_task(stopping.wait())
     stopped.add_done_callback(lambda _: rebuilding.cancel())
+    stopped.add_done_callback(lambda _: following.cancel())
     server.report_problem(rebuild.problem)
     watching = asyncio.create_task(exit_when_deleted(path))
     try:
@@ -75,9 +84,20 @@ async def _serve_alone(config: PaymentConfig, server: RpcServer, stopping: async
         stopped.cancel()
 
 
-def _exit_if_failed(rebuilding: asyncio.Task[None]) -> None:
-    if not rebuilding.cancelled() and (error := rebuilding.exception()) is not None:
-        end_process(DISK_FAILED if isinstance(error, OSError) else INVARIANT_BROKEN, "the rebuild failed", error)
+async def _follow_level(config: PaymentConfig, journal: Journal, participant: JournalledParticipant[Charge]) -> None:
+    async def written_level() -> int:
+        return level_of(Stored.PAYMENT_JOURNAL, await participant.ask(lambda: journal.version))
+
+    async def adopt_level(level: int) -> None:
+        await participant.ask(lambda: journal.migrate(version_at(level, Stored.PAYMENT_JOURNAL)))
+
+    async with contextlib.aclosing(ClusterChannel(config.order_executor)) as executors:
+        await LevelFollower(executors=executors, written_level=written_level, adopt_level=adopt_level).run()
+
+
+def _exit_if_failed(event: str, task: asyncio.Task[None]) -> None:
+    if not task.cancelled() and (error := task.exception()) is not None:
+        end_process(DISK_FAILED if isinstance(error, OSError) else INVARIANT_BROKEN, event, error)
 
 
 if __name__ == "__main__":

@@ -5,13 +5,14 @@ import contextlib
 from functools import partial
 
 from payment.config import PaymentNodeConfig
-from payment.payment_machine import PaymentMachine
-from payment.peers import PeerServicer
+from payment.payment_machine import COMMAND, PaymentMachine
 from payment.replicated_payments import ReplicatedPayments
 from payment.servicer import PaymentServicer
 from utils.clocks.history import PAYMENT
 from utils.cluster.backup_service import BackupServicer
 from utils.cluster.engines import RAFT, consensus_node
+from utils.cluster.upgrades import MemberServicer
+from utils.pb import payment_pb2, payment_pb2_grpc
 from utils.pb.servicers import add_servicers
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
 from utils.rpc.links import Links
@@ -19,15 +20,22 @@ from utils.rpc.server import RpcServer
 from utils.two_phase_commit.io.replica import Replica
 
 
+class _PeerServicer(payment_pb2_grpc.PaymentPeerServiceServicer):
+    """Only a leader of release 1.1 calls this service."""
+
+    async def GetFormat(self, request: payment_pb2.GetFormatRequest, context: object) -> payment_pb2.GetFormatResponse:
+        return payment_pb2.GetFormatResponse(command_version=COMMAND.version)
+
+
 async def serve_node(config: PaymentNodeConfig, server: RpcServer, stopping: asyncio.Event) -> None:
     """Serves until `stopping` is set. Raises LogDamagedError, and RuntimeError if the port is in use."""
     machine = PaymentMachine()
     with contextlib.closing(machine.journal):
         node = consensus_node(RAFT, config, machine)
-        participant = ReplicatedPayments(node, machine, config.gateway, config.peers.values())
+        participant = ReplicatedPayments(node, machine, config.gateway)
         is_behind = asyncio.Event()
         queries = PaymentServicer(participant, participant.payments, lambda: machine.is_rebuilding, is_behind.set)
-        add_servicers(server, queries, PeerServicer(), BackupServicer(participant.capture))
+        add_servicers(server, queries, _PeerServicer(), MemberServicer(node), BackupServicer(participant.capture))
         links = Links(
             server, peers=config.peers, callees=config.order_executor, leader_address=lambda: node.status.leader_address
         )
@@ -44,7 +52,9 @@ async def serve_node(config: PaymentNodeConfig, server: RpcServer, stopping: asy
         coordinator = CoordinatorServiceStub(replica.executors)
         try:
             await replica.run(
-                stopping, partial(participant.keep_complete, coordinator, is_behind), participant.limit_payments
+                stopping,
+                partial(participant.keep_complete, coordinator, is_behind),
+                partial(participant.follow_level, replica.executors),
             )
         finally:
             await links.close()

@@ -12,10 +12,11 @@ import msgspec
 
 from payment.commits import Commits, restore
 from payment.payments import Charge, Payments, open_journal
-from payment.retention import Retention
+from payment.retention import RETENTION_SINCE, Retention
 from payment.simulated_gateway import SimulatedGateway
 from utils.clocks.history import PAYMENT, PackedClock
 from utils.rpc.errors import FailedPrecondition
+from utils.storage.format_levels import FIRST_LEVEL
 from utils.storage.formats import Format
 from utils.two_phase_commit.io.journal import IN_MEMORY, StoredRecords
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Compensated, Compensation, Decide, Vote
@@ -90,7 +91,7 @@ class PaymentMachine:
     """
 
     def __init__(self) -> None:
-        self.journal = open_journal(IN_MEMORY)
+        self.journal = open_journal(IN_MEMORY, FIRST_LEVEL)
         self.records = StoredRecords(self.journal.database, Record[Charge])
         self.retention = Retention(self.journal.database)
         # A new cluster cannot tell a new shop from an old one, so it starts with a rebuild (payment/rebuild.py).
@@ -141,6 +142,7 @@ class PaymentMachine:
                 self.is_rebuilding = False
                 return None
             case LimitPayments(payments_max):
+                self.journal.migrate(RETENTION_SINCE)
                 self.retention.limit(payments_max)
                 return None
         assert_never(change)

@@ -17,6 +17,7 @@ from payment.simulated_gateway import SimulatedGateway
 from utils.clocks.history import PAYMENT, append_event, unpack_clock
 from utils.domain.order import PaymentInstrument
 from utils.rpc.errors import FailedPrecondition
+from utils.storage.format_levels import NEWEST_LEVEL, Stored, version_at
 from utils.two_phase_commit.io.journal import RECORDS, Function, Journal
 from utils.two_phase_commit.messages import Attempt, Compensated, Compensation, Transaction, VoteKind
 from utils.two_phase_commit.participant import HoldResult, Phase, Record
@@ -181,8 +182,9 @@ class Payments:
         self._database.execute(_PUT, row)
 
 
-def open_journal(path: Path) -> Journal:
-    return Journal(path, SCHEMA, _MIGRATION_FUNCTIONS)
+def open_journal(path: Path, level: int = NEWEST_LEVEL) -> Journal:
+    """Migrates an older journal to the format of `level`, and leaves a newer one as it is."""
+    return Journal(path, SCHEMA, _MIGRATION_FUNCTIONS, version_at(level, Stored.PAYMENT_JOURNAL))
 
 
 def _decode(data: bytes) -> Payment:

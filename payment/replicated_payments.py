@@ -5,7 +5,9 @@ import io
 from collections.abc import Collection, Sequence
 from typing import Any, Final
 
-from payment import payment_machine, peers
+from payment import payment_machine
+from payment.commits import Commits
+from payment.level_follower import LevelFollower
 from payment.payment_machine import ChargedOrder, PaymentMachine
 from payment.payments import JOURNAL_FILE, Charge, Payments
 from payment.rebuild import CommitReader
@@ -15,7 +17,9 @@ from utils.cluster.backup_service import Capture
 from utils.observe.logging import get_logger
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
 from utils.raft.consensus import Consensus
+from utils.rpc.channel import StubChannel
 from utils.rpc.errors import FailedPrecondition, ServiceError
+from utils.storage.format_levels import FIRST_LEVEL, Stored, level_of
 from utils.two_phase_commit.io.journal import StoredRecords
 from utils.two_phase_commit.io.journal_capture import STILL_REBUILDING
 from utils.two_phase_commit.io.replica import ReplicatedRecords
@@ -23,7 +27,7 @@ from utils.two_phase_commit.messages import Attempt, Compensated, Compensation, 
 
 log = get_logger()
 
-_UPGRADE_POLL_S: Final = 10.0
+_LIMIT_LEVEL: Final = level_of(Stored.PAYMENT_COMMANDS, payment_machine.LIMIT_VERSION)
 
 
 class ReplicatedPayments(ReplicatedRecords[Charge]):
@@ -32,11 +36,11 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
     def __init__(
         self, node: Consensus, machine: PaymentMachine, gateway: SimulatedGateway, addresses: Collection[str] = ()
     ) -> None:
-        """`gateway` decides the payments that this node proposes as the leader. `addresses` lists all nodes."""
+        """`gateway` decides the payments that this node proposes as the leader. `addresses` is ignored."""
         super().__init__(node)
         self._machine = machine
         self._gateway = gateway
-        self._addresses = addresses
+        self._levels: LevelFollower | None = None
         # Only read the payments, and only inside `ask`.
         self.payments = Payments(machine.journal.database, gateway)
 
@@ -81,25 +85,19 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
             is_behind.clear()
             await self._fill_while_leading(coordinator)
 
-    async def limit_payments(self) -> None:
-        """Returns once the journal has a limit. The leader sets it as soon as its peers can read that command."""
-        while not self._machine.retention.payments_max:
-            if self._node.status.ready:
-                await self._try_to_limit()
-                await asyncio.sleep(_UPGRADE_POLL_S)
-            else:
-                await self._node.changed()
+    async def follow_level(self, executors: StubChannel) -> None:
+        """As the leader, sets the journal's limit once its format is active. Runs until it is cancelled."""
+        self._levels = LevelFollower(
+            executors=executors, written_level=self._written_level, adopt_level=self._adopt_level
+        )
+        await self._levels.run()
 
-    async def _try_to_limit(self) -> None:
-        if self._machine.retention.payments_max:
-            return
-        if not await peers.can_read(self._addresses, payment_machine.LIMIT_VERSION):
-            log.info("old payments are kept until every node is upgraded")
-            return
-        try:
+    async def _written_level(self) -> int:
+        return await self.ask(lambda: _LIMIT_LEVEL if self._machine.retention.payments_max else FIRST_LEVEL)
+
+    async def _adopt_level(self, level: int) -> None:
+        if level >= _LIMIT_LEVEL and not self._machine.retention.payments_max:
             await self._propose(payment_machine.LimitPayments(PAYMENTS_MAX))
-        except ServiceError as error:
-            log.warning("the limit of payments may not be recorded, so the leader repeats it", error=str(error))
 
     async def _fill_while_leading(self, coordinator: CoordinatorServiceStub) -> None:
         async with asyncio.TaskGroup() as group:
@@ -109,13 +107,18 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
                 task.cancel()
 
     async def _fill(self, coordinator: CoordinatorServiceStub) -> None:
-        # Only a journal with a limit notes the positions, by which it keeps the latest of the restored payments.
-        await self._try_to_limit()
-        await CommitReader(lambda commits: self._propose(payment_machine.Restore(commits))).run(coordinator)
+        await CommitReader(self._restore).run(coordinator)
         try:
             await self._propose(payment_machine.FinishRebuild())
         except ServiceError as error:
             log.warning("the end of the rebuild may not be recorded, so the leader repeats it", error=str(error))
+
+    async def _restore(self, commits: Commits) -> int:
+        # Only a journal with a limit notes the positions, by which it keeps the latest of the restored payments.
+        if self._levels is not None and not self._machine.retention.payments_max:
+            await self._levels.poll()
+        restored: int = await self._propose(payment_machine.Restore(commits))
+        return restored
 
     async def _until_deposed(self) -> None:
         while self._node.status.ready:

@@ -17,6 +17,8 @@ from typing import Final
 
 # These take 7 MiB. A snapshot copies them, and an eviction reads them, on the event loop.
 PAYMENTS_MAX: Final = 20_000
+# The journal's version that adds the table `retention`.
+RETENTION_SINCE: Final = 6
 # Finding the oldest payments reads the whole table, so they are evicted in batches of this fraction of the limit.
 _BATCH_DIVISOR: Final = 50
 
@@ -43,11 +45,15 @@ class Retention:
     @property
     def payments_max(self) -> int:
         """0 means no limit."""
+        if not self._has_table():
+            return 0
         (payments_max,) = self._database.execute("SELECT payments_max FROM retention").fetchone()
         return int(payments_max)
 
     @property
     def evicted_below(self) -> int:
+        if not self._has_table():
+            return 0
         (position,) = self._database.execute("SELECT evicted_below FROM retention").fetchone()
         return int(position)
 
@@ -88,3 +94,7 @@ class Retention:
         (stored,) = self._database.execute("SELECT count(*) FROM payments").fetchone()
         if stored <= self.payments_max:
             self._database.executescript("PRAGMA temp_store = MEMORY; VACUUM;")
+
+    def _has_table(self) -> bool:
+        (version,) = self._database.execute("PRAGMA user_version").fetchone()
+        return bool(version >= RETENTION_SINCE)

@@ -16,6 +16,7 @@ from order_queue.config import QueueConfig
 from order_queue.node import QueueNode
 from order_queue.shop.commands import Bounds, Command, CompleteOrders, MarkRecorded
 from order_queue.shop.log_format import encode
+from order_queue.upgrade_gate import activate
 from utils.config import from_environment
 from utils.observe.logging import configure_logging
 from utils.pb import backup_pb2
@@ -42,6 +43,7 @@ class Scenarios:
         """Reaches every limit, unless the memory is full first."""
         machine = self._machine
         await self._start()
+        await activate(self._raft, machine)
         async with self._step("retain orders"):
             while machine.remembered_count < self._config.remembered_max and not machine.memory.should_evict:
                 await self._order(completes=True)

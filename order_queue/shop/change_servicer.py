@@ -51,7 +51,7 @@ class OrderChanger:
     ) -> commands.Changed:
         """Makes the change. `context` is None for background work.
 
-        The request proves that all nodes know `known_format`. Raises NotFound, FailedPrecondition if the change is
+        `known_format` is the version that the caller knows. Raises NotFound, FailedPrecondition if the change is
         refused, and ResourceExhausted if the queue is full.
         """
         await self._replica.confirm_leadership(context)
@@ -85,8 +85,8 @@ class OrderChanger:
             # The order was evicted after it was read, so the next command must carry its record.
 
     def erasure(self) -> Erase:
-        """Returns the most thorough erasure that all nodes are known to support."""
-        return EraseAll() if self._machine.format >= EraseAll.since else Erase()
+        """Returns the most thorough erasure of the active format level."""
+        return EraseAll() if self._machine.active_level >= EraseAll.since else Erase()
 
     async def until_settled(self, record: OrderRecord, deadline: float) -> OrderRecord:
         """Waits until the executors have closed the order's bill, refunded it and restocked it. Raises NotLeader."""
@@ -130,7 +130,7 @@ class ChangeServicer(change_pb2_grpc.ChangeServiceServicer):
         if not callers or (context.caller is not None and context.caller.service not in callers):
             raise PermissionDenied(f"only the {change.by.name.lower()} may make the change {change.name}")
         operator = validation.required_text("operator", request.operator) if change.by is Role.OWNER else ""
-        # Callers are upgraded after the queue (docs/operate/upgrading.md).
+        # Only releases before 1.0 rely on this. The gate refuses a later version that is not active.
         known_format = max(change.since, log_format.TIMELINES if request.knows_timelines else 0)
         result = await self._changer.change(order_id, change, operator, context, known_format=known_format)
         record = await self._changer.until_settled(result.record, deadline)

@@ -1,17 +1,17 @@
 """Encodes the commands of the queue's log, each in the oldest format version that has it (docs/reference/formats.md).
 
-A node that is not upgraded yet can then follow an upgraded leader, until somebody uses a new feature.
+So only a new feature needs a new version, which order_queue/upgrade_gate.py refuses until the upgrade is finished.
 """
 
 from typing import Any, Final
 
 from order_queue.shop.commands import Adopt, ChangeOrder, Command, Enqueue, ReopenPeriod, Resume
 from order_queue.shop.released import commands as released_commands, versions as released_versions
-from shop_rules import changes
-from shop_rules.changes.personal_data import has_texts
+from shop_rules.changes.personal_data import EraseAll, has_texts
 from shop_rules.record.disputes import Disputed
 from shop_rules.record.log_versions import LAST_FORMAT
 from shop_rules.record.order_record import OrderRecord
+from utils.storage.format_levels import NEWEST_LEVEL
 from utils.storage.formats import Format
 
 # The version that introduced each field of a new order after version 13. An order needs it if the field is set.
@@ -19,7 +19,10 @@ _ORDER_FIELDS_SINCE: Final[dict[str, int]] = {"terms.edition": 14, "terms.seller
 _REPAIRS: Final = 15
 _DISPUTE_DETAILS: Final = 15
 TIMELINES: Final = 15
-VERSION: Final = max((_REPAIRS, *_ORDER_FIELDS_SINCE.values(), *(kind.since for kind in changes.KINDS)))
+VERSION: Final = NEWEST_LEVEL
+# This change of no order activates the level in its version byte. Release 1.1 would exit at a new kind of command, but
+# it applies this one with the same effect. The id is hexadecimal, as that release requires, but too short for an order.
+ACTIVATION: Final = ChangeOrder("0", EraseAll())
 
 LoggedCommand = Command | released_commands.Change
 COMMAND: Format[LoggedCommand] = Format("a command of the order queue", LoggedCommand, version=VERSION)
@@ -44,10 +47,14 @@ def encode(command: LoggedCommand) -> bytes:
     return COMMAND.encode(oldest, version=version)
 
 
+def activation(level: int) -> bytes:
+    return COMMAND.encode(ACTIVATION, version=level)
+
+
 def decode(data: bytes) -> tuple[Command, int, bool]:
     """Returns the command, its `format_of`, and whether it opens the ledger. Raises FormatTooNewError."""
     logged = COMMAND.decode(data)
-    version = format_of(logged)
+    version = data[0] if logged == ACTIVATION else format_of(logged)
     command = released_commands.upgraded(logged) if isinstance(logged, released_commands.Change) else logged
     return command, version, version > LAST_FORMAT or released_versions.opens_ledger(logged)
 

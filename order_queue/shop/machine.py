@@ -25,6 +25,7 @@ from shop_rules.changes.change import Cause, ChangeRefusedError, changed, timeli
 from shop_rules.orders.timeline import timeline_of, with_item
 from shop_rules.record.log_versions import LAST_FORMAT
 from shop_rules.record.order_record import OrderRecord, OrderState, Sent
+from utils.storage.format_levels import FIRST_LEVEL
 
 _ALL_POSITIONS: Final = 2**63 - 1
 # A state within both limits, about 2,000 orders, takes only milliseconds to encode as a flat snapshot.
@@ -51,6 +52,10 @@ class ShopMachine(RetainedOrders):
         self.skipped = 0
         # The index of the latest command, or None if a snapshot hides it. It is not part of the replicated state.
         self.last_command: int | None = 0
+        # Whether that command only activated a format level.
+        self.is_activation_last = False
+        # Release 1.1 wrote paged snapshots before their level was active, and such a state may not fit in a flat one.
+        self._was_paged = False
 
     def apply(self, index: int, command: bytes) -> commands.CommandResult:
         decoded, version, opens_ledger = log_format.decode(command)
@@ -58,6 +63,7 @@ class ShopMachine(RetainedOrders):
         self.format = max(self.format, version)
         self.ledger.is_open |= opens_ledger
         index = self.last_command = index + self.skipped
+        self.is_activation_last = decoded == log_format.ACTIVATION
         match decoded:
             case commands.Enqueue() | commands.RecordRejection() | commands.CompleteOrders():
                 result = self.queue.apply(index, decoded)
@@ -90,7 +96,8 @@ class ShopMachine(RetainedOrders):
         """Implements utils.raft.state_machine.Capturing."""
         captured = self._captured()
         is_small = len(captured.pages) <= _FLAT_PAGES_MAX and self.memory.peak_bytes <= _FLAT_PEAK_BYTES_MAX
-        return captured.encode_flat if is_small else captured.encode_paged
+        may_page = self._was_paged or self.active_level >= snapshot_format.PAGED_SINCE
+        return captured.encode_paged if may_page and not is_small else captured.encode_flat
 
     def restore(self, snapshot: bytes) -> None:
         """Raises FormatTooNewError, without changing the state, if a later version wrote the snapshot."""
@@ -101,6 +108,7 @@ class ShopMachine(RetainedOrders):
         self.format = state.format
         self.skipped = state.skipped
         self.last_command = None
+        self._was_paged = snapshot_format.is_paged(snapshot)
         self._reload(state.ended, pages, state.unrecorded, state.forgotten)
         self.queue.restore(state.pending)
 
@@ -117,6 +125,10 @@ class ShopMachine(RetainedOrders):
         """Returns the record with `is_test` set if it is a test order."""
         is_test = record.position < self.test_below and record.order is not None and record.order.terms is None
         return replace(record, is_test=True) if is_test else record
+
+    @property
+    def active_level(self) -> int:
+        return max(self.format, FIRST_LEVEL)
 
     @property
     def is_live(self) -> bool:

@@ -1,6 +1,6 @@
 """The two layouts of the queue's snapshots (docs/reference/formats.md).
 
-- A flat snapshot is one `QueueState`. Earlier releases can read it, so a small state is written like this.
+- A flat snapshot is one `QueueState`. A small state is written like this, and so is any state below level 16.
 - A paged snapshot is a sequence of compressed parts: the `QueueState` without its collections, slices of those, and the
   pages of completed orders. One msgpack call for a large state would hold the GIL long enough to cause an election.
 """
@@ -51,7 +51,7 @@ SNAPSHOT: Format[QueueState] = Format("a snapshot of the order queue", QueueStat
 
 # Nodes of these versions can read a layout until the log has a newer command. Only such a command sets `skipped`.
 _FLAT_SINCE: Final = 14
-_PAGED_SINCE: Final = 16
+PAGED_SINCE: Final = 16
 # This follows the version byte of a paged snapshot. No msgpack value begins with it.
 _PAGED_MARK: Final = b"\xc1"
 # A part's kind and length.
@@ -89,7 +89,7 @@ class CapturedState:
 
     def encode_paged(self) -> bytes:
         output = io.BytesIO()
-        output.write(bytes([max(_PAGED_SINCE, self.state.format)]) + _PAGED_MARK)
+        output.write(bytes([max(PAGED_SINCE, self.state.format)]) + _PAGED_MARK)
         for kind, data in self._parts():
             output.write(_PART_HEADER.pack(kind, len(data)))
             output.write(data)
@@ -111,9 +111,13 @@ class CapturedState:
         return ((index, order_id) for order_id, index in self.unrecorded.items())
 
 
+def is_paged(snapshot: bytes) -> bool:
+    return snapshot[1:2] == _PAGED_MARK
+
+
 def decode(snapshot: bytes) -> tuple[QueueState, Iterable[bytes]]:
     """Returns the state, and the compressed pages whose records it lacks. Raises FormatTooNewError."""
-    if snapshot[1:2] != _PAGED_MARK:
+    if not is_paged(snapshot):
         return SNAPSHOT.decode(snapshot), ()
     if snapshot[0] > SNAPSHOT.version:
         raise FormatTooNewError(SNAPSHOT.what, snapshot[0], SNAPSHOT.version)

@@ -15,7 +15,7 @@ at the start of a term, and no order costs anything. A round also runs every few
 import asyncio
 import contextlib
 import secrets
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
 import msgspec
@@ -70,6 +70,8 @@ class CrossCheck:
         self.postgres = postgres
         self._wakeups = wakeups
         self.gate = Gate(self._problem)
+        # Awaited before a new shop gets its identity, so a crash in between repeats it. It may raise RaftError.
+        self.on_new_shop: Callable[[], Awaitable[None]] | None = None
         # One round runs at a time.
         self.lock = asyncio.Lock()
         self.identity = Identity()
@@ -145,6 +147,8 @@ class CrossCheck:
         findings += rules.about_key(self.identity, self.key)
         is_open = not findings and not self._must_wait(heard, unreachable)
         if is_open and DB_NODE in heard:
+            if self.on_new_shop and self.machine.last_command == 0 and rules.is_first_start(heard, self.machine):
+                await self.on_new_shop()
             try:
                 await self.store(self._updated(heard), heard)
             except (ServiceError, *STORE_ERRORS) as error:
@@ -184,6 +188,9 @@ class CrossCheck:
         if self.postgres is not None and (old := heard.get(POSTGRES)) is not None:
             # A node that has restored a snapshot does not know its latest command.
             queue_index = self.machine.last_command or old.queue_index
+            if self.machine.is_activation_last:
+                # Payment remembers the level, so a queue without orders can still be replaced, as by one on etcd.
+                queue_index = old.queue_index
             is_current = rules.identity_in(heard, POSTGRES) == identity
             database_index = database.database_index or (old.database_index if is_current else 0)
             text = rules.with_note(identity, database.writes)

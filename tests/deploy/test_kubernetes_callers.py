@@ -41,6 +41,8 @@ SERVED = {
     "bookstore.v1.PaymentPeerService": ("payment",),
     "bookstore.v1.PaymentWitnessService": ("payment",),
     "bookstore.v1.CrossCheckService": ("order_queue",),
+    "bookstore.v1.UpgradeService": ("order_queue",),
+    "bookstore.v1.UpgradeRelayService": ("order_executor",),
     "bookstore.v1.BullyService": ("order_executor",),
     "bookstore.v1.DecisionLogService": ("db_node",),
 }
@@ -49,8 +51,8 @@ SERVED |= dict.fromkeys(
     ("bookstore.v1.IntrospectionService", "grpc.health.v1.Health", "grpc.reflection.v1alpha.ServerReflection"),
     _GRPC_SERVICES,
 )
-# These services only carry calls, or check links, that the table allows by themselves.
-_CARRIERS = {"bookstore.v1.MultiplexService", "bookstore.v1.LinkService"}
+# These services only carry calls, or check the ends of links, that the table allows by themselves.
+_CARRIERS = {"bookstore.v1.MultiplexService", "bookstore.v1.LinkService", "bookstore.v1.MemberService"}
 _POSTGRES_CLIENTS = ("order-queue", "suggestions", "operator", "backups")
 # These connections do not use gRPC, so the table of permitted gRPC callers does not list them.
 _WITHOUT_GRPC = {

@@ -142,6 +142,14 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     },
     "bookstore.v1.StoryService": {"GetStory": (ORCHESTRATOR, BACK_OFFICE)},
     "bookstore.v1.BackupService": {"CaptureState": (OPERATOR,), "ReadCapture": (OPERATOR,), "ResumeWork": (OPERATOR,)},
+    # Upgrades. The executors relay between the queue and payment.
+    "bookstore.v1.MemberService": {"DescribeMember": (ORDER_QUEUE, ORDER_EXECUTOR)},
+    "bookstore.v1.UpgradeService": {
+        "GetActiveLevel": (ORDER_EXECUTOR, *_OWNER),
+        "CheckMembers": (OPERATOR,),
+        "FinishUpgrade": (OPERATOR,),
+    },
+    "bookstore.v1.UpgradeRelayService": {"GetActiveLevel": (PAYMENT,), "CheckPayment": (ORDER_QUEUE,)},
     # The stores witness one another. The executors relay the queue's request to payment.
     "bookstore.v1.WitnessService": {"GetMarks": (ORDER_QUEUE,), "Settle": (ORDER_QUEUE,)},
     "bookstore.v1.PaymentWitnessService": {"GetMarks": (ORDER_EXECUTOR,)},

@@ -10,10 +10,19 @@ from typing import Any
 
 from bookstore.launcher.ports import reserve_ports
 from tests.support.waiting import eventually_async
-from utils.pb import billing_pb2_grpc, payment_pb2_grpc, two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
+from utils.pb import (
+    billing_pb2_grpc,
+    payment_pb2_grpc,
+    two_phase_commit_pb2 as pb,
+    two_phase_commit_pb2_grpc,
+    upgrade_pb2,
+    upgrade_pb2_grpc,
+)
+from utils.pb.servicers import add_servicers
 from utils.rpc.channel import Channel
 from utils.rpc.errors import Unavailable
 from utils.rpc.server import RpcServer
+from utils.storage.format_levels import NEWEST_LEVEL
 from utils.two_phase_commit import convert
 from utils.two_phase_commit.messages import (
     Acknowledgement,
@@ -117,7 +126,9 @@ async def payment_process(directory: Path, **settings: str) -> AsyncIterator[Pay
         await process.close()
 
 
-class ExecutorDouble(two_phase_commit_pb2_grpc.CoordinatorServiceServicer):
+class ExecutorDouble(
+    two_phase_commit_pb2_grpc.CoordinatorServiceServicer, upgrade_pb2_grpc.UpgradeRelayServiceServicer
+):
     """A fake executor leader that answers the Resolve calls of an in-doubt participant."""
 
     def __init__(self) -> None:
@@ -125,6 +136,9 @@ class ExecutorDouble(two_phase_commit_pb2_grpc.CoordinatorServiceServicer):
         self.asked: asyncio.Queue[Attempt] = asyncio.Queue()
         # None while the order records are unavailable.
         self.commits: pb.ListCommitsResponse | None = None
+
+    async def GetActiveLevel(self, request: object, context: Any) -> upgrade_pb2.GetActiveLevelResponse:
+        return upgrade_pb2.GetActiveLevelResponse(active_level=NEWEST_LEVEL)
 
     async def ListCommits(self, request: pb.ListCommitsRequest, context: Any) -> pb.ListCommitsResponse:
         if self.commits is None:
@@ -145,7 +159,7 @@ async def executor_double() -> AsyncIterator[tuple[ExecutorDouble, str]]:
     """Yields the double and its address."""
     executor = ExecutorDouble()
     server = RpcServer("127.0.0.1:0", node_id="order_executor_1")
-    two_phase_commit_pb2_grpc.add_CoordinatorServiceServicer_to_server(executor, server)
+    add_servicers(server, executor)
     await server.start()
     try:
         yield executor, f"127.0.0.1:{server.port}"

@@ -177,6 +177,6 @@ async def test_an_empty_cluster_sells_while_it_rebuilds_and_its_backup_opens_as_
     alone = PaymentCore(SimulatedGateway("", 1, 1), path)
     states = [alone.state(order_id(order)) for order in (1, 2, 3)]
     assert states == [PaymentState.REFUNDED, PaymentState.CAPTURED, PaymentState.AUTHORISED]
-    assert alone.payments.retention.payments_max, "the nodes have found each other upgraded"
+    assert alone.payments.retention.payments_max, "the leader has adopted the active level"
     assert alone.decide(commit(attempt(order=3))).done
     alone.journal.close()

@@ -8,7 +8,7 @@ import pytest
 from benchmarks.memory.orders import Orders
 from deploy.compose_file import read_compose
 from order_queue.config import QueueConfig
-from order_queue.shop import memory, snapshot_format
+from order_queue.shop import log_format, memory, snapshot_format
 from order_queue.shop.capacity import capacity_problem
 from order_queue.shop.commands import Bounds, ClosePeriod
 from order_queue.shop.completed import record_pages
@@ -32,6 +32,7 @@ PENDING = 120
 def large_snapshot() -> bytes:
     queue = MemoryQueue()
     queue.commit(words.rejection(1), words.mark_recorded(1), words.evict(1))
+    queue.consensus.apply(log_format.activation(16))
     orders = Orders(NO_BOUNDS)
     commands = [orders.enqueue() for _ in range(COMPLETED + PENDING)]
     queue.commit(*commands, words.complete(*map(orders.approval, commands[:COMPLETED])))
@@ -96,6 +97,14 @@ def test_a_large_state_is_captured_whole_and_unaffected_by_later_commands(large_
     assert paged[0] == 16, "release 1.0 must refuse it as too new"
     with pytest.raises(FormatTooNewError):
         restored(bytes([snapshot_format.SNAPSHOT.version + 1]) + paged[1:])
+
+
+def test_below_level_16_a_large_state_is_paged_only_if_release_1_1_paged_it(large_snapshot: bytes) -> None:
+    machine = restored(large_snapshot)
+    machine.format = 15
+    assert capture(machine)()[0] == 15
+    from_release = machine._captured().encode_paged()
+    assert capture(restored(from_release))() == from_release
 
 
 def test_a_small_state_is_captured_for_earlier_releases() -> None:

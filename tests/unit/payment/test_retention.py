@@ -1,6 +1,5 @@
 """A payment cluster keeps only its latest payments."""
 
-import asyncio
 import contextlib
 from collections.abc import Iterator
 from types import SimpleNamespace
@@ -9,7 +8,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from payment import peers, replicated_payments
+from payment import level_follower
 from payment.commits import Commit, Commits
 from payment.payment_machine import Decide, LimitPayments, PaymentMachine, RefundPayment, Restore
 from payment.replicated_payments import ReplicatedPayments
@@ -18,12 +17,10 @@ from payment.servicer import PaymentServicer
 from tests.unit.payment.local_payment import GATEWAY
 from tests.unit.payment.machine_commands import SIMULATED, apply, prepare
 from tests.unit.two_phase_commit_participant.builders import attempt, commit, order_id, transaction
-from utils.pb.payment_pb2 import GetFormatResponse
+from utils.pb.upgrade_pb2 import GetActiveLevelResponse
 from utils.pb.witness_pb2 import GetMarksRequest
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unavailable, Unimplemented
 from utils.two_phase_commit.messages import Compensation, VoteKind
-
-UPGRADED = GetFormatResponse(command_version=3)
 
 
 class Leader:
@@ -119,30 +116,16 @@ async def test_a_witness_that_keeps_asking_for_an_evicted_payment_causes_one_reb
         assert start_rebuild.call_count == rebuilds
 
 
-async def test_only_the_limit_needs_upgraded_peers(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
-    can_read = AsyncMock(side_effect=[False, True])
-    monkeypatch.setattr(peers, "can_read", can_read)
-    monkeypatch.setattr(replicated_payments, "_UPGRADE_POLL_S", 0)
+async def test_the_limit_waits_for_its_format_level(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
+    too_early = [Unavailable("down"), Unimplemented("release 1.0"), PermissionDenied("release 1.0 with mutual TLS")]
+    levels = [GetActiveLevelResponse(active_level=level) for level in (15, 16, 16)]
+    ask = AsyncMock(side_effect=[*too_early, *levels, EOFError])
+    monkeypatch.setattr(level_follower, "UpgradeRelayServiceStub", lambda _: SimpleNamespace(GetActiveLevel=ask))
+    monkeypatch.setattr(level_follower, "POLL_S", 0)
+    monkeypatch.setattr(level_follower, "_RETRY_S", 0)
     await leader.participant.prepare([transaction(attempt())], 0)
-    await asyncio.wait_for(leader.participant.limit_payments(), 60)
-    assert can_read.call_count == 2
+    with pytest.raises(EOFError):
+        await leader.participant.follow_level(Mock())
+    assert [call.args[0].written_level for call in ask.call_args_list] == [15] * 5 + [16] * 2
     assert leader.versions == [2, 3]
     assert leader.machine.retention.payments_max == PAYMENTS_MAX
-
-
-@pytest.mark.parametrize(
-    ("others", "expected"),
-    [
-        ([UPGRADED, Unavailable("down")], True),
-        ([Unavailable("down"), Unavailable("down")], False),
-        ([UPGRADED, Unimplemented("release 1.0")], False),
-        ([UPGRADED, PermissionDenied("release 1.0 with mutual TLS")], False),
-    ],
-)
-async def test_the_peers_are_upgraded_if_a_majority_is_and_the_rest_is_down(
-    others: list[object], expected: bool, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    stub = SimpleNamespace(GetFormat=AsyncMock(side_effect=[UPGRADED, *others]))
-    monkeypatch.setattr(peers.payment_pb2_grpc, "PaymentPeerServiceStub", lambda _: stub)
-    monkeypatch.setattr("utils.cluster.node_status.Channel", lambda *_: AsyncMock())
-    assert await peers.can_read(["first", "second", "third"], 3) is expected

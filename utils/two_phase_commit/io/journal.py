@@ -59,15 +59,20 @@ class Journal:
     """An SQLite database that this process locks exclusively. Committed transactions survive a power failure."""
 
     def __init__(
-        self, path: Path, schema: Sequence[str], functions: Mapping[str, Function] = MappingProxyType({})
+        self,
+        path: Path,
+        schema: Sequence[str],
+        functions: Mapping[str, Function] = MappingProxyType({}),
+        version: int | None = None,
     ) -> None:
         """`schema` has one migration script per format version.
 
-        `functions` are the SQL functions that the scripts call.
+        `functions` are the SQL functions that the scripts call. With a `version`, later scripts wait for `migrate`.
 
         Raises JournalDamagedError, FormatTooNewError, or sqlite3.OperationalError if the file is locked.
         """
         self._path, self._schema = path, schema
+        self._opening_scripts = schema[:version]
         path.parent.mkdir(parents=True, exist_ok=True)
         self.database = sqlite3.connect(path, isolation_level=None, check_same_thread=False, timeout=0)
         try:
@@ -113,6 +118,19 @@ class Journal:
             loaded.backup(self.database)
         self._upgrade()
 
+    @property
+    def version(self) -> int:
+        return self._readable_version(self.database)
+
+    def migrate(self, version: int) -> None:
+        """Runs the missing scripts up to `version`. Call it inside a transaction."""
+        current = self.version
+        for number, script in enumerate(self._schema[current:version], current + 1):
+            # `executescript` would commit the caller's transaction.
+            for statement in _statements(script):
+                self.database.execute(statement)
+            self.database.execute(f"PRAGMA user_version = {number}")
+
     def close(self) -> None:
         self.database.close()
 
@@ -124,11 +142,20 @@ class Journal:
 
     def _upgrade(self) -> None:
         version = self._readable_version(self.database)
-        for number, script in enumerate(self._schema[version:], version + 1):
+        for number, script in enumerate(self._opening_scripts[version:], version + 1):
             self.database.executescript(f"BEGIN; {script} PRAGMA user_version = {number}; COMMIT;")
         if version == 0 and self._path != IN_MEMORY:
             # SQLite fsyncs the directory when it creates its write-ahead log, but not for a new database file.
             sync_directory(self._path.parent)
+
+
+def _statements(script: str) -> Iterator[str]:
+    statement = ""
+    for piece in script.split(";"):
+        statement += f"{piece};"
+        if sqlite3.complete_statement(statement):
+            yield statement
+            statement = ""
 
 
 class StoredRecords(Generic[Work]):

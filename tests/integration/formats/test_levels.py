@@ -1,0 +1,62 @@
+"""No format changes without a format level."""
+
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+import pytest
+
+from bookstore.back_office import store
+from bookstore.backup import archive
+from db_node import database_machine
+from order_queue.shop import log_format
+from payment import payment_machine, payments
+from shop_rules import changes
+from shop_rules.catalogue import details
+from shop_rules.settings.schema import SETTINGS_VERSION
+from tests.integration.formats.written import STEPS
+from utils.cluster.upgrades import require_active
+from utils.etcd import layout
+from utils.pb.upgrade_pb2 import GetActiveLevelResponse
+from utils.raft.io import log_file, snapshot_file
+from utils.rpc.errors import FailedPrecondition, Unimplemented
+from utils.storage.format_levels import LEVELS, NEWEST_LEVEL, Stored, version_at
+from utils.two_phase_commit import decision_log
+
+
+def test_the_newest_level_has_the_version_of_every_format() -> None:
+    assert {stored: version_at(NEWEST_LEVEL, stored) for stored in Stored} == {
+        Stored.RAFT_LOG: log_file.VERSION,
+        Stored.RAFT_SNAPSHOT: snapshot_file.VERSION,
+        Stored.ETCD_LAYOUT: layout.VERSION,
+        Stored.DATABASE_COMMANDS: database_machine.COMMAND.version,
+        Stored.DATABASE_SNAPSHOT: database_machine.SNAPSHOT.version,
+        Stored.DECISION_LOG: max(decision_log.COMMANDS.version, decision_log.SNAPSHOT.version),
+        Stored.PAYMENT_JOURNAL: len(payments.SCHEMA),
+        Stored.PAYMENT_COMMANDS: payment_machine.COMMAND.version,
+        Stored.PAYMENT_SNAPSHOT: payment_machine.SNAPSHOT.version,
+        Stored.ORDER_RECORDS: len(STEPS["order_records"]),
+        Stored.BOOKS: len(STEPS["books"]),
+        Stored.COVERS: len(STEPS["covers"]),
+        Stored.BOOK_DETAILS: details.VERSION,
+        Stored.SETTINGS: SETTINGS_VERSION,
+        Stored.BACKUP: archive.VERSION,
+        Stored.BACK_OFFICE: store.FORMAT_VERSION,
+    }
+    assert max(*log_format._ORDER_FIELDS_SINCE.values(), *(kind.since for kind in changes.KINDS)) <= NEWEST_LEVEL
+
+
+def test_a_later_level_raises_only_formats_whose_writers_wait_for_it() -> None:
+    waiting = {Stored.SETTINGS}
+    raised = {stored for level, versions in LEVELS.items() if level > 16 for stored in versions}
+    assert raised <= waiting, "make the writer wait for its level (docs/reference/formats.md), and then list it here"
+
+
+async def test_a_version_of_a_new_level_is_refused_until_that_level_is_active(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(LEVELS, 99, {Stored.SETTINGS: 50})
+    responses = [Unimplemented("release 1.1"), *(GetActiveLevelResponse(active_level=level) for level in (16, 99))]
+    queue = SimpleNamespace(GetActiveLevel=AsyncMock(side_effect=responses))
+    await require_active(queue, Stored.SETTINGS, 5)
+    for _ in range(2):
+        with pytest.raises(FailedPrecondition, match="bookstore upgrade finish"):
+            await require_active(queue, Stored.SETTINGS, 50)
+    await require_active(queue, Stored.SETTINGS, 50)
