@@ -26,21 +26,34 @@ from shop_rules.billing.bill_steps import Step, StepKind, next_step
 from shop_rules.changes.outbox import FinishMail
 from shop_rules.record.mail import MailState
 from shop_rules.record.order_record import OrderRecord, OrderState
-from utils.cluster.topology import NODE_PREFIXES, PARTICIPANTS
+from utils.cluster.topology import NODE_PREFIXES, PARTICIPANTS, PAYMENT
 from utils.db_client.keys import OFFICE_TOKENS_PREFIX
-from utils.identity.permissions import DB_NODE, ORDER_QUEUE
+from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.raft.core.founding import FOUNDING_ID_MAX
 from utils.raft.core.messages import LogBase, RaftSnapshot
 from utils.raft.core.ready import HardState
 from utils.raft.io.log_file import StorageFullError
 from utils.raft.io.storage import FileStorage
 from utils.storage.durable_files import create_file, sync_directory
+from utils.storage.format_levels import NEWEST_LEVEL, Stored, version_at
 from utils.storage.formats import FormatTooNewError
 from utils.two_phase_commit.decision_log import DecisionLog
 
 # An order's number is its index in the queue's log. Customers still have the numbers of the orders that are newer than
 # the backup, and may quote one in a bank transfer. The restored log skips this many indexes, so that none is reused.
 SKIPPED_INDEXES: Final = 100_000
+_HEADER_BYTES: Final = 100
+_SQLITE_USER_VERSION: Final = slice(60, 64)
+# By the name of a backup's part. The queue's version is the shop's level, so it also covers settings and book details.
+_NEWEST_VERSIONS: Final = {
+    ORDER_QUEUE: NEWEST_LEVEL,
+    DB_NODE: version_at(NEWEST_LEVEL, Stored.DATABASE_SNAPSHOT),
+    ORDER_EXECUTOR: version_at(NEWEST_LEVEL, Stored.DECISION_LOG),
+    PAYMENT: version_at(NEWEST_LEVEL, Stored.PAYMENT_JOURNAL),
+    BACK_OFFICE: version_at(NEWEST_LEVEL, Stored.BACK_OFFICE),
+    "order_records": version_at(NEWEST_LEVEL, Stored.ORDER_RECORDS),
+    "covers": version_at(NEWEST_LEVEL, Stored.COVERS),
+}
 
 
 @dataclass
@@ -58,16 +71,27 @@ class Restored:
 def verify(path: Path, identities: Sequence[Any] = ()) -> archive.Manifest:
     """Reads the whole archive, and changes nothing. Raises InvalidInputError or OSError."""
     with archive.reading(path, identities) as (manifest, parts):
-        names = {name for name, _ in parts}
+        headers = {name: next(pieces, b"")[:_HEADER_BYTES] for name, pieces in parts}
     is_expected = (
         manifest.clusters.keys() == NODE_PREFIXES.keys()
         and manifest.journals.keys() <= PARTICIPANTS.keys()
         and all(name == Path(name).name and name.endswith(".sqlite") for name in manifest.journals.values())
-        and names - {BACK_OFFICE, *manifest.tables} == {*KEYS, *manifest.clusters, *manifest.journals}
+        and headers.keys() - {BACK_OFFICE, *manifest.tables} == {*KEYS, *manifest.clusters, *manifest.journals}
     )
     if not is_expected:
         raise InvalidInputError(f"{path} does not have the parts that this program needs")
+    for name, header in headers.items():
+        version = manifest.tables[name].schema_version if name in manifest.tables else _version_in(header)
+        if name in _NEWEST_VERSIONS and version > _NEWEST_VERSIONS[name]:
+            raise InvalidInputError(f"{path} has {name} of format {version}: use a later version")
     return manifest
+
+
+def _version_in(header: bytes) -> int:
+    """Takes the start of an SQLite file or of a snapshot."""
+    if header.startswith(b"SQLite format 3\0"):
+        return int.from_bytes(header[_SQLITE_USER_VERSION])
+    return int.from_bytes(header[:1])
 
 
 def read_keys(path: Path, identities: Sequence[Any] = ()) -> dict[str, bytes]:
@@ -214,6 +238,8 @@ def restored_queue(state: bytes, index: int, restored: Restored) -> tuple[bytes,
     # A counter would repeat if the same backup were restored twice, so the series is named after the time.
     machine.ledger.series = f"{datetime.now(UTC):%y%m%d%H%M%S}"
     index = _drop_waiting_mail(machine, index, restored)
+    # The new clusters have founding ids, which release 1.0 cannot read. An earlier release restores the backup itself.
+    machine.apply(index + 1, log_format.activation(NEWEST_LEVEL))
     encode = machine.capture()
     return encode(), index + SKIPPED_INDEXES
 
