@@ -17,6 +17,7 @@ import signal
 import sys
 import threading
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
@@ -117,6 +118,27 @@ def _back_up(data_directory: Path, arguments: argparse.Namespace) -> None:
         find_source = functools.partial(_source_of_schedule, data_directory, arguments)
         job = Job(path, bool(arguments.keep), find_source, functools.partial(_write, path, arguments))
         Schedule(job, arguments.every, arguments.when or "always").run()
+
+
+def before_upgrade(data_directory: Path, file: Path | None, encrypt_to: str | None) -> None:
+    """Writes a backup, by default under a name that no schedule removes. Raises ShopError, ConfigError or OSError."""
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    file = file or _backup_folder(data_directory) / f"before-upgrade-{datetime.now(UTC):%Y%m%dT%H%M%SZ}.backup"
+    if file.is_dir() or not file.parent.is_dir():
+        raise InvalidInputError(f"{file} is not a file in an existing directory")
+    arguments = argparse.Namespace(file=file, encrypt_to=encrypt_to, every=None, keep=None)
+    _back_up_once(file.absolute(), arguments, _source(data_directory, arguments), is_watched=True)
+
+
+def _backup_folder(data_directory: Path) -> Path:
+    if is_remote():
+        # The containers that make backups work in that folder.
+        return Path.cwd()
+    if named := backups.read_remembered(data_directory).get("BACKUP_DIR"):
+        return Path(named)
+    folder = backups.default_folder(data_directory)
+    folder.mkdir(mode=0o700, exist_ok=True)
+    return folder
 
 
 def _back_up_once(path: Path, arguments: argparse.Namespace, source: create.Source, *, is_watched: bool) -> None:

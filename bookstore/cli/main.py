@@ -34,6 +34,7 @@ COMMANDS: Final = {
     "backup": ("backup", "write the running shop into one file"),
     "backup-key": ("backup", "make a key for encrypted backups"),
     "restore": ("backup", "make a new shop from a backup"),
+    "upgrade": ("upgrade", "finish an upgrade, after which the previous release cannot return"),
 }
 
 

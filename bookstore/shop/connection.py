@@ -28,6 +28,7 @@ from utils.pb import (
     outbox_pb2_grpc,
     payment_pb2_grpc,
     refund_pb2_grpc,
+    upgrade_pb2_grpc,
     witness_pb2,
     witness_pb2_grpc,
 )
@@ -136,6 +137,7 @@ class Shop:
         self.bills = _stub(billing_pb2_grpc.BillServiceStub, queue, "queue_nodes")
         self.archive = _stub(archive_pb2_grpc.ArchiveServiceStub, queue, "queue_nodes")
         self.outbox = _stub(outbox_pb2_grpc.OutboxServiceStub, queue, "queue_nodes")
+        self.upgrades = _stub(upgrade_pb2_grpc.UpgradeServiceStub, queue, "queue_nodes")
         self.cross_check = _stub(witness_pb2_grpc.CrossCheckServiceStub, queue, "queue_nodes")
 
         payment_nodes = split_addresses(payment_node)

@@ -27,10 +27,12 @@ from bookstore.shop.settings_file.writing import Difference, differences, export
 from bookstore.shop.shop_book import ShopBook
 from shop_rules.settings import stored
 from shop_rules.settings.schema import EVERYWHERE, ShopSettings
+from utils.cluster.upgrades import require_active
 from utils.db_client import keys
 from utils.db_client.client import Operation
 from utils.i18n.translation import ENGLISH, LANGUAGES
 from utils.pb.billing_pb2 import SetLiveRequest
+from utils.storage.format_levels import Stored
 
 __all__ = [
     "SettingsPreview", "apply_settings", "check_settings", "export_settings", "preview_settings", "read_file",
@@ -131,6 +133,7 @@ def apply_settings(shop: Shop, preview: SettingsPreview, *, keep_prices: bool = 
     check_settings(preview, keep_prices=keep_prices)
     # Raise NotConfiguredError before anything is written.
     _ = shop.bills.SetLive
+    shop.run(require_active, shop.upgrades, Stored.SETTINGS, preview.after.format_version)
     conflict = storage.ConflictError("another command changed the settings or the catalogue at the same time")
     if preview.after.is_live:
         # Test orders remain test orders, so do not go live for a preview that is already outdated.

@@ -21,6 +21,7 @@ from utils.domain.order import QueuedOrder, Reason
 from utils.domain.order_result import OrderResult
 from utils.pb import order_queue_pb2
 from utils.pb.order_queue_pb2_grpc import add_OrderQueueServiceServicer_to_server
+from utils.pb.upgrade_pb2 import GetActiveLevelResponse
 from utils.rpc.server import RpcServer
 
 NO_BOUNDS = commands.Bounds(pending_max=10**9, unrecorded_max=10**9)
@@ -50,6 +51,11 @@ def name_of(method: str, request: Any) -> str:
     return type(validation.change(request.change)).__name__ if method == "ChangeOrder" else method
 
 
+class _FinishedUpgrade:
+    async def GetActiveLevel(self, request: object, context: object) -> GetActiveLevelResponse:
+        return GetActiveLevelResponse(active_level=log_format.VERSION)
+
+
 class MemoryQueue:
     """One queue node that is the leader. It is also a channel, so a generated stub or a real client can call it.
 
@@ -70,6 +76,7 @@ class MemoryQueue:
             rpcs.ReleasedCustomerServicer(self.replica),
             rpcs.ReleasedFulfilmentServicer(self.replica),
             rpcs.ReleasedRefundServicer(self.replica),
+            _FinishedUpgrade(),
         )
 
     async def call(self, method: str, request: Any, timeout_s: float = 30.0) -> Any:

@@ -10,17 +10,20 @@ from bookstore.shop.checks import clusters, dates, links, witnesses
 from bookstore.shop.checks.clusters import FormatCommand, plain_command
 from shop_rules.record.order_number import order_number
 from utils.cluster.node_status import ask_each
+from utils.cluster.upgrades import active_level
 from utils.pb.introspection_pb2 import GetCountersRequest, GetCountersResponse
 from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
 from utils.pb.order_executor_pb2 import GetExecutorStatusRequest, GetExecutorStatusResponse
 from utils.pb.order_executor_pb2_grpc import OrderExecutorServiceStub
 from utils.pb.order_queue_pb2 import GetOrderRequest, ListPendingOrdersRequest
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
+from utils.pb.upgrade_pb2_grpc import UpgradeServiceStub
 from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
 from utils.rpc.channel import StubChannel
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.rpc.transport import Credentials
+from utils.storage.format_levels import NEWEST_LEVEL
 from utils.witnesses import POSTGRES
 
 # An order normally completes within a second, and within seconds during a failover.
@@ -54,6 +57,7 @@ async def advise(
             channel = await stack.enter_async_context(contextlib.aclosing(ClusterChannel(queue, credentials)))
             checks += [
                 _about_witnesses(channel, command),
+                _about_upgrade(channel, command),
                 _about_capacity(channel),
                 _about_pending_orders(channel),
                 _about_dates(channel, command),
@@ -99,6 +103,17 @@ async def _about_witnesses(channel: StubChannel, command: FormatCommand) -> list
         )
         return [Advice(text)]
     return [Advice(text, needs_owner=True) for text in witnesses.losses(verdict, command)]
+
+
+async def _about_upgrade(channel: StubChannel, command: FormatCommand) -> list[Advice]:
+    try:
+        level = await active_level(UpgradeServiceStub(channel), timeout_s=TIMEOUT_S)
+    except ServiceError:
+        return []
+    if level is not None and level >= NEWEST_LEVEL:
+        return []
+    finish = command("upgrade", "finish")
+    return [Advice(f"The upgrade is not finished. Once every process runs this release and works, run `{finish}`.")]
 
 
 async def _about_capacity(channel: StubChannel) -> list[Advice]:

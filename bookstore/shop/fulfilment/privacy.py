@@ -14,6 +14,7 @@ from shop_rules.orders.order_lists import TO_ERASE_AGAIN
 from shop_rules.record.bill import BillState
 from shop_rules.record.order_record import OrderRecord
 from utils.domain import spelling
+from utils.storage.format_levels import FINISH_COMMAND
 from utils.verification.phones import phone_of
 
 # Why each kind of open bill needs the customer's data, and what closes it.
@@ -99,6 +100,8 @@ def _require_one_customer(customers: CustomerData, records: list[OrderRecord], c
 def _explained(record: OrderRecord, error: RefusedError) -> RefusedError:
     """Returns the queue's refusal with its specific cause, and with what the owner can do about it."""
     obstacle = _obstacle_to_erasure(record)
+    if FINISH_COMMAND in str(error):
+        obstacle = "has a discount code that the previous release cannot erase", f"Run `{FINISH_COMMAND}`"
     if obstacle is None:
         return RefusedError(f"{error}: nothing was erased. Ship or refund it", code=error.code)
     state, advice = obstacle

@@ -92,6 +92,8 @@ class Shop:
         assert self._run_upgrade(say) == 0, "the upgrade failed"
         pods = [pod for pod in self._cluster.items("pods") if "deletionTimestamp" not in pod["metadata"]]
         assert {pod["spec"]["containers"][0]["image"].rpartition(":")[2] for pod in pods} == {_CHECKOUT}
+        finished = self.command("upgrade", "finish", workload="backups")
+        assert "The upgrade is finished" in finished, finished
 
     def replace_machine(self, worker: str) -> None:
         """Performs the only manual steps of a run, after `worker` has died for good."""
@@ -111,7 +113,8 @@ class Shop:
         """Takes a backup off the cluster, deletes the whole shop, and restores it."""
         backup = STATE / "shop.backup"
         (pod,) = self.placement()["backups"]
-        assert ".backup" in self._kubectl("exec", pod, "--", "ls"), "the schedule has written no backup"
+        files = [name for name in self._kubectl("exec", pod, "--", "ls").split() if "before-upgrade" not in name]
+        assert any(".backup" in name for name in files), "the schedule has written no backup"
         self.command("backup", backup.name, workload="backups")
         self._kubectl("cp", f"{pod}:/backups/{backup.name}", backup)
         self._kubectl("delete", "namespace", "bookstore")
