@@ -2,6 +2,7 @@
 
 python -m tests.faults.system --seed 7                            replay one seed, and print its events
 python -m tests.faults.system --seeds 500                         run 500 seeds of random faults
+python -m tests.faults.system --seeds 50 --release 1.0            upgrade from that release and back, at random
 python -m tests.faults.system --table                             run the table of lasting faults
 python -m tests.faults.system --table 'raft/disk/*' --list        name some of its cells
 python -m tests.faults.system --cell raft/disk/db_node.all/slow   replay one cell, and print its events
@@ -16,6 +17,7 @@ import traceback
 
 from tests.faults.system.campaign import PROGRAM, Job, run_all
 from tests.faults.system.table import CELLS
+from tests.faults.system.world.releases import EARLIER
 
 
 def main() -> int:
@@ -26,6 +28,7 @@ def main() -> int:
     parser.add_argument("--table", nargs="*", metavar="PATTERN", help="run all cells, or those that match")
     parser.add_argument("--list", action="store_true", help="only print the names of the cells")
     parser.add_argument("--cell", default="", help="the cell to replay")
+    parser.add_argument("--release", default="", choices=EARLIER, help="run this release beside the checkout")
     parser.add_argument("--workers", type=int, help="the number of processes (default: one for each core)")
     arguments = parser.parse_args()
     if arguments.cell and arguments.cell not in CELLS:
@@ -40,10 +43,13 @@ def main() -> int:
         return 0
     seed = secrets.randbelow(2**40) if arguments.new_base else arguments.seed
     jobs = [Job(seed, cell) for cell in cells] if arguments.table is not None else []
-    jobs += [Job(seed + number) for number in range(arguments.seeds)]
+    jobs += [Job(seed + number, release=arguments.release) for number in range(arguments.seeds)]
+    if arguments.release:
+        # Forked workers share this extraction, and would not remove their own.
+        EARLIER[arguments.release].module("utils")
     # The collections between runs need not scan the imported modules.
     gc.freeze()
-    has_passed = run_all(jobs, arguments.workers) if jobs else _replay(Job(seed, arguments.cell))
+    has_passed = run_all(jobs, arguments.workers) if jobs else _replay(Job(seed, arguments.cell, arguments.release))
     return 0 if has_passed else 1
 
 

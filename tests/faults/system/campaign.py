@@ -5,9 +5,10 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from tests.faults.system import seeds
+from tests.faults.system import seeds, upgrades
 from tests.faults.system.run import Report, run
 from tests.faults.system.table import CELLS
+from tests.faults.system.world.releases import EARLIER
 
 PROGRAM: Final = "python -m tests.faults.system"
 _PROGRESS_EVERY_S: Final = 30.0
@@ -17,14 +18,20 @@ class Job(NamedTuple):
     seed: int
     # Without a cell, the seed also chooses the faults.
     cell: str = ""
+    # The earlier release that runs beside this checkout, if any.
+    release: str = ""
 
     @property
     def command(self) -> str:
+        if self.release:
+            return f"{PROGRAM} --seed {self.seed} --release {self.release}"
         return f"{PROGRAM} --seed {self.seed}" + (f" --cell {self.cell}" if self.cell else "")
 
     def run(self) -> Report:
         if self.cell:
             return run(CELLS[self.cell].play, CELLS[self.cell].setup, self.seed)
+        if self.release:
+            return run(*upgrades.plan(self.seed, EARLIER[self.release]), self.seed)
         return run(*seeds.plan(self.seed), self.seed)
 
 

@@ -78,9 +78,12 @@ class Customers:
         if self._visits:
             await asyncio.wait(self._visits)
 
-    async def buy(self, basket: dict[str, int] | None = None, *, card: str = BRAND_TEST_APPROVED) -> Order:
+    async def buy(
+        self, basket: dict[str, int] | None = None, *, card: str = BRAND_TEST_APPROVED, discount_code: str = ""
+    ) -> Order:
         """Places one order, and returns it once it is approved or rejected."""
         order = Order(self._request(basket or {"plenty": 1}, card), self._system.now_s)
+        order.request.order.discount_code = discount_code
         self.orders.append(order)
         record = await self.submit(order)
         while record.state == pb.OrderRecord.STATE_PENDING:

@@ -74,9 +74,10 @@ def _play(scenario: Scenario, shop: Shop) -> None:
     task = shop.terminal.spawn(open_and_play())
     shop.loop.run(task, _LIMIT_S)
     task.result()
+    call_errors = tuple(release.own(kind) for release in shop.releases for kind in (ServiceError, RaftError))
     for error in shop.loop.unhandled_errors():
         # A call may fail after its caller has given up or died.
-        if not isinstance(error, ServiceError | RaftError):
+        if not isinstance(error, call_errors):
             raise AssertionError(f"a task failed unnoticed: {error!r}\n{''.join(traceback.format_exception(error))}")  # noqa: TRY004
 
 

@@ -43,7 +43,8 @@ class Host:
         self.holds = 0
         self.network = network
         self.events = events
-        self._main = main
+        # The next process runs this function.
+        self.main = main
         self._loop = network.loop
         network.add_host(name)
 
@@ -112,7 +113,7 @@ class Host:
 
     async def _run(self, process: HostProcess) -> None:
         try:
-            await self._main(process.stopping)
+            await self.main(process.stopping)
         except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 a real process would end too
             self.events.add(self.name, "CRASHES", error=repr(error))
             is_from_disk = self.disk.has_failed and isinstance(error, _DISK_ERRORS)

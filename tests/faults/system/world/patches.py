@@ -19,6 +19,7 @@ from tests.faults.simulation.loop import ProcessEnded
 from tests.faults.system.world.disk import JournalConnection
 from tests.faults.system.world.grpc_aio import Grpc
 from tests.faults.system.world.loop import current_process
+from tests.faults.system.world.releases import Release
 from tests.faults.system.world.system import PROGRAMS, System
 from utils import config, portability
 from utils.observe import logging, metrics
@@ -35,10 +36,11 @@ _FILE_SIZES: Final = {"space_bytes": 4_096, "file_bytes_max": 65_536}
 def install(system: System, patch: pytest.MonkeyPatch) -> None:
     _replace_time_and_chance(system, patch)
     _replace_network(system, patch)
-    _replace_disks(patch)
-    _replace_processes(system, patch)
-    _observe_leaders(patch)
-    system.postgres.install(patch)
+    for release in system.releases:
+        _replace_disks(patch, release)
+        _replace_processes(system, patch, release)
+        _observe_leaders(patch, release)
+        system.postgres.install(patch, release)
 
 
 def _replace_time_and_chance(system: System, patch: pytest.MonkeyPatch) -> None:
@@ -51,7 +53,8 @@ def _replace_time_and_chance(system: System, patch: pytest.MonkeyPatch) -> None:
         _replace_in_this_thread(patch, random, name, getattr(rng, name))
     _replace_in_this_thread(patch, secrets, "token_bytes", rng.randbytes)
     _replace_in_this_thread(patch, secrets, "randbits", rng.getrandbits)
-    _replace_default(patch, RaftNode.__init__, "random_ticks", rng.randint)
+    for release in system.releases:
+        _replace_default(patch, release.own(RaftNode).__init__, "random_ticks", rng.randint)
 
 
 def _replace_network(system: System, patch: pytest.MonkeyPatch) -> None:
@@ -70,23 +73,23 @@ def _replace_network(system: System, patch: pytest.MonkeyPatch) -> None:
     patch.setattr(system.loop, "getaddrinfo", network.getaddrinfo, raising=False)
 
 
-def _replace_disks(patch: pytest.MonkeyPatch) -> None:
+def _replace_disks(patch: pytest.MonkeyPatch, release: Release) -> None:
     def open_journal(path: Path, **options: Any) -> sqlite3.Connection:
         if path == IN_MEMORY:
             return sqlite3.Connection(path, **options)
         return JournalConnection(current_process().disk, path, **options)
 
     _replace_in_this_thread(patch, sqlite3, "connect", open_journal)
-    _replace_in_this_thread(patch, portability, "sync", _nothing)
-    patch.setattr(storage, "OsFiles", lambda: current_process().disk.files)
+    _replace_in_this_thread(patch, release.own(portability), "sync", _nothing)
+    patch.setattr(release.own(storage), "OsFiles", lambda: current_process().disk.files)
     for name, size in _FILE_SIZES.items():
-        _replace_default(patch, storage.FileStorage.__init__, name, size)
+        _replace_default(patch, release.own(storage).FileStorage.__init__, name, size)
     # The loop runs an executor's calls itself.
-    patch.setattr(DiskThread, "__init__", _nothing)
-    patch.setattr(DiskThread, "shutdown", _nothing)
+    patch.setattr(release.own(DiskThread), "__init__", _nothing)
+    patch.setattr(release.own(DiskThread), "shutdown", _nothing)
 
 
-def _replace_processes(system: System, patch: pytest.MonkeyPatch) -> None:
+def _replace_processes(system: System, patch: pytest.MonkeyPatch, release: Release) -> None:
     class SimulatedOs:
         @property
         def environ(self) -> dict[str, str]:
@@ -96,18 +99,18 @@ def _replace_processes(system: System, patch: pytest.MonkeyPatch) -> None:
             system.hosts[current_process().name].exit(status)
             raise ProcessEnded
 
-    patch.setattr(config, "os", SimulatedOs())
-    patch.setattr(failure, "os", SimulatedOs())
+    patch.setattr(release.own(config), "os", SimulatedOs())
+    patch.setattr(release.own(failure), "os", SimulatedOs())
     # A gauge would outlive its simulated process.
-    patch.setattr(metrics, "watch", _nothing)
-    patch.setattr(metrics, "watch_all", _nothing)
+    patch.setattr(release.own(metrics), "watch", _nothing)
+    patch.setattr(release.own(metrics), "watch_all", _nothing)
     for program in PROGRAMS.values():
-        patch.setattr(program, "configure_logging", _nothing)
+        patch.setattr(release.own(program), "configure_logging", _nothing)
     for level in ("debug", "info", "warning", "error", "critical", "exception"):
-        patch.setattr(logging._Logger, level, system.events.log_method(level), raising=False)
+        patch.setattr(release.own(logging)._Logger, level, system.events.log_method(level), raising=False)
 
 
-def _observe_leaders(patch: pytest.MonkeyPatch) -> None:
+def _observe_leaders(patch: pytest.MonkeyPatch, release: Release) -> None:
     """Lets a fault aim at a leader without a request, which another fault could block."""
 
     def observe(member_type: Any, leading_term: Callable[[Any], int]) -> None:
@@ -119,8 +122,8 @@ def _observe_leaders(patch: pytest.MonkeyPatch) -> None:
 
         patch.setattr(member_type, "start", observed_start)
 
-    observe(RaftNode, lambda status: status.term if status.ready else 0)
-    observe(BullyElection, lambda status: status.epoch if status.ready else 0)
+    observe(release.own(RaftNode), lambda status: status.term if status.ready else 0)
+    observe(release.own(BullyElection), lambda status: status.epoch if status.ready else 0)
 
 
 def _replace_in_this_thread(patch: pytest.MonkeyPatch, module: object, name: str, fake: Callable[..., Any]) -> None:

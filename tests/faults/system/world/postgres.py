@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
@@ -14,6 +15,7 @@ from shop_rules.orders.order_filter import OrderFilter
 from shop_rules.record.order_record import OrderRecord
 from tests.faults.system.world.loop import current_process
 from tests.faults.system.world.network import Network
+from tests.faults.system.world.releases import CURRENT, Release
 from utils.pb.witness_pb2 import KnownOrder, Marks
 
 POSTGRES: Final = "PostgreSQL"
@@ -101,23 +103,23 @@ class Postgres:
     def lose_data(self) -> None:
         self.tables = Tables(int(self.tables.incarnation()) + 1)
 
-    def install(self, patch: pytest.MonkeyPatch) -> None:
+    def install(self, patch: pytest.MonkeyPatch, release: Release) -> None:
         queries = [name for name in vars(Tables) if not name.startswith("_")]
         for name in queries:
             store = next(store for store in (RecordStore, ArchiveStore, MarksStore) if hasattr(store, name))
-            patch.setattr(store, name, self._query(name))
-        patch.setattr(RecordStore, "_cursor", _refuse_sql)
+            patch.setattr(release.own(store), name, self._query(name, release))
+        patch.setattr(release.own(RecordStore), "_cursor", _refuse_sql)
 
-    def _query(self, name: str) -> Callable[..., Any]:
+    def _query(self, name: str, release: Release) -> Callable[..., Any]:
         async def query(store: RecordStore, *arguments: Any) -> Any:
             if name == "write" and store._before_write is not None:
                 await store._before_write()
             async with asyncio.timeout(TIMEOUT_S), store._lock:
                 await self._travel()
                 store.server = self.tables.incarnation()
-                result = getattr(self.tables, name)(*arguments)
+                result = getattr(self.tables, name)(*_converted(arguments, CURRENT))
                 await self._travel()
-            return result
+            return _converted(result, release)
 
         return query
 
@@ -128,6 +130,18 @@ class Postgres:
             await asyncio.sleep(_RETRANSMISSION_S)
         if self._network.is_reset(client, POSTGRES):
             raise ConnectionError("the connection to PostgreSQL failed")
+
+
+def _converted(value: Any, release: Release) -> Any:
+    """The tables hold objects instead of rows, and each release needs them in its own classes."""
+    if type(value) in (list, tuple):
+        return [_converted(each, release) for each in value]
+    match type(value).__name__:
+        case "OrderRecord" if not isinstance(value, release.own(OrderRecord)):
+            return msgspec.msgpack.decode(msgspec.msgpack.encode(value), type=release.own(OrderRecord))
+        case "Marks":
+            return release.own(Marks).FromString(value.SerializeToString())
+    return value
 
 
 def _last_index(record: OrderRecord) -> int:

@@ -17,6 +17,7 @@ from tests.faults.system.world.host import PORT, Host, Main, address_of
 from tests.faults.system.world.loop import SystemLoop
 from tests.faults.system.world.network import Network
 from tests.faults.system.world.postgres import Postgres
+from tests.faults.system.world.releases import CURRENT, Release
 from utils.cluster import topology
 
 QUEUE: Final = "order_queue"
@@ -47,11 +48,14 @@ class Setup:
     # The mean delay of a message.
     latency_us: int = 500
     iteration_us: int = 5
+    # Every node starts with this code.
+    release: Release = CURRENT
 
 
 class System:
     def __init__(self, seed: int, setup: Setup, root: Path) -> None:
         self.setup = setup
+        self.releases = list(dict.fromkeys((CURRENT, setup.release)))
         self.rng = random.Random(seed)
         self.loop = SystemLoop(self.rng, setup.iteration_us)
         self.events = Events(self.loop)
@@ -103,10 +107,16 @@ class System:
 
     def add_node(self, cluster: str, name: str) -> Host:
         """Returns a host that is not started yet. Unless it is a founding member, it will ask to join."""
-        node = self._add_host(name, PROGRAMS[cluster].main)
+        node = self._add_host(name, self.setup.release.own(PROGRAMS[cluster]).main)
         node.environment |= self._environment(cluster, name)
         self.clusters[cluster].append(node)
         return node
+
+    def install(self, node: Host, release: Release) -> None:
+        """Chooses the code of the node's next process, from `releases`."""
+        (cluster,) = (cluster for cluster, nodes in self.clusters.items() if node in nodes)
+        self.events.add(node.name, f"GETS RELEASE {release.name}")
+        node.main = release.own(PROGRAMS[cluster]).main
 
     def _add_host(self, name: str, main: Main) -> Host:
         self.hosts[name] = Host(name, main, self._root, self.network, self.events)

@@ -1,0 +1,136 @@
+"""A shop of an earlier release runs this checkout, sells, and goes back with every order."""
+
+import contextlib
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import order_body
+from tests.e2e.etcd_members import running_members
+from tests.e2e.shop_http import shop_http
+from tests.support.command import output_of
+from tests.support.etcd import needs_etcd
+from tests.support.released import NEW_CODE, released_code
+from tests.support.waiting import eventually
+
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(900)]
+
+RELEASES = {"1.0": "3636c48", "1.1": "a8c005e"}
+UNFINISHED = "The upgrade is not finished"
+
+
+class Owner:
+    """Starts one shop with the code of several releases, and remembers its orders."""
+
+    def __init__(self, directory: Path, release: str, **settings: str) -> None:
+        (directory / "old").mkdir()
+        self.old_code = released_code(directory / "old", ".", ":!tests", commit=RELEASES[release])
+        # Each release has to read the other's snapshots too.
+        settings |= {"PAYMENT_CARD_SUCCESS_RATE": "1", "SNAPSHOT_ENTRIES": "10"}
+        self.system = RunningSystem(directory / "shop", settings)
+        self._orders: dict[str, tuple[str, str]] = {}
+
+    @contextlib.contextmanager
+    def running(self, code: Path, backup: Path | None = None) -> Iterator[None]:
+        """Afterwards, checks that the shop has every order, and that no process has exited."""
+        with pytest.MonkeyPatch.context() as patch:
+            patch.chdir(code)
+            patch.setenv("PYTHONPATH", str(code))
+            if backup:
+                self.run("reset")
+                self.run("restore", backup)
+            with self.system:
+                yield
+                assert {order_id: self._outcome(order_id) for order_id in self._orders} == self._orders
+                self.run("audit")
+                assert not [process.name for process in self.system.state.processes if process.restarts]
+
+    def run(self, *words: object, status: int = 0) -> str:
+        command = [sys.executable, "-m", "bookstore", "--data-dir", self.system.data_directory, *words]
+        done = subprocess.run(list(map(str, command)), capture_output=True, text=True, timeout=300, check=False)
+        assert done.returncode == status, done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    def sell(self, **fields: Any) -> str:
+        with shop_http(self.system) as http:
+            result = http.post("/checkout", json=order_body(("Book A", 1), **fields)).json()
+        assert result["status"] == "Order Approved", result
+        order_id: str = result["orderId"]
+        self._orders[order_id] = self._outcome(order_id)
+        return order_id
+
+    def _outcome(self, order_id: str) -> tuple[str, str]:
+        with shop_http(self.system) as http:
+            order = http.get(f"/v2/orders/{order_id}").raise_for_status().json()
+        return order["status"], order["confirmationCode"]
+
+
+@pytest.fixture(params=["raft", pytest.param("etcd", marks=needs_etcd)])
+def engine(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
+    if request.param == "raft":
+        yield {}
+        return
+    with running_members(tmp_path_factory.mktemp("etcd")) as members:
+        endpoints = ",".join(members.endpoints.values())
+        yield {"STORE": "etcd", "QUEUE": "etcd", "EXECUTOR_ELECTION": "etcd", "ETCD_ENDPOINTS": endpoints}
+
+
+def test_a_shop_returns_to_release_1_0_until_its_upgrade_is_finished(tmp_path: Path, engine: dict[str, str]) -> None:
+    owner = Owner(tmp_path, "1.0", **(engine or {"MUTUAL_TLS": "on"}))
+    with owner.running(owner.old_code):
+        with_code = owner.sell(discountCode="ADA-40")
+    with owner.running(NEW_CODE):
+        owner.sell()
+        owner.run("orders", "refund", with_code, "--reason", "Torn.")
+        assert "bookstore upgrade finish" in owner.run("orders", "erase", "--order", with_code, status=1)
+        assert "not finished" in owner.run("upgrade", "finish", "--backup", tmp_path / "no" / "file", status=1)
+        assert UNFINISHED in owner.run("status")
+    with owner.running(owner.old_code):
+        owner.sell()
+    with owner.running(NEW_CODE):
+        assert "The upgrade is finished" in owner.run("upgrade", "finish")
+        assert "nothing to finish" in owner.run("upgrade", "finish")
+        assert UNFINISHED not in owner.run("status")
+        owner.run("orders", "erase", "--order", with_code)
+    (backup,) = tmp_path.glob("shop-backups/before-upgrade-*.backup")
+    # A backup is always restored to Raft.
+    if not engine:
+        with owner.running(owner.old_code, backup):
+            owner.sell()
+
+
+def test_a_shop_without_orders_is_not_taken_for_a_new_one(tmp_path: Path) -> None:
+    owner = Owner(tmp_path, "1.0")
+    with owner.running(owner.old_code):
+        pass
+    with owner.running(NEW_CODE):
+        assert UNFINISHED in owner.run("status")
+    with owner.running(owner.old_code):
+        owner.sell()
+
+
+def test_a_new_shop_is_finished_and_its_unused_queue_can_be_replaced(tmp_path: Path, engine: dict[str, str]) -> None:
+    with RunningSystem(tmp_path, engine):
+        assert "nothing to finish" in output_of(tmp_path, "upgrade", "finish")
+    for node in tmp_path.glob("order_queue_*"):
+        shutil.rmtree(node)
+    with RunningSystem(tmp_path, engine | {"QUEUE": "raft"}):
+        output_of(tmp_path, "audit")
+
+
+def test_a_shop_of_release_1_1_has_nothing_to_finish_and_returns_to_it(tmp_path: Path) -> None:
+    owner = Owner(tmp_path, "1.1", MUTUAL_TLS="on")
+    with owner.running(owner.old_code):
+        owner.sell()
+    with owner.running(NEW_CODE):
+        owner.sell()
+        eventually(lambda: UNFINISHED not in owner.run("status"), "the queue learns payment's level")
+        assert "nothing to finish" in owner.run("upgrade", "finish")
+    with owner.running(owner.old_code):
+        owner.sell()

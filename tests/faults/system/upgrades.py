@@ -1,0 +1,81 @@
+"""Runs an earlier release beside this checkout, with random upgrades, downgrades and crashes."""
+
+import asyncio
+import contextlib
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Final
+
+from bookstore.cli import upgrade
+from tests.faults.system import faults, seeds
+from tests.faults.system.customers import Order
+from tests.faults.system.guarantees import check_guarantees, until_repaired
+from tests.faults.system.run import Scenario
+from tests.faults.system.shop import Shop
+from tests.faults.system.world.host import Host
+from tests.faults.system.world.releases import CURRENT, Release
+from tests.faults.system.world.system import QUEUE, Setup
+from utils.pb.change_pb2 import ChangeOrderRequest
+from utils.pb.change_pb2_grpc import ChangeServiceStub
+from utils.rpc.errors import ServiceError
+
+_STEPS: Final = 5
+
+
+def plan(seed: int, release: Release) -> tuple[Scenario, Setup]:
+    _, setup = seeds.plan(seed)
+    return _play, replace(setup, release=release)
+
+
+async def switch(shop: Shop, nodes: Iterable[Host], release: Release) -> None:
+    """Restarts the nodes together with the code of `release`, and waits until the shop has recovered."""
+    before = {node: node.process for node in nodes}
+    for node in before:
+        shop.install(node, release)
+        node.terminate()
+    await shop.until(lambda: all(node.process not in (None, old) for node, old in before.items()), "nodes restart", 30)
+    await until_repaired(shop)
+
+
+async def erase(shop: Shop, order: Order) -> None:
+    """Uses the feature of level 16."""
+    request = ChangeOrderRequest(order_id=order.order_id, change='{"type": "erase_all"}', operator="owner")
+    async with shop.stub(ChangeServiceStub, QUEUE) as queue:
+        await queue.ChangeOrder(request, timeout=10)
+
+
+async def erasable_order(shop: Shop) -> Order:
+    order = await shop.customers.buy(discount_code="ADA-40")
+    await shop.customers.refund(order)
+    return order
+
+
+async def _play(shop: Shop) -> None:
+    """A node that meets a format which it cannot read exits, and that fails the run."""
+    rng, earlier = shop.rng, shop.setup.release
+    await until_repaired(shop)
+    shop.customers.start(3, is_varied=True)
+    for _ in range(_STEPS):
+        nodes = rng.sample(shop.nodes, rng.randint(1, len(shop.nodes)))
+        await switch(shop, nodes, rng.choice((CURRENT, CURRENT, earlier)))
+        with contextlib.suppress(ServiceError):
+            await erase(shop, await erasable_order(shop))
+        await _crash(shop)
+    if rng.random() < 0.5:
+        await switch(shop, shop.nodes, earlier)
+    else:
+        await switch(shop, shop.nodes, CURRENT)
+        await upgrade.finish(shop.addresses(QUEUE))
+        await erase(shop, await erasable_order(shop))
+    await check_guarantees(shop)
+
+
+async def _crash(shop: Shop) -> None:
+    rng = shop.rng
+    node = rng.choice(shop.clusters[rng.choice(shop.raft_clusters)])
+    with rng.choice((faults.dead, faults.silent))(node):
+        # A node without its disk needs the log or a snapshot from a leader, which may run the other release.
+        if rng.random() < 0.3:
+            node.disk.delete()
+        await asyncio.sleep(rng.uniform(0, 2))
+    await until_repaired(shop)
