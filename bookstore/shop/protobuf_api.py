@@ -17,10 +17,13 @@ from bookstore.shop.fulfilment.parcels import Printout
 from bookstore.shop.sales import exports, order_facts
 from bookstore.shop.sales.orders import OrderPage
 from bookstore.shop.sales.refunds import PartialRefund
+from bookstore.shop.table_files import delimited, workbook
 from shop_rules import convert as shop_convert
-from shop_rules.orders.order_status import Status, status_of
+from shop_rules.changes.money import RecordBooking
+from shop_rules.orders.order_status import OrderProblem, Status, status_of
 from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.domain.lab_orders import is_lab_order
+from utils.domain.mailbox import mailbox
 from utils.pb import order_pb2, order_queue_pb2 as pb
 from utils.rpc import convert
 
@@ -35,12 +38,21 @@ _REMOVED: Final = {
     "items_of": lambda order: list(order.items),
     "currency_of": lambda order: order.currency,
 }
+# The modules once imported these names, so programs could import them from the old paths.
+_ONCE_IMPORTED: Final = {
+    "Book": RecordBooking,
+    "Problem": OrderProblem,
+    "delimited": delimited,
+    "mailbox": mailbox,
+    "order_record_from_proto": shop_convert.order_record_from_proto,
+    "workbook": workbook,
+}
 
 
 def adapted(module: ModuleType) -> dict[str, object]:
     """Returns the names that the old path of `module` has."""
     # The old `orders` also exported the names of `exports` and `order_facts`.
-    names = _REMOVED | vars(exports) | vars(order_facts) | vars(module)
+    names = _REMOVED | _ONCE_IMPORTED | vars(exports) | vars(order_facts) | vars(module)
     public = {name: value for name, value in names.items() if name == "__getattr__" or not name.startswith("__")}
     functions = {name: _converting(value) for name, value in public.items() if inspect.isfunction(value)}
     return public | functions | {"OrderRecord": pb.OrderRecord, "QueuedOrder": pb.QueuedOrder, "method_of": _method_of}
