@@ -1,14 +1,18 @@
-"""Writes the file of an export, which gets its name only when it is complete."""
+"""Writes the file of an export, but only when the export is complete."""
 
 import contextlib
-import os
+import errno
+import secrets
 import shutil
 import sys
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
-from typing import IO
+from typing import IO, Final
 
 from utils import portability
+
+_NOT_ALLOWED: Final = (errno.EACCES, errno.EPERM, errno.EROFS, errno.EBUSY)
 
 
 @contextlib.contextmanager
@@ -25,16 +29,48 @@ def export_file(path: Path) -> Iterator[IO[bytes]]:
 
 @contextlib.contextmanager
 def _replacement_of(path: Path) -> Iterator[IO[bytes]]:
-    partial = path.with_name(f"{path.name}.{os.getpid()}.partial")
-    try:
-        with partial.open("xb") as file:
+    """Replaces the file atomically. Where a new file cannot take its place, it is overwritten instead."""
+    if path.exists():
+        # This fails for a write-protected file, which renaming alone would replace.
+        path.open("ab").close()
+    partial = path.with_name(f"export.{secrets.token_hex(8)}.partial")
+    with contextlib.ExitStack() as stack:
+        file: IO[bytes]
+        try:
+            file = stack.enter_context(partial.open("x+b"))
+        except OSError as error:
+            # On a full disk, overwriting would destroy the earlier export.
+            if error.errno not in _NOT_ALLOWED or not path.exists():
+                raise
+            file = stack.enter_context(tempfile.TemporaryFile())
+        else:
+            stack.callback(partial.unlink, missing_ok=True)
             if path.exists():
-                # This fails for a write-protected file, which renaming alone would replace.
-                path.open("ab").close()
                 shutil.copymode(path, partial)
-            yield file
-            file.flush()
-            portability.sync(file.fileno())
+        yield file
+        _sync(file)
+        if not (partial.exists() and _try_rename(partial, path)):
+            file.seek(0)
+            with path.open("wb") as target:
+                shutil.copyfileobj(file, target)
+                _sync(target)
+
+
+def _try_rename(partial: Path, path: Path) -> bool:
+    """Returns False if the file would lose its owner, group or hard links, or is a mount point."""
+    new = partial.stat()
+    old = path.stat() if path.exists() else new
+    if (old.st_uid, old.st_gid, old.st_nlink) != (new.st_uid, new.st_gid, new.st_nlink):
+        return False
+    try:
         partial.replace(path)
-    finally:
-        partial.unlink(missing_ok=True)
+    except OSError as error:
+        if error.errno not in _NOT_ALLOWED:
+            raise
+        return False
+    return True
+
+
+def _sync(file: IO[bytes]) -> None:
+    file.flush()
+    portability.sync(file.fileno())
