@@ -146,6 +146,9 @@ x-order-queue-environment: &order-queue-environment
   QUEUE_MEMORY_MIB: 1024
   BILL_READ_INTERVAL_S: ${BILL_READ_INTERVAL_S:-}
   DATABASE_URL_FILE: /run/secrets/database_url
+  TEXT_KEY_FILE: /run/secrets/text_key
+  # This file is empty without QUEUE_READS_OLD_TEXTS=on (docs/operate/security.md).
+  ORDER_ID_KEY_FILE: /run/secrets/old_text_key
   RAFT_PEERS: order_queue_1=order_queue_1:50054,order_queue_2=order_queue_2:50054,order_queue_3=order_queue_3:50054
 
 x-order-executor: &order-executor
@@ -223,6 +226,7 @@ services:
       GOOGLE_API_KEY: ${GOOGLE_API_KEY:-}
       STRIPE_SECRET_KEY: ${STRIPE_SECRET_KEY:-}
       SMTP_URL: ${SMTP_URL:-}
+      QUEUE_READS_OLD_TEXTS: ${QUEUE_READS_OLD_TEXTS:-}
     volumes:
       - secrets:/secrets
       - orchestrator_secrets:/granted/orchestrator

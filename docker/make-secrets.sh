@@ -24,6 +24,16 @@ for name in order_id_key fraud_key postgres_password; do
         sync "$secrets"
     fi
 done
+# It is derived at every run, because a restore replaces order_id_key.
+"${PYTHON:-python}" -m utils.storage.text_key <"$secrets/order_id_key" >"$secrets/text_key"
+# Release 1.1 encrypted texts with order_id_key. That key opens addresses too, so the queue gets it only on request.
+# A run without the setting keeps the last choice.
+case ${QUEUE_READS_OLD_TEXTS:-} in
+    on) cp "$secrets/order_id_key" "$secrets/old_text_key" ;;
+    off) rm -f "$secrets/old_text_key" ;;
+    ?*) echo "Warning: QUEUE_READS_OLD_TEXTS is ignored, because it must be on or off." >&2 ;;
+esac
+[ ! -s "$secrets/old_text_key" ] || cp "$secrets/order_id_key" "$secrets/old_text_key"
 
 # Stores a setting of the owner's PostgreSQL. The arguments are its name, its file, and its value if that file is empty.
 # A run without the setting keeps the stored one: an unnoticed switch to the empty built-in server would hide all orders.
@@ -70,7 +80,7 @@ take STRIPE_SECRET_KEY "${STRIPE_SECRET_KEY_FILE:-/run/stripe_secret_key}" "${ST
 take SMTP_URL "${SMTP_URL_FILE:-/run/smtp_url}" "${SMTP_URL:-}"
 [ $# -eq 0 ] || owner_secrets "$@"
 # A service needs its file even if the secret is not set.
-(cd "$secrets" && touch google_api_key stripe_secret_key smtp_url)
+(cd "$secrets" && touch google_api_key stripe_secret_key smtp_url old_text_key)
 chmod 0600 "$secrets"/*
 
 grant() {
@@ -84,7 +94,7 @@ grant orchestrator order_id_key smtp_url
 grant payment stripe_secret_key
 grant fraud_detection fraud_key google_api_key
 grant suggestions database_url google_api_key
-grant order_queue database_url
+grant order_queue database_url text_key old_text_key
 grant postgres postgres_password
 grant back_office order_id_key
 grant operator order_id_key fraud_key database_url

@@ -43,6 +43,13 @@ class QueueConfig(EtcdConfig):
     record_backoff_ms_max: int = variable("QUEUE_RECORD_BACKOFF_MS_MAX", default=10_000, minimum=1, maximum=600_000)
     # The memory of a node's container. The queue refuses new orders before its peak would pass two thirds of this.
     memory_mib: int = variable("QUEUE_MEMORY_MIB", default=DEFAULT_MIB, minimum=384)
+    # Encrypts reasons, tracking links and discount codes. Of several keys, separated by spaces, the first encrypts and
+    # all decrypt. The default is derived from ORDER_ID_KEY. Without either, these texts are stored unencrypted.
+    text_key: str = variable("TEXT_KEY", default="", secret=True, file_may_be_missing=True)
+    # With the orchestrator's key, the queue also decrypts the texts that release 1.1 stored.
+    order_id_key: str = variable("ORDER_ID_KEY", default="", secret=True, file_may_be_missing=True)
+    # The same, if the orchestrator has a DELIVERY_KEY.
+    delivery_key: str = variable("DELIVERY_KEY", default="", secret=True, file_may_be_missing=True)
 
     def __post_init__(self) -> None:
         super().__post_init__()

@@ -24,6 +24,7 @@ from order_queue.shop.records.recorder import OrderRecorder
 from order_queue.shop.records.totals import CountingMachine
 from order_queue.shop.released import rpcs
 from order_queue.shop.replica import Replica
+from order_queue.shop.texts import TextCipher
 from order_queue.shop.wakeups import Wakeups
 from order_queue.upgrade_gate import UpgradeGate, activate
 from order_queue.witnesses.cross_check import CrossCheck
@@ -95,10 +96,14 @@ class QueueNode:
             self._keeper = ArchiveKeeper(self._node, self.machine, self.wakeups, store)
         bounds = Bounds(config.pending_max, config.unrecorded_max)
         shared = (self._node, self.machine, self.claims, self.wakeups, bounds)
+        texts = TextCipher(config.text_key, config.order_id_key, config.delivery_key)
+        if not texts.has_key:
+            log.warning("TEXT_KEY is missing, so reasons, tracking links and discount codes are stored unencrypted")
         records: dict[str, Any] = {
             "archive": self._archive,
             "keeper": self._keeper,
             "awaits_postgres": self._stand_in.is_active,
+            "texts": texts,
         }
         replica = Replica(*shared, **records)
         self._eraser = Eraser(replica)

@@ -10,7 +10,6 @@ from order_queue.measures import measure
 from order_queue.shop import validation
 from order_queue.shop.replica import NodeServicer, known, now_ms, poll_deadline, queue_full, remaining_s
 from order_queue.shop.wakeups import WORK, completion_of
-from shop_rules.convert import order_record_to_proto
 from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.clocks.history import last_clock
 from utils.observe import recording
@@ -53,6 +52,8 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         history = packed_history_from_proto(request.story)
         delivery = validation.delivery(request.delivery)
         limits = None if is_owner else validation.unpaid_limits(request)
+        if self._replica.encrypts_texts:
+            order = self._replica.texts.seal_order(order)
         command = commands.Enqueue(order, fingerprint, self._bounds, history, delivery, limits)
         deadline = poll_deadline(request.wait_ms, context)
         record = await self._register(order.order_id, command, context)
@@ -60,7 +61,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             # The order is already committed, so the call succeeds even if this node loses leadership while it waits.
             with contextlib.suppress(NotLeader):
                 record = await self._until_completed(order.order_id, deadline) or record
-        return pb.EnqueueResponse(record=order_record_to_proto(record))
+        return pb.EnqueueResponse(record=self._replica.message_of(record))
 
     async def RecordRejection(self, request: pb.RecordRejectionRequest, context: Any) -> pb.RecordRejectionResponse:
         command = commands.RecordRejection(
@@ -72,7 +73,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             packed_history_from_proto(request.story),
         )
         record = await self._register(command.order_id, command, context)
-        return pb.RecordRejectionResponse(record=order_record_to_proto(record))
+        return pb.RecordRejectionResponse(record=self._replica.message_of(record))
 
     async def GetOrder(self, request: pb.GetOrderRequest, context: Any) -> pb.GetOrderResponse:
         """Any node can return the outcome of a completed order without a bill, because the outcome is final.
@@ -96,7 +97,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             await self._replica.confirm_leadership(context)
             record = await self._replica.read(order_id)
         record = known(order_id, record)
-        response = pb.GetOrderResponse(record=order_record_to_proto(record, with_delivery=request.with_delivery))
+        response = pb.GetOrderResponse(record=self._replica.message_of(record, with_delivery=request.with_delivery))
         if not record.ended_index:
             held = self._claims.held
             response.orders_ahead = 0 if order_id in held else self._queue.ahead_of(order_id, excluding=held)
@@ -256,7 +257,8 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             return pb.DequeueResponse()
         first_pending = self._queue.first_pending_position()
         ended_below = first_pending if first_pending is not None else self._replica.last_applied + 1
-        return pb.DequeueResponse(orders=_claimed_orders(records), ended_below=ended_below)
+        opened = map(self._replica.texts.open_record, records)
+        return pb.DequeueResponse(orders=_claimed_orders(opened), ended_below=ended_below)
 
     def _is_current(self, poll: int, term: int) -> bool:
         return self._claims.is_latest(poll) and self._node.status.term == term

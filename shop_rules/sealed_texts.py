@@ -1,45 +1,68 @@
-"""Encrypts the `Personal` texts of a change before it reaches the queue, and decrypts those of an order's record.
+"""The stored form of an encrypted text: a prefix and base64, in the field of the plain text.
 
-The ciphertext is a text in the same field. The queue only copies and compares it, so its rules need no key.
+The queue encrypts and decrypts texts (order_queue/shop/texts.py). In release 1.1 its clients did, with the addresses'
+key. The queue may lack that key, so clients still pass each record through `open_texts`.
 """
 
 import base64
 from typing import TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
 from shop_rules.record.order_record import OrderRecord
+from utils.domain.delivery import Delivery
 from utils.domain.personal import SEALED_PREFIX, is_sealed, with_personal_texts
 from utils.storage.sealing import CannotOpenError, Sealer
 
 _T = TypeVar("_T")
 
 
-def seal_texts(change: _T, order_id: str, sealer: Sealer) -> _T:
-    def seal(text: str) -> str:
-        # The queue recognises a repeated change by comparing its texts.
-        ciphertext = sealer.seal_deterministically(text.encode(), _owner(order_id))
-        return SEALED_PREFIX + base64.b64encode(ciphertext).decode()
+def seal_text(text: str, order_id: str, sealer: Sealer, prefix: str = SEALED_PREFIX) -> str:
+    # The state machine recognises a repeated change by comparing its texts.
+    ciphertext = sealer.seal_deterministically(text.encode(), _owner(order_id))
+    return prefix + base64.b64encode(ciphertext).decode()
 
-    return with_personal_texts(change, seal)
+
+def open_text(text: str, order_id: str, sealer: Sealer, prefix: str = SEALED_PREFIX) -> str:
+    """Raises CannotOpenError."""
+    try:
+        return sealer.open(base64.b64decode(text.removeprefix(prefix)), _owner(order_id)).decode()
+    except ValueError:
+        raise CannotOpenError from None
+
+
+def may_have_sealed_texts(value: object) -> bool:
+    # Most records have no such text, and encoding one is much faster than visiting its fields.
+    return SEALED_PREFIX.encode() in msgspec.msgpack.encode(value)
+
+
+def seal_texts(change: _T, order_id: str, sealer: Sealer) -> _T:
+    """Encrypts the `Personal` texts as a client of release 1.1 does."""
+    return with_personal_texts(change, lambda text: seal_text(text, order_id, sealer))
 
 
 def open_texts(record: OrderRecord, sealer: Sealer, *, if_unreadable: str = "") -> OrderRecord:
-    """Decrypts the texts for display. A text that was stored unencrypted stays as it is."""
+    """Decrypts what `seal_texts` encrypted. A plain text stays as it is."""
 
-    def open_text(text: str) -> str:
-        if not is_sealed(text):
-            return text
+    def opened(text: str) -> str:
         try:
-            ciphertext = base64.b64decode(text.removeprefix(SEALED_PREFIX))
-            return sealer.open(ciphertext, _owner(record.order_id)).decode()
-        except (CannotOpenError, ValueError):
+            return open_text(text, record.order_id, sealer) if is_sealed(text) else text
+        except CannotOpenError:
             return if_unreadable
 
-    # Most records have no such text, and encoding one is much faster than visiting its fields.
-    if SEALED_PREFIX.encode() not in msgspec.msgpack.encode(record):
+    return with_personal_texts(record, opened) if may_have_sealed_texts(record) else record
+
+
+def with_discount_code(record: OrderRecord, sealer: Sealer) -> OrderRecord:
+    """Copies the code into an order of release 1.1, which stored it only with the address."""
+    if record.order is None or record.order.discount_code:
         return record
-    return with_personal_texts(record, open_text)
+    try:
+        code = Delivery.decoded(sealer.open(record.delivery, record.order_id)).discount_code
+    except (CannotOpenError, msgspec.DecodeError):
+        return record
+    return replace(record, order=replace(record.order, discount_code=code)) if code else record
 
 
 def _owner(order_id: str) -> str:

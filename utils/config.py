@@ -36,6 +36,7 @@ def variable(
     choices: tuple[str, ...] | None = None,
     secret: bool = False,
     alias: str | None = None,
+    file_may_be_missing: bool = False,
 ) -> Any:
     """Makes a dataclass field that is read from the environment variable `name`, or from `alias` if `name` is not set.
 
@@ -43,10 +44,12 @@ def variable(
     dict[str, str]. A dict maps node names to addresses, and is written as a comma-separated list of `name=host:port`.
     If the host name equals the node name, `name:port` is enough.
 
-    Values are matched against `choices` case-insensitively. A `secret` field is left out of the repr.
+    Values are matched against `choices` case-insensitively. A `secret` field is left out of the repr. With
+    `file_may_be_missing`, a `<NAME>_FILE` that names no readable file counts as unset.
     """
     metadata = {"variable": name, "minimum": minimum, "maximum": maximum, "choices": choices, "secret": secret}
-    return dataclasses.field(default=default, repr=not secret, metadata={**metadata, "alias": alias})
+    metadata |= {"alias": alias, "file_may_be_missing": file_may_be_missing}
+    return dataclasses.field(default=default, repr=not secret, metadata=metadata)
 
 
 def from_environment(config_type: type[_T], environment: Mapping[str, str] | None = None) -> _T:
@@ -56,7 +59,7 @@ def from_environment(config_type: type[_T], environment: Mapping[str, str] | Non
     values: dict[str, Any] = {}
     for field in dataclasses.fields(config_type):  # type: ignore[arg-type]
         name = field.metadata["variable"]
-        text = _text(name, environment)
+        text = _text(name, environment, file_may_be_missing=field.metadata.get("file_may_be_missing", False))
         alias = field.metadata["alias"]
         if text is None and alias is not None:
             name = alias
@@ -74,12 +77,13 @@ def from_environment(config_type: type[_T], environment: Mapping[str, str] | Non
     return config_type(**values)
 
 
-def _text(name: str, environment: Mapping[str, str]) -> str | None:
+def _text(name: str, environment: Mapping[str, str], *, file_may_be_missing: bool = False) -> str | None:
     if (path := environment.get(f"{name}_FILE")) is not None:
         try:
             return Path(path).read_text().strip()
         except OSError as error:
-            raise ConfigError(f"{name}_FILE: {path} cannot be read: {error.strerror}") from error
+            if not file_may_be_missing:
+                raise ConfigError(f"{name}_FILE: {path} cannot be read: {error.strerror}") from error
     return environment.get(name)
 
 

@@ -139,8 +139,6 @@ def _customers(data_directory: Path, arguments: argparse.Namespace) -> CustomerD
         names_customer = any(getattr(arguments, name, None) for name in ("customer", "contact"))
         if arguments.action in ("pack", "slips", "address", "resend", "note") or names_customer:
             sys.exit(str(error))
-        if any(getattr(arguments, name, None) for name in ("reason", "tracking")):
-            print(f"Warning: your text is stored unencrypted. To encrypt it, {error}.", file=sys.stderr)
         return None
 
 

@@ -11,10 +11,9 @@ from bookstore.shop.customers import CustomerData
 from shop_rules.changes.change import Change
 from shop_rules.convert import order_record_from_proto
 from shop_rules.record.order_record import OrderRecord
-from shop_rules.sealed_texts import open_texts, seal_texts
+from shop_rules.sealed_texts import open_texts, with_discount_code
 from utils.cluster.topology import split_addresses
 from utils.db_client.client import DatabaseClient
-from utils.domain.personal import with_personal_texts
 from utils.pb import (
     archive_pb2_grpc,
     billing_pb2_grpc,
@@ -84,21 +83,6 @@ def _missing(argument: str) -> Any:
 
 def _stub(kind: Callable[[StubChannel], _T], channel: StubChannel | None, argument: str) -> _T:
     return kind(channel) if channel else _missing(argument)
-
-
-def _validate(change: Change) -> None:
-    """Makes the checks that the queue cannot make on encrypted texts."""
-    try:
-        change.validate()
-        with_personal_texts(change, _require_no_nul)
-    except ValueError as error:
-        raise errors.InvalidInputError(str(error), code="invalid_argument") from None
-
-
-def _require_no_nul(text: str) -> str:
-    if "\0" in text:
-        raise ValueError("a text must not hold a NUL character")
-    return text
 
 
 class Shop:
@@ -186,19 +170,16 @@ class Shop:
         return self.record_of(self.run(call, *arguments, **options).record)
 
     def record_of(self, message: order_queue_pb2.OrderRecord) -> OrderRecord:
-        """Converts an order from the queue, and decrypts its texts, such as the reason for a refund."""
+        """Converts an order from the queue, and decrypts any texts of release 1.1 that the queue could not."""
         sealer = self.customers.sealer if self.customers else Sealer(())
-        return open_texts(order_record_from_proto(message), sealer, if_unreadable=_UNREADABLE)
+        record = with_discount_code(order_record_from_proto(message), sealer)
+        return open_texts(record, sealer, if_unreadable=_UNREADABLE)
 
     def change(self, order_id: str, change: Change, *, operator: str, wait_s: float = 0) -> OrderRecord:
         """Makes a change to an order, and waits up to `wait_s` for the executors' part. Idempotent.
 
-        The change's personal texts are encrypted if the Shop has `customers`. Raises InvalidInputError, and
-        RefusedError if the order's state does not allow the change.
+        Raises InvalidInputError, and RefusedError if the order's state does not allow the change.
         """
-        if self.customers:
-            _validate(change)
-            change = seal_texts(change, order_id, self.customers.sealer)
         request = change_pb2.ChangeOrderRequest(
             order_id=order_id,
             change=msgspec.json.encode(change).decode(),

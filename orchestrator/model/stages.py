@@ -104,6 +104,7 @@ class PricedCheckout(msgspec.Struct, HasAmounts, frozen=True):
             instrument=instrument,
             suggested_books=suggested_books,
             risk_score=risk_score,
+            discount_code=self.request.discount_code,
             clock=clock.entries,
             accepted_at_ms=time.time_ns() // 1_000_000,
             customer_hash=self.customer_hash,

@@ -20,7 +20,6 @@ from order_queue.shop.wakeups import completion_of
 from shop_rules.billing.bill_steps import StepKind, next_step
 from shop_rules.changes.change import Cause, Change, ChangeRefusedError, Role, changed
 from shop_rules.changes.personal_data import Erase, EraseAll
-from shop_rules.convert import order_record_to_proto
 from shop_rules.record.order_record import OrderRecord
 from utils.identity.permissions import BACK_OFFICE, OPERATOR, ORCHESTRATOR
 from utils.observe.logging import get_logger
@@ -39,6 +38,7 @@ class OrderChanger:
     def __init__(self, replica: Replica) -> None:
         self._replica = replica
         self._machine = replica.machine
+        self.message_of = replica.message_of
 
     async def change(
         self,
@@ -55,13 +55,22 @@ class OrderChanger:
         refused, and ResourceExhausted if the queue is full.
         """
         await self._replica.confirm_leadership(context)
+        if self._replica.encrypts_texts:
+            change = self._replica.texts.seal_change(change, order_id)
         while True:
             record, is_archived = await self._current(order_id)
+            has_code = record.order is not None and record.order.discount_code != ""
+            if type(change) is Erase and has_code:
+                # Clients of release 1.0 know no EraseAll.
+                change = self.erasure()
+            elif type(change) is EraseAll and not has_code:
+                # The caller may have seen a code that is stored only with the address. Erase needs no newer format.
+                change = Erase()
             at_ms = now_ms()
             version = max(self._machine.format, known_format)
             try:
                 change.check(record)
-                if changed(record, change, Cause(record.changed_index + 1, at_ms, operator, version)) is None:
+                if not self._has_effect(record, change, Cause(record.changed_index + 1, at_ms, operator, version)):
                     return commands.Changed(record, is_new=False)
             except ChangeRefusedError as error:
                 raise _refusal(record, str(error)) from None
@@ -97,6 +106,14 @@ class OrderChanger:
             self._replica.leading_term()
             await self._replica.wakeups.wait(completion_of(record.order_id), remaining_s(deadline))
         return record
+
+    def _has_effect(self, record: OrderRecord, change: Change, cause: Cause) -> bool:
+        """Compares plain texts, because a repeated one may be stored in another form. Raises ChangeRefusedError."""
+        # An erasure must also see the texts that this node cannot decrypt.
+        if not isinstance(change, Erase):
+            change = self._replica.texts.open_texts(change, record.order_id)
+            record = self._replica.texts.open_texts(record, record.order_id)
+        return changed(record, change, cause) is not None
 
     async def _current(self, order_id: str) -> tuple[OrderRecord, bool]:
         """Returns the order, and whether it comes from PostgreSQL."""
@@ -134,7 +151,7 @@ class ChangeServicer(change_pb2_grpc.ChangeServiceServicer):
         known_format = max(change.since, log_format.TIMELINES if request.knows_timelines else 0)
         result = await self._changer.change(order_id, change, operator, context, known_format=known_format)
         record = await self._changer.until_settled(result.record, deadline)
-        return pb.ChangeOrderResponse(record=order_record_to_proto(record, with_delivery=True), is_new=result.is_new)
+        return pb.ChangeOrderResponse(record=self._changer.message_of(record, with_delivery=True), is_new=result.is_new)
 
 
 def _awaits_executors(record: OrderRecord) -> bool:

@@ -11,9 +11,12 @@ from order_queue.shop.capacity import capacity_problem
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records.archive_keeper import ArchiveKeeper, CatchingUpError
 from order_queue.shop.records.record_store import STORE_ERRORS, RecordStore
+from order_queue.shop.texts import ENCRYPTS_SINCE, TextCipher
 from order_queue.shop.wakeups import Wakeups, loop_time
+from shop_rules.convert import order_record_to_proto
 from shop_rules.record.order_record import OrderRecord
 from utils.observe.logging import get_logger
+from utils.pb import order_queue_pb2
 from utils.raft.consensus import Consensus
 from utils.raft.errors import NotLeaderError
 from utils.raft.io.service_errors import raft_errors
@@ -50,6 +53,7 @@ class Replica:
         archive: RecordStore | None,
         keeper: ArchiveKeeper | None = None,
         awaits_postgres: Callable[[], bool] = lambda: False,
+        texts: TextCipher | None = None,
     ) -> None:
         """`archive` and `keeper` are None if there is no PostgreSQL. The queue then never evicts an order.
 
@@ -63,6 +67,7 @@ class Replica:
         self.configured_archive = archive
         self._configured_keeper = keeper
         self.awaits_postgres = awaits_postgres
+        self.texts = texts or TextCipher()
         self._outage = Outage()
 
     @property
@@ -76,6 +81,15 @@ class Replica:
     @property
     def last_applied(self) -> int:
         return self.node.status.last_applied + self.machine.skipped
+
+    @property
+    def encrypts_texts(self) -> bool:
+        """False while an earlier release can return, because it would hand the ciphertext to its callers."""
+        return self.texts.has_key and self.machine.format >= ENCRYPTS_SINCE
+
+    def message_of(self, record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
+        """Returns the record as callers get it, with its texts decrypted."""
+        return order_record_to_proto(self.texts.open_record(record), with_delivery=with_delivery)
 
     def capacity_problem(self) -> str:
         return capacity_problem(self.machine, self.bounds)

@@ -51,7 +51,7 @@ class Change(msgspec.Struct, frozen=True, omit_defaults=True):
     def validate(self) -> None:
         """Raises ValueError for a malformed field. The leader checks the sizes of all texts and numbers itself.
 
-        The sender calls it before it encrypts the `Personal` texts, and the leader afterwards. See `is_sealed`.
+        A client of release 1.1 sends its `Personal` texts encrypted. See `is_sealed`.
         """
 
     def check(self, record: OrderRecord) -> None:

@@ -99,7 +99,7 @@ class Erase(Change, frozen=True, tag="erase"):
 
 
 class EraseAll(Erase, frozen=True, tag="erase_all"):
-    """Also erases the unencrypted discount code that releases up to 1.0 stored, even if the rest is erased already."""
+    """Also erases the discount code, even if the rest is erased already."""
 
     since = 16
 

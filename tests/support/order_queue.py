@@ -14,6 +14,7 @@ from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records.record_store import RecordStore
 from order_queue.shop.released import rpcs
 from order_queue.shop.replica import Replica
+from order_queue.shop.texts import ENCRYPTS_SINCE, TextCipher
 from order_queue.shop.wakeups import Wakeups, WakingMachine
 from shop_rules.record.order_record import OrderRecord
 from tests.unit.db_node.fake_consensus import FakeConsensus
@@ -25,6 +26,7 @@ from utils.pb.upgrade_pb2 import GetActiveLevelResponse
 from utils.rpc.server import RpcServer
 
 NO_BOUNDS = commands.Bounds(pending_max=10**9, unrecorded_max=10**9)
+TEXTS = TextCipher("the key of this queue")
 
 
 class Context:
@@ -62,13 +64,15 @@ class MemoryQueue:
     Every RPC passes through `call`. Override that method to observe calls or to inject faults.
     """
 
-    def __init__(self, bounds: commands.Bounds = NO_BOUNDS, archive: RecordStore | None = None) -> None:
+    def __init__(
+        self, bounds: commands.Bounds = NO_BOUNDS, archive: RecordStore | None = None, texts: TextCipher = TEXTS
+    ) -> None:
         self.bounds = bounds
         self.machine, self.claims, self.wakeups = ShopMachine(), Claims(), Wakeups()
         self.consensus = FakeConsensus(WakingMachine(self.machine, self.wakeups))
         self.shared = (self.consensus, self.machine, self.claims, self.wakeups, bounds)
-        self.servicer = OrderQueueServicer(*self.shared, archive=archive)
-        self.replica = Replica(*self.shared, archive=archive)
+        self.servicer = OrderQueueServicer(*self.shared, archive=archive, texts=texts)
+        self.replica = Replica(*self.shared, archive=archive, texts=texts)
         self._other_servicers = (
             ChangeServicer(self.replica),
             ArchiveServicer(self.replica),
@@ -107,6 +111,9 @@ class MemoryQueue:
         for command in proposed:
             result = self.consensus.apply(log_format.encode(command))
         return result
+
+    def start_encrypting(self) -> None:
+        self.machine.format = ENCRYPTS_SINCE
 
     def put(self, *orders: QueuedOrder, delivery: bytes = b"") -> None:
         self.commit(*(commands.Enqueue(order, bytes(32), self.bounds, delivery=delivery) for order in orders))

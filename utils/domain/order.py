@@ -231,7 +231,7 @@ class QueuedOrder(msgspec.Struct, HasAmounts, frozen=True, gc=False):
     instrument: PaymentInstrument
     suggested_books: tuple[Book, ...] = ()
     risk_score: int = 0
-    # Only releases up to 1.0 set this. The code is now part of the encrypted `Delivery`.
+    # The queue encrypts it, and `EraseAll` erases it. Release 1.1 stored the code only in `Delivery`.
     discount_code: str = ""
     clock: dict[str, int] = {}
     accepted_at_ms: int = 0

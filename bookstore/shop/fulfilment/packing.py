@@ -171,7 +171,7 @@ def mark_shipped(
     if order_id in parcels.unfillable_orders(shop, [record]):
         raise RefusedError(f"order {record.number} cannot be shipped: {parcels.MISSING}")
     if tracking_url and tracking_url == record.tracking_url:
-        # If the link was stored unencrypted or with another key, the queue would take it for new, and email it again.
+        # If release 1.1 encrypted the link, the queue might take it for new, and email it again.
         return record
     return _mark_sent(shop, order_id, operator, name, tracking_url)
 

@@ -28,6 +28,9 @@ spec:
             - {name: NODE_ID, value: order_queue_$(POD_INDEX)}
             - {name: PORT, value: "50054"}
             - {name: DATABASE_URL_FILE, value: /run/secrets/database_url}
+            - {name: TEXT_KEY_FILE, value: /run/secrets/text_key}
+            # This file is empty without QUEUE_READS_OLD_TEXTS=on (docs/operate/security.md).
+            - {name: ORDER_ID_KEY_FILE, value: /run/secrets/old_text_key}
             - name: RAFT_PEERS
               value: order_queue_1=order-queue-1.order-queue:50054,order_queue_2=order-queue-2.order-queue:50054,order_queue_3=order-queue-3.order-queue:50054
           resources:

@@ -13,7 +13,6 @@ from order_queue.shop.wakeups import BILLS, loop_time
 from shop_rules.billing import bill_events
 from shop_rules.billing.bill_steps import Step, StepKind
 from shop_rules.changes.money import ReportOnBill
-from shop_rules.convert import order_record_to_proto
 from utils.clocks.history import last_clock
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
@@ -123,7 +122,7 @@ class BillServicer(billing_pb2_grpc.BillServiceServicer):
         record = self._machine.record(order_id)
         assert record is not None, "an order with a step is not evicted"
         clock = clock_to_proto(last_clock(record.story).entries)
-        return pb.BillTask(record=order_record_to_proto(record), step=fields_of(step), clock=clock)
+        return pb.BillTask(record=self._replica.message_of(record), step=fields_of(step), clock=clock)
 
     async def _apply_report(self, order_id: str, event: bill_events.Report, context: Any) -> None:
         """The executor repeats a report while it gets Unavailable, and reads no later event meanwhile."""

@@ -4,7 +4,6 @@ from typing import Any
 
 from order_queue.shop import validation
 from order_queue.shop.replica import Replica
-from shop_rules.convert import order_record_to_proto
 from shop_rules.orders.order_filter import OrderFilter
 from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.pb import customer_pb2 as pb, customer_pb2_grpc
@@ -20,7 +19,7 @@ class CustomerServicer(customer_pb2_grpc.CustomerServiceServicer):
         position = validation.position(request.position)
         await self._replica.confirm_leadership(context)
         record = self._machine.completed_at(position) or await self._archived_at(position)
-        return pb.FindOrderResponse(record=order_record_to_proto(approved(record), with_delivery=True))
+        return pb.FindOrderResponse(record=self._replica.message_of(approved(record), with_delivery=True))
 
     async def _archived_at(self, position: int) -> OrderRecord | None:
         if self._replica.archive is None:

@@ -17,7 +17,6 @@ from order_queue.shop.records.record_store import CommittedSums, EntrySums, Reco
 from order_queue.shop.replica import Replica, now_ms
 from shop_rules.accounts.ledger import entries_of, sum_of
 from shop_rules.accounts.sales import sales_from
-from shop_rules.convert import order_record_to_proto
 from shop_rules.orders.copies import changing_copies, committed_copies
 from shop_rules.orders.order_filter import OrderFilter
 from shop_rules.orders.order_lists import LISTS
@@ -141,7 +140,7 @@ async def list_orders(replica: Replica, request: pb.ListOrdersRequest, context: 
     if request.sought_position:
         await replica.confirm_leadership(context)
         if record := replica.machine.completed_at(request.sought_position):
-            return pb.ListOrdersResponse(orders=[order_record_to_proto(record, with_delivery=True)])
+            return pb.ListOrdersResponse(orders=[replica.message_of(record, with_delivery=True)])
     wanted = _filter(request)
     count = min(request.count or _LISTED_MAX, _LISTED_MAX)
     unarchived = await _unarchived(replica, context, with_pending=wanted.may_include_pending)
@@ -161,7 +160,7 @@ async def list_orders(replica: Replica, request: pb.ListOrdersRequest, context: 
         times = await _from_postgres(replica, archive.recorded_times(undated))
         page = [replace(record, recorded_at_ms=times.get(record.order_id, 0)) for record in page]
     return pb.ListOrdersResponse(
-        orders=[order_record_to_proto(record, with_delivery=True) for record in page],
+        orders=[replica.message_of(record, with_delivery=True) for record in page],
         next=last.position if last else 0,
         is_filtered=True,
     )

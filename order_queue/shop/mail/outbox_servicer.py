@@ -12,7 +12,6 @@ from order_queue.shop.replica import Replica, poll_deadline, remaining_s
 from order_queue.shop.schedule import Schedule
 from order_queue.shop.wakeups import MAIL, loop_time
 from shop_rules.changes.outbox import FinishMail
-from shop_rules.convert import order_record_to_proto
 from shop_rules.record.mail import Mail, MailState
 from utils.observe.logging import get_logger
 from utils.pb import outbox_pb2 as pb, outbox_pb2_grpc
@@ -63,7 +62,7 @@ class OutboxServicer(outbox_pb2_grpc.OutboxServiceServicer):
         for order_id, number in await self._schedule.take(jobs, mails_max, poll_deadline(request.wait_ms, context)):
             record = self._machine.record(order_id)
             assert record is not None, "an order with waiting email is not evicted"
-            response.mails.add(record=order_record_to_proto(record, with_delivery=True), number=number)
+            response.mails.add(record=self._replica.message_of(record, with_delivery=True), number=number)
         return response
 
     async def ReportMail(self, request: pb.ReportMailRequest, context: Any) -> pb.ReportMailResponse:

@@ -16,7 +16,7 @@ from shop_rules.billing import bill_events
 from shop_rules.changes import customer, fulfilment, money, outbox, personal_data
 from shop_rules.changes.change import Change, Role
 from shop_rules.changes.personal_data import digest
-from shop_rules.convert import booking_from_proto, event_from_proto, order_record_to_proto
+from shop_rules.convert import booking_from_proto, event_from_proto
 from utils.pb import billing_pb2, customer_pb2, fulfilment_pb2 as pb, refund_pb2
 from utils.pb.order_queue_pb2 import OrderRecord as RecordMessage
 from utils.rpc.dispatch import CallContext
@@ -87,13 +87,13 @@ class ReleasedBillServicer(BillServicer):
         if not isinstance(event := event_from_proto(request.event), bill_events.OwnerRequest):
             raise InvalidArgument("event must be one of received, cancel, refund, repaid and release")
         made = await _make(self._changer, request, money.EditBill(event), context)
-        return billing_pb2.ChangeBillResponse(record=order_record_to_proto(made.record), is_new=made.is_new)
+        return billing_pb2.ChangeBillResponse(record=self._replica.message_of(made.record), is_new=made.is_new)
 
     async def AddBooking(self, request: billing_pb2.AddBookingRequest, context: Any) -> billing_pb2.ChangeBillResponse:
         if (booking := booking_from_proto(request.booking)) is None:
             raise InvalidArgument("booking is missing")
         made = await _make(self._changer, request, money.RecordBooking(booking), context)
-        return billing_pb2.ChangeBillResponse(record=order_record_to_proto(made.record), is_new=made.is_new)
+        return billing_pb2.ChangeBillResponse(record=self._replica.message_of(made.record), is_new=made.is_new)
 
     async def WithdrawOrder(
         self, request: billing_pb2.WithdrawOrderRequest, context: Any
@@ -123,7 +123,7 @@ class ReleasedCustomerServicer(CustomerServicer):
         except FailedPrecondition:
             record = approved(await self._replica.read(request.order_id))
             number = 0
-        message = order_record_to_proto(record, with_delivery=True)
+        message = self._replica.message_of(record, with_delivery=True)
         return customer_pb2.AddWithdrawalResponse(record=message, number=number)
 
 
@@ -132,7 +132,7 @@ async def _message(
 ) -> RecordMessage:
     """Makes the change, and returns the order as a protobuf message."""
     made = await _make(changer, request, change, context)
-    return order_record_to_proto(made.record, with_delivery=with_delivery)
+    return changer.message_of(made.record, with_delivery=with_delivery)
 
 
 async def _make(changer: OrderChanger, request: Any, change: Change, context: CallContext) -> commands.Changed:

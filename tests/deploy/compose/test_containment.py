@@ -64,9 +64,9 @@ SECRETS = {
     "payment-service": {"stripe_secret_key"},
     "fraud_detection": {"fraud_key", "google_api_key"},
     "suggestions": {"database_url", "google_api_key"},
-    "order_queue_1": {"database_url"},
-    "order_queue_2": {"database_url"},
-    "order_queue_3": {"database_url"},
+    "order_queue_1": {"database_url", "text_key", "old_text_key"},
+    "order_queue_2": {"database_url", "text_key", "old_text_key"},
+    "order_queue_3": {"database_url", "text_key", "old_text_key"},
     "postgres": {"postgres_password"},
     "back_office": {"order_id_key"},
 }

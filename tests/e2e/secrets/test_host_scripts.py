@@ -12,6 +12,7 @@ import pytest
 from bookstore.launcher.owner_secrets import OWNER_SECRETS, STRIPE_SECRET_KEY
 from deploy.compose_file import ROOT
 from deploy.secret_files import SecretFiles
+from utils.storage.text_key import text_key_of
 
 _BASH_4 = r"\b(mapfile|readarray|coproc)\b|\b(declare|local) -[Agn]\b|\$\{\w+(,|\^)|&>>|\|&"
 _GNU_OPTIONS = r"\b(chmod|cp|grep|head|install|mkdir|mv|od|sed|sort|sync|tail|tr)( +-\S+)* +--[a-z]"
@@ -32,6 +33,23 @@ def test_secrets_are_made_once_and_granted_read_only(tmp_path: Path, monkeypatch
     assert re.fullmatch("[0-9a-f]{64}", made)
     files.make([])
     assert (key.read_text(), key.stat().st_mode & 0o777) == (made, 0o444)
+
+
+def test_the_queue_gets_a_derived_key_and_the_key_of_the_addresses_only_on_request(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def granted(choice: str, order_id_key: str) -> tuple[str, ...]:
+        (tmp_path / "secrets/order_id_key").write_text(order_id_key)
+        monkeypatch.setenv("QUEUE_READS_OLD_TEXTS", choice)
+        SecretFiles(tmp_path).make([])
+        folder = tmp_path / "granted/order_queue"
+        return tuple((folder / name).read_text().strip() for name in ("text_key", "old_text_key"))
+
+    (tmp_path / "secrets").mkdir()
+    assert granted("", "first") == (text_key_of("first"), "")
+    assert granted("on", "first") == (text_key_of("first"), "first")
+    assert granted("", "restored") == (text_key_of("restored"), "restored")
+    assert granted("off", "restored") == (text_key_of("restored"), "")
 
 
 def test_lost_secrets_are_restored_from_the_copies_of_the_services(tmp_path: Path) -> None:

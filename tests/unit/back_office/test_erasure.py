@@ -1,9 +1,10 @@
-"""Typed texts reach the queue only as ciphertext, and the back office erases as much as the command does."""
+"""The queue stores typed texts only as ciphertext, and the back office erases as much as the command does."""
 
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError
@@ -12,8 +13,10 @@ from bookstore.shop.sales import orders, refunds
 from shop_rules.changes.fulfilment import Ship
 from shop_rules.changes.personal_data import Erase
 from shop_rules.record.mail import MailKind
+from shop_rules.sealed_texts import seal_texts
 from tests.unit.back_office.local_office import LocalOffice, local_office
 from tests.unit.back_office.order_pages import opened, press
+from tests.unit.bookstore.local_queue import ADA
 from tests.unit.order_queue import words
 from utils.domain.delivery import TRACKING_URL_LENGTH_MAX
 from utils.domain.order import TEXT_LENGTH_MAX
@@ -23,10 +26,11 @@ from utils.domain.order import TEXT_LENGTH_MAX
 def office(tmp_path: Path) -> Iterator[LocalOffice]:
     with local_office(tmp_path, packing_dir=str(tmp_path / "packing")) as office:
         office.log_in()
+        office.queue.harness.start_encrypting()
         yield office
 
 
-def test_the_owner_reads_the_texts_but_the_queue_does_not(office: LocalOffice) -> None:
+def test_the_owner_reads_the_texts_that_the_queue_stores_encrypted(office: LocalOffice) -> None:
     number = office.queue.paid_order()
     press(office, number, "Mark as shipped", tracking_url="RR123456785GB")
     office.queue.output("refund", number, "--amount", "1", "--reason", "Ada was ill.")
@@ -35,6 +39,15 @@ def test_the_owner_reads_the_texts_but_the_queue_does_not(office: LocalOffice) -
         assert text in opened(office, number).text
         assert text in office.queue.output("show", number)
         assert text.encode() not in office.queue.harness.machine.snapshot()
+    office.shop.customers = None
+    assert orders.list_orders(office.shop, orders.OrderFilter())[0].tracking_url == "RR123456785GB"
+
+
+def test_the_owner_reads_the_texts_of_release_1_1_although_the_queue_cannot(office: LocalOffice) -> None:
+    order_id = office.queue.record(office.queue.paid_order(delivery=replace(ADA, discount_code="ADA-40TH"))).order_id
+    ship = seal_texts(Ship("monday", "RR1GB"), order_id, office.shop.require_customers().sealer)
+    record = office.shop.change(order_id, ship, operator="ada")
+    assert (record.tracking_url, record.order.discount_code) == ("RR1GB", "ADA-40TH")
     office.shop.customers = CustomerData("another key")
     assert orders.list_orders(office.shop, orders.OrderFilter())[0].tracking_url == "(encrypted with a missing key)"
 

@@ -21,7 +21,6 @@ from shop_rules.billing.bill_steps import StepKind, next_step
 from shop_rules.record.bill import Bill, RefundState
 from shop_rules.record.order_number import order_number
 from shop_rules.record.order_record import OrderRecord
-from shop_rules.sealed_texts import open_texts
 from shop_rules.settings.schema import ShopSettings
 from tests.support.order_queue import MemoryQueue, name_of
 from tests.unit.order_queue import words
@@ -111,7 +110,7 @@ class LocalQueue:
     def record(self, number: str) -> OrderRecord:
         record = self.harness.machine.record(self._ids[number])
         assert record is not None
-        return open_texts(record, Sealer([KEY]))
+        return self.harness.replica.texts.open_record(record)
 
     def bill(self, number: str) -> Bill:
         bill = self.record(number).bill

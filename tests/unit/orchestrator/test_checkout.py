@@ -122,12 +122,15 @@ def test_only_the_labs_book_gets_an_order_marked(titles: list[str], from_lab: bo
     assert shop.order(items=[{"name": title, "quantity": 1} for title in titles]).order.from_lab is from_lab
 
 
+def test_the_queue_gets_the_discount_code() -> None:
+    assert Shop().order(discountCode="SPRING").order.discount_code == "SPRING"
+
+
 def test_nothing_of_the_card_reaches_the_queue() -> None:
     shop = Shop()
-    shop.order(discountCode="SPRING")
+    shop.order()
     kept = repr(shop.queue.records)
     assert "last_four='1111'" in kept
-    assert "SPRING" not in kept
     assert CARD_NUMBER not in kept
     assert CVV not in kept
     assert "ada@example.com" not in kept
