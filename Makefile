@@ -283,7 +283,7 @@ SIM_BASE = $(if $(SEED),--seed $(SEED)) $(if $(NEW_BASE),--new-base)
 
 sim: setup ## Simulates the whole system and Raft under faults, and runs Raft's mutation tests (SEEDS=n, SEED=first, or NEW_BASE=1)
 	@$(PYTHON) -m tests.faults.system --table --seeds $(or $(SEEDS),50) $(SIM_BASE); system=$$?; \
-	$(PYTHON) -m tests.faults.simulation --seeds $(or $(SEEDS),300) $(SIM_BASE) && exit $$system
+	$(PYTHON) -m tests.faults.simulation --seeds $(or $(SEEDS),20000) $(SIM_BASE) && exit $$system
 
 linearizability: setup ## Kills, pauses and partitions nodes, and checks that the responses are linearizable (ROUNDS=n, SEED=n)
 	@$(PYTHON) -m tests.faults.linearizability $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SEED),--seed $(SEED))
