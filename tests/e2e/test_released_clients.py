@@ -1,5 +1,6 @@
 """Programs that run the code of releases 1.0 and 1.1 get the right values from a current shop."""
 
+import contextlib
 import json
 import subprocess
 import sys
@@ -12,10 +13,12 @@ import pytest
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
 from tests.support.released import NEW_CODE, released_code
+from tests.support.shop import WITHOUT_MODEL
 from utils.cluster.topology import nodes_of
 
 pytestmark = pytest.mark.system
 
+SETTINGS = {"PAYMENT_CARD_SUCCESS_RATE": "1", **WITHOUT_MODEL}
 TEXTS = ("ZOE-40TH", "https://post.example/RR1GB", "Zoë has it already.")
 
 
@@ -56,3 +59,36 @@ def test_a_released_client_and_a_current_one_read_what_either_wrote(
 
     (erased,) = run_client(old_code, system, "erase", by_new)
     assert texts_in(erased) == {("", "", "")}
+
+
+def sell_and_refund(code: Path, system: RunningSystem) -> str:
+    body = order_body(("Pride and Prejudice", 1), discountCode=TEXTS[0])
+    response = httpx.post(f"{system.orchestrator_url}/checkout", json=body, timeout=60, trust_env=False)
+    order_id: str = response.raise_for_status().json()["orderId"]
+    run_client(code, system, "change", order_id)
+    return order_id
+
+
+@pytest.mark.not_in_ci
+@pytest.mark.parametrize("commit", ["3636c48", "a8c005e"], ids=["1.0", "1.1"])
+def test_texts_stay_readable_when_a_shop_is_upgraded_and_goes_back(commit: str, tmp_path: Path) -> None:
+    (tmp_path / "old").mkdir()
+    old_code = released_code(tmp_path / "old", ".", ":!tests", commit=commit)
+    system = RunningSystem(tmp_path / "shop", SETTINGS)
+    with contextlib.chdir(old_code), system:
+        before = sell_and_refund(old_code, system)
+    with system:
+        assert [texts_in(views) for views in run_client(old_code, system, "read", before)] == [{TEXTS}]
+        during = sell_and_refund(NEW_CODE, system)
+    with contextlib.chdir(old_code), system:
+        assert [texts_in(views) for views in run_client(old_code, system, "read", during)] == [{TEXTS}]
+
+
+@pytest.mark.not_in_ci
+def test_a_shop_whose_queue_lacks_its_key_sells_and_warns(tmp_path: Path) -> None:
+    missing = {"ORDER_ID_KEY": "", "TEXT_KEY_FILE": str(tmp_path / "missing")}
+    own_settings = dict.fromkeys(nodes_of("order_queue", 3), missing)
+    with RunningSystem(tmp_path, SETTINGS, own_settings) as system:
+        order_id = sell_and_refund(NEW_CODE, system)
+        assert [texts_in(views) for views in run_client(NEW_CODE, system, "read", order_id)] == [{TEXTS}]
+    assert "TEXT_KEY is missing" in (tmp_path / "logs/order_queue_1.log").read_text()
