@@ -87,16 +87,9 @@ class _Commands(argparse._SubParsersAction):  # type: ignore[type-arg]  # noqa: 
 
 class _Version(argparse.Action):
     def __call__(self, parser: argparse.ArgumentParser, *_: Any, **__: Any) -> None:
-        import importlib.metadata  # noqa: PLC0415 - slow, and only --version needs it
-        import tomllib  # noqa: PLC0415
+        from utils.version import VERSION  # noqa: PLC0415 - it reads a file, which --help does not need
 
-        try:
-            version = importlib.metadata.version("bookstore")
-        except importlib.metadata.PackageNotFoundError:
-            # In a git clone or a Docker image, the package is not installed, so read the version from pyproject.toml.
-            project = (Path(__file__).parents[2] / "pyproject.toml").read_text(encoding="utf-8")
-            version = tomllib.loads(project)["project"]["version"]
-        print(f"bookstore {version}")
+        print(f"bookstore {VERSION}")
         parser.exit()
 
 

@@ -24,6 +24,7 @@ from utils.rpc.gate import certificate_of, check_caller
 from utils.rpc.outbox import Outbox
 from utils.rpc.probes import ProbeConfig, ProbeServer
 from utils.rpc.transport import SERVER_OPTIONS, Credentials, bind, own_credentials
+from utils.version import VERSION
 
 log = get_logger()
 
@@ -200,7 +201,9 @@ class _Introspection(introspection_pb2_grpc.IntrospectionServiceServicer):
     async def GetCounters(self, request: Any, context: Any) -> introspection_pb2.GetCountersResponse:
         texts = [source() for source in self.sources]
         found = [*problems(), *filter(None, texts)]
-        return introspection_pb2.GetCountersResponse(node_id=self._node_id, counters=counters(), problems=found)
+        return introspection_pb2.GetCountersResponse(
+            node_id=self._node_id, counters=counters(), problems=found, version=VERSION
+        )
 
 
 # A _Respond function takes the method, the request, the caller's certificate and the timeout in seconds.
