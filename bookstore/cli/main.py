@@ -18,7 +18,7 @@ from utils.imports import no_garbage_collection
 COMMANDS: Final = {
     "up": ("up", "start everything, show progress, stop it on Ctrl-C"),
     "down": ("running", "stop the running bookstore"),
-    "status": ("running", "show every process, its health and its memory (PSS)"),
+    "status": ("running", "show every process, its health, its memory (PSS) and its version"),
     "reset": ("running", "stop the bookstore and delete its data"),
     "db": ("database", "read and write the database"),
     "cluster": ("cluster", "show and change a cluster's membership"),

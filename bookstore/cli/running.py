@@ -2,19 +2,19 @@
 
 import argparse
 import asyncio
+import contextlib
 import sys
 from pathlib import Path
 
-from rich.console import Console
-
 from bookstore.cli import hints, warnings
 from bookstore.cli.nodes import Commands, exit_on
-from bookstore.cli.table import process_table
+from bookstore.cli.table import print_table, process_table
 from bookstore.launcher import lifecycle, state
 from bookstore.launcher.certificates import call_as
 from bookstore.launcher.memory import memory_by_process
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.system import disk_is_full
+from bookstore.launcher.versions import version_by_process
 from utils.config import ConfigError
 
 
@@ -43,12 +43,24 @@ def _status(data_directory: Path, _: argparse.Namespace) -> None:
         sys.exit(f"No bookstore runs: `{hints.command(data_directory, 'up')}` starts one.")
     if not system.processes:
         sys.exit("The bookstore is starting.")
-    Console().print(process_table(system, memory_by_process(system)))
+    # A launcher that recorded no code is older than this command.
+    has_code_changed = system.code is None or system.code.has_changed()
+    # The table is useful even without the certificate, whose error is reported below.
+    with contextlib.suppress(ConfigError):
+        call_as(system.tls_dir)
+    versions = asyncio.run(version_by_process(system, has_code_changed=has_code_changed))
+    print_table(process_table(system, memory_by_process(system), versions))
     for process in system.processes:
         if process.problem:
             print(f"\n{process.problem}")
     if disk_is_full(data_directory):
         print(f"\nThe disk with {data_directory} is full: orders will resume when you free some space.")
+    if has_code_changed:
+        down, up = (hints.command(data_directory, name) for name in ("down", "up"))
+        print(
+            "Warning: The code has changed since the shop started, so pages and orders may fail. "
+            f"Restart the shop: run `{down}`, and then `{up}`."
+        )
     with exit_on(ConfigError):
         call_as(system.tls_dir)
     asyncio.run(_warn(data_directory, system))

@@ -26,10 +26,14 @@ def print_table(table: Table, *, markup: bool = True) -> None:
     Console(width=_WIDTH, markup=markup, emoji=False).print(table)
 
 
-def process_table(system: SystemState, memory: dict[str, int] | None = None) -> Table:
+def process_table(
+    system: SystemState, memory: dict[str, int] | None = None, versions: dict[str, str] | None = None
+) -> Table:
     """Returns a table of the processes. `memory` (PSS in bytes by process name) adds a column and a total."""
     columns = ("process", "address", "pid", "health", "restarts", *(("PSS MB",) if memory is not None else ()))
     table = table_of(*columns, numbers=("pid", "restarts", "PSS MB"))
+    if versions is not None:
+        table.add_column("version")
     for process in system.processes:
         row = [
             process.name,
@@ -40,6 +44,8 @@ def process_table(system: SystemState, memory: dict[str, int] | None = None) -> 
         ]
         if memory is not None:
             row.append(f"{memory.get(process.name, 0) / 2**20:.0f}")
+        if versions is not None:
+            row.append(versions[process.name])
         table.add_row(*row)
     if memory is not None:
         table.add_row("all", "", "", "", "", f"{sum(memory.values()) / 2**20:.0f}", style="bold")

@@ -9,6 +9,7 @@ import msgspec
 from bookstore.launcher import postgres, state
 from bookstore.launcher.backups import LocalBackups
 from bookstore.launcher.certificates import call_as, issue_if_enabled, without
+from bookstore.launcher.code import Code
 from bookstore.launcher.exit_reason import FormatCommand
 from bookstore.launcher.health import Prober
 from bookstore.launcher.lifecycle import CannotStart, Plan
@@ -34,6 +35,7 @@ class Runner:
         """Creates the secrets and certificates, but starts nothing. Raises ConfigError."""
         self.data_directory = plan.data_directory
         self._page = f"http://localhost:{plan.ports[PAGE]}"
+        self._code = Code.read()
         self._changed = asyncio.Event()
         self._lab_link = ""
         self._waits_for_owner = False
@@ -136,6 +138,7 @@ class Runner:
             tls_dir=self._tls_dir,
             lab=self._lab_link,
             back_office=self._back_office,
+            code=self._code,
         )
 
     def _start_backups_if_needed(self) -> None:

@@ -8,6 +8,7 @@ from typing import IO
 
 import msgspec
 
+from bookstore.launcher.code import Code
 from utils.cluster.topology import CLUSTER_NODES_MAX, HOST, ProcessState as ProcessState, nodes_of  # noqa: PLC0414
 
 STATE_FILE = "system.json"
@@ -33,6 +34,8 @@ class SystemState(msgspec.Struct, frozen=True):
     lab: str = ""
     # The URL of the back office's first page.
     back_office: str = ""
+    # Releases up to 1.1 did not record their code.
+    code: Code | None = None
 
     def process(self, name: str) -> ProcessState:
         return next(process for process in self.processes if process.name == name)

@@ -1,0 +1,59 @@
+"""Detects that the files of a running shop have changed, as after `git pull`.
+
+A process loads templates and some modules on first use, so it would then mix two versions.
+"""
+
+import contextlib
+import hashlib
+import os
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from utils.version import VERSION
+
+ROOT: Final = Path(__file__).parents[2]
+# The root of an installed shop also holds its dependencies, and that of a clone holds tests and data.
+PACKAGES: Final = (
+    "bookstore", "db_node", "fraud_detection", "frontend", "lab", "orchestrator", "order_executor", "order_queue",
+    "payment", "shop_rules", "suggestions", "transaction_verification", "utils",
+)  # fmt: skip
+_NEVER_LOADED: Final = (".md", ".proto", ".pyi", "~")
+
+
+class Code(msgspec.Struct, frozen=True):
+    """The code with which a shop was started."""
+
+    version: str
+    root: str
+    digest: str
+
+    @classmethod
+    def read(cls, root: Path = ROOT) -> "Code":
+        return cls(VERSION, str(root), _digest(root))
+
+    def has_changed(self) -> bool:
+        """Compares contents and not times, so a change that was undone does not count."""
+        return _digest(Path(self.root)) != self.digest
+
+
+def _digest(root: Path) -> str:
+    digest = hashlib.sha256()
+    for path in sorted(_files(root)):
+        # An update may be removing the file right now.
+        with contextlib.suppress(OSError):
+            digest.update(bytes(path.relative_to(root)) + hashlib.sha256(path.read_bytes()).digest())
+    return digest.hexdigest()
+
+
+def _files(root: Path) -> Iterator[Path]:
+    for package in PACKAGES:
+        for folder, subfolders, names in os.walk(root / package):
+            subfolders[:] = filter(_is_code, subfolders)
+            yield from (Path(folder, name) for name in filter(_is_code, names))
+
+
+def _is_code(name: str) -> bool:
+    return not name.startswith((".", "__pycache__")) and not name.endswith(_NEVER_LOADED)
