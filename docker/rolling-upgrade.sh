@@ -3,8 +3,9 @@
 #
 #   docker compose build && docker/rolling-upgrade.sh [service ...]
 #
-# Use the same environment as for `docker compose up`, including COMPOSE_PROJECT_NAME and COMPOSE_FILE. Each cluster's
-# leader is replaced last. Each step waits until all nodes follow their leader, and fails after 5 minutes.
+# Use the same environment as for `docker compose up`, including COMPOSE_PROJECT_NAME and COMPOSE_FILE. A node that is
+# already down is replaced first, and a working one only while its peers keep up: deploy/next_node.py has the rules.
+# A wait fails after 5 minutes, and prints its cause.
 #
 # This script must work with macOS's bash 3.2, where `set -u` treats an empty array as unset.
 set -euo pipefail
@@ -26,45 +27,38 @@ read_lines containers < <("${compose[@]}" ps --quiet)
 [ ${#containers[@]} -gt 0 ] || { echo "No bookstore is running in this Compose project." >&2; exit 1; }
 project=$(label "${containers[0]}" project)
 
-# Prints the ids of all running containers, or of those of one service.
-running() {
-    docker ps --quiet --filter "label=com.docker.compose.project=$project" ${1:+--filter "label=com.docker.compose.service=$1"}
+# Lists the project's containers with these options of `docker ps`. Those that keep restarting count as running.
+list() {
+    docker ps --filter "label=com.docker.compose.project=$project" --filter label=com.docker.compose.oneoff=False "$@"
 }
 
-# Prints each component's status from the orchestrator's /readyz. Succeeds if all are ready and no node is missing.
-all_ready() {
-    docker exec "$(running orchestrator)" python -c '
-import json, re, sys, urllib.error, urllib.request
-opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-try:
-    response = opener.open("http://localhost:5000/readyz", timeout=8)
-except urllib.error.HTTPError as error:
-    response = error
-parts = json.load(response)["components"]
-for name, part in parts.items():
-    print(name + ":", part["detail"])
-degraded = [part for part in parts.values() if re.search(r"leads (\d+) of (?!\1 )\d+ nodes", part["detail"])]
-sys.exit(bool(degraded) or not all(part["ready"] for part in parts.values()))
-'
+container() {
+    list --all --quiet --filter "label=com.docker.compose.service=$1"
 }
 
-# Runs a container's health check immediately. An etcd member must also have a leader.
+services() {
+    local id
+    for id in $(list --quiet "$@"); do label "$id" service; done
+}
+
+# Runs a container's health check immediately.
 healthy() {
     local id check
-    id=$(running "$1")
+    id=$(container "$1")
     read_lines check < <(docker inspect --format '{{range .Config.Healthcheck.Test}}{{println .}}{{end}}' "$id")
     [ ${#check[@]} -gt 1 ] || return
-    docker exec "$id" "${check[@]:1}" >/dev/null 2>&1 || return
-    [[ $1 != etcd_* ]] || docker exec "$id" etcd.sh etcdctl endpoint health
+    docker exec "$id" "${check[@]:1}"
 }
 
+# Repeats a command until it succeeds, and leaves what it printed in $output.
 await() {
     local what=$1 deadline=$((SECONDS + timeout_s))
     shift
-    until "$@" >/dev/null 2>&1; do
+    until output=$("$@" 2>&1); do
         if [ $SECONDS -gt $deadline ]; then
             echo "$what is not healthy after $timeout_s s; the upgrade has stopped." >&2
-            all_ready >&2 || true
+            echo "$output" >&2
+            echo "Remove the cause, and run the same command again." >&2
             exit 1
         fi
         sleep 0.5
@@ -72,56 +66,96 @@ await() {
 }
 
 replace() {
-    await "the bookstore" all_ready
     echo "$1"
-    local old
-    old=$(running "$1")
+    local old output
+    old=$(container "$1")
     docker stop "$old" >/dev/null
     docker rm --volumes "$old" >/dev/null
-    local output
     output=$("${compose[@]}" up --detach --no-deps "$1" 2>&1) || { echo "$output" >&2; exit 1; }
-    await "$1" healthy "$1"
 }
 
-# Prints the given services of one cluster, with the leader last.
-leader_last() {
-    local leader name
-    leader=$(all_ready | sed -n 's/.*: \([^ ]*\) leads .*/\1/p' | grep -xF -f <(printf '%s\n' "$@") || true)
-    for name; do
-        [ "$name" = "$leader" ] || echo "$name"
+# `next_node NODES OLD` prints "next=" and the node among OLD that may stop now, or fails with the reason why none may.
+# Both arguments are lists of service names. If OLD is empty, it succeeds once the cluster is whole.
+next_node() {
+    local name variable unhealthy=
+    for name in $1; do
+        healthy "$name" >/dev/null 2>&1 || unhealthy="$unhealthy $name"
     done
-    echo "$leader"
+    case $1 in
+        etcd_*) next_etcd_member "$1" "$2" "$unhealthy"; return ;;
+        db-node*) variable=DB_NODES ;;
+        order_queue_*) variable=ORDER_QUEUE ;;
+        order_executor_*) variable=ORDER_EXECUTOR ;;
+    esac
+    # This needs a container of its own, because any of the shop's may be the broken one.
+    "${compose[@]}" run --rm --no-deps -T --workdir /app --entrypoint python operator \
+        -m deploy.next_node "$variable" --nodes $1 --old $2 --unhealthy $unhealthy </dev/null
 }
 
+# A member's health check shows only that its process runs. etcdctl shows that it is part of a quorum.
+next_etcd_member() {
+    local name faulty=
+    for name in $2; do
+        [[ "$3 " != *" $name "* ]] || { echo "next=$name"; return; }
+    done
+    for name in $(grep -xE 'etcd_[0-9]+' <<<"$known"); do
+        docker exec "$(container "$name")" etcd.sh etcdctl endpoint health >/dev/null 2>&1 || faulty="$faulty $name"
+    done
+    for name in $2; do
+        if [ -z "$faulty" ] || [ "$faulty" = " $name" ]; then echo "next=$name"; return; fi
+    done
+    [ -z "$faulty" ] || { echo "These members are not part of a quorum:$faulty"; return 1; }
+}
+
+# `replace_cluster NODES OLD`. A new node cannot be awaited by itself, because it has no leader while its peers are down.
+replace_cluster() {
+    local old=$2 name
+    while await "The cluster of ${1//$'\n'/, }" next_node "$1" "$old" && [ -n "$old" ]; do
+        name=$(sed -n 's/^next=//p' <<<"$output")
+        replace "$name"
+        old=$(grep -vxF "$name" <<<"$old" || true)
+    done
+}
+
+known=$("${compose[@]}" config --services)
+nodes="(etcd_|db-node|order_queue_|order_executor_)[0-9]+"
+# A stopped node is replaced too, because its peers could not stop without it. One whose address is in no setting is left
+# over from another variant.
+addressed=$("${compose[@]}" config | grep -oE "$nodes:[0-9]" | cut -d : -f 1)
+stopped=$(services --filter status=exited --filter status=created | grep -xF "$addressed" || true)
 # Skip the containers for setup, commands, monitoring, testing and load generation.
-read_lines parts < <(for id in $(running); do label "$id" service; done \
+read_lines parts < <({ services; echo "$stopped"; } \
     | grep -vxE "secrets|certificates|chaos|load|lab|grafana|operator|restore|(demonstration_)?backups" | sort -u)
 [ ${#parts[@]} -gt 0 ] || { echo "No bookstore is running in this Compose project." >&2; exit 1; }
 for name; do
     [[ " ${parts[*]} " = *" $name "* ]] || { echo "No part of the bookstore that runs is \"$name\"." >&2; exit 1; }
 done
 # Fail early if a running service is missing from the Compose configuration: it could not be restarted.
-read_lines unknown < <(printf '%s\n' "${parts[@]}" | grep -vxF -f <("${compose[@]}" config --services) || true)
+read_lines unknown < <(printf '%s\n' "${parts[@]}" | grep -vxF "$known" || true)
 if [ ${#unknown[@]} -gt 0 ]; then
     echo "Compose does not know ${unknown[*]} now: set COMPOSE_FILE and COMPOSE_PROFILES as for \`up\`." >&2
     exit 1
 fi
 if [ $# -gt 0 ]; then wanted=("$@"); else wanted=("${parts[@]}"); fi
-await "the bookstore" all_ready
 # The new version may add secrets, and processes whose volumes need an owner and certificates.
 for job in secrets certificates; do
     prepared=$("${compose[@]}" run --rm --no-deps -T "$job" 2>&1) || { echo "$prepared" >&2; exit 1; }
 done
-# The upgrade order, as service name patterns. Unlisted services, such as extra participants, go between the two lists.
+# Any order is safe. A service precedes its callers, because they cannot become healthy while it is broken.
+# Unlisted services, such as extra participants, go between these two lists of patterns.
 first="authority postgres etcd_[0-9]+ db-node[0-9]+ order_queue_[0-9]+ order_executor_[0-9]+ payment-service"
 last="fraud_detection suggestions transaction_verification orchestrator frontend back_office caddy"
 others=$(printf '%s\n' "${wanted[@]}" | grep -vxE "$(echo "$first $last" | tr ' ' '|')" || true)
 for pattern in $first $others $last; do
-    read_lines members < <(printf '%s\n' "${wanted[@]}" | grep -xE "$pattern" || true)
-    [ ${#members[@]} -gt 0 ] || continue
-    [ ${#members[@]} -eq 1 ] || read_lines members < <(leader_last "${members[@]}")
-    for member in "${members[@]}"; do
-        replace "$member"
-    done
+    members=$(printf '%s\n' "${wanted[@]}" | grep -xE "$pattern" | sort -u) || continue
+    if grep -qxE "$nodes" <<<"$members"; then
+        replace_cluster "$(printf '%s\n' "${parts[@]}" | grep -xE "$pattern")" "$members"
+    else
+        replace "$members"
+        await "$members" healthy "$members"
+    fi
 done
-await "the bookstore" all_ready
+# The orchestrator is healthy only if the services that it calls are.
+await "the bookstore" healthy orchestrator
+echo "If this was a new release, run \`bookstore upgrade finish\` once you no longer need to go back:"
+echo "  ${compose[*]} run --rm operator upgrade finish"

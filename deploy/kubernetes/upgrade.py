@@ -18,8 +18,8 @@ from deploy.kubernetes import health
 from deploy.kubernetes.kubectl import Kubectl, KubectlError, Object, name_of
 from deploy.kubernetes.staging import NODES, is_idle
 
-# A service precedes those that send it data, because it may get a newer format from them. Workloads that are not
-# listed, such as extra participants, go between the two lists. docker/rolling-upgrade.sh has the same order.
+# Any order is safe. A service precedes its callers, because they cannot become ready while it is broken. Unlisted
+# workloads, such as extra participants, go between the two lists. docker/rolling-upgrade.sh has the same order.
 _FIRST: Final = ("authority", "postgres", "db-node", "order-queue", "order-executor", "payment")
 _LAST: Final = (
     "fraud-detection", "suggestions", "transaction-verification", "orchestrator", "frontend", "back-office",
@@ -142,7 +142,7 @@ class Upgrade:
         leader = self._check_health(stored, [pod for pod in pods if pod is not broken])
         if not old:
             return False
-        # The leader goes last. A new leader could send an old follower a format that it cannot read.
+        # With the leader last, leadership changes only once.
         pod = broken or min(old, key=lambda pod: name_of(pod) == leader)
         if name_of(pod) == leader:
             # Otherwise its successor might be a node whose new address the callers cannot resolve yet.
@@ -215,13 +215,15 @@ def main() -> None:
     parser.add_argument("--kustomize", type=Path, required=True, metavar="OVERLAY", help="the overlay to apply")
     arguments = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    kubectl = Kubectl()
     try:
-        Upgrade(Kubectl(), arguments.kustomize, lambda text: print(text, flush=True)).run()
+        Upgrade(kubectl, arguments.kustomize, lambda text: print(text, flush=True)).run()
     except (UpgradeError, KubectlError, OSError) as error:
         sys.exit(f"The upgrade is not complete: {error}\nRemove the cause, and run the same command again.")
     except KeyboardInterrupt:
         sys.exit("The upgrade is not complete: run the same command again.")
-    print("The upgrade is complete.")
+    print("Every pod is replaced. Once you no longer need to go back, run `bookstore upgrade finish`:")
+    print(f"  kubectl -n {kubectl.namespace} exec deployment/backups -- bookstore upgrade finish")
 
 
 if __name__ == "__main__":

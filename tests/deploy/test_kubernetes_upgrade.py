@@ -49,6 +49,16 @@ def test_services_go_before_their_callers_and_each_leader_goes_last(kubernetes: 
         assert leader - follower > DNS_CACHE_S
 
 
+def test_the_command_ends_by_naming_the_last_step(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(Upgrade, "run", lambda _: None)
+    monkeypatch.setattr(upgrade.signal, "signal", lambda *_: None)
+    monkeypatch.setattr(sys, "argv", ["upgrade", "--kustomize", str(PRODUCTION)])
+    upgrade.main()
+    assert "`bookstore upgrade finish`" in capsys.readouterr().out
+
+
 def test_compose_has_the_same_order(kubernetes: FakeKubernetes) -> None:
     lists = re.findall(r'^(?:first|last)="(.*)"', (ROOT / "docker/rolling-upgrade.sh").read_text(), re.MULTILINE)
     services = re.sub(r"_?\[0-9]\+|-service", "", " ".join(lists)).replace("_", "-").split()

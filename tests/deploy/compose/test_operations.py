@@ -1,7 +1,9 @@
 """Operator tasks on live containers: status, leadership transfer, snapshots, a lost volume and upgrades."""
 
 import asyncio
+import json
 from contextlib import aclosing
+from pathlib import Path
 
 import pytest
 
@@ -115,6 +117,18 @@ def test_a_rolling_upgrade_fails_no_order(compose: Compose) -> None:
     # The upgrade recreates every container except the chaos container, a test helper that keeps the size-limited
     # volumes mounted, and the scheduled backups.
     assert {service for service in before if before[service] == after[service]} == {"chaos", "backups"}
+
+
+def test_an_upgrade_repairs_a_majority_that_keeps_exiting(compose: Compose, tmp_path: Path) -> None:
+    survivor, *broken = CLUSTERS["order_queue"]
+    override = tmp_path / "exiting.json"
+    override.write_text(json.dumps({"services": {node: {"command": ["false"]} for node in broken}}))
+    compose("rm", "--stop", "--force", *broken)
+    compose("--file", str(override), "up", "--detach", "--no-deps", *broken)
+    upgraded = compose.upgrade(survivor, *broken)
+    assert upgraded.returncode == 0, upgraded.stdout + upgraded.stderr
+    assert upgraded.stdout.splitlines()[:3] == [*broken, survivor]
+    assert checkout("1984")["status"] == "Order Approved"
 
 
 def test_an_upgrade_of_an_unknown_service_changes_nothing(compose: Compose) -> None:
