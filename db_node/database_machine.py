@@ -1,7 +1,7 @@
 """The database's replicated state machine, and the commands in its log."""
 
 from collections.abc import Callable, Iterable
-from itertools import chain, islice
+from itertools import chain, islice, starmap
 from typing import assert_never
 
 import msgspec
@@ -11,7 +11,7 @@ from db_node.change_history import ChangeHistory
 from db_node.keyspace import Keyspace, Operation, Quantities, Refusal, RefusalReason, Stored, Value, WriteResult
 from db_node.remembered_requests import LastRequest, RememberedRequests, RequestId
 from utils.clocks.history import DATABASE, EventHistory, PackedClock, append_event, unpack_clock
-from utils.domain.movements import Cause
+from utils.domain.movements import Cause, StockHistory
 from utils.domain.order_ids import OrderIds
 from utils.storage.formats import Format
 from utils.two_phase_commit.actions import OrderDecision
@@ -232,6 +232,17 @@ class DatabaseMachine:
                 return self.executors.record(epoch, commands)
         assert_never(command)
 
+    def contents(self) -> Iterable[object]:
+        """Implements utils.cluster.digest_service.Comparable."""
+        return chain(
+            [(self.records.finished_below, self.executors.epoch, self._highest_epoch)],
+            starmap(_comparable_key, self.keyspace.stored.copy().items()),
+            starmap(_comparable_request, self._requests.clients.copy().items()),
+            map(Record.without_wording, list(self.records.by_order_id.values())),
+            self.executors.decisions.contents(),
+            (ids.tolist() for ids in self._restocked.capture() if ids),
+        )
+
     def is_retry(self, command: ClientWrite) -> bool:
         return self._requests.recall(command.request_id) is not None
 
@@ -276,3 +287,13 @@ class DatabaseMachine:
 
     def _note_epochs(self, attempts: Iterable[Attempt]) -> None:
         self._highest_epoch = max([self._highest_epoch, *(attempt.epoch for attempt in attempts)])
+
+
+def _comparable_key(key: str, stored: Stored) -> object:
+    history = msgspec.msgpack.decode(stored.history, type=StockHistory) if stored.history else None
+    return key, stored.value, stored.version, history
+
+
+def _comparable_request(client_id: str, last: LastRequest) -> object:
+    """Leaves out the wording of a refusal, which can differ between releases."""
+    return client_id, last.sequence, last.result.reason if isinstance(last.result, Refusal) else last.result

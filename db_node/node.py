@@ -8,7 +8,7 @@ from pathlib import Path
 
 from db_node import measures
 from db_node.config import DatabaseConfig
-from db_node.database_machine import DatabaseMachine, Seed, encode
+from db_node.database_machine import COMMAND, DatabaseMachine, Seed, encode
 from db_node.decision_servicer import DecisionLogServicer
 from db_node.freshness import Freshness
 from db_node.replicated_participant import ReplicatedParticipant
@@ -17,6 +17,7 @@ from db_node.witness import DatabaseWitness
 from shop_rules.catalogue import CatalogueBook
 from utils.clocks.history import DATABASE
 from utils.cluster.backup_service import BackupServicer, capture_machine
+from utils.cluster.digest_service import DigestServicer, ObservedMachine
 from utils.cluster.engines import claim, consensus_node
 from utils.cluster.upgrades import MemberServicer
 from utils.config import ConfigError
@@ -58,10 +59,12 @@ class DatabaseNode:
             raise ConfigError(f"DATA_DIR: {data_dir} cannot be used: {error.strerror}") from None
         if not config.order_executor:
             log.warning("ORDER_EXECUTOR is not set, so this node cannot ask about reservations that are in doubt")
-        self.consensus = consensus_node(config.engine, config.consensus, self.machine)
+        observed = ObservedMachine(self.machine, self.machine)
+        self.consensus = consensus_node(config.engine, config.consensus, observed)
         measures.watch(self.consensus, self.machine)
         self._freshness = Freshness(self.consensus)
         self._server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
+        add_servicers(self._server, DigestServicer(self.consensus, observed, COMMAND.version))
         self._links = Links(
             self._server,
             peers=config.peers,

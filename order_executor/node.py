@@ -22,6 +22,7 @@ from order_executor.shop.refunds import Refunds
 from order_executor.witness import ExecutorWitness
 from utils.clocks.history import DATABASE, PAYMENT
 from utils.cluster.backup_service import BackupServicer
+from utils.cluster.digest_service import DigestServicer, ObservedMachine
 from utils.cluster.engines import claim, consensus_node
 from utils.cluster.upgrades import MemberServicer
 from utils.identity.permissions import ORDER_EXECUTOR
@@ -34,7 +35,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.links import Links
 from utils.rpc.replicas import ReplicaChannel
 from utils.rpc.server import RpcServer
-from utils.two_phase_commit.decision_log import DecisionLog
+from utils.two_phase_commit.decision_log import COMMANDS, DecisionLog
 from utils.two_phase_commit.io.participant_service import ParticipantClient
 from utils.witnesses import gate_of_store
 
@@ -42,12 +43,16 @@ from utils.witnesses import gate_of_store
 _HOW_TO_SWITCH = "let the executors finish every order first, stop them all and the queue"
 
 
-def _elect(config: ExecutorConfig, database: ClusterChannel) -> tuple[Election, ConsensusNode | BullyElection]:
+def _elect(
+    config: ExecutorConfig, database: ClusterChannel, server: RpcServer
+) -> tuple[Election, ConsensusNode | BullyElection]:
     if config.election == "bully":
         bully = BullyElection(config, FencedLogClient(database))
         return bully, bully
     decisions = DecisionLog()
-    consensus = consensus_node(config.election, config, decisions)
+    observed = ObservedMachine(decisions, decisions)
+    consensus = consensus_node(config.election, config, observed)
+    add_servicers(server, DigestServicer(consensus, observed, COMMANDS.version))
     return ConsensusElection(consensus, decisions), consensus
 
 
@@ -77,7 +82,7 @@ class ExecutorNode:
         # This channel only fails over. The queue repeats a failed step with a backoff, which spares the provider.
         to_provider = ReplicaChannel(config.payment_nodes, leaves_on_error=True, origin=self._links.origin)
         self._channels: tuple[ReplicaChannel | ClusterChannel, ...] = (queue, to_provider, *participants.values())
-        self.election, self._member = _elect(config, participants[DATABASE])
+        self.election, self._member = _elect(config, participants[DATABASE], self._server)
         clients = {
             name: ParticipantClient(channel, timeout_s=OPERATION_TIMEOUT_S, name=name)
             for name, channel in participants.items()

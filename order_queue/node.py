@@ -24,6 +24,7 @@ from order_queue.shop.records.recorder import OrderRecorder
 from order_queue.shop.records.totals import CountingMachine
 from order_queue.shop.released import rpcs
 from order_queue.shop.replica import Replica
+from order_queue.shop.snapshot_format import SNAPSHOT
 from order_queue.shop.texts import TextCipher
 from order_queue.shop.wakeups import Wakeups
 from order_queue.upgrade_gate import UpgradeGate, activate
@@ -31,6 +32,7 @@ from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.servicer import CrossCheckServicer
 from order_queue.witnesses.stand_in_marks import StandInMarks
+from utils.cluster.digest_service import DigestServicer, ObservedMachine
 from utils.cluster.engines import claim, consensus_node
 from utils.cluster.upgrades import MemberServicer
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR
@@ -64,12 +66,14 @@ class QueueNode:
         self.wakeups = Wakeups()
         claim(Path(config.data_dir), "engine", "QUEUE", config.engine, _ENGINE_CHANGE_ADVICE)
         self.counting = CountingMachine(self.machine, self.wakeups, lambda: self.consensus.status.ready)
-        self.consensus: ConsensusNode = consensus_node(config.engine, config, self.counting)
+        observed = ObservedMachine(self.counting, self.machine)
+        self.consensus: ConsensusNode = consensus_node(config.engine, config, observed)
         measures.watch(self.consensus, self.machine, self.counting)
         self._config = config
         self._stand_in = StandIn(config.postgres_stand_in)
         self._server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
         self.consensus.add_to(self._server)
+        add_servicers(self._server, DigestServicer(self.consensus, observed, SNAPSHOT.version))
         self._links = Links(
             self._server,
             peers=config.peers,

@@ -10,6 +10,7 @@ from payment.replicated_payments import ReplicatedPayments
 from payment.servicer import PaymentServicer
 from utils.clocks.history import PAYMENT
 from utils.cluster.backup_service import BackupServicer
+from utils.cluster.digest_service import DigestServicer, ObservedMachine
 from utils.cluster.engines import RAFT, consensus_node
 from utils.cluster.upgrades import MemberServicer
 from utils.pb import payment_pb2, payment_pb2_grpc
@@ -31,7 +32,9 @@ async def serve_node(config: PaymentNodeConfig, server: RpcServer, stopping: asy
     """Serves until `stopping` is set. Raises LogDamagedError, and RuntimeError if the port is in use."""
     machine = PaymentMachine()
     with contextlib.closing(machine.journal):
-        node = consensus_node(RAFT, config, machine)
+        observed = ObservedMachine(machine, machine)
+        node = consensus_node(RAFT, config, observed)
+        add_servicers(server, DigestServicer(node, observed, COMMAND.version))
         participant = ReplicatedPayments(node, machine, config.gateway)
         is_behind = asyncio.Event()
         queries = PaymentServicer(participant, participant.payments, lambda: machine.is_rebuilding, is_behind.set)

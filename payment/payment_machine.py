@@ -4,14 +4,17 @@ The state is the journal of the single process, in an in-memory SQLite database.
 command carries the leader's simulated gateway, because the nodes' settings differ during a rollout.
 """
 
+import contextlib
+import sqlite3
 import zlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
+from itertools import chain
 from typing import Final, assert_never
 
 import msgspec
 
 from payment.commits import Commits, restore
-from payment.payments import Charge, Payments, open_journal
+from payment.payments import Charge, Payment, Payments, open_journal
 from payment.retention import RETENTION_SINCE, Retention
 from payment.simulated_gateway import SimulatedGateway
 from utils.clocks.history import PAYMENT, PackedClock
@@ -123,6 +126,12 @@ class PaymentMachine:
         self.journal.load(zlib.decompress(state.journal))
         self.is_rebuilding = state.is_rebuilding
 
+    def contents(self) -> Iterable[object]:
+        """Implements utils.cluster.digest_service.Comparable."""
+        limits = (self.retention.payments_max, self.retention.evicted_below)
+        header = (self.is_rebuilding, self.records.finished_below, limits)
+        return chain([header], _rows(self.journal.database.serialize()))
+
     def _apply(self, change: Change, gateway: SimulatedGateway) -> Result:
         payments = Payments(self.journal.database, gateway)
         core = ParticipantCore(payments, self.records, host=PAYMENT)
@@ -161,3 +170,14 @@ class PaymentMachine:
         """`positions` has the orders that have just finished or were just restored, by id."""
         self.retention.note_positions(positions)
         self.retention.evict(self.records.finished_below, added=len(positions))
+
+
+def _rows(journal: bytes) -> Iterator[object]:
+    """Yields the decoded rows of a serialized journal. Its bytes depend on SQLite's version and on past deletions."""
+    with contextlib.closing(sqlite3.connect(IN_MEMORY)) as database:
+        database.deserialize(journal)
+        for order_id, record, prepared in database.execute("SELECT order_id, record, prepared FROM records"):
+            yield order_id, msgspec.msgpack.decode(record, type=Record[Charge]).without_wording(), prepared
+        # Before version 6, a journal lacks the column `below`, which then counts as 0.
+        for order_id, payment, captured, *below in database.execute("SELECT * FROM payments"):
+            yield order_id, msgspec.msgpack.decode(payment, type=Payment), captured, below or [0]

@@ -17,6 +17,7 @@ from order_queue.node import QueueNode
 from order_queue.shop.commands import Bounds, Command, CompleteOrders, MarkRecorded
 from order_queue.shop.log_format import encode
 from order_queue.upgrade_gate import activate
+from utils.cluster.digest_service import digest_of
 from utils.config import from_environment
 from utils.observe.logging import configure_logging
 from utils.pb import backup_pb2
@@ -60,6 +61,8 @@ class Scenarios:
             await self._start()
         async with self._step("snapshot beside a backup"):
             await asyncio.gather(self._raft.take_snapshot(timeout_s=_TIMEOUT_S), self._back_up())
+        async with self._step("digest for the audit"):
+            await digest_of(self._machine.contents())
 
     async def send(self) -> None:
         await self._start()

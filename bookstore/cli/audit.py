@@ -4,8 +4,9 @@
     python -m bookstore audit --accept-lost-orders 12
     python -m bookstore audit --accept-loss order_queue
 
-The shop keeps selling meanwhile. With Stripe, the audit also lists payments there that no order knows. The exit status
-is 0 if everything agrees, 1 if there is a mismatch, and 2 if the audit could not be completed.
+It also compares the replicas of each cluster, and with Stripe, it lists payments there that no order knows. The shop
+keeps selling meanwhile. The exit status is 0 if everything agrees, 1 if there is a mismatch, and 2 if the audit could
+not be completed.
 """
 
 import argparse
@@ -16,7 +17,7 @@ from typing import Final, NoReturn
 from bookstore.cli import warnings
 from bookstore.cli.nodes import Commands, add_described, addressed_nodes, error_text
 from bookstore.launcher.system import PAYMENT
-from bookstore.shop.checks import health, witnesses
+from bookstore.shop.checks import health, replicas, witnesses
 from bookstore.shop.checks.audit import audit
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
@@ -70,6 +71,10 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
                 print("No lost order is reported any more. Make a backup now.")
                 return
             shop.run(warnings.print_advice, data_directory)
+            compared = shop.run(replicas.compare, warnings.cluster_addresses(data_directory))
+            # These lines come first, because a wrong replica may be why the rest fails.
+            for line in (*compared.mismatches, *compared.notes):
+                print(line)
             report = audit(shop)
         except ShopError as error:
             if arguments.accept_loss or arguments.accept_lost_orders:
@@ -77,10 +82,13 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
             _give_up(f"The audit could not be completed: {error_text(error)}")
     for line in (*report.mismatches, *report.notes):
         print(line)
+    if compared.replicas:
+        print(f"Replicas that were compared with their peers: {compared.replicas}.")
     if report.books:
         print(f"Books whose stock was compared with their movements: {report.books:,}.")
-    print(f"Orders: {report.orders:,}. Payments: {report.payments:,}. Mismatches: {len(report.mismatches):,}.")
-    if report.mismatches:
+    mismatches = len(compared.mismatches) + len(report.mismatches)
+    print(f"Orders: {report.orders:,}. Payments: {report.payments:,}. Mismatches: {mismatches:,}.")
+    if mismatches:
         sys.exit(_MISMATCH)
 
 

@@ -45,13 +45,17 @@ def command_for(data_directory: Path) -> FormatCommand:
     return plain_command if is_remote() else functools.partial(hints.command, data_directory)
 
 
-async def print_advice(data_directory: Path) -> None:
+def cluster_addresses(data_directory: Path) -> dict[str, list[str]]:
     nodes = {}
     for name, service in SERVICES.items():
         # With REMOTE_SHOP=on, a command needs only the addresses of the services that it works with.
         with contextlib.suppress(SystemExit):
             nodes[name] = addressed_nodes(data_directory, argparse.Namespace(), service)
-    for advice in await advise(nodes, command_for(data_directory)):
+    return nodes
+
+
+async def print_advice(data_directory: Path) -> None:
+    for advice in await advise(cluster_addresses(data_directory), command_for(data_directory)):
         print(f"Warning: {advice.text}")
 
 

@@ -7,7 +7,7 @@
   outcomes of email and customers' requests are always accepted.
 """
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from typing import Final
 
 from msgspec.structs import replace
@@ -111,6 +111,10 @@ class ShopMachine(RetainedOrders):
         self._was_paged = snapshot_format.is_paged(snapshot)
         self._reload(state.ended, pages, state.unrecorded, state.forgotten)
         self.queue.restore(state.pending)
+
+    def contents(self) -> Iterable[object]:
+        """Implements utils.cluster.digest_service.Comparable."""
+        return self._captured().contents()
 
     def record(self, order_id: str) -> OrderRecord | None:
         """Returns None if the queue never had the order, or has evicted it."""

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from order_queue.shop import log_format
 from order_queue.shop.completed.ledger_state import LedgerState
-from order_queue.shop.completed.record_pages import Page, compressed, encoded_records
+from order_queue.shop.completed.record_pages import Page, compressed, decode_record, encoded_records
 from shop_rules.record.log_versions import LAST_FORMAT
 from shop_rules.record.order_record import OrderRecord
 from utils.storage.formats import Format, FormatTooNewError
@@ -94,6 +94,16 @@ class CapturedState:
             output.write(_PART_HEADER.pack(kind, len(data)))
             output.write(data)
         return output.getvalue()
+
+    def contents(self) -> Iterator[object]:
+        """Yields the state for a digest. Records are decoded, because a page keeps the bytes of its own release."""
+        yield replace(self.state, pending=[])
+        yield from self.state.pending
+        # Their sequence decides which orders are evicted next.
+        yield from enumerate(map(decode_record, encoded_records(self.pages)))
+        yield from self.unrecorded.items()
+        # A snapshot drops empty buckets.
+        yield from (ids.tolist() for ids in self.evicted if ids)
 
     def _parts(self) -> Iterator[tuple[_Part, bytes]]:
         yield _Part.STATE, _pack(replace(self.state, pending=[]))

@@ -33,6 +33,7 @@ SERVED = {
     "bookstore.v1.OrderExecutorService": ("order_executor",),
     "bookstore.v1.PaymentService": ("payment",),
     "bookstore.v1.DatabaseService": ("db_node",),
+    "bookstore.v1.DigestService": ("order_queue", "order_executor", "db_node", "payment"),
     "bookstore.v1.StoryService": ("order_queue", "order_executor", "db_node", "payment"),
     "bookstore.v1.BackupService": ("order_queue", "order_executor", "db_node", "payment"),
     "bookstore.v1.raft.RaftService": ("order_queue", "order_executor", "db_node", "payment"),

@@ -128,7 +128,9 @@ def test_a_restored_shop_fills_an_empty_cluster_and_survives_the_silent_death_of
                 os.kill(pid, signal.SIGSTOP)
             confirmed.append(buy(http))
             assert operate(system, addresses, "cluster", "status", "payment").count("does not answer") == 1
-            assert "Mismatches: 0." in operate(system, addresses, "audit")
+            report = operate(system, addresses, "audit")
+            assert "Mismatches: 0." in report
+            assert report.count("Not checked: the replica of payment") == 1
             operate(system, addresses, "orders", "list")
             operate(system, addresses, "backup", second)
         finally:

@@ -123,6 +123,11 @@ class DecisionLog:
         self.finished_below = finished_below
         self.evicted_count = evicted_count
 
+    def contents(self) -> Iterable[object]:
+        """Implements utils.cluster.digest_service.Comparable."""
+        counts = (self.finished_below, self.evicted_count)
+        return [counts, *self._decisions.values(), *self._unfinished]
+
     def snapshot(self) -> bytes:
         decisions, unfinished = tuple(self._decisions.values()), tuple(self._unfinished)
         return SNAPSHOT.encode(_DecisionState(decisions, unfinished, self.finished_below, self.evicted_count))

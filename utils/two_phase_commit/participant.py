@@ -90,6 +90,11 @@ class Record(msgspec.Struct, Generic[Work], frozen=True):
     # The event history is empty if no message about the order carried a vector clock.
     story: EventHistory = ()
 
+    def without_wording(self) -> "Record[Work]":
+        """For comparing replicas. Each node words its own reasons, so the messages can differ between releases."""
+        reasons = tuple(msgspec.structs.replace(reason, message="") for reason in self.reasons)
+        return msgspec.structs.replace(self, reasons=reasons)
+
 
 class Records(Protocol[Work]):
     @property
