@@ -73,8 +73,8 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
             shop.run(warnings.print_advice, data_directory)
             compared = shop.run(replicas.compare, warnings.cluster_addresses(data_directory))
             # These lines come first, because a wrong replica may be why the rest fails.
-            for line in (*compared.mismatches, *compared.notes):
-                print(line)
+            for finding in (*compared.mismatches, *compared.notes):
+                print(finding)
             report = audit(shop)
         except ShopError as error:
             if arguments.accept_loss or arguments.accept_lost_orders:

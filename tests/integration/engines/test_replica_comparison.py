@@ -16,6 +16,7 @@ from tests.support import etcd_cluster
 from tests.support.raft_cluster import Member, RaftCluster
 from utils.cluster.digest_service import DigestServicer, ObservedMachine
 from utils.pb.servicers import add_servicers
+from utils.rpc.channel import StubChannel
 
 on_both_engines = pytest.mark.parametrize("engine", ["raft", "etcd"])
 _CLIENTS = itertools.count()
@@ -96,6 +97,19 @@ async def test_a_leader_that_differs_is_named_and_nothing_is_logged(cluster: Clu
         await cluster.start(name)
         await cluster.applied(index)
         assert await compare(cluster) == Comparison(replicas=3)
+
+
+async def test_nodes_that_are_always_ahead_of_their_status_meet_at_a_later_index(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def outdated_status(node: StubChannel) -> object:
+        found = await status(node)
+        await write(cluster, "stock")
+        return found
+
+    status = replicas._status
+    monkeypatch.setattr(replicas, "_status", outdated_status)
+    assert await compare(cluster) == Comparison(replicas=3)
 
 
 async def test_without_a_majority_no_node_is_blamed(cluster: Cluster) -> None:
