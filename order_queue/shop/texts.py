@@ -24,8 +24,8 @@ from utils.storage.text_key import text_key_of
 
 log = get_logger()
 
-# The format version that must be active before the queue encrypts.
-ENCRYPTS_SINCE: Final = 16
+# The format level that must be active before the queue encrypts.
+ENCRYPTS_SINCE: Final = 17
 _T = TypeVar("_T")
 # It tells the queue's ciphertext from a client's. `is_sealed` accepts both.
 _OWN_PREFIX: Final = f"{SEALED_PREFIX}queue/"

@@ -124,13 +124,19 @@ def test_a_new_shop_is_finished_and_its_unused_queue_can_be_replaced(tmp_path: P
         output_of(tmp_path, "audit")
 
 
-def test_a_shop_of_release_1_1_has_nothing_to_finish_and_returns_to_it(tmp_path: Path) -> None:
+def test_a_shop_returns_to_release_1_1_until_its_upgrade_is_finished(tmp_path: Path) -> None:
     owner = Owner(tmp_path, "1.1", MUTUAL_TLS="on")
     with owner.running(owner.old_code):
         owner.sell()
     with owner.running(NEW_CODE):
         owner.sell()
-        eventually(lambda: UNFINISHED not in owner.run("status"), "the queue learns payment's level")
-        assert "nothing to finish" in owner.run("upgrade", "finish")
+        logs = list(owner.system.data_directory.glob("logs/order_queue_*"))
+        eventually(lambda: any('"format_level": 16' in log.read_text() for log in logs), "the queue has 1.1's level")
+        assert UNFINISHED in owner.run("status")
     with owner.running(owner.old_code):
+        owner.sell()
+    with owner.running(NEW_CODE):
+        assert "The upgrade is finished" in owner.run("upgrade", "finish")
+    (backup,) = tmp_path.glob("shop-backups/before-upgrade-*.backup")
+    with owner.running(owner.old_code, backup):
         owner.sell()

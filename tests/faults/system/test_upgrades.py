@@ -15,8 +15,10 @@ from tests.faults.system.shop import Shop
 from tests.faults.system.upgrades import erasable_order, erase, switch
 from tests.faults.system.world.releases import CURRENT, EARLIER, RELEASE_1_0, RELEASE_1_1
 from tests.faults.system.world.system import DATABASE, PAYMENT, QUEUE, Setup
+from utils.cluster.upgrades import active_level
 from utils.pb.backup_pb2 import CaptureStateRequest
 from utils.pb.backup_pb2_grpc import BackupServiceStub
+from utils.pb.upgrade_pb2_grpc import UpgradeServiceStub
 from utils.rpc.errors import FailedPrecondition
 
 COMMAND = "`bookstore upgrade finish`"
@@ -30,6 +32,11 @@ async def journal_version(shop: Shop) -> int:
         content = b"".join([piece async for piece in download(payment, capture)])
     # This is `user_version` in SQLite's header.
     return int.from_bytes(content[60:64])
+
+
+async def level(shop: Shop) -> int:
+    async with shop.stub(UpgradeServiceStub, QUEUE) as queue:
+        return await active_level(queue, timeout_s=5)
 
 
 async def refusal(shop: Shop) -> str:
@@ -95,7 +102,8 @@ def test_a_shop_that_release_1_1_ran_keeps_its_features_and_can_return_to_it() -
         await switch(shop, shop.nodes, CURRENT)
         await asyncio.sleep(2)
         await erase(shop, order)
-        assert COMMAND not in await shop.status()
+        assert await level(shop) == 16
+        assert COMMAND in await shop.status()
         await switch(shop, shop.nodes, RELEASE_1_1)
         await check_guarantees(shop)
 
@@ -112,10 +120,10 @@ def test_the_queue_does_not_follow_payment_while_one_of_its_nodes_is_old() -> No
                     node.terminate()
             # Payment's first poll may still reach an old executor.
             await asyncio.sleep(2 * POLL_S)
-            assert COMMAND in await shop.status()
+            assert await level(shop) == 15
         await switch(shop, [old], CURRENT)
         await asyncio.sleep(POLL_S)
-        assert COMMAND not in await shop.status()
+        assert await level(shop) == 16
 
     simulate(scenario, Setup(release=RELEASE_1_1))
 
