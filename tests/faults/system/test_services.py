@@ -22,7 +22,9 @@ NAMES = {
 @pytest.mark.parametrize("case", NAMES)
 def test_the_shop_sells_and_names_the_fault(case: str) -> None:
     cell = CELLS[NAMES[case]]
-    simulate(cell.play, cell.setup)
+    # With a lucky seed, the search for the first leader has already connected every client to the next one.
+    for seed in range(3):
+        simulate(cell.play, cell.setup, seed=seed)
 
 
 def test_bully_keeps_one_leader_without_a_link_between_its_two_highest_nodes() -> None:
