@@ -117,6 +117,7 @@ def test_a_rolling_upgrade_fails_no_order(compose: Compose) -> None:
     # The upgrade recreates every container except the chaos container, a test helper that keeps the size-limited
     # volumes mounted, and the scheduled backups.
     assert {service for service in before if before[service] == after[service]} == {"chaos", "backups"}
+    assert "nothing to finish" in compose("run", "--rm", "--no-deps", "-T", "operator", "upgrade", "finish")
 
 
 def test_an_upgrade_repairs_a_majority_that_keeps_exiting(compose: Compose, tmp_path: Path) -> None:
