@@ -126,6 +126,22 @@ def replacing(path: Path, partial: Path) -> Iterator[IO[bytes]]:
     sync_directory(path.parent)
 
 
+class _GzipWriter(io.RawIOBase):
+    """A gzip stream. After a failed write, GzipFile would keep its buffer, and print a traceback when collected."""
+
+    def __init__(self, file: IO[bytes]) -> None:
+        self._file = file
+        # Adding 16 selects gzip's header and checksum.
+        self._compressor = zlib.compressobj(level=1, wbits=zlib.MAX_WBITS + 16)
+
+    def write(self, data: Any) -> int:
+        self._file.write(self._compressor.compress(data))
+        return len(data)
+
+    def finish(self) -> None:
+        self._file.write(self._compressor.flush())
+
+
 @contextlib.contextmanager
 def writing(file: IO[bytes], manifest: Manifest, recipients: Sequence[Any]) -> Iterator[Writer]:
     """Encrypts the archive if there are `recipients`, which are age public keys. Raises OSError."""
@@ -133,11 +149,13 @@ def writing(file: IO[bytes], manifest: Manifest, recipients: Sequence[Any]) -> I
         if recipients:
             encrypted = file
             file = stack.enter_context(_pipe("wb", lambda plain: _encrypt(plain, encrypted, recipients)))
-        compressed = stack.enter_context(gzip.GzipFile("", "wb", compresslevel=1, fileobj=file))
-        writer = Writer(stack.enter_context(tarfile.open(fileobj=compressed, mode="w|")))
-        writer.add(_MANIFEST, msgspec.json.encode(manifest))
-        yield writer
-        writer.finish()
+        compressed = _GzipWriter(file)
+        with tarfile.open(fileobj=compressed, mode="w|") as tar:
+            writer = Writer(tar)
+            writer.add(_MANIFEST, msgspec.json.encode(manifest))
+            yield writer
+            writer.finish()
+        compressed.finish()
 
 
 def is_encrypted(path: Path) -> bool:
