@@ -1,6 +1,5 @@
 """Opens the gRPC channels and ports of every process, with their credentials and options."""
 
-import random
 import socket
 from collections.abc import Sequence
 from pathlib import Path
@@ -12,6 +11,7 @@ from utils.identity.config import TlsConfig
 from utils.identity.files import TlsFiles, TlsMaterial
 from utils.identity.spiffe import Identity
 from utils.observe import metrics
+from utils.retries import Backoff
 
 MESSAGE_BYTES_MAX = 16 * 1024 * 1024
 # A TLS handshake costs far more CPU time than a call. With a short timeout, an overloaded machine would keep repeating
@@ -195,10 +195,6 @@ def listen(host: str, port: int) -> socket.socket:
 
 
 def backoff_s(attempt: int, longest_s: float = 0.32) -> float:
-    """Returns the delay before retry number `attempt` (1, 2, ...), and counts the retry in the metrics.
-
-    The delay doubles from 20 ms up to `longest_s`. Random jitter shortens it by up to half.
-    """
+    """The released form of `utils.retries.Backoff`. It also counts the retry in the metrics."""
     metrics.record("bookstore.retries")
-    longest: float = min(longest_s, 0.02 * 2 ** min(attempt - 1, 20))
-    return longest * (0.5 + random.random() / 2)
+    return Backoff(longest_s=longest_s).delay_s(attempt)
