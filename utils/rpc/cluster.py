@@ -2,12 +2,13 @@
 
 import asyncio
 import ipaddress
+import math
 from collections.abc import Sequence
 from functools import partial
 
 from utils.rpc.channel import REOPEN_S, Channel, StubChannel
 from utils.rpc.detours import Origin, Router
-from utils.rpc.errors import DeadlineExceeded, NotLeader, ServiceError, Unauthenticated, Unavailable
+from utils.rpc.errors import DeadlineExceeded, NotLeader, ResourceExhausted, ServiceError, Unauthenticated, Unavailable
 from utils.rpc.transport import Credentials, backoff_s
 
 
@@ -25,10 +26,12 @@ class ClusterChannel(StubChannel):
         *,
         linger_s: float = 0.0,
         origin: Origin | None = None,
+        try_timeout_s: float = math.inf,
     ) -> None:
         """See `Channel` for `linger_s`.
 
         With an `origin`, calls take a detour around a faulty link, and a failover also works while DNS is down.
+        A node that has not responded after `try_timeout_s` is left for the next one.
         """
         if not addresses:
             raise ValueError("a cluster has at least one address")
@@ -36,6 +39,7 @@ class ClusterChannel(StubChannel):
         self._channels = {address: self._open(address) for address in addresses}
         self._router = Router(origin, self._channels.values())
         self._target = addresses[0]
+        self._try_timeout_s = try_timeout_s
         named = [channel for address, channel in self._channels.items() if _needs_dns(address)]
         self._standing_by = asyncio.create_task(_keep_connected(named)) if origin and named else None
 
@@ -44,6 +48,7 @@ class ClusterChannel(StubChannel):
         loop = asyncio.get_running_loop()
         deadline = loop.time() + timeout_s
         attempt = 0
+        outcome_unknown = False
         tried: set[str] = set()
         unreachable: set[str] = set()
         error: ServiceError = Unavailable(f"{method}: the deadline passed before a leader was found")
@@ -51,9 +56,13 @@ class ClusterChannel(StubChannel):
             target = self._target
             leader = ""
             try:
-                return await self._router.to(self._channels[target]).call(method, request, timeout_s=remaining)
+                try_s = min(remaining, self._try_timeout_s)
+                return await self._router.to(self._channels[target]).call(method, request, timeout_s=try_s)
             except DeadlineExceeded:
+                outcome_unknown = True
                 self._switch_target(target)
+                if try_s < remaining:
+                    continue
                 if not attempt:
                     raise
                 # The last attempt may have had almost no time to run, so report the error from the attempt before it.
@@ -64,6 +73,12 @@ class ClusterChannel(StubChannel):
             except (Unavailable, Unauthenticated) as failure:
                 error = failure
                 unreachable.add(target)
+            except ServiceError as failure:
+                failure.outcome_unknown |= outcome_unknown
+                if not (outcome_unknown and isinstance(failure, ResourceExhausted)):
+                    raise
+                error = failure
+            outcome_unknown |= error.outcome_unknown
             tried.add(target)
             may_follow = self._may_follow(leader, tried, unreachable)
             self._switch_target(target, leader if may_follow else "")
@@ -72,7 +87,9 @@ class ClusterChannel(StubChannel):
             if self._target != leader or attempt > len(self._channels):
                 remaining = max(0.0, deadline - loop.time())
                 await asyncio.sleep(min(backoff_s(attempt), remaining))
-        raise Unavailable(f"no leader served {method} within {timeout_s:.3f} s: {error.message}", **error.metadata)
+        error = Unavailable(f"no leader served {method} within {timeout_s:.3f} s: {error.message}", **error.metadata)
+        error.outcome_unknown = outcome_unknown
+        raise error
 
     async def close(self) -> None:
         if self._standing_by is not None:

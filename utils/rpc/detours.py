@@ -122,17 +122,13 @@ class _Route(StubChannel):
         self.stream_stream = self.stream_unary = self.unary_stream = direct.stream_stream
 
     async def call(self, method: str, request: bytes, *, timeout_s: float) -> bytes:
-        loop = asyncio.get_running_loop()
-        deadline = loop.time() + timeout_s
         detour = self._detour
         self._calls += 1
         try:
             return await (detour or self._direct).call(method, request, timeout_s=timeout_s)
         except Unreachable:
             self._suspect()
-            if self._detour is None or self._detour is detour:
-                raise
-            return await self._detour.call(method, request, timeout_s=deadline - loop.time())
+            raise
         finally:
             self._calls -= 1
 

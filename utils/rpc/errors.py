@@ -24,9 +24,13 @@ class ServiceError(Exception):
     """Base class of RPC failures.
 
     `message` is human-readable and `metadata` is machine-readable. Never put card data in either.
+
+    `outcome_unknown` is False only if no delivery of the request can have taken effect, now or later. The channel sets
+    it even on a refusal, if it has sent the request before and got no response.
     """
 
     grpc_code: ClassVar[int] = code_pb2.INTERNAL
+    outcome_unknown = False
 
     def __init__(self, message: str, **metadata: str) -> None:
         super().__init__(message)
@@ -80,6 +84,7 @@ class Unavailable(ServiceError):
     """The callee is unreachable or temporarily unavailable. The call may still have taken effect."""
 
     grpc_code = code_pb2.UNAVAILABLE
+    outcome_unknown = True
 
 
 class Unreachable(Unavailable):
@@ -92,6 +97,8 @@ class Unreachable(Unavailable):
 class NotLeader(Unavailable):
     """The callee is not its cluster's leader. The call had no effect."""
 
+    outcome_unknown = False
+
     @property
     def leader_address(self) -> str:
         """The leader's address as host:port, or empty if the callee does not know the leader."""
@@ -100,6 +107,7 @@ class NotLeader(Unavailable):
 
 class DeadlineExceeded(ServiceError):
     grpc_code = code_pb2.DEADLINE_EXCEEDED
+    outcome_unknown = True
 
 
 class Unimplemented(ServiceError):
@@ -108,6 +116,8 @@ class Unimplemented(ServiceError):
 
 class Internal(ServiceError):
     """The callee failed with an unexpected exception. The callee's log has the details."""
+
+    outcome_unknown = True
 
 
 _NOT_LEADER = "NOT_LEADER"

@@ -68,6 +68,7 @@ class Stream:
         self._is_peer_stopping = False
         # True once the peer has responded, which counts the stream as an open connection.
         self._is_open = False
+        self._has_connected = False
         self.closed = False
         self.fell_silent = False
         self.is_standing_by = False
@@ -136,7 +137,9 @@ class Stream:
         self._is_unanswered = True
 
     def _unreachable(self, why: str) -> Unreachable:
-        return Unreachable(f"{self._address} is unavailable: {why}")
+        error = Unreachable(f"{self._address} is unavailable: {why}")
+        error.outcome_unknown = self._has_connected and why != STOPPING
+        return error
 
     async def _run(self) -> None:
         why = "the channel was closed"
@@ -159,6 +162,8 @@ class Stream:
             self._pending.clear()
 
     async def _write(self) -> None:
+        await self._exchange.wait_for_connection()
+        self._has_connected = True
         while True:
             batch = multiplex_pb2.CallBatch()
             for part in await self._outbox.take():
