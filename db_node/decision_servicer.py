@@ -6,6 +6,7 @@ from db_node.database_machine import Command, DatabaseMachine, RaiseEpoch, Recor
 from utils.pb import decision_log_pb2 as pb, decision_log_pb2_grpc
 from utils.raft.consensus import Consensus
 from utils.raft.io.service_errors import raft_errors
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, InvalidArgument
 from utils.two_phase_commit import decision_convert as convert
 from utils.two_phase_commit.fenced_log import Epoch
@@ -21,16 +22,18 @@ class DecisionLogServicer(decision_log_pb2_grpc.DecisionLogServiceServicer):
         self._node = node
         self._machine = machine
 
-    async def GetEpoch(self, request: pb.GetEpochRequest, context: Any) -> pb.GetEpochResponse:
+    async def GetEpoch(self, request: pb.GetEpochRequest, context: CallContext) -> pb.GetEpochResponse:
         await self._confirm(context)
         return pb.GetEpochResponse(epoch=convert.epoch_to_proto(self._machine.executors.epoch))
 
-    async def RaiseEpoch(self, request: pb.RaiseEpochRequest, context: Any) -> pb.RaiseEpochResponse:
+    async def RaiseEpoch(self, request: pb.RaiseEpochRequest, context: CallContext) -> pb.RaiseEpochResponse:
         convert.check_holder(request)
         command = RaiseEpoch(request.expected_number, request.node_id, request.incarnation)
         return pb.RaiseEpochResponse(epoch=convert.epoch_to_proto(await self._propose(command, context)))
 
-    async def RecordDecisions(self, request: pb.RecordDecisionsRequest, context: Any) -> pb.RecordDecisionsResponse:
+    async def RecordDecisions(
+        self, request: pb.RecordDecisionsRequest, context: CallContext
+    ) -> pb.RecordDecisionsResponse:
         convert.check_holder(request.epoch)
         if not 1 <= len(request.commands) <= COMMANDS_MAX:
             raise InvalidArgument(f"a call holds from 1 to {COMMANDS_MAX} commands, not {len(request.commands)}")
@@ -48,7 +51,7 @@ class DecisionLogServicer(decision_log_pb2_grpc.DecisionLogServiceServicer):
             response.results.add(decision=convert.order_decision_to_proto(decision) if decision else None)
         return response
 
-    async def ReadDecisions(self, request: pb.ReadDecisionsRequest, context: Any) -> pb.ReadDecisionsResponse:
+    async def ReadDecisions(self, request: pb.ReadDecisionsRequest, context: CallContext) -> pb.ReadDecisionsResponse:
         await self._confirm(context)
         decisions = self._machine.executors.decisions
         page = decisions.page(request.after, PAGE)
@@ -61,10 +64,10 @@ class DecisionLogServicer(decision_log_pb2_grpc.DecisionLogServiceServicer):
             response.forgotten_count = decisions.evicted_count
         return response
 
-    async def _propose(self, command: Command, context: Any) -> Any:
+    async def _propose(self, command: Command, context: CallContext) -> Any:
         with raft_errors():
             return await self._node.propose(encode(command), timeout_s=context.time_remaining())
 
-    async def _confirm(self, context: Any) -> None:
+    async def _confirm(self, context: CallContext) -> None:
         with raft_errors():
             await self._node.read_barrier(timeout_s=context.time_remaining())

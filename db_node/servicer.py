@@ -3,7 +3,6 @@
 import secrets
 from collections.abc import Awaitable, Callable
 from itertools import accumulate, count, takewhile
-from typing import Any
 
 from db_node import capacity, stock_history
 from db_node.database_machine import ClientWrite, DatabaseMachine, DecrementStock, Transact, Write, WriteAll, encode
@@ -28,6 +27,7 @@ from utils.identity.spiffe import Identity
 from utils.pb import database_pb2 as pb, database_pb2_grpc
 from utils.raft.consensus import Consensus
 from utils.raft.io.service_errors import raft_errors
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import (
     FailedPrecondition,
     InvalidArgument,
@@ -83,7 +83,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         self._own_client_id = f"node-{secrets.token_hex(16)}"
         self._own_sequence = count(1)
 
-    async def Read(self, request: pb.ReadRequest, context: Any) -> pb.ReadResponse:
+    async def Read(self, request: pb.ReadRequest, context: CallContext) -> pb.ReadResponse:
         if _is_hidden(request.key, context.caller):
             raise PermissionDenied(f"{context.caller.uri} may not read the back office's keys")
         stale_ms = await self._consistent(request.consistency, context)
@@ -96,7 +96,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             raise NotFound(f"{request.key[:KEY_LENGTH_MAX]} was never written")
         return pb.ReadResponse(entry=_entry(entry), stale_ms=stale_ms)
 
-    async def ReadAll(self, request: pb.ReadAllRequest, context: Any) -> pb.ReadAllResponse:
+    async def ReadAll(self, request: pb.ReadAllRequest, context: CallContext) -> pb.ReadAllResponse:
         entries_max = min(request.max_entries or ENTRIES_MAX, ENTRIES_MAX)
         await self._require_revision(request.min_revision, context)
         stale_ms = await self._consistent(request.consistency, context)
@@ -106,7 +106,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             entries=map(_entry, page), more=more or len(page) < len(entries), stale_ms=stale_ms, revision=self._applied
         )
 
-    async def ReadChanges(self, request: pb.ReadChangesRequest, context: Any) -> pb.ReadChangesResponse:
+    async def ReadChanges(self, request: pb.ReadChangesRequest, context: CallContext) -> pb.ReadChangesResponse:
         await self._require_revision(request.after_revision, context)
         applied, prefixes, keys_max = self._applied, tuple(request.prefixes), ENTRIES_MAX
         while changed := self._machine.changes.after(request.after_revision, applied, keys_max):
@@ -122,7 +122,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             keys_max //= 10
         raise FailedPrecondition("this node no longer knows the changes after that revision", reason="compacted")
 
-    async def Transact(self, request: pb.TransactRequest, context: Any) -> pb.TransactResponse:
+    async def Transact(self, request: pb.TransactRequest, context: CallContext) -> pb.TransactResponse:
         if not 1 <= len(request.operations) <= OPERATIONS_MAX or request.ByteSize() > WRITTEN_BYTES_MAX:
             raise InvalidArgument(
                 f"a transaction has from 1 to {OPERATIONS_MAX} operations, and at most {WRITTEN_BYTES_MAX} bytes"
@@ -137,7 +137,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         return pb.TransactResponse()
 
     async def ReadStockHistories(
-        self, request: pb.ReadStockHistoriesRequest, context: Any
+        self, request: pb.ReadStockHistoriesRequest, context: CallContext
     ) -> pb.ReadStockHistoriesResponse:
         await self._consistent(pb.CONSISTENCY_LINEARIZABLE, context)
         keyspace = self._machine.keyspace
@@ -155,7 +155,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         response.next = response.books[-1].entry.key.removeprefix(STOCK_PREFIX) if more else ""
         return response
 
-    async def Write(self, request: pb.WriteRequest, context: Any) -> pb.WriteResponse:
+    async def Write(self, request: pb.WriteRequest, context: CallContext) -> pb.WriteResponse:
         _check_key(request.key)
         _check_writer(context.caller, request.key)
         expected_version = request.expected_version if request.HasField("expected_version") else None
@@ -167,7 +167,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         assert isinstance(result, Written), result
         return pb.WriteResponse(version=result.version)
 
-    async def WriteAll(self, request: pb.WriteAllRequest, context: Any) -> pb.WriteAllResponse:
+    async def WriteAll(self, request: pb.WriteAllRequest, context: CallContext) -> pb.WriteAllResponse:
         if not request.values or request.ByteSize() > WRITTEN_BYTES_MAX:
             raise InvalidArgument(f"a call writes at least one value, and at most {WRITTEN_BYTES_MAX} bytes")
         for key in request.values:
@@ -180,7 +180,9 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         await self._write(command, context)
         return pb.WriteAllResponse()
 
-    async def DecrementStock(self, request: pb.DecrementStockRequest, context: Any) -> pb.DecrementStockResponse:
+    async def DecrementStock(
+        self, request: pb.DecrementStockRequest, context: CallContext
+    ) -> pb.DecrementStockResponse:
         if not 1 <= len(request.book) <= TITLE_LENGTH_MAX:
             raise InvalidArgument(f"book is a title of 1 to {TITLE_LENGTH_MAX} characters")
         if request.quantity < 1:
@@ -190,7 +192,9 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         assert isinstance(result, StockLeft), result
         return pb.DecrementStockResponse(stock=result.stock, version=result.version)
 
-    async def GetStatus(self, request: pb.GetDatabaseStatusRequest, context: Any) -> pb.GetDatabaseStatusResponse:
+    async def GetStatus(
+        self, request: pb.GetDatabaseStatusRequest, context: CallContext
+    ) -> pb.GetDatabaseStatusResponse:
         status = self._node.status
         return pb.GetDatabaseStatusResponse(
             node_id=status.node_id,
@@ -222,7 +226,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
     def _exceeds_released_limit(self, new_keys: int) -> bool:
         return len(self._machine.keyspace.stored) + new_keys > RELEASED_KEYS_MAX
 
-    async def _require_revision(self, revision: int, context: Any) -> None:
+    async def _require_revision(self, revision: int, context: CallContext) -> None:
         """Raises an error unless this node has applied `revision`.
 
         Only the primary can report that the revision does not exist. A replica may just be lagging, and raises
@@ -251,7 +255,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             )
         return RequestId(client_id, sequence)
 
-    async def _write(self, command: ClientWrite, context: Any) -> Written | StockLeft:
+    async def _write(self, command: ClientWrite, context: CallContext) -> Written | StockLeft:
         # A replica only redirects, and a retry must get its first result.
         if self._node.status.ready and not self._machine.is_retry(command):
             capacity.require_room(self._machine.keyspace, command, self._memory_mib)
@@ -261,7 +265,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             raise _refused(result)
         return result
 
-    async def _consistent(self, consistency: pb.Consistency.ValueType, context: Any) -> int | None:
+    async def _consistent(self, consistency: pb.Consistency.ValueType, context: CallContext) -> int | None:
         """Waits until a read would have the requested consistency. Returns the staleness bound in ms, if known."""
         if self._confirm_empty is not None and not self._machine.keyspace.stored:
             with raft_errors():

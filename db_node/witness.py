@@ -14,6 +14,7 @@ from utils.identity.permissions import DB_NODE
 from utils.pb import witness_pb2 as pb, witness_pb2_grpc
 from utils.raft.consensus import Consensus
 from utils.raft.io.service_errors import raft_errors
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition
 from utils.two_phase_commit.convert import attempt_from_proto
 from utils.witnesses import WITNESS_TIMEOUT_S, known_order, newest_orders
@@ -36,7 +37,7 @@ class DatabaseWitness(witness_pb2_grpc.WitnessServiceServicer):
         self._unseeded = unseeded
         self._client_id, self._sequence = f"witness-{secrets.token_hex(16)}", count(1)
 
-    async def GetMarks(self, request: pb.GetMarksRequest, context: Any) -> pb.Marks:
+    async def GetMarks(self, request: pb.GetMarksRequest, context: CallContext) -> pb.Marks:
         with raft_errors():
             await self._node.read_barrier(timeout_s=WITNESS_TIMEOUT_S)
         machine, approved = self._machine, request.approved
@@ -53,7 +54,7 @@ class DatabaseWitness(witness_pb2_grpc.WitnessServiceServicer):
             is_empty=not machine.keyspace.stored,
         )
 
-    async def Settle(self, request: pb.SettleRequest, context: Any) -> pb.SettleResponse:
+    async def Settle(self, request: pb.SettleRequest, context: CallContext) -> pb.SettleResponse:
         stored = self._machine.keyspace.get(IDENTITY_KEY)
         if (stored.value if stored else "") != request.replaces:
             raise FailedPrecondition("the shop's identity has changed meanwhile")

@@ -3,7 +3,7 @@
 import asyncio
 import re
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Final
 
 from fraud_detection.config import FraudDetectionConfig
 from fraud_detection.detector import Detector
@@ -17,6 +17,7 @@ from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import fraud_detection_pb2 as pb, fraud_detection_pb2_grpc as pb_grpc
 from utils.rpc import convert
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument
 from utils.verification.events import Event
 from utils.verification.peer import Check, RejectionError, VerificationPeer
@@ -47,7 +48,7 @@ class FraudDetectionServicer(pb_grpc.FraudDetectionServiceServicer):
         self._now_s = now_s
         self._ai = ai
 
-    async def DetectFraud(self, request: pb.DetectFraudRequest, context: Any) -> pb.DetectFraudResponse:
+    async def DetectFraud(self, request: pb.DetectFraudRequest, context: CallContext) -> pb.DetectFraudResponse:
         order_id = request.start.run_id.order_id
         log.info("request received", method="DetectFraud", order_id=order_id)
         deadline = asyncio.get_running_loop().time() + request.start.deadline_ms / 1_000

@@ -1,7 +1,6 @@
 """The executors' gRPC services."""
 
 import io
-from typing import Any
 
 from order_executor.commits import list_commits
 from order_executor.executor import Executor
@@ -13,6 +12,7 @@ from utils.pb.order_executor_pb2_grpc import OrderExecutorServiceServicer
 from utils.pb.story_pb2_grpc import StoryServiceServicer
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceServicer
 from utils.rpc.convert import history_to_proto, order_id_from_proto
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument
 from utils.two_phase_commit import convert
 from utils.two_phase_commit.decision_log import PublishFinished
@@ -29,7 +29,7 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
         self._election = election
         self._executor = executor
 
-    async def Resolve(self, request: pb.ResolveRequest, context: Any) -> pb.ResolveResponse:
+    async def Resolve(self, request: pb.ResolveRequest, context: CallContext) -> pb.ResolveResponse:
         """Responds to a participant that voted but does not know the decision. Raises InvalidArgument or NotLeader."""
         if len(request.attempts) > ATTEMPTS_MAX:
             raise InvalidArgument(f"a request must have at most {ATTEMPTS_MAX} attempts")
@@ -40,13 +40,13 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
         record_sent(request.participant, resolutions)
         return pb.ResolveResponse(resolutions=map(convert.resolution_to_proto, resolutions))
 
-    async def ListCommits(self, request: pb.ListCommitsRequest, context: Any) -> pb.ListCommitsResponse:
+    async def ListCommits(self, request: pb.ListCommitsRequest, context: CallContext) -> pb.ListCommitsResponse:
         self._check_leads()
         assert self._archive is not None
         return await list_commits(self._archive, self._election, convert.position_from_proto(request.after))
 
     async def GetExecutorStatus(
-        self, request: order_executor_pb2.GetExecutorStatusRequest, context: Any
+        self, request: order_executor_pb2.GetExecutorStatusRequest, context: CallContext
     ) -> order_executor_pb2.GetExecutorStatusResponse:
         """Returns this node's local view, which may be stale on a follower."""
         status = self._election.status
@@ -61,7 +61,7 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
             problems=leading.failing.report() if leading is not None else (),
         )
 
-    async def GetStory(self, request: story_pb2.GetStoryRequest, context: Any) -> story_pb2.GetStoryResponse:
+    async def GetStory(self, request: story_pb2.GetStoryRequest, context: CallContext) -> story_pb2.GetStoryResponse:
         """Returns the executors' events for a decided or in-flight order. Raises InvalidArgument or NotLeader."""
         order_id = order_id_from_proto(request.order_id)
         self._check_leads()

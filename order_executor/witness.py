@@ -1,12 +1,13 @@
 """The decision log as a witness. It also relays payment's marks, which the queue cannot reach."""
 
 import contextlib
-from typing import Any, Final
+from typing import Final
 
 from order_executor.ports import Election
 from utils.domain.order import Reason
 from utils.pb import witness_pb2 as pb, witness_pb2_grpc
 from utils.rpc.channel import StubChannel
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import ServiceError
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.convert import attempt_from_proto, attempt_to_proto
@@ -29,7 +30,7 @@ class ExecutorWitness(witness_pb2_grpc.WitnessServiceServicer):
         self._payment = witness_pb2_grpc.PaymentWitnessServiceStub(payment)
         self._participants = participants
 
-    async def GetMarks(self, request: pb.GetMarksRequest, context: Any) -> pb.Marks:
+    async def GetMarks(self, request: pb.GetMarksRequest, context: CallContext) -> pb.Marks:
         if not (status := self._election.status).ready:
             raise status.not_leader()
         log = self._election.decisions
@@ -52,7 +53,7 @@ class ExecutorWitness(witness_pb2_grpc.WitnessServiceServicer):
             marks.payment.CopyFrom(await self._payment.GetMarks(request, timeout=_PAYMENT_TIMEOUT_S))
         return marks
 
-    async def Settle(self, request: pb.SettleRequest, context: Any) -> pb.SettleResponse:
+    async def Settle(self, request: pb.SettleRequest, context: CallContext) -> pb.SettleResponse:
         """Commits the interrupted orders that a participant has committed, and rejects the others.
 
         A new attempt would be refused, because the new log's epochs begin again at 1.

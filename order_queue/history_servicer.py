@@ -1,17 +1,16 @@
 """The queue's StoryService: returns an order's event history, and the executor that has claimed the order."""
 
-from typing import Any
-
 from order_queue.shop.replica import Replica, known
 from utils.pb import story_pb2 as pb, story_pb2_grpc
 from utils.rpc.convert import history_to_proto, order_id_from_proto
+from utils.rpc.dispatch import CallContext
 
 
 class HistoryServicer(story_pb2_grpc.StoryServiceServicer):
     def __init__(self, replica: Replica) -> None:
         self._replica = replica
 
-    async def GetStory(self, request: pb.GetStoryRequest, context: Any) -> pb.GetStoryResponse:
+    async def GetStory(self, request: pb.GetStoryRequest, context: CallContext) -> pb.GetStoryResponse:
         """The history is read linearizably. The executor's name may be stale, because claims are not replicated."""
         order_id = order_id_from_proto(request.order_id)
         await self._replica.confirm_leadership(context)

@@ -39,13 +39,13 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         super().__init__(*shared, **options)
         self._check_bill = check_bill
 
-    async def Enqueue(self, request: pb.EnqueueRequest, context: Any) -> pb.EnqueueResponse:
+    async def Enqueue(self, request: pb.EnqueueRequest, context: CallContext) -> pb.EnqueueResponse:
         return await self._enqueue(request, context, is_owner=False)
 
-    async def EnterOrder(self, request: pb.EnqueueRequest, context: Any) -> pb.EnqueueResponse:
+    async def EnterOrder(self, request: pb.EnqueueRequest, context: CallContext) -> pb.EnqueueResponse:
         return await self._enqueue(request, context, is_owner=True)
 
-    async def _enqueue(self, request: pb.EnqueueRequest, context: Any, *, is_owner: bool) -> pb.EnqueueResponse:
+    async def _enqueue(self, request: pb.EnqueueRequest, context: CallContext, *, is_owner: bool) -> pb.EnqueueResponse:
         order = validation.queued_order(request.order)
         validation.order_source(order, is_owner=is_owner)
         fingerprint = validation.fingerprint(request.fingerprint)
@@ -63,7 +63,9 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
                 record = await self._until_completed(order.order_id, deadline) or record
         return pb.EnqueueResponse(record=self._replica.message_of(record))
 
-    async def RecordRejection(self, request: pb.RecordRejectionRequest, context: Any) -> pb.RecordRejectionResponse:
+    async def RecordRejection(
+        self, request: pb.RecordRejectionRequest, context: CallContext
+    ) -> pb.RecordRejectionResponse:
         command = commands.RecordRejection(
             validation.order_id(request.order_id),
             validation.fingerprint(request.fingerprint),
@@ -75,7 +77,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         record = await self._register(command.order_id, command, context)
         return pb.RecordRejectionResponse(record=self._replica.message_of(record))
 
-    async def GetOrder(self, request: pb.GetOrderRequest, context: Any) -> pb.GetOrderResponse:
+    async def GetOrder(self, request: pb.GetOrderRequest, context: CallContext) -> pb.GetOrderResponse:
         """Any node can return the outcome of a completed order without a bill, because the outcome is final.
 
         The order itself can still be refunded, shipped or erased. Callers that show it or act on it set
@@ -103,7 +105,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             response.orders_ahead = 0 if order_id in held else self._queue.ahead_of(order_id, excluding=held)
         return response
 
-    async def Dequeue(self, request: pb.DequeueRequest, context: Any) -> pb.DequeueResponse:
+    async def Dequeue(self, request: pb.DequeueRequest, context: CallContext) -> pb.DequeueResponse:
         """Serves a long poll for orders. claims.py explains how orders are claimed."""
         executor_id = validation.required_text("executor_id", request.executor_id)
         epoch = validation.epoch(request.epoch)
@@ -130,7 +132,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
                 self._replica.leading_term()
                 return pb.DequeueResponse()
 
-    async def Complete(self, request: pb.CompleteRequest, context: Any) -> pb.CompleteResponse:
+    async def Complete(self, request: pb.CompleteRequest, context: CallContext) -> pb.CompleteResponse:
         results = validation.results(request.results)
         result = await self._replica.propose(commands.CompleteOrders(results, now_ms()), context)
         assert isinstance(result, commands.Completed)
@@ -153,7 +155,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             )
         return pb.CompleteResponse()
 
-    async def GetQueueStats(self, request: pb.GetQueueStatsRequest, context: Any) -> pb.GetQueueStatsResponse:
+    async def GetQueueStats(self, request: pb.GetQueueStatsRequest, context: CallContext) -> pb.GetQueueStatsResponse:
         await self._replica.confirm_leadership(context)
         claimed = sum(self._queue.pending_record(order_id) is not None for order_id in self._claims.held)
         return pb.GetQueueStatsResponse(
@@ -164,7 +166,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         )
 
     async def ListPendingOrders(
-        self, request: pb.ListPendingOrdersRequest, context: Any
+        self, request: pb.ListPendingOrdersRequest, context: CallContext
     ) -> pb.ListPendingOrdersResponse:
         self._replica.leading_term()
         held = self._claims.held

@@ -28,6 +28,7 @@ from utils.pb import upgrade_pb2 as pb, upgrade_pb2_grpc
 from utils.raft.consensus import Consensus, ConsensusStatus
 from utils.raft.io.service_errors import raft_errors
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, ServiceError
 from utils.storage.format_levels import NEWEST_LEVEL
 
@@ -73,7 +74,9 @@ class UpgradeGate(upgrade_pb2_grpc.UpgradeServiceServicer):
             raise upgrades.not_finished()
         return await self._node.propose(command, timeout_s=timeout_s)
 
-    async def GetActiveLevel(self, request: pb.GetActiveLevelRequest, context: Any) -> pb.GetActiveLevelResponse:
+    async def GetActiveLevel(
+        self, request: pb.GetActiveLevelRequest, context: CallContext
+    ) -> pb.GetActiveLevelResponse:
         written = request.written_level
         if written and context.caller is not None and context.caller.service != ORDER_EXECUTOR:
             raise PermissionDenied("only the executors may report what payment has written")
@@ -83,12 +86,12 @@ class UpgradeGate(upgrade_pb2_grpc.UpgradeServiceServicer):
                 await activate(self._node, self._machine, written)
         return pb.GetActiveLevelResponse(active_level=self._machine.active_level)
 
-    async def CheckMembers(self, request: pb.CheckMembersRequest, context: Any) -> pb.CheckMembersResponse:
+    async def CheckMembers(self, request: pb.CheckMembersRequest, context: CallContext) -> pb.CheckMembersResponse:
         with raft_errors():
             await self._node.read_barrier(timeout_s=_TIMEOUT_S)
         return pb.CheckMembersResponse(obstacles=await self._obstacles(request.level))
 
-    async def FinishUpgrade(self, request: pb.FinishUpgradeRequest, context: Any) -> pb.FinishUpgradeResponse:
+    async def FinishUpgrade(self, request: pb.FinishUpgradeRequest, context: CallContext) -> pb.FinishUpgradeResponse:
         with raft_errors():
             if request.level > await self._read_level():
                 if obstacles := await self._obstacles(request.level):

@@ -1,13 +1,13 @@
 """Queries of payment's journal: one order's payment, the list of captures, and the marks for the cross-check."""
 
 from collections.abc import Callable, Iterable
-from typing import Any
 
 from payment.payments import Charge, Payments, PaymentState
 from payment.replicated_payments import ReplicatedPayments
 from utils.pb import payment_pb2 as pb, payment_pb2_grpc, witness_pb2_grpc
 from utils.pb.witness_pb2 import GetMarksRequest, Marks
 from utils.rpc.convert import order_id_from_proto
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotFound
 from utils.two_phase_commit.convert import attempt_to_proto
 from utils.two_phase_commit.io.journal import JournalledParticipant
@@ -36,7 +36,7 @@ class PaymentServicer(payment_pb2_grpc.PaymentServiceServicer, witness_pb2_grpc.
         # The orders whose captures the queue last asked for in vain.
         self._missing_ids: set[str] = set()
 
-    async def GetPayment(self, request: pb.GetPaymentRequest, context: Any) -> pb.GetPaymentResponse:
+    async def GetPayment(self, request: pb.GetPaymentRequest, context: CallContext) -> pb.GetPaymentResponse:
         order_id = order_id_from_proto(request.order_id)
         payment = await self._ask(lambda: self._payments.get(order_id))
         if payment is None:
@@ -52,11 +52,11 @@ class PaymentServicer(payment_pb2_grpc.PaymentServiceServicer, witness_pb2_grpc.
             payment_id=payment.payment_id,
         )
 
-    async def ListCaptures(self, request: pb.ListCapturesRequest, context: Any) -> pb.ListCapturesResponse:
+    async def ListCaptures(self, request: pb.ListCapturesRequest, context: CallContext) -> pb.ListCapturesResponse:
         captures_max = min(request.max_captures or CAPTURES_MAX, CAPTURES_MAX)
         return await self._ask(lambda: self._captures(request.after_order_id, captures_max))
 
-    async def GetMarks(self, request: GetMarksRequest, context: Any) -> Marks:
+    async def GetMarks(self, request: GetMarksRequest, context: CallContext) -> Marks:
         """A journal that is behind stops no order, because it can be rebuilt."""
 
         def read() -> tuple[Marks, bool]:

@@ -1,12 +1,13 @@
 """Implements the gRPC service CoverService. The servicer never decodes an image."""
 
-from typing import Any, Final
+from typing import Final
 
 from shop_rules.catalogue.covers import COVER_BYTES_MAX, DIGEST, digest_of
 from suggestions.cover_store import CoverStore
 from suggestions.postgres import StoreUnavailableError
 from utils.observe.logging import get_logger
 from utils.pb import covers_pb2, covers_pb2_grpc
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument, NotFound, Unavailable
 
 log = get_logger()
@@ -20,7 +21,7 @@ class CoverServicer(covers_pb2_grpc.CoverServiceServicer):
     def __init__(self, store: CoverStore) -> None:
         self._store = store
 
-    async def PutCover(self, request: covers_pb2.PutCoverRequest, context: Any) -> covers_pb2.PutCoverResponse:
+    async def PutCover(self, request: covers_pb2.PutCoverRequest, context: CallContext) -> covers_pb2.PutCoverResponse:
         image = request.image
         if len(image) > COVER_BYTES_MAX:
             raise InvalidArgument(f"image must have at most {COVER_BYTES_MAX} bytes")
@@ -36,7 +37,7 @@ class CoverServicer(covers_pb2_grpc.CoverServiceServicer):
             log.info("cover stored", digest=request.digest, size_bytes=len(image))
         return covers_pb2.PutCoverResponse()
 
-    async def GetCover(self, request: covers_pb2.GetCoverRequest, context: Any) -> covers_pb2.GetCoverResponse:
+    async def GetCover(self, request: covers_pb2.GetCoverRequest, context: CallContext) -> covers_pb2.GetCoverResponse:
         if not DIGEST.fullmatch(request.digest):
             raise InvalidArgument("digest must have 64 lower-case hexadecimal digits")
         try:

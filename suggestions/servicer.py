@@ -3,7 +3,7 @@
 import asyncio
 import re
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 from suggestions.postgres import StoreUnavailableError
 from suggestions.recommender import Recommender, Suggestions
@@ -12,6 +12,7 @@ from utils.domain.order import ITEMS_MAX, TITLE_LENGTH_MAX
 from utils.observe.logging import get_logger
 from utils.pb import suggestions_pb2 as pb, suggestions_pb2_grpc as pb_grpc
 from utils.rpc.convert import book_to_proto
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument, Unavailable
 from utils.verification.events import Event
 from utils.verification.peer import Check, VerificationPeer
@@ -32,7 +33,7 @@ class SuggestionsServicer(pb_grpc.SuggestionsServiceServicer):
         self._verification = verification
         self._recommender = recommender
 
-    async def SuggestBooks(self, request: pb.SuggestBooksRequest, context: Any) -> pb.SuggestBooksResponse:
+    async def SuggestBooks(self, request: pb.SuggestBooksRequest, context: CallContext) -> pb.SuggestBooksResponse:
         order_id = request.start.run_id.order_id
         log.info("request received", method="SuggestBooks", order_id=order_id)
         _check_request(request.titles, request.limit)
@@ -63,12 +64,14 @@ class DiscoveryServicer(pb_grpc.DiscoveryServiceServicer):
         self._recommender = recommender
         self._searcher = searcher
 
-    async def RecommendBooks(self, request: pb.RecommendBooksRequest, context: Any) -> pb.RecommendBooksResponse:
+    async def RecommendBooks(
+        self, request: pb.RecommendBooksRequest, context: CallContext
+    ) -> pb.RecommendBooksResponse:
         _check_request(request.titles, request.limit)
         suggestions = await self._recommender.recommend(request.titles, request.limit)
         return pb.RecommendBooksResponse(books=map(book_to_proto, suggestions.books), source=suggestions.source)
 
-    async def SearchBooks(self, request: pb.SearchBooksRequest, context: Any) -> pb.SearchBooksResponse:
+    async def SearchBooks(self, request: pb.SearchBooksRequest, context: CallContext) -> pb.SearchBooksResponse:
         if not request.query.strip() or len(request.query) > QUERY_LENGTH_MAX or "\0" in request.query:
             raise InvalidArgument(f"query must have 1 to {QUERY_LENGTH_MAX} characters, not only spaces, and no NUL")
         if request.limit > FOUND_MAX:

@@ -2,13 +2,13 @@
 
 from collections.abc import Callable
 from datetime import date
-from typing import Any
 
 from transaction_verification import payment_rules, rules
 from utils.domain.order import PaymentInstrument, PaymentMethod, Reason
 from utils.observe.logging import get_logger
 from utils.pb import transaction_verification_pb2 as pb, transaction_verification_pb2_grpc as pb_grpc
 from utils.rpc import convert
+from utils.rpc.dispatch import CallContext
 from utils.verification.events import Event
 from utils.verification.peer import Check, VerificationPeer
 from utils.verification.wire import outcome_to_proto
@@ -25,7 +25,7 @@ class TransactionVerificationServicer(pb_grpc.TransactionVerificationServiceServ
         self._today = today
 
     async def VerifyTransaction(
-        self, request: pb.VerifyTransactionRequest, context: Any
+        self, request: pb.VerifyTransactionRequest, context: CallContext
     ) -> pb.VerifyTransactionResponse:
         log.info("request received", method="VerifyTransaction", order_id=request.start.run_id.order_id)
         items = convert.items_from_proto(request.items)

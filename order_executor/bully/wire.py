@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 from collections.abc import Callable, Mapping
-from typing import Any
 
 from order_executor.bully.core import Kind, Message
 from utils.observe import recording
@@ -11,6 +10,7 @@ from utils.observe.logging import get_logger
 from utils.pb import bully_pb2 as pb, bully_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.detours import Origin, Router
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument, ServiceError
 from utils.rpc.gate import check_sender
 
@@ -32,7 +32,7 @@ class BullyServicer(bully_pb2_grpc.BullyServiceServicer):
         self._others = frozenset(peers) - {node_id}
         self._receive = receive
 
-    async def Tell(self, request: pb.BullyMessage, context: Any) -> pb.BullyMessageTaken:
+    async def Tell(self, request: pb.BullyMessage, context: CallContext) -> pb.BullyMessageTaken:
         check_sender(context.caller, request.sender)
         kind = _KINDS_FROM_PROTO.get(request.kind)
         if kind is None:

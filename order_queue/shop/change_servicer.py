@@ -4,7 +4,7 @@ The leader first tries the change on its own copy of the order. One that is refu
 log, because providers repeat their events, and anybody can use the customers' forms.
 """
 
-from typing import Any, Final
+from typing import Final
 
 from order_queue.shop import commands, log_format, validation
 from order_queue.shop.replica import (
@@ -138,7 +138,7 @@ class ChangeServicer(change_pb2_grpc.ChangeServiceServicer):
     def __init__(self, replica: Replica) -> None:
         self._changer = OrderChanger(replica)
 
-    async def ChangeOrder(self, request: pb.ChangeOrderRequest, context: Any) -> pb.ChangeOrderResponse:
+    async def ChangeOrder(self, request: pb.ChangeOrderRequest, context: CallContext) -> pb.ChangeOrderResponse:
         deadline = poll_deadline(request.wait_ms, context)
         order_id = validation.order_id(request.order_id)
         change = validation.change(request.change)

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterator
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -21,6 +21,7 @@ from utils.identity.permissions import DB_NODE, ORCHESTRATOR, ORDER_EXECUTOR, OR
 from utils.observe.logging import get_logger
 from utils.pb import witness_pb2 as pb, witness_pb2_grpc
 from utils.raft.io.service_errors import raft_errors
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, PermissionDenied, Unavailable
 from utils.two_phase_commit.convert import attempt_from_proto
 from utils.witnesses import ACCEPTABLE, KEY, POSTGRES, names
@@ -46,7 +47,7 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
         self._check = check
         self._machine = check.machine
 
-    async def CrossCheck(self, request: pb.CrossCheckRequest, context: Any) -> pb.Verdict:
+    async def CrossCheck(self, request: pb.CrossCheckRequest, context: CallContext) -> pb.Verdict:
         _check_claim(request, context.caller)
         check = self._check
         status = self._check.node.status
@@ -67,7 +68,7 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
         return verdict
 
     async def AnnounceQueueLoss(
-        self, request: pb.AnnounceQueueLossRequest, context: Any
+        self, request: pb.AnnounceQueueLossRequest, context: CallContext
     ) -> pb.AnnounceQueueLossResponse:
         """The database and PostgreSQL each store the announcement, so it holds for any next leader that hears one."""
         heard, unreachable = await self._check.collect()
@@ -81,7 +82,9 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
         await self._announce_to_postgres(heard)
         return pb.AnnounceQueueLossResponse()
 
-    async def AcceptStoreLoss(self, request: pb.AcceptStoreLossRequest, context: Any) -> pb.AcceptStoreLossResponse:
+    async def AcceptStoreLoss(
+        self, request: pb.AcceptStoreLossRequest, context: CallContext
+    ) -> pb.AcceptStoreLossResponse:
         if not request.stores or not set(request.stores) <= set(ACCEPTABLE):
             raise InvalidArgument(f"the stores are {', '.join(ACCEPTABLE)}")
         try:

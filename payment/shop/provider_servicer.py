@@ -5,7 +5,7 @@ Nothing here uses the journal or its thread, so a slow or broken provider cannot
 
 import asyncio
 from collections.abc import Awaitable
-from typing import Any, Final, TypeVar
+from typing import Final, TypeVar
 
 import msgspec
 
@@ -17,6 +17,7 @@ from utils.domain.order import PaymentMethod
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb, billing_pb2_grpc
 from utils.rpc.convert import payment_method_from_proto
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, InvalidArgument
 from utils.rpc.mirror import struct_from_proto
 
@@ -34,7 +35,7 @@ class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
         self._stripe = stripe
         self._has_logged_missing_key = False
 
-    async def PerformStep(self, request: pb.PerformStepRequest, context: Any) -> pb.PerformStepResponse:
+    async def PerformStep(self, request: pb.PerformStepRequest, context: CallContext) -> pb.PerformStepResponse:
         record, step = order_record_from_proto(request.task.record), struct_from_proto(request.task.step, Step)
         if record.order is None or record.bill is None:
             raise InvalidArgument(f"order {record.order_id} has no bill")
@@ -43,7 +44,7 @@ class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
         return pb.PerformStepResponse(event=None if event is None else event_to_proto(event))
 
     async def ListProviderEvents(
-        self, request: pb.ListProviderEventsRequest, context: Any
+        self, request: pb.ListProviderEventsRequest, context: CallContext
     ) -> pb.ListProviderEventsResponse:
         response = pb.ListProviderEventsResponse()
         if self._stripe is not None:
@@ -53,12 +54,12 @@ class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
                 response.entries.add(order_id=order_id, event=event_to_proto(event))
         return response
 
-    async def ListLedger(self, request: pb.ListLedgerRequest, context: Any) -> pb.ListLedgerResponse:
+    async def ListLedger(self, request: pb.ListLedgerRequest, context: CallContext) -> pb.ListLedgerResponse:
         if self._stripe is None:
             raise FailedPrecondition("STRIPE_SECRET_KEY is not set")
         return pb.ListLedgerResponse(**msgspec.to_builtins(await _in_time(self._stripe.ledger(request.after))))
 
-    async def CheckProvider(self, request: pb.CheckProviderRequest, context: Any) -> pb.CheckProviderResponse:
+    async def CheckProvider(self, request: pb.CheckProviderRequest, context: CallContext) -> pb.CheckProviderResponse:
         provider = self._provider(payment_method_from_proto(request.method))
         check = provider.check(request.amount_cents, request.currency, fresh=request.fresh, with_page=request.with_page)
         await _in_time(check)

@@ -8,13 +8,14 @@ import io
 import secrets
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import IO, Any, Final
+from typing import IO, Final
 
 from utils.pb import backup_pb2 as pb, backup_pb2_grpc
 from utils.pb.servicers import add_servicers
 from utils.raft.consensus import Consensus
 from utils.raft.io.service_errors import raft_errors
 from utils.raft.state_machine import StateMachine, capture
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotFound, Unimplemented
 from utils.rpc.server import RpcServer
 
@@ -59,7 +60,7 @@ class BackupServicer(backup_pb2_grpc.BackupServiceServicer):
     def add_to(self, server: RpcServer) -> None:
         add_servicers(server, self)
 
-    async def CaptureState(self, request: pb.CaptureStateRequest, context: Any) -> pb.CaptureStateResponse:
+    async def CaptureState(self, request: pb.CaptureStateRequest, context: CallContext) -> pb.CaptureStateResponse:
         # Taking a capture may change the content of the previous one, so that one is dropped first.
         async with self._taking:
             self._drop()
@@ -70,7 +71,7 @@ class BackupServicer(backup_pb2_grpc.BackupServiceServicer):
             capture_id=self._capture_id, index=taken.index, term=taken.term, file_name=taken.file_name
         )
 
-    async def ReadCapture(self, request: pb.ReadCaptureRequest, context: Any) -> pb.ReadCaptureResponse:
+    async def ReadCapture(self, request: pb.ReadCaptureRequest, context: CallContext) -> pb.ReadCaptureResponse:
         taken = self._current(request.capture_id)
         self._keep()
         if self._content is None:
@@ -84,7 +85,7 @@ class BackupServicer(backup_pb2_grpc.BackupServiceServicer):
             self._drop()
         return pb.ReadCaptureResponse(data=data)
 
-    async def ResumeWork(self, request: pb.ResumeWorkRequest, context: Any) -> pb.ResumeWorkResponse:
+    async def ResumeWork(self, request: pb.ResumeWorkRequest, context: CallContext) -> pb.ResumeWorkResponse:
         raise Unimplemented("only the queue pauses for a backup")
 
     def _current(self, capture_id: str) -> Capture:

@@ -12,6 +12,7 @@ from utils.pb.upgrade_pb2_grpc import (
     UpgradeServiceStub,
 )
 from utils.rpc.channel import StubChannel
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, ServiceError, Unimplemented
 from utils.storage.format_levels import FINISH_COMMAND, FIRST_LEVEL, NEWEST_LEVEL, Stored, level_of
 
@@ -27,7 +28,9 @@ class MemberServicer(MemberServiceServicer):
         """`node` is the process's consensus node. Only a RaftNode has `members` that can differ from the settings."""
         self._node = node
 
-    async def DescribeMember(self, request: pb.DescribeMemberRequest, context: Any) -> pb.DescribeMemberResponse:
+    async def DescribeMember(
+        self, request: pb.DescribeMemberRequest, context: CallContext
+    ) -> pb.DescribeMemberResponse:
         response = pb.DescribeMemberResponse(readable_level=NEWEST_LEVEL)
         members = getattr(self._node, "members", ())
         if members and self._node.status.ready:

@@ -32,6 +32,7 @@ from utils.raft.io.servicer import status_to_proto
 from utils.raft.io.snapshots import SnapshotSchedule
 from utils.raft.io.status import RaftStatus, StatusWatch
 from utils.raft.state_machine import StateMachine
+from utils.rpc.dispatch import CallContext
 from utils.rpc.server import RpcServer
 from utils.rpc.transport import backoff_s
 from utils.storage.formats import FormatTooNewError
@@ -312,7 +313,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         raise AssertionError("aborted")
 
     async def GetRaftStatus(
-        self, request: raft_pb2.GetRaftStatusRequest, context: Any
+        self, request: raft_pb2.GetRaftStatusRequest, context: CallContext
     ) -> raft_pb2.GetRaftStatusResponse:
         response = status_to_proto(self.status, self._config.cluster_id)
         response.storage_problem = "etcd is out of space" if self._is_etcd_full else ""

@@ -4,6 +4,7 @@ python -m utils.pb.generate [--check | --stubs]
 """
 
 import argparse
+import re
 import sys
 import tempfile
 from importlib import resources
@@ -39,13 +40,16 @@ def generate(output: Path, *, only_stubs: bool = False) -> None:
 
 
 def _for_our_channels(types: str) -> str:
-    """Rewrites a .pyi file, so that it describes how its stubs behave on a `utils.rpc.channel.StubChannel`."""
+    """Rewrites a .pyi file, so that it describes its stubs on a `StubChannel`, and its servicers on an `RpcServer`."""
     # A stream is not multiplexed, so it can also be opened on gRPC's own channel.
     has_streams = "_aio.Stream" in types
     channel = "_channel.StubChannel | _aio.Channel" if has_streams else "_channel.StubChannel"
     types = types.replace("channel: _aio.Channel", f"channel: {channel}")
     types = types.replace("_aio.UnaryUnaryMultiCallable", "_channel.UnaryMethod")
-    return types.replace("from grpc import", "import utils.rpc.channel as _channel\nfrom grpc import", 1)
+    types = re.sub(r"context: _aio\.ServicerContext\[_abc\.AsyncIterator.*\]", "context: _dispatch.GrpcContext", types)
+    types = re.sub(r"context: _aio\.ServicerContext\[.*\]", "context: _dispatch.CallContext", types)
+    imports = "import utils.rpc.channel as _channel\nimport utils.rpc.dispatch as _dispatch\n"
+    return types.replace("from grpc import", f"{imports}from grpc import", 1)
 
 
 def stale_files(fresh: Path) -> list[str]:

@@ -16,6 +16,9 @@ from utils.rpc.errors import DeadlineExceeded, Internal, ServiceError, Unimpleme
 
 log = get_logger()
 
+# The `context` argument of a streaming method, which gRPC calls itself.
+GrpcContext = grpc.aio.ServicerContext[object, object]
+
 
 class CallContext:
     """The `context` argument of a servicer's method.

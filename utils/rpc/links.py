@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Final
+from typing import Final
 
 from utils.identity.permissions import may_relay
 from utils.identity.spiffe import Identity
@@ -13,6 +13,7 @@ from utils.pb.multiplex_pb2 import Outcome
 from utils.pb.servicers import add_servicers
 from utils.rpc.channel import Channel
 from utils.rpc.detours import COMPARE_INTERVAL_S, Origin, responds
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument, PermissionDenied, ServiceError, to_status
 from utils.rpc.server import RpcServer
 from utils.rpc.stream import LATE_S
@@ -50,14 +51,14 @@ class Links(LinkServiceServicer):
     async def close(self) -> None:
         await asyncio.gather(*(channel.close() for channel in self._channels.values()))
 
-    async def Ping(self, request: pb.PingRequest, context: Any) -> pb.PingResponse:
+    async def Ping(self, request: pb.PingRequest, context: CallContext) -> pb.PingResponse:
         if request.detoured_caller:
             self._expire_detours()
             name = context.caller.node_id if context.caller else request.detoured_caller[:_NAME_LENGTH_MAX]
             self._detoured_at[name] = asyncio.get_running_loop().time()
         return pb.PingResponse()
 
-    async def Forward(self, request: pb.ForwardRequest, context: Any) -> Outcome:
+    async def Forward(self, request: pb.ForwardRequest, context: CallContext) -> Outcome:
         self._check_known(request.address)
         caller = context.caller.uri if context.caller else ""
         forwarded = pb.ServeForwardedRequest(caller=caller, method=request.method, request=request.request)
@@ -65,7 +66,7 @@ class Links(LinkServiceServicer):
         outcome: Outcome = await stub.ServeForwarded(forwarded, timeout=context.time_remaining())
         return outcome
 
-    async def ServeForwarded(self, request: pb.ServeForwardedRequest, context: Any) -> Outcome:
+    async def ServeForwarded(self, request: pb.ServeForwardedRequest, context: CallContext) -> Outcome:
         try:
             caller = self._authorised_caller(request, context.caller)
             response = await self._server.dispatch(request.method, request.request, caller, context.time_remaining())
@@ -73,7 +74,7 @@ class Links(LinkServiceServicer):
             return Outcome(status=to_status(error).SerializeToString())
         return Outcome(response=response)
 
-    async def CheckLinks(self, request: pb.CheckLinksRequest, context: Any) -> pb.CheckLinksResponse:
+    async def CheckLinks(self, request: pb.CheckLinksRequest, context: CallContext) -> pb.CheckLinksResponse:
         addresses = list(dict.fromkeys(request.suspects)) or self._configured
         for address in addresses:
             self._check_known(address)

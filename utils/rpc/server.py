@@ -19,7 +19,7 @@ from utils.observe.logging import get_logger
 from utils.pb import introspection_pb2, introspection_pb2_grpc, multiplex_pb2, multiplex_pb2_grpc
 from utils.pb.servicers import add_servicers
 from utils.rpc import errors
-from utils.rpc.dispatch import run_unary
+from utils.rpc.dispatch import CallContext, run_unary
 from utils.rpc.gate import certificate_of, check_caller
 from utils.rpc.outbox import Outbox
 from utils.rpc.probes import ProbeConfig, ProbeServer
@@ -198,7 +198,7 @@ class _Introspection(introspection_pb2_grpc.IntrospectionServiceServicer):
         self._node_id = node_id
         self.sources: list[Callable[[], str]] = []
 
-    async def GetCounters(self, request: Any, context: Any) -> introspection_pb2.GetCountersResponse:
+    async def GetCounters(self, request: Any, context: CallContext) -> introspection_pb2.GetCountersResponse:
         texts = [source() for source in self.sources]
         found = [*problems(), *filter(None, texts)]
         return introspection_pb2.GetCountersResponse(

@@ -9,7 +9,6 @@ response.outcome.CopyFrom(outcome_to_proto(outcome))
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import REASONS_MAX, Reason
@@ -18,6 +17,7 @@ from utils.observe.logging import get_logger
 from utils.pb import verification_pb2 as pb, verification_pb2_grpc
 from utils.pb.servicers import add_servicers
 from utils.rpc.convert import clock_to_proto
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument, ResourceExhausted, Unavailable
 from utils.rpc.server import RpcServer
 from utils.verification import wire
@@ -97,7 +97,7 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         self.runs.close()
         await self._notifier.close()
 
-    async def Notify(self, request: pb.NotifyRequest, context: Any) -> pb.NotifyResponse:
+    async def Notify(self, request: pb.NotifyRequest, context: CallContext) -> pb.NotifyResponse:
         if len(request.notifications) > wire.NOTIFICATIONS_MAX:
             raise InvalidArgument(f"at most {wire.NOTIFICATIONS_MAX} notifications per request")
         response = pb.NotifyResponse()
@@ -111,11 +111,11 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
                 response.refused[position] = str(error)
         return response
 
-    async def Stop(self, request: pb.StopRequest, context: Any) -> pb.StopResponse:
+    async def Stop(self, request: pb.StopRequest, context: CallContext) -> pb.StopResponse:
         self._stop(wire.run_id(request.run_id), wire.cause(request.cause))
         return pb.StopResponse()
 
-    async def Forget(self, request: pb.ForgetRequest, context: Any) -> pb.ForgetResponse:
+    async def Forget(self, request: pb.ForgetRequest, context: CallContext) -> pb.ForgetResponse:
         within_final, clock = self._forget(request)
         return pb.ForgetResponse(within_final=within_final, clock=clock_to_proto(clock.entries))
 

@@ -1,10 +1,11 @@
 """ArchiveService: the state of the order records in PostgreSQL, for backups and for recovery."""
 
-from typing import Any, Final
+from typing import Final
 
 from order_queue.shop.fulfilment.fulfilment_servicer import list_orders
 from order_queue.shop.replica import Replica
 from utils.pb import archive_pb2 as pb, archive_pb2_grpc, fulfilment_pb2
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument
 
 # A text has room for the longest path, twice.
@@ -23,7 +24,7 @@ class ArchiveServicer(archive_pb2_grpc.ArchiveServiceServicer):
         self._replica = replica
         self._machine = replica.machine
 
-    async def CheckArchive(self, request: pb.CheckArchiveRequest, context: Any) -> pb.CheckArchiveResponse:
+    async def CheckArchive(self, request: pb.CheckArchiveRequest, context: CallContext) -> pb.CheckArchiveResponse:
         await self._replica.confirm_leadership(context)
         response = pb.CheckArchiveResponse(
             is_live=self._machine.is_live, evicted_ids=filter(self._machine.is_evicted, request.order_ids)
@@ -42,7 +43,7 @@ class ArchiveServicer(archive_pb2_grpc.ArchiveServiceServicer):
             response.backup_location, response.backup_problem = last.location, last.problem
         return response
 
-    async def RecordBackup(self, request: pb.RecordBackupRequest, context: Any) -> pb.RecordBackupResponse:
+    async def RecordBackup(self, request: pb.RecordBackupRequest, context: CallContext) -> pb.RecordBackupResponse:
         await self._replica.confirm_leadership(context)
         if request.recorded_up_to > self._replica.last_applied:
             raise InvalidArgument(f"the queue's log has not reached index {request.recorded_up_to}")
@@ -52,7 +53,9 @@ class ArchiveServicer(archive_pb2_grpc.ArchiveServiceServicer):
                 await self._replica.keeper.record_backup(request.recorded_up_to, request.location)
         return pb.RecordBackupResponse()
 
-    async def SetBackupProblem(self, request: pb.SetBackupProblemRequest, context: Any) -> pb.SetBackupProblemResponse:
+    async def SetBackupProblem(
+        self, request: pb.SetBackupProblemRequest, context: CallContext
+    ) -> pb.SetBackupProblemResponse:
         await self._replica.confirm_leadership(context)
         _check_text("problem", request.problem)
         if self._replica.keeper is not None:
@@ -60,14 +63,16 @@ class ArchiveServicer(archive_pb2_grpc.ArchiveServiceServicer):
                 await self._replica.keeper.set_backup_problem(request.problem)
         return pb.SetBackupProblemResponse()
 
-    async def AcceptLoss(self, request: pb.AcceptLossRequest, context: Any) -> pb.AcceptLossResponse:
+    async def AcceptLoss(self, request: pb.AcceptLossRequest, context: CallContext) -> pb.AcceptLossResponse:
         await self._replica.confirm_leadership(context)
         if self._replica.keeper is not None:
             with self._replica.keeper_errors():
                 await self._replica.keeper.accept_loss(request.orders)
         return pb.AcceptLossResponse()
 
-    async def ListOutcomes(self, request: fulfilment_pb2.ListOrdersRequest, context: Any) -> pb.ListOutcomesResponse:
+    async def ListOutcomes(
+        self, request: fulfilment_pb2.ListOrdersRequest, context: CallContext
+    ) -> pb.ListOutcomesResponse:
         await self._replica.confirm_leadership(context)
         is_partial = False
         if self._replica.keeper is not None and self._machine.completed_count:

@@ -9,7 +9,7 @@ leader hands out work immediately, and ResumeWork then tells the backup to start
 
 import asyncio
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.wakeups import Wakeups
@@ -18,6 +18,7 @@ from utils.observe.logging import get_logger
 from utils.pb import backup_pb2 as pb
 from utils.raft.consensus import Consensus
 from utils.raft.io.service_errors import raft_errors
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition
 
 log = get_logger()
@@ -33,7 +34,7 @@ class QueueBackupServicer(BackupServicer):
         # The capture that the queue is paused for, and the end of its lease.
         self._pause: tuple[pb.CaptureStateResponse, asyncio.TimerHandle] | None = None
 
-    async def CaptureState(self, request: pb.CaptureStateRequest, context: Any) -> pb.CaptureStateResponse:
+    async def CaptureState(self, request: pb.CaptureStateRequest, context: CallContext) -> pb.CaptureStateResponse:
         # No other task runs between the capture and the start of the pause.
         captured = await super().CaptureState(request, context)
         if self._pause is not None:
@@ -43,7 +44,7 @@ class QueueBackupServicer(BackupServicer):
         log.info("paused for a backup", index=captured.index)
         return captured
 
-    async def ResumeWork(self, request: pb.ResumeWorkRequest, context: Any) -> pb.ResumeWorkResponse:
+    async def ResumeWork(self, request: pb.ResumeWorkRequest, context: CallContext) -> pb.ResumeWorkResponse:
         if self._pause is None or self._pause[0].capture_id != request.capture_id:
             raise FailedPrecondition("the queue's pause was interrupted: it took too long, or the leader has changed")
         term = self._pause[0].term

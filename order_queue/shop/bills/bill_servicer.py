@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterable
-from typing import Any, Final
+from typing import Final
 
 from order_queue.shop import commands, validation
 from order_queue.shop.bills.read_pace import ReadPace
@@ -18,6 +18,7 @@ from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb, billing_pb2_grpc
 from utils.rpc.convert import clock_to_proto
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, NotFound, Unavailable
 from utils.rpc.mirror import fields_of, struct_from_proto
 
@@ -48,7 +49,7 @@ class BillServicer(billing_pb2_grpc.BillServiceServicer):
         if (pause_s := self._pace.pause_after_look(order_id)) is not None:
             self._schedule.pause((order_id, Step(StepKind.READ)), pause_s)
 
-    async def SetLive(self, request: pb.SetLiveRequest, context: Any) -> pb.SetLiveResponse:
+    async def SetLive(self, request: pb.SetLiveRequest, context: CallContext) -> pb.SetLiveResponse:
         await self._replica.confirm_leadership(context)
         if request.live and self._replica.awaits_postgres():
             raise FailedPrecondition("the shop cannot go live without PostgreSQL: `bookstore status` says what to do")
@@ -57,7 +58,7 @@ class BillServicer(billing_pb2_grpc.BillServiceServicer):
             log.info("the shop is live" if request.live else "the shop is no longer live")
         return pb.SetLiveResponse()
 
-    async def PollBills(self, request: pb.PollBillsRequest, context: Any) -> pb.PollBillsResponse:
+    async def PollBills(self, request: pb.PollBillsRequest, context: CallContext) -> pb.PollBillsResponse:
         tasks_max = validation.handed_out_max("max_tasks", request.max_tasks)
         leaders = (self._replica.leading_term(), self._replica.claims.resets, validation.epoch(request.epoch))
         if leaders > self._scheduled_for:
@@ -74,7 +75,7 @@ class BillServicer(billing_pb2_grpc.BillServiceServicer):
         taken = await self._schedule.take(jobs, tasks_max, poll_deadline(request.wait_ms, context))
         return pb.PollBillsResponse(tasks=[self._task(order_id, step) for order_id, step in taken])
 
-    async def ReportBill(self, request: pb.ReportBillRequest, context: Any) -> pb.ReportBillResponse:
+    async def ReportBill(self, request: pb.ReportBillRequest, context: CallContext) -> pb.ReportBillResponse:
         order_id = validation.order_id(request.order_id)
         event = validation.report(request.event)
         self._replica.leading_term()
@@ -93,7 +94,9 @@ class BillServicer(billing_pb2_grpc.BillServiceServicer):
                 self._schedule.back_off((order_id, tried))
         return pb.ReportBillResponse(knows_disputes=True)
 
-    async def MarkEventsRead(self, request: pb.MarkEventsReadRequest, context: Any) -> pb.MarkEventsReadResponse:
+    async def MarkEventsRead(
+        self, request: pb.MarkEventsReadRequest, context: CallContext
+    ) -> pb.MarkEventsReadResponse:
         """A deposed leader may move the mark back, which only makes the next leader read some events again."""
         if request.read_to_ms:
             await self._replica.propose(commands.MarkEventsRead(request.read_to_ms), context)
@@ -124,7 +127,7 @@ class BillServicer(billing_pb2_grpc.BillServiceServicer):
         clock = clock_to_proto(last_clock(record.story).entries)
         return pb.BillTask(record=self._replica.message_of(record), step=fields_of(step), clock=clock)
 
-    async def _apply_report(self, order_id: str, event: bill_events.Report, context: Any) -> None:
+    async def _apply_report(self, order_id: str, event: bill_events.Report, context: CallContext) -> None:
         """The executor repeats a report while it gets Unavailable, and reads no later event meanwhile."""
         if self._machine.queue.pending_record(order_id) is not None:
             # Only a restored shop hears of an order this early. The event must wait for the bill.

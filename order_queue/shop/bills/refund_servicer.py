@@ -5,8 +5,6 @@ leader in the queue or among the executors. Refunds need no claims or epochs, be
 if two executors carry out the same refund, each participant still acts once.
 """
 
-from typing import Any
-
 from order_queue.shop import validation
 from order_queue.shop.change_servicer import OrderChanger
 from order_queue.shop.replica import Replica, poll_deadline, remaining_s
@@ -18,6 +16,7 @@ from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import refund_pb2 as pb, refund_pb2_grpc
 from utils.rpc.convert import clock_to_proto, packed_history_from_proto, priced_item_to_proto
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, NotFound
 
 log = get_logger()
@@ -30,7 +29,7 @@ class RefundServicer(refund_pb2_grpc.RefundServiceServicer):
         self._wakeups = replica.wakeups
         self._changer = OrderChanger(replica)
 
-    async def PollRefunds(self, request: pb.PollRefundsRequest, context: Any) -> pb.PollRefundsResponse:
+    async def PollRefunds(self, request: pb.PollRefundsRequest, context: CallContext) -> pb.PollRefundsResponse:
         held = validation.held_order_ids(request.held_order_ids)
         refunds_max = validation.handed_out_max("max_refunds", request.max_refunds)
         deadline = poll_deadline(request.wait_ms, context)
@@ -43,7 +42,9 @@ class RefundServicer(refund_pb2_grpc.RefundServiceServicer):
                 return pb.PollRefundsResponse(refunds=[_unfinished(record) for record in unfinished])
             await self._wakeups.wait(REFUNDS, left_s)
 
-    async def CompleteRefund(self, request: pb.CompleteRefundRequest, context: Any) -> pb.CompleteRefundResponse:
+    async def CompleteRefund(
+        self, request: pb.CompleteRefundRequest, context: CallContext
+    ) -> pb.CompleteRefundResponse:
         order_id = validation.order_id(request.order_id)
         code = validation.required_text("refund_code", request.refund_code)
         change = FinishRefund(code, packed_history_from_proto(request.story))

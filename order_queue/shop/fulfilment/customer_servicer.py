@@ -1,12 +1,11 @@
 """CustomerService: finds an order by its number."""
 
-from typing import Any
-
 from order_queue.shop import validation
 from order_queue.shop.replica import Replica
 from shop_rules.orders.order_filter import OrderFilter
 from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.pb import customer_pb2 as pb, customer_pb2_grpc
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotFound
 
 
@@ -15,7 +14,7 @@ class CustomerServicer(customer_pb2_grpc.CustomerServiceServicer):
         self._replica = replica
         self._machine = replica.machine
 
-    async def FindOrder(self, request: pb.FindOrderRequest, context: Any) -> pb.FindOrderResponse:
+    async def FindOrder(self, request: pb.FindOrderRequest, context: CallContext) -> pb.FindOrderResponse:
         position = validation.position(request.position)
         await self._replica.confirm_leadership(context)
         record = self._machine.completed_at(position) or await self._archived_at(position)

@@ -7,7 +7,7 @@ is written to PostgreSQL in between is not missed. If an order is in both places
 import bisect
 from collections import Counter
 from collections.abc import Awaitable, Callable
-from typing import Any, Final, TypeVar
+from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
@@ -25,6 +25,7 @@ from shop_rules.record.order_record import OrderRecord
 from utils.domain import spelling
 from utils.domain.order import TEXT_LENGTH_MAX
 from utils.pb import fulfilment_pb2 as pb, fulfilment_pb2_grpc
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument, Unavailable
 from utils.rpc.mirror import fields_of, struct_from_proto
 
@@ -43,14 +44,14 @@ class FulfilmentServicer(fulfilment_pb2_grpc.FulfilmentServiceServicer):
         self._replica = replica
         self._machine = replica.machine
 
-    async def ListOrders(self, request: pb.ListOrdersRequest, context: Any) -> pb.ListOrdersResponse:
+    async def ListOrders(self, request: pb.ListOrdersRequest, context: CallContext) -> pb.ListOrdersResponse:
         return await list_orders(self._replica, request, context)
 
-    async def SumEntries(self, request: pb.SumSalesRequest, context: Any) -> pb.SumEntriesResponse:
+    async def SumEntries(self, request: pb.SumSalesRequest, context: CallContext) -> pb.SumEntriesResponse:
         sums = await self._sum_entries(list(request.boundaries_ms), context, may_open=True)
         return pb.SumEntriesResponse(sums=[fields_of(one) for one in sums])
 
-    async def ReopenPeriod(self, request: pb.ReopenPeriodRequest, context: Any) -> pb.ReopenPeriodResponse:
+    async def ReopenPeriod(self, request: pb.ReopenPeriodRequest, context: CallContext) -> pb.ReopenPeriodResponse:
         await self._replica.confirm_leadership(context)
         now = now_ms()
         was_closed = self._machine.ledger.closed_before_ms > now
@@ -58,14 +59,14 @@ class FulfilmentServicer(fulfilment_pb2_grpc.FulfilmentServiceServicer):
             await self._replica.propose(commands.ReopenPeriod(now), context)
         return pb.ReopenPeriodResponse(was_closed=was_closed)
 
-    async def SumSales(self, request: pb.SumSalesRequest, context: Any) -> pb.SumSalesResponse:
+    async def SumSales(self, request: pb.SumSalesRequest, context: CallContext) -> pb.SumSalesResponse:
         # An earlier back office calls this during an upgrade, when opening the ledger would stop the older nodes.
         sums = await self._sum_entries(list(request.boundaries_ms), context, may_open=False)
         has_real_money = self._machine.test_below > 0 or not all(one.is_simulated for one in sums)
         sales = sales_from(one for one in sums if one.is_simulated != has_real_money)
         return pb.SumSalesResponse(sales=[fields_of(sale) for sale in sales])
 
-    async def SumCommitted(self, request: pb.SumCommittedRequest, context: Any) -> pb.SumCommittedResponse:
+    async def SumCommitted(self, request: pb.SumCommittedRequest, context: CallContext) -> pb.SumCommittedResponse:
         """Counts each order exactly once, in a state that it had during the call. Raises Unavailable if it cannot."""
         wanted = set(request.book_keys)
         after = request.after_key
@@ -93,7 +94,7 @@ class FulfilmentServicer(fulfilment_pb2_grpc.FulfilmentServiceServicer):
             next=page[-1] if len(keys) > len(page) else "",
         )
 
-    async def _sum_entries(self, boundaries: list[int], context: Any, *, may_open: bool) -> list[EntrySum]:
+    async def _sum_entries(self, boundaries: list[int], context: CallContext, *, may_open: bool) -> list[EntrySum]:
         if not 2 <= len(boundaries) <= _BOUNDARIES_MAX or boundaries != sorted(boundaries):
             raise InvalidArgument(f"boundaries_ms must be 2 to {_BOUNDARIES_MAX} ascending times")
         await self._replica.confirm_leadership(context)
@@ -135,7 +136,7 @@ class FulfilmentServicer(fulfilment_pb2_grpc.FulfilmentServiceServicer):
         return sums
 
 
-async def list_orders(replica: Replica, request: pb.ListOrdersRequest, context: Any) -> pb.ListOrdersResponse:
+async def list_orders(replica: Replica, request: pb.ListOrdersRequest, context: CallContext) -> pb.ListOrdersResponse:
     """Returns one page. Raises InvalidArgument, NotLeader or Unavailable."""
     if request.sought_position:
         await replica.confirm_leadership(context)
@@ -172,7 +173,7 @@ async def _from_postgres(replica: Replica, query: Awaitable[_T]) -> _T:
         return await query
 
 
-async def _unarchived(replica: Replica, context: Any, *, with_pending: bool) -> UnarchivedOrders:
+async def _unarchived(replica: Replica, context: CallContext, *, with_pending: bool) -> UnarchivedOrders:
     await replica.confirm_leadership(context)
     return UnarchivedOrders(replica.machine, with_pending=with_pending)
 

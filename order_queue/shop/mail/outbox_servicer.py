@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Iterable
-from typing import Any, Final
+from typing import Final
 
 from order_queue.shop import validation
 from order_queue.shop.change_servicer import OrderChanger
@@ -15,6 +15,7 @@ from shop_rules.changes.outbox import FinishMail
 from shop_rules.record.mail import Mail, MailState
 from utils.observe.logging import get_logger
 from utils.pb import outbox_pb2 as pb, outbox_pb2_grpc
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, ServiceError
 
 log = get_logger()
@@ -48,7 +49,7 @@ class OutboxServicer(outbox_pb2_grpc.OutboxServiceServicer):
                 except ServiceError as error:
                     log.info("could not expire old email, will retry", error=error.message)
 
-    async def PollMail(self, request: pb.PollMailRequest, context: Any) -> pb.PollMailResponse:
+    async def PollMail(self, request: pb.PollMailRequest, context: CallContext) -> pb.PollMailResponse:
         def jobs() -> Iterable[Job]:
             self._replica.leading_term()
             return self._machine.work.mails() if self._status.may_log_in(request.account) else ()
@@ -65,7 +66,7 @@ class OutboxServicer(outbox_pb2_grpc.OutboxServiceServicer):
             response.mails.add(record=self._replica.message_of(record, with_delivery=True), number=number)
         return response
 
-    async def ReportMail(self, request: pb.ReportMailRequest, context: Any) -> pb.ReportMailResponse:
+    async def ReportMail(self, request: pb.ReportMailRequest, context: CallContext) -> pb.ReportMailResponse:
         job = validation.order_id(request.order_id), request.number
         try:
             state = MailState(request.state)
@@ -81,12 +82,12 @@ class OutboxServicer(outbox_pb2_grpc.OutboxServiceServicer):
             self._status.note_customer_reached()
         return pb.ReportMailResponse()
 
-    async def ReportMailer(self, request: pb.ReportMailerRequest, context: Any) -> pb.ReportMailerResponse:
+    async def ReportMailer(self, request: pb.ReportMailerRequest, context: CallContext) -> pb.ReportMailerResponse:
         self._replica.leading_term()
         self._wakeups.wake(_STATUS)
         return self._status.note_mailer(request)
 
-    async def GetMailStatus(self, request: pb.GetMailStatusRequest, context: Any) -> pb.GetMailStatusResponse:
+    async def GetMailStatus(self, request: pb.GetMailStatusRequest, context: CallContext) -> pb.GetMailStatusResponse:
         deadline = poll_deadline(request.wait_ms, context)
         while True:
             self._replica.leading_term()
@@ -95,7 +96,7 @@ class OutboxServicer(outbox_pb2_grpc.OutboxServiceServicer):
                 return status
             await self._wakeups.wait(_STATUS, remaining_s(deadline))
 
-    async def _finish(self, job: Job, state: MailState, context: Any) -> Mail:
+    async def _finish(self, job: Job, state: MailState, context: CallContext) -> Mail:
         order_id, number = job
         try:
             result = await self._changer.change(order_id, FinishMail(number, state), context=context)

@@ -28,27 +28,29 @@ class ReleasedFulfilmentServicer(FulfilmentServicer):
         super().__init__(replica)
         self._changer = OrderChanger(replica)
 
-    async def MarkSent(self, request: pb.MarkSentRequest, context: Any) -> pb.MarkSentResponse:
+    async def MarkSent(self, request: pb.MarkSentRequest, context: CallContext) -> pb.MarkSentResponse:
         change = fulfilment.Ship(request.packing_list, request.tracking_url, request.is_collected)
         record = await _message(self._changer, request, change, context)
         return pb.MarkSentResponse(record=record)
 
-    async def TakeBackSent(self, request: pb.TakeBackSentRequest, context: Any) -> pb.TakeBackSentResponse:
+    async def TakeBackSent(self, request: pb.TakeBackSentRequest, context: CallContext) -> pb.TakeBackSentResponse:
         change = fulfilment.Unship(request.packing_list)
         record = await _message(self._changer, request, change, context)
         return pb.TakeBackSentResponse(record=record)
 
-    async def MarkReady(self, request: pb.MarkReadyRequest, context: Any) -> pb.MarkReadyResponse:
+    async def MarkReady(self, request: pb.MarkReadyRequest, context: CallContext) -> pb.MarkReadyResponse:
         change = fulfilment.Pack(request.packing_list) if request.packing_list else fulfilment.Unpack()
         record = await _message(self._changer, request, change, context)
         return pb.MarkReadyResponse(record=record)
 
-    async def SetNote(self, request: pb.SetNoteRequest, context: Any) -> pb.SetNoteResponse:
+    async def SetNote(self, request: pb.SetNoteRequest, context: CallContext) -> pb.SetNoteResponse:
         change = personal_data.SetNote(digest(request.before), request.after)
         record = await _message(self._changer, request, change, context, with_delivery=True)
         return pb.SetNoteResponse(record=record)
 
-    async def CorrectDelivery(self, request: pb.CorrectDeliveryRequest, context: Any) -> pb.CorrectDeliveryResponse:
+    async def CorrectDelivery(
+        self, request: pb.CorrectDeliveryRequest, context: CallContext
+    ) -> pb.CorrectDeliveryResponse:
         change: Change = personal_data.CorrectAddress(digest(request.before), request.after)
         if request.customer_hash:
             change = personal_data.CorrectContact(digest(request.before), request.after, request.customer_hash)
@@ -56,18 +58,20 @@ class ReleasedFulfilmentServicer(FulfilmentServicer):
         return pb.CorrectDeliveryResponse(record=record)
 
     async def ErasePersonalData(
-        self, request: pb.ErasePersonalDataRequest, context: Any
+        self, request: pb.ErasePersonalDataRequest, context: CallContext
     ) -> pb.ErasePersonalDataResponse:
         change = self._changer.erasure()
         record = await _message(self._changer, request, change, context)
         return pb.ErasePersonalDataResponse(record=record)
 
-    async def SendMailAgain(self, request: pb.SendMailAgainRequest, context: Any) -> pb.SendMailAgainResponse:
+    async def SendMailAgain(self, request: pb.SendMailAgainRequest, context: CallContext) -> pb.SendMailAgainResponse:
         change = outbox.ResendMail(request.number)
         record = await _message(self._changer, request, change, context)
         return pb.SendMailAgainResponse(record=record)
 
-    async def CloseWithdrawals(self, request: pb.CloseWithdrawalsRequest, context: Any) -> pb.CloseWithdrawalsResponse:
+    async def CloseWithdrawals(
+        self, request: pb.CloseWithdrawalsRequest, context: CallContext
+    ) -> pb.CloseWithdrawalsResponse:
         change = customer.CloseWithdrawals(request.count)
         record = await _message(self._changer, request, change, context)
         return pb.CloseWithdrawalsResponse(record=record)
@@ -75,7 +79,7 @@ class ReleasedFulfilmentServicer(FulfilmentServicer):
 
 class ReleasedRefundServicer(RefundServicer):
     async def RequestRefund(
-        self, request: refund_pb2.RequestRefundRequest, context: Any
+        self, request: refund_pb2.RequestRefundRequest, context: CallContext
     ) -> refund_pb2.RequestRefundResponse:
         change = money.RefundAll(request.reason, request.restock)
         record = await _message(self._changer, request, change, context)
@@ -83,20 +87,24 @@ class ReleasedRefundServicer(RefundServicer):
 
 
 class ReleasedBillServicer(BillServicer):
-    async def ChangeBill(self, request: billing_pb2.ChangeBillRequest, context: Any) -> billing_pb2.ChangeBillResponse:
+    async def ChangeBill(
+        self, request: billing_pb2.ChangeBillRequest, context: CallContext
+    ) -> billing_pb2.ChangeBillResponse:
         if not isinstance(event := event_from_proto(request.event), bill_events.OwnerRequest):
             raise InvalidArgument("event must be one of received, cancel, refund, repaid and release")
         made = await _make(self._changer, request, money.EditBill(event), context)
         return billing_pb2.ChangeBillResponse(record=self._replica.message_of(made.record), is_new=made.is_new)
 
-    async def AddBooking(self, request: billing_pb2.AddBookingRequest, context: Any) -> billing_pb2.ChangeBillResponse:
+    async def AddBooking(
+        self, request: billing_pb2.AddBookingRequest, context: CallContext
+    ) -> billing_pb2.ChangeBillResponse:
         if (booking := booking_from_proto(request.booking)) is None:
             raise InvalidArgument("booking is missing")
         made = await _make(self._changer, request, money.RecordBooking(booking), context)
         return billing_pb2.ChangeBillResponse(record=self._replica.message_of(made.record), is_new=made.is_new)
 
     async def WithdrawOrder(
-        self, request: billing_pb2.WithdrawOrderRequest, context: Any
+        self, request: billing_pb2.WithdrawOrderRequest, context: CallContext
     ) -> billing_pb2.WithdrawOrderResponse:
         change = customer.GiveUp(request.any_method)
         record = await _message(self._changer, request, change, context)
@@ -108,13 +116,15 @@ class ReleasedCustomerServicer(CustomerServicer):
         super().__init__(replica)
         self._changer = OrderChanger(replica)
 
-    async def SendLink(self, request: customer_pb2.SendLinkRequest, context: Any) -> customer_pb2.SendLinkResponse:
+    async def SendLink(
+        self, request: customer_pb2.SendLinkRequest, context: CallContext
+    ) -> customer_pb2.SendLinkResponse:
         made = await _make(self._changer, request, customer.SendLink(), context)
         approved(made.record)
         return customer_pb2.SendLinkResponse()
 
     async def AddWithdrawal(
-        self, request: customer_pb2.AddWithdrawalRequest, context: Any
+        self, request: customer_pb2.AddWithdrawalRequest, context: CallContext
     ) -> customer_pb2.AddWithdrawalResponse:
         change = customer.Withdraw(request.is_verified, request.key, request.statement, request.notify)
         try:

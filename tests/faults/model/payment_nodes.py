@@ -18,6 +18,7 @@ from payment.simulated_gateway import SimulatedGateway
 from tests.unit.two_phase_commit_participant.builders import compensation, order_id, transaction
 from utils.pb.payment_pb2 import GetPaymentRequest, GetPaymentResponse
 from utils.raft.errors import OutcomeUnknownError
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, NotFound, Unavailable
 from utils.two_phase_commit.messages import Attempt, Decision
 
@@ -117,7 +118,7 @@ class Nodes:
 async def _read(participant: ReplicatedPayments) -> str:
     with contextlib.suppress(NotFound):
         servicer = PaymentServicer(participant, participant.payments)
-        payment = await servicer.GetPayment(GetPaymentRequest(order_id=order_id(1)), None)
+        payment = await servicer.GetPayment(GetPaymentRequest(order_id=order_id(1)), CallContext(deadline=0.0))
         return GetPaymentResponse.State.Name(payment.state).removeprefix("STATE_").lower()
     return "unknown"
 

@@ -10,6 +10,7 @@ from utils.raft.core.configuration import AddLearner, Change, Remove, majority_o
 from utils.raft.io.service_errors import raft_errors
 from utils.raft.io.servicer import status_to_proto
 from utils.raft.io.status import MemberStatus, RaftStatus, StatusChange
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, InvalidArgument
 from utils.rpc.gate import check_sender
 
@@ -44,7 +45,7 @@ class RaftAdminServicer(raft_pb2_grpc.RaftAdminServiceServicer):
     def __init__(self, node: AdministeredNode) -> None:
         self._node = node
 
-    async def Join(self, request: raft_pb2.JoinRequest, context: Any) -> raft_pb2.JoinResponse:
+    async def Join(self, request: raft_pb2.JoinRequest, context: CallContext) -> raft_pb2.JoinResponse:
         check_sender(context.caller, request.node_id)
         cluster_id = self._node.cluster_id
         if request.cluster_id != cluster_id:
@@ -53,7 +54,7 @@ class RaftAdminServicer(raft_pb2_grpc.RaftAdminServiceServicer):
         return raft_pb2.JoinResponse()
 
     async def DescribeCluster(
-        self, request: raft_pb2.DescribeClusterRequest, context: Any
+        self, request: raft_pb2.DescribeClusterRequest, context: CallContext
     ) -> raft_pb2.DescribeClusterResponse:
         node = self._node
         return raft_pb2.DescribeClusterResponse(
@@ -71,34 +72,38 @@ class RaftAdminServicer(raft_pb2_grpc.RaftAdminServiceServicer):
             snapshot_index=node.snapshot_index,
         )
 
-    async def AddNode(self, request: raft_pb2.AddNodeRequest, context: Any) -> raft_pb2.AddNodeResponse:
+    async def AddNode(self, request: raft_pb2.AddNodeRequest, context: CallContext) -> raft_pb2.AddNodeResponse:
         await self._change(AddLearner(request.node_id, request.address), context)
         return raft_pb2.AddNodeResponse()
 
-    async def RemoveNode(self, request: raft_pb2.RemoveNodeRequest, context: Any) -> raft_pb2.RemoveNodeResponse:
+    async def RemoveNode(
+        self, request: raft_pb2.RemoveNodeRequest, context: CallContext
+    ) -> raft_pb2.RemoveNodeResponse:
         await self._check_removal(request.node_id)
         await self._change(Remove(request.node_id), context)
         return raft_pb2.RemoveNodeResponse()
 
     async def TransferLeadership(
-        self, request: raft_pb2.TransferLeadershipRequest, context: Any
+        self, request: raft_pb2.TransferLeadershipRequest, context: CallContext
     ) -> raft_pb2.TransferLeadershipResponse:
         with raft_errors():
             await self._node.transfer_leadership(request.node_id or None, timeout_s=context.time_remaining())
         return raft_pb2.TransferLeadershipResponse()
 
-    async def TakeSnapshot(self, request: raft_pb2.TakeSnapshotRequest, context: Any) -> raft_pb2.TakeSnapshotResponse:
+    async def TakeSnapshot(
+        self, request: raft_pb2.TakeSnapshotRequest, context: CallContext
+    ) -> raft_pb2.TakeSnapshotResponse:
         with raft_errors():
             index = await self._node.take_snapshot(timeout_s=context.time_remaining())
         return raft_pb2.TakeSnapshotResponse(last_included_index=index)
 
     async def AcceptDataLoss(
-        self, request: raft_pb2.AcceptDataLossRequest, context: Any
+        self, request: raft_pb2.AcceptDataLossRequest, context: CallContext
     ) -> raft_pb2.AcceptDataLossResponse:
         self._node.accept_data_loss()
         return raft_pb2.AcceptDataLossResponse()
 
-    async def WatchNode(self, request: raft_pb2.WatchNodeRequest, context: Any) -> raft_pb2.WatchNodeResponse:
+    async def WatchNode(self, request: raft_pb2.WatchNodeRequest, context: CallContext) -> raft_pb2.WatchNodeResponse:
         if not self._node.changes_after(request.after):
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._node.changed(), min(request.wait_ms / 1_000, context.time_remaining()))
@@ -131,6 +136,6 @@ class RaftAdminServicer(raft_pb2_grpc.RaftAdminServiceServicer):
             f"({', '.join(unavailable)})"
         )
 
-    async def _change(self, change: Change, context: Any) -> None:
+    async def _change(self, change: Change, context: CallContext) -> None:
         with raft_errors():
             await self._node.change_membership(change, timeout_s=context.time_remaining())

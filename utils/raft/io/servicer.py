@@ -15,6 +15,7 @@ from utils.raft.core.configuration import is_address, is_node_id
 from utils.raft.core.messages import PreVoteRequest, RaftMessage, Response
 from utils.raft.io.codec import check_message, message_from_proto
 from utils.raft.io.status import RaftStatus
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import PermissionDenied
 from utils.rpc.gate import certificate_of, check_sender
 
@@ -71,7 +72,7 @@ class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
         return raft_pb2.StreamEnd()
 
     async def GetRaftStatus(
-        self, request: raft_pb2.GetRaftStatusRequest, context: Any
+        self, request: raft_pb2.GetRaftStatusRequest, context: CallContext
     ) -> raft_pb2.GetRaftStatusResponse:
         return status_to_proto(self._node.status, self._cluster_id, self._node.disk_fault)
 

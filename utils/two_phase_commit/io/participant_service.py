@@ -2,7 +2,7 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, Protocol, TypeVar
+from typing import Protocol, TypeVar
 
 from utils.clocks.history import EventHistory
 from utils.observe.counters import count
@@ -11,6 +11,7 @@ from utils.pb import story_pb2, story_pb2_grpc, two_phase_commit_pb2 as pb, two_
 from utils.pb.servicers import add_servicers
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import history_to_proto, order_id_from_proto, packed_history_from_proto
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import Internal, InvalidArgument
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit import convert
@@ -120,7 +121,7 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
     def add_to(self, server: RpcServer) -> None:
         add_servicers(server, self)
 
-    async def Prepare(self, request: pb.PrepareRequest, context: Any) -> pb.PrepareResponse:
+    async def Prepare(self, request: pb.PrepareRequest, context: CallContext) -> pb.PrepareResponse:
         _check_size(len(request.transactions))
         transactions = [convert.transaction_from_proto(message) for message in request.transactions]
         if self._leads():
@@ -135,7 +136,7 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
         record_sent(self._name, votes)
         return pb.PrepareResponse(votes=[convert.vote_to_proto(vote) for vote in votes])
 
-    async def Decide(self, request: pb.DecideRequest, context: Any) -> pb.DecideResponse:
+    async def Decide(self, request: pb.DecideRequest, context: CallContext) -> pb.DecideResponse:
         _check_size(len(request.decisions))
         decisions = [convert.decision_from_proto(message) for message in request.decisions]
         if self._leads():
@@ -144,14 +145,14 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
         record_sent(self._name, acknowledgements)
         return pb.DecideResponse(acknowledgements=[convert.acknowledgement_to_proto(one) for one in acknowledgements])
 
-    async def Compensate(self, request: pb.CompensateRequest, context: Any) -> pb.CompensateResponse:
+    async def Compensate(self, request: pb.CompensateRequest, context: CallContext) -> pb.CompensateResponse:
         compensation = convert.compensation_from_proto(request)
         compensated = await self._participant.compensate(compensation)
         stock = _stock_field(self._participant, (item.title for item in compensation.items))
         log.info("compensated", order_id=request.order_id, refund_code=compensated.refund_code, **stock)
         return pb.CompensateResponse(refund_code=compensated.refund_code, story=compensated.story)
 
-    async def GetStory(self, request: story_pb2.GetStoryRequest, context: Any) -> story_pb2.GetStoryResponse:
+    async def GetStory(self, request: story_pb2.GetStoryRequest, context: CallContext) -> story_pb2.GetStoryResponse:
         history = await self._participant.story(order_id_from_proto(request.order_id))
         return story_pb2.GetStoryResponse(events=history_to_proto(history))
 
