@@ -79,8 +79,8 @@ async def lasting_advice(
                     system = changes.get_nowait()
                 pause_s = 0
         nodes = {name: system.addresses(service) for name, service in SERVICES.items()}
-        # Checking the links opens many connections, which would slow down a shop that is still starting.
-        advised = await advise(nodes, command_for(data_directory), checks_links=system.ready)
+        # While the shop starts, its nodes suspect the links to those that have started later.
+        advised = await advise(nodes, command_for(data_directory), checks_links=system.ready, pings_links=False)
         found = [it for it in advised if system.ready or it.needs_owner]
         on_check(any(advice.needs_owner for advice in found))
         # A problem that has gone is reported again when it returns.

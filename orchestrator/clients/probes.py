@@ -13,7 +13,7 @@ from utils.cluster.topology import split_addresses
 from utils.identity.permissions import ORCHESTRATOR
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel, StubChannel
-from utils.rpc.detours import Origin, Router
+from utils.rpc.detours import Origin
 from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import ReplicaChannel
 
@@ -52,9 +52,8 @@ class ReadinessProber:
 
 def _routes(runtime: BlockingRuntime, addresses: Sequence[str]) -> list[StubChannel]:
     """The probes take detours as orders do. Otherwise a load balancer would drop an orchestrator that can sell."""
-    channels = [runtime.open(Channel, address) for address in addresses]
-    router = runtime.open(Router, Origin(ORCHESTRATOR), channels)
-    return [router.to(channel) for channel in channels]
+    origin = Origin(ORCHESTRATOR, tuple(addresses))
+    return [runtime.open(Channel, address, origin=origin) for address in addresses]
 
 
 async def _gathered(probes: Mapping[str, Awaitable[Component]]) -> dict[str, Component]:

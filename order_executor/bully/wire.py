@@ -9,7 +9,7 @@ from utils.observe import recording
 from utils.observe.logging import get_logger
 from utils.pb import bully_pb2 as pb, bully_pb2_grpc
 from utils.rpc.channel import Channel
-from utils.rpc.detours import Origin, Router
+from utils.rpc.detours import Origin
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument, ServiceError
 from utils.rpc.gate import check_sender
@@ -51,9 +51,10 @@ class Messenger:
     """Sends each message once. The algorithm tolerates lost messages."""
 
     def __init__(self, node_id: str, peers: Mapping[str, str], timeout_s: float) -> None:
-        self._channels = {peer: Channel(address) for peer, address in peers.items() if peer != node_id}
+        others = {peer: address for peer, address in peers.items() if peer != node_id}
         # Two nodes that cannot reach each other directly would both lead, and keep deposing each other.
-        self._router = Router(Origin(node_id), self._channels.values())
+        origin = Origin(node_id, tuple(others.values()))
+        self._channels = {peer: Channel(address, origin=origin) for peer, address in others.items()}
         self._timeout_s = timeout_s
         self._calls: dict[str, set[asyncio.Task[None]]] = {peer: set() for peer in self._channels}
 
@@ -70,12 +71,10 @@ class Messenger:
         self._channels = {}
         for task in [task for calls in self._calls.values() for task in calls]:
             task.cancel()
-        await self._router.close()
         await asyncio.gather(*(channel.close() for channel in channels.values()))
 
     async def _tell(self, message: Message, epoch: int) -> None:
-        route = self._router.to(self._channels[message.recipient])
-        stub = bully_pb2_grpc.BullyServiceStub(route)
+        stub = bully_pb2_grpc.BullyServiceStub(self._channels[message.recipient])
         request = pb.BullyMessage(
             sender=message.sender, kind=_KINDS_TO_PROTO[message.kind], leads=message.leads, epoch=epoch
         )

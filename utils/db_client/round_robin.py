@@ -12,8 +12,7 @@ import asyncio
 from collections.abc import Iterable
 
 from utils.rpc.channel import Channel, StubChannel
-from utils.rpc.cluster import ClusterChannel
-from utils.rpc.errors import DeadlineExceeded, Unauthenticated, Unavailable
+from utils.rpc.cluster import NODE_FAILURES, ClusterChannel
 
 # This is longer than a replica tries to catch up before it refuses a read.
 TRY_TIMEOUT_S = 1.0
@@ -25,7 +24,7 @@ class RoundRobinChannel(StubChannel):
     """A call may be delivered to more than one node, so it must change nothing. The caller closes the channels."""
 
     def __init__(self, nodes: Iterable[Channel], primary: ClusterChannel) -> None:
-        self._skipped_until = dict.fromkeys(nodes, float("-inf"))
+        self._nodes = list(nodes)
         self._primary = primary
         self._turn = 0
 
@@ -38,20 +37,15 @@ class RoundRobinChannel(StubChannel):
             try_s = min(TRY_TIMEOUT_S, (deadline - loop.time()) / 2)
             try:
                 return await node.call(method, request, timeout_s=try_s)
-            except (Unavailable, DeadlineExceeded, Unauthenticated):
-                self._skipped_until[node] = loop.time() + SKIP_S
+            except NODE_FAILURES:
+                node.peer.health.refused_at = loop.time()
         # There may be an election, or the primary may have an address that only a redirect reveals.
         return await self._primary.call(method, request, timeout_s=deadline - loop.time())
 
     def next_nodes(self) -> list[Channel]:
         """Returns the nodes that are not skipped. Each call starts one node further."""
         now = asyncio.get_running_loop().time()
-        for node, until in self._skipped_until.items():
-            if until <= now and node.failed_at is not None:
-                # The ping runs in the background, so no read waits to find out whether the node has recovered.
-                node.ping()
-                self._skipped_until[node] = now + SKIP_S
-        nodes = [node for node, until in self._skipped_until.items() if until <= now]
+        nodes = [node for node in self._nodes if node.failed_at is None and now - node.peer.health.refused_at >= SKIP_S]
         self._turn += 1
         first = self._turn % len(nodes) if nodes else 0
         return nodes[first:] + nodes[:first]

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from utils.pb import multiplex_pb2 as utils_dot_pb_dot_multiplex__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14utils/pb/links.proto\x12\x0c\x62ookstore.v1\x1a\x18utils/pb/multiplex.proto\"&\n\x0bPingRequest\x12\x17\n\x0f\x64\x65toured_caller\x18\x01 \x01(\t\"\x0e\n\x0cPingResponse\"B\n\x0e\x46orwardRequest\x12\x0f\n\x07\x61\x64\x64ress\x18\x01 \x01(\t\x12\x0e\n\x06method\x18\x02 \x01(\t\x12\x0f\n\x07request\x18\x03 \x01(\x0c\"H\n\x15ServeForwardedRequest\x12\x0e\n\x06\x63\x61ller\x18\x01 \x01(\t\x12\x0e\n\x06method\x18\x02 \x01(\t\x12\x0f\n\x07request\x18\x03 \x01(\x0c\"%\n\x11\x43heckLinksRequest\x12\x10\n\x08suspects\x18\x01 \x03(\t\"e\n\x12\x43heckLinksResponse\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x13\n\x0bunreachable\x18\x03 \x03(\t\x12\x18\n\x10\x64\x65toured_callers\x18\x04 \x03(\t2\xab\x02\n\x0bLinkService\x12=\n\x04Ping\x12\x19.bookstore.v1.PingRequest\x1a\x1a.bookstore.v1.PingResponse\x12>\n\x07\x46orward\x12\x1c.bookstore.v1.ForwardRequest\x1a\x15.bookstore.v1.Outcome\x12L\n\x0eServeForwarded\x12#.bookstore.v1.ServeForwardedRequest\x1a\x15.bookstore.v1.Outcome\x12O\n\nCheckLinks\x12\x1f.bookstore.v1.CheckLinksRequest\x1a .bookstore.v1.CheckLinksResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14utils/pb/links.proto\x12\x0c\x62ookstore.v1\x1a\x18utils/pb/multiplex.proto\"&\n\x0bPingRequest\x12\x17\n\x0f\x64\x65toured_caller\x18\x01 \x01(\t\"\x0e\n\x0cPingResponse\"B\n\x0e\x46orwardRequest\x12\x0f\n\x07\x61\x64\x64ress\x18\x01 \x01(\t\x12\x0e\n\x06method\x18\x02 \x01(\t\x12\x0f\n\x07request\x18\x03 \x01(\x0c\"H\n\x15ServeForwardedRequest\x12\x0e\n\x06\x63\x61ller\x18\x01 \x01(\t\x12\x0e\n\x06method\x18\x02 \x01(\t\x12\x0f\n\x07request\x18\x03 \x01(\x0c\"<\n\x11\x43heckLinksRequest\x12\x10\n\x08suspects\x18\x01 \x03(\t\x12\x15\n\rwithout_pings\x18\x02 \x01(\x08\"e\n\x12\x43heckLinksResponse\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x13\n\x0bunreachable\x18\x03 \x03(\t\x12\x18\n\x10\x64\x65toured_callers\x18\x04 \x03(\t2\xab\x02\n\x0bLinkService\x12=\n\x04Ping\x12\x19.bookstore.v1.PingRequest\x1a\x1a.bookstore.v1.PingResponse\x12>\n\x07\x46orward\x12\x1c.bookstore.v1.ForwardRequest\x1a\x15.bookstore.v1.Outcome\x12L\n\x0eServeForwarded\x12#.bookstore.v1.ServeForwardedRequest\x1a\x15.bookstore.v1.Outcome\x12O\n\nCheckLinks\x12\x1f.bookstore.v1.CheckLinksRequest\x1a .bookstore.v1.CheckLinksResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -41,9 +41,9 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_SERVEFORWARDEDREQUEST']._serialized_start=188
   _globals['_SERVEFORWARDEDREQUEST']._serialized_end=260
   _globals['_CHECKLINKSREQUEST']._serialized_start=262
-  _globals['_CHECKLINKSREQUEST']._serialized_end=299
-  _globals['_CHECKLINKSRESPONSE']._serialized_start=301
-  _globals['_CHECKLINKSRESPONSE']._serialized_end=402
-  _globals['_LINKSERVICE']._serialized_start=405
-  _globals['_LINKSERVICE']._serialized_end=704
+  _globals['_CHECKLINKSREQUEST']._serialized_end=322
+  _globals['_CHECKLINKSRESPONSE']._serialized_start=324
+  _globals['_CHECKLINKSRESPONSE']._serialized_end=425
+  _globals['_LINKSERVICE']._serialized_start=428
+  _globals['_LINKSERVICE']._serialized_end=727
 # @@protoc_insertion_point(module_scope)

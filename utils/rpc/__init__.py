@@ -4,7 +4,8 @@ Services use generated stubs and servicers as usual. Underneath, all unary calls
 far less CPU time than a gRPC call for each. Every call has a timeout. Read in this order:
 
 1. errors.py: how a call can fail.
-2. channel.py and stream.py: the client for one peer, and how it detects a dead one.
+2. channel.py, peer.py and stream.py: the client for one peer, and its shared connection. health.py and names.py have
+   what the process knows about the peer.
 3. server.py, gate.py and dispatch.py: how a call is received, authorised and run.
 4. cluster.py and replicas.py: the clients that find a leader, or any live replica.
 5. detours.py and links.py: how calls get around a faulty link.

@@ -1,22 +1,52 @@
 """A channel to a replicated service. It finds the leader, follows redirects, and retries until the timeout."""
 
 import asyncio
-import ipaddress
 import math
 from collections.abc import Sequence
+from dataclasses import dataclass, field
 from functools import partial
+from typing import Final
 
-from utils.rpc.channel import REOPEN_S, Channel, StubChannel
-from utils.rpc.detours import Origin, Router
+from utils.observe import metrics
+from utils.retries import QUICK
+from utils.rpc.channel import Channel, StubChannel, close_all
+from utils.rpc.detours import Origin
 from utils.rpc.errors import DeadlineExceeded, NotLeader, ResourceExhausted, ServiceError, Unauthenticated, Unavailable
-from utils.rpc.transport import Credentials, backoff_s
+from utils.rpc.transport import Credentials
+
+# Another node might succeed after these errors. A node with a wrong clock rejects every certificate.
+NODE_FAILURES: Final = (Unavailable, DeadlineExceeded, Unauthenticated)
+
+
+@dataclass
+class _Tries:
+    """The failed tries of one call."""
+
+    count: int = 0
+    # The latest error of each node, with the newest last.
+    errors: dict[str, ServiceError] = field(default_factory=dict)
+    outcome_unknown: bool = False
+
+    def add(self, address: str, error: ServiceError) -> None:
+        self.count += 1
+        self.errors.pop(address, None)
+        self.errors[address] = error
+
+    def has_failed(self, address: str) -> bool:
+        return address in self.errors and not isinstance(self.errors[address], NotLeader)
+
+    def timed_out(self, method: str, timeout_s: float) -> Unavailable:
+        last = next(reversed(self.errors.values()), Unavailable("the deadline passed before a leader was found"))
+        error = Unavailable(f"no leader served {method} within {timeout_s:.3f} s: {last.message}", **last.metadata)
+        error.outcome_unknown = self.outcome_unknown
+        return error
 
 
 class ClusterChannel(StubChannel):
     """A channel to a cluster's leader. A call may be delivered more than once, so its method must be idempotent.
 
-    A call is retried only if another node might succeed: after NotLeader, Unavailable or Unauthenticated.
-    Unauthenticated is included because a node with a wrong clock rejects every certificate.
+    A call is retried after NODE_FAILURES. It is also retried after ResourceExhausted if an earlier try may have
+    arrived, because that try may be what has filled the leader.
     """
 
     def __init__(
@@ -28,114 +58,78 @@ class ClusterChannel(StubChannel):
         origin: Origin | None = None,
         try_timeout_s: float = math.inf,
     ) -> None:
-        """See `Channel` for `linger_s`.
-
-        With an `origin`, calls take a detour around a faulty link, and a failover also works while DNS is down.
-        A node that has not responded after `try_timeout_s` is left for the next one.
-        """
+        """See `Channel` for `linger_s` and `origin`. A call leaves a node that takes longer than `try_timeout_s`."""
         if not addresses:
             raise ValueError("a cluster has at least one address")
-        self._open = partial(Channel, credentials=credentials, linger_s=linger_s)
-        self._channels = {address: self._open(address) for address in addresses}
-        self._router = Router(origin, self._channels.values())
+        origin = origin.with_relays(addresses) if origin else None
+        self._open = partial(Channel, credentials=credentials, linger_s=linger_s, origin=origin)
+        self._channels = {address: self._open(address) for address in dict.fromkeys(addresses)}
         self._target = addresses[0]
         self._try_timeout_s = try_timeout_s
-        named = [channel for address, channel in self._channels.items() if _needs_dns(address)]
-        self._standing_by = asyncio.create_task(_keep_connected(named)) if origin and named else None
 
     async def call(self, method: str, request: bytes, *, timeout_s: float) -> bytes:
         """Returns the leader's response or raises its error. Raises Unavailable if no leader responds in time."""
         loop = asyncio.get_running_loop()
         deadline = loop.time() + timeout_s
-        attempt = 0
-        outcome_unknown = False
-        tried: set[str] = set()
-        unreachable: set[str] = set()
-        error: ServiceError = Unavailable(f"{method}: the deadline passed before a leader was found")
-        while (remaining := deadline - loop.time()) > 0:
-            target = self._target
-            leader = ""
+        tries = _Tries()
+        if not self._is_reachable(self._target):
+            self._target = self._next_after(self._target, tries)
+        while (remaining_s := deadline - loop.time()) > 0:
+            node = self._channels[self._target]
+            relay = node.peer.health.relay
             try:
-                try_s = min(remaining, self._try_timeout_s)
-                return await self._router.to(self._channels[target]).call(method, request, timeout_s=try_s)
-            except DeadlineExceeded:
-                outcome_unknown = True
-                self._switch_target(target)
-                if try_s < remaining:
-                    continue
-                if not attempt:
+                return await node.call(method, request, timeout_s=min(remaining_s, self._try_timeout_s))
+            except ServiceError as error:
+                tries.outcome_unknown = error.outcome_unknown = tries.outcome_unknown or error.outcome_unknown
+                if not _is_worth_retrying(error):
                     raise
-                # The last attempt may have had almost no time to run, so report the error from the attempt before it.
-                break
-            except NotLeader as failure:
-                error = failure
-                leader = failure.leader_address
-            except (Unavailable, Unauthenticated) as failure:
-                error = failure
-                unreachable.add(target)
-            except ServiceError as failure:
-                failure.outcome_unknown |= outcome_unknown
-                if not (outcome_unknown and isinstance(failure, ResourceExhausted)):
-                    raise
-                error = failure
-            outcome_unknown |= error.outcome_unknown
-            tried.add(target)
-            may_follow = self._may_follow(leader, tried, unreachable)
-            self._switch_target(target, leader if may_follow else "")
-            attempt += 1
-            # Follow a redirect immediately. Back off if there is none, or if the nodes keep redirecting to each other.
-            if self._target != leader or attempt > len(self._channels):
-                remaining = max(0.0, deadline - loop.time())
-                await asyncio.sleep(min(backoff_s(attempt), remaining))
-        error = Unavailable(f"no leader served {method} within {timeout_s:.3f} s: {error.message}", **error.metadata)
-        error.outcome_unknown = outcome_unknown
-        raise error
+                has_new_detour = node.peer.health.relay not in ("", relay) and not isinstance(error, NotLeader)
+                knows_the_way = has_new_detour or self._move_on(node.address, error, tries)
+                if isinstance(error, DeadlineExceeded) and remaining_s <= self._try_timeout_s:
+                    if not tries.count:
+                        raise
+                    # The last try may have had almost no time to run, so report the error of the one before it.
+                    break
+                tries.add(node.address, error)
+            # Back off also if the nodes keep redirecting to each other.
+            if not knows_the_way or tries.count > len(self._channels):
+                metrics.record("bookstore.retries")
+                await asyncio.sleep(min(QUICK.delay_s(tries.count), deadline - loop.time()))
+        raise tries.timed_out(method, timeout_s)
 
     async def close(self) -> None:
-        if self._standing_by is not None:
-            self._standing_by.cancel()
-        await self._router.close()
-        await asyncio.gather(*(channel.close() for channel in self._channels.values()))
+        await close_all(self._channels.values())
 
     # This alias lets contextlib.aclosing close the channel.
     aclose = close
 
-    def _may_follow(self, leader: str, tried: set[str], unreachable: set[str]) -> bool:
-        """Whether a call follows a redirect to `leader`.
-
-        The address may be unreachable from here, and finding that out is slow. So a call tries all known addresses
-        before an unknown one, and tries the unknown one just once.
-        """
-        if leader in unreachable:
-            return False
-        return leader in self._channels or tried.issuperset(self._channels)
-
-    def _switch_target(self, failed: str, leader: str = "") -> None:
-        """Directs later calls to `leader`, or to the next known address if `leader` is empty."""
-        if self._target != failed:
-            return  # A concurrent call has already switched the target.
-        if leader and leader != failed:
-            if leader not in self._channels:
+    def _move_on(self, failed: str, error: ServiceError, tries: _Tries) -> bool:
+        """Directs later calls to the node that most likely leads. Returns whether `error` redirects to that node."""
+        leader = error.leader_address if isinstance(error, NotLeader) else ""
+        # A concurrent call may have moved on already.
+        if self._target == failed and isinstance(error, NODE_FAILURES):
+            self._target = leader if self._may_follow(failed, leader, tries) else self._next_after(failed, tries)
+            if self._target not in self._channels:
                 self._channels[leader] = self._open(leader)
-            self._target = leader
-            return
+        return self._target == leader
+
+    def _may_follow(self, follower: str, leader: str, tries: _Tries) -> bool:
+        """An unknown address may be unreachable from here, and finding that out is slow. So the known ones go first."""
+        if leader in ("", follower) or tries.has_failed(leader):
+            return False
+        return leader in self._channels or {follower, *tries.errors}.issuperset(self._channels)
+
+    def _next_after(self, failed: str, tries: _Tries) -> str:
+        """The nodes take turns, but one that is known to be unreachable comes after those that were not yet tried."""
         addresses = list(self._channels)
-        self._target = addresses[(addresses.index(failed) + 1) % len(addresses)]
+        start = addresses.index(failed) + 1
+        in_turn = addresses[start:] + addresses[:start]
+        promising = (address for address in in_turn[:-1] if address not in tries.errors and self._is_reachable(address))
+        return next(promising, in_turn[0])
+
+    def _is_reachable(self, address: str) -> bool:
+        return self._channels[address].peer.health.is_reachable
 
 
-def _needs_dns(address: str) -> bool:
-    try:
-        ipaddress.ip_address(address.rpartition(":")[0].strip("[]"))
-    except ValueError:
-        return True
-    return False
-
-
-async def _keep_connected(channels: Sequence[Channel]) -> None:
-    """The first pauses are short, because the nodes usually start at about the same time as this process."""
-    pause_s = REOPEN_S / 10
-    while True:
-        for channel in channels:
-            channel.stand_by()
-        await asyncio.sleep(pause_s)
-        pause_s = min(2 * pause_s, REOPEN_S)
+def _is_worth_retrying(error: ServiceError) -> bool:
+    return isinstance(error, NODE_FAILURES) or (isinstance(error, ResourceExhausted) and error.outcome_unknown)

@@ -81,7 +81,7 @@ class ResourceExhausted(ServiceError):
 
 
 class Unavailable(ServiceError):
-    """The callee is unreachable or temporarily unavailable. The call may still have taken effect."""
+    """The callee is unreachable or temporarily unavailable. See `outcome_unknown`."""
 
     grpc_code = code_pb2.UNAVAILABLE
     outcome_unknown = True

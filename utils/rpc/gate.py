@@ -1,19 +1,20 @@
-"""Authenticates and authorises incoming calls."""
+"""Authenticates and authorises every incoming call: plain, multiplexed, streaming or relayed."""
 
 from datetime import UTC, datetime
-from typing import Any
+from typing import NoReturn
 
 from utils.identity.certificate import Certificate, read_certificate
-from utils.identity.permissions import may_call
+from utils.identity.permissions import may_call, may_relay
 from utils.identity.spiffe import Identity
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
-from utils.rpc.errors import PermissionDenied, Unauthenticated
+from utils.rpc.dispatch import GrpcContext
+from utils.rpc.errors import PermissionDenied, ServiceError, Unauthenticated
 
 log = get_logger()
 
 
-def certificate_of(context: Any) -> Certificate | None:
+def certificate_of(context: GrpcContext) -> Certificate | None:
     """Returns the caller's certificate from a call's gRPC context, or None without TLS.
 
     gRPC verified the certificate's chain and validity period during the handshake. Raises Unauthenticated if the
@@ -23,7 +24,7 @@ def certificate_of(context: Any) -> Certificate | None:
     if not presented:
         return None
     try:
-        return read_certificate(presented[0])
+        return read_certificate(next(iter(presented)))
     except ValueError as error:
         raise Unauthenticated(f"the caller's certificate cannot be used: {error}") from None
 
@@ -35,17 +36,34 @@ def check_sender(caller: Identity | None, node_id: str) -> None:
 
 
 def check_caller(own: Identity | None, caller: Certificate | None, method: str) -> None:
-    """Raises Unauthenticated or PermissionDenied. Without TLS (`own` is None), every call is allowed.
+    """Raises Unauthenticated or PermissionDenied. Without TLS (`own` is None), every call is allowed."""
+    authorise(own, authenticate(own, caller), method)
 
-    Expiry is checked on every call, because a connection can outlive its certificate.
-    """
+
+def authenticate(own: Identity | None, caller: Certificate | None) -> Identity | None:
+    """Raises Unauthenticated. Expiry is checked on every call, because a connection can outlive its certificate."""
     if own is None:
-        return
+        return None
     if caller is None:
         raise Unauthenticated("calls need a certificate")
     if expired := caller.expiry_error(datetime.now(UTC)):
         raise Unauthenticated(expired)
-    if not may_call(caller.identity, own, method):
-        count("rpc.server.denied")
-        log.warning("a call was refused", method=method, caller=caller.identity.uri)
-        raise PermissionDenied(f"{caller.identity.uri} may not call {method} of {own.uri}")
+    return caller.identity
+
+
+def authorise(own: Identity | None, caller: Identity | None, method: str, relay: Identity | None = None) -> None:
+    """Raises PermissionDenied. `relay` is the node that has forwarded the call, and vouches for `caller`."""
+    if own is None:
+        return
+    if caller is None:
+        refuse(PermissionDenied(f"the caller of {method} has no valid identity"), method, relay)
+    if relay is None and not may_call(caller, own, method):
+        refuse(PermissionDenied(f"{caller.uri} may not call {method} of {own.uri}"), method, caller)
+    if relay is not None and not may_relay(relay, caller, own, method):
+        refuse(PermissionDenied(f"{caller.uri} may not call {method} of {own.uri} through {relay.uri}"), method, caller)
+
+
+def refuse(error: ServiceError, method: str, caller: Identity | None) -> NoReturn:
+    count("rpc.server.denied")
+    log.warning("a call was refused", method=method, caller=caller.uri if caller else "", why=error.message)
+    raise error

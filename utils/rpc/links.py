@@ -5,16 +5,17 @@ import contextlib
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
-from utils.identity.permissions import may_relay
 from utils.identity.spiffe import Identity
 from utils.pb import links_pb2 as pb
 from utils.pb.links_pb2_grpc import LinkServiceServicer, LinkServiceStub
 from utils.pb.multiplex_pb2 import Outcome
 from utils.pb.servicers import add_servicers
-from utils.rpc.channel import Channel
+from utils.rpc.channel import Channel, close_all
 from utils.rpc.detours import COMPARE_INTERVAL_S, Origin, responds
 from utils.rpc.dispatch import CallContext
-from utils.rpc.errors import InvalidArgument, PermissionDenied, ServiceError, to_status
+from utils.rpc.errors import InvalidArgument, ServiceError, to_status
+from utils.rpc.gate import refuse
+from utils.rpc.peer import Peer
 from utils.rpc.server import RpcServer
 from utils.rpc.stream import LATE_S
 
@@ -45,11 +46,13 @@ class Links(LinkServiceServicer):
         self._channels: dict[str, Channel] = {}
         # When each caller last said that it takes a detour to this node.
         self._detoured_at: dict[str, float] = {}
-        self.origin = Origin(server.node_id, [self._channel(address) for address in others])
+        for address in self._configured:
+            self._channel(address)
+        self.origin = Origin(server.node_id, tuple(others))
         add_servicers(server, self)
 
     async def close(self) -> None:
-        await asyncio.gather(*(channel.close() for channel in self._channels.values()))
+        await close_all(self._channels.values())
 
     async def Ping(self, request: pb.PingRequest, context: CallContext) -> pb.PingResponse:
         if request.detoured_caller:
@@ -59,7 +62,7 @@ class Links(LinkServiceServicer):
         return pb.PingResponse()
 
     async def Forward(self, request: pb.ForwardRequest, context: CallContext) -> Outcome:
-        self._check_known(request.address)
+        self._check_known(request.address, request.method, context)
         caller = context.caller.uri if context.caller else ""
         forwarded = pb.ServeForwardedRequest(caller=caller, method=request.method, request=request.request)
         stub = LinkServiceStub(self._channel(request.address))
@@ -68,8 +71,10 @@ class Links(LinkServiceServicer):
 
     async def ServeForwarded(self, request: pb.ServeForwardedRequest, context: CallContext) -> Outcome:
         try:
-            caller = self._authorised_caller(request, context.caller)
-            response = await self._server.dispatch(request.method, request.request, caller, context.time_remaining())
+            caller = _named_caller(request, context)
+            response = await self._server.dispatch(
+                request.method, request.request, caller, context.time_remaining(), relay=context.caller
+            )
         except ServiceError as error:
             return Outcome(status=to_status(error).SerializeToString())
         return Outcome(response=response)
@@ -77,9 +82,14 @@ class Links(LinkServiceServicer):
     async def CheckLinks(self, request: pb.CheckLinksRequest, context: CallContext) -> pb.CheckLinksResponse:
         addresses = list(dict.fromkeys(request.suspects)) or self._configured
         for address in addresses:
-            self._check_known(address)
-        check = self._responds_eventually if request.suspects else self._responds_now
-        results = await asyncio.gather(*map(check, addresses))
+            self._check_known(address, "CheckLinks", context)
+        peers = [self._channel(address).peer for address in addresses]
+        if request.suspects:
+            results = await asyncio.gather(*map(_works_after_reconnecting, peers))
+        elif request.without_pings:
+            results = [not peer.health.is_link_suspected for peer in peers]
+        else:
+            results = await asyncio.gather(*map(_is_steady, peers))
         self._expire_detours()
         return pb.CheckLinksResponse(
             node_id=self._server.node_id,
@@ -88,50 +98,47 @@ class Links(LinkServiceServicer):
             detoured_callers=list(self._detoured_at),
         )
 
-    def _authorised_caller(self, request: pb.ServeForwardedRequest, relay: Identity | None) -> Identity | None:
-        """Returns None without TLS. Raises InvalidArgument or PermissionDenied."""
-        own = self._server.credentials.identity
-        if own is None:
-            return None
-        try:
-            caller = Identity.from_uri(request.caller)
-        except ValueError as error:
-            raise InvalidArgument(str(error)) from None
-        if relay is None or not may_relay(relay, caller, own, request.method):
-            raise PermissionDenied(f"{caller.uri} may not call {request.method} of {own.uri} through this relay")
-        return caller
-
-    def _check_known(self, address: str) -> None:
+    def _check_known(self, address: str, method: str, context: CallContext) -> None:
         if address not in self._configured and address != self._leader_address():
-            raise InvalidArgument(f"{self._server.node_id} has no link to {address}")
+            refuse(InvalidArgument(f"{self._server.node_id} has no link to {address}"), method, context.caller)
 
     def _channel(self, address: str) -> Channel:
         if address not in self._channels:
             self._channels[address] = Channel(address, self._server.credentials, pings_when_idle=False)
         return self._channels[address]
 
-    async def _responds_now(self, address: str) -> bool:
-        return await _is_steady(self._channel(address))
-
-    async def _responds_eventually(self, address: str) -> bool:
-        """Uses a new connection, because the idle one may lead to a process that has been replaced."""
-        async with contextlib.aclosing(Channel(address, self._server.credentials)) as channel:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(_SUSPECT_TIMEOUT_S):
-                    # A busy machine delays pings, but it does not reset connections.
-                    while channel.failed_at is None:
-                        if await _is_steady(channel):
-                            return True
-                        await asyncio.sleep(LATE_S / 2)
-        return False
-
     def _expire_detours(self) -> None:
         oldest = asyncio.get_running_loop().time() - _DETOUR_KEPT_S
         self._detoured_at = {name: at for name, at in self._detoured_at.items() if at > oldest}
 
 
-async def _is_steady(channel: Channel) -> bool:
+def _named_caller(request: pb.ServeForwardedRequest, context: CallContext) -> Identity | None:
+    """Returns None without TLS. Raises InvalidArgument."""
+    if context.caller is None:
+        return None
+    try:
+        return Identity.from_uri(request.caller)
+    except ValueError as error:
+        refuse(InvalidArgument(str(error)), request.method, context.caller)
+
+
+async def _is_steady(peer: Peer) -> bool:
+    """A link that no call uses has no recent record, so it needs pings."""
     for _ in range(_PINGS):
-        if not await responds(channel, LATE_S):
+        if not await responds(peer, LATE_S):
             return False
     return True
+
+
+async def _works_after_reconnecting(peer: Peer) -> bool:
+    """An idle connection may lead to a process that has been replaced."""
+    peer.reconnect()
+    earlier_failure = peer.health.failed_at
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(_SUSPECT_TIMEOUT_S):
+            # A busy machine delays pings, but it does not reset connections.
+            while peer.health.failed_at in (None, earlier_failure):
+                if await _is_steady(peer):
+                    return True
+                await asyncio.sleep(LATE_S / 2)
+    return False

@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import inspect
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from typing import Any, NoReturn
+from typing import Any, NoReturn, cast
 
 import grpc
 from grpc_health.v1 import health, health_pb2
@@ -19,11 +19,12 @@ from utils.observe.logging import get_logger
 from utils.pb import introspection_pb2, introspection_pb2_grpc, multiplex_pb2, multiplex_pb2_grpc
 from utils.pb.servicers import add_servicers
 from utils.rpc import errors
-from utils.rpc.dispatch import CallContext, run_unary
-from utils.rpc.gate import certificate_of, check_caller
+from utils.rpc.dispatch import CallContext, GrpcContext, run_unary
+from utils.rpc.gate import authenticate, authorise, certificate_of, check_caller
 from utils.rpc.outbox import Outbox
 from utils.rpc.probes import ProbeConfig, ProbeServer
 from utils.rpc.transport import SERVER_OPTIONS, Credentials, bind, own_credentials
+from utils.tasks import Tasks
 from utils.version import VERSION
 
 log = get_logger()
@@ -135,11 +136,13 @@ class RpcServer:
 
     async def _respond(self, method: str, data: bytes, caller: Certificate | None, timeout_s: float) -> bytes:
         """Takes and returns serialized messages. Raises ServiceError."""
-        check_caller(self._identity, caller, method)
-        return await self.dispatch(method, data, caller.identity if caller is not None else None, timeout_s)
+        return await self.dispatch(method, data, authenticate(self._identity, caller), timeout_s)
 
-    async def dispatch(self, method: str, data: bytes, identity: Identity | None, timeout_s: float) -> bytes:
-        """Runs a call that is already authorised. Raises ServiceError."""
+    async def dispatch(
+        self, method: str, data: bytes, identity: Identity | None, timeout_s: float, *, relay: Identity | None = None
+    ) -> bytes:
+        """Authorises and runs a call. Raises ServiceError."""
+        authorise(self._identity, identity, method, relay)
         handler = self._handlers.get(method)
         if handler is None:
             raise errors.Unimplemented(f"{method} is not served here")
@@ -153,11 +156,11 @@ class RpcServer:
         return response
 
     def _unary(self, method: str) -> Callable[[bytes, Any], Any]:
-        async def handle(data: bytes, context: Any) -> bytes:
-            remaining = context.time_remaining()
+        async def handle(data: bytes, context: GrpcContext) -> bytes:
+            remaining = cast("float | None", context.time_remaining())
             timeout_s = TIMEOUT_S_DEFAULT if remaining is None else remaining
             try:
-                parents = [value for name, value in context.invocation_metadata() if name == "traceparent"]
+                parents = [str(value) for name, value in context.invocation_metadata() or () if name == "traceparent"]
                 with tracing.received(parents, method):
                     return await self._respond(method, data, certificate_of(context), timeout_s)
             except errors.ServiceError as error:
@@ -166,26 +169,26 @@ class RpcServer:
         return handle
 
     def _stream(self, method: str, behaviour: Callable[[Any, Any], Any]) -> Callable[[Any, Any], Any]:
-        async def check(context: Any) -> None:
+        async def check(context: GrpcContext) -> None:
             try:
                 check_caller(self._identity, certificate_of(context), method)
             except errors.ServiceError as error:
                 await _abort(context, error)
 
-        async def generate(request: Any, context: Any) -> Any:
+        async def generate(request: Any, context: GrpcContext) -> Any:
             await check(context)
             async with contextlib.aclosing(behaviour(request, context)) as responses:
                 async for response in responses:
                     yield response
 
-        async def handle(request: Any, context: Any) -> Any:
+        async def handle(request: Any, context: GrpcContext) -> Any:
             await check(context)
             return await behaviour(request, context)
 
         return generate if inspect.isasyncgenfunction(behaviour) else handle
 
 
-async def _abort(context: Any, error: errors.ServiceError) -> NoReturn:
+async def _abort(context: GrpcContext, error: errors.ServiceError) -> NoReturn:
     status = errors.to_status(error)
     context.set_trailing_metadata((("grpc-status-details-bin", status.SerializeToString()),))
     code = next(code for code in grpc.StatusCode if code.value[0] == status.code)
@@ -218,12 +221,11 @@ class _Multiplex(multiplex_pb2_grpc.MultiplexServiceServicer):
         self._stopping = stopping
 
     async def Exchange(
-        self, request_iterator: AsyncIterator[multiplex_pb2.CallBatch], context: Any
+        self, request_iterator: AsyncIterator[multiplex_pb2.CallBatch], context: GrpcContext
     ) -> AsyncIterator[multiplex_pb2.OutcomeBatch]:
         calls = _StreamCalls(self._respond, self._stopping, certificate_of(context))
-        tasks = [asyncio.create_task(calls.read(request_iterator)), asyncio.create_task(calls.drained())]
-        for task in tasks:
-            task.add_done_callback(lambda _: calls.outbox.close())
+        for part in (calls.read(request_iterator), calls.drained()):
+            calls.tasks.start(part).add_done_callback(lambda _: calls.outbox.close())
         try:
             while messages := await calls.outbox.take():
                 batch = multiplex_pb2.OutcomeBatch()
@@ -234,9 +236,7 @@ class _Multiplex(multiplex_pb2_grpc.MultiplexServiceServicer):
                         batch.outcomes.append(message)
                 yield batch
         finally:
-            for task in tasks:
-                task.cancel()
-            calls.cancel_all()
+            await calls.tasks.close()
 
 
 class _StreamCalls:
@@ -246,6 +246,7 @@ class _StreamCalls:
         self._respond = respond
         self._stopping = stopping
         self._caller = caller
+        self.tasks = Tasks()
         self._running: dict[int, asyncio.Task[None]] = {}
         # The outbox holds call results, and the sequence numbers of pings that have not been answered yet.
         self.outbox: Outbox[multiplex_pb2.Outcome | int] = Outbox()
@@ -255,9 +256,9 @@ class _StreamCalls:
         async for batch in batches:
             count("rpc.server.messages")
             for call in batch.calls:
-                self._start(call)
+                self._running[call.id] = self.tasks.start(self._run(call))
             for call_id in batch.cancelled:
-                if task := self._running.get(call_id):
+                if task := self._running.pop(call_id, None):
                     task.cancel()
             if batch.HasField("ping"):
                 self.outbox.put(batch.ping)
@@ -267,15 +268,6 @@ class _StreamCalls:
         await self._stopping.wait()
         if self._running:
             await asyncio.wait(self._running.values())
-
-    def cancel_all(self) -> None:
-        for task in self._running.values():
-            task.cancel()
-
-    def _start(self, call: multiplex_pb2.Call) -> None:
-        task = asyncio.create_task(self._run(call))
-        self._running[call.id] = task
-        task.add_done_callback(lambda _: self._running.pop(call.id, None))
 
     async def _run(self, call: multiplex_pb2.Call) -> None:
         outcome = multiplex_pb2.Outcome(id=call.id)
@@ -293,4 +285,6 @@ class _StreamCalls:
             # The caller cancelled the call. Swallow the exception: if it were re-raised, its traceback would keep the
             # request in memory until the next cancellation.
             return
+        finally:
+            self._running.pop(call.id, None)
         self.outbox.put(outcome, len(outcome.response))

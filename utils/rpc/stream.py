@@ -1,4 +1,4 @@
-"""The stream that carries a channel's calls in batches, and detects a silent peer with pings.
+"""The stream that carries the calls to a peer in batches, and detects a silent peer with pings.
 
 utils/pb/multiplex.proto defines its messages.
 Silence is measured from the first unanswered message, even if its call has since timed out or been cancelled.
@@ -6,18 +6,19 @@ Silence is measured from the first unanswered message, even if its call has sinc
 
 import asyncio
 import itertools
-from collections.abc import Callable
-from dataclasses import dataclass
-from typing import Any
+from collections.abc import Collection
 
 import grpc
 from google.rpc import status_pb2
 
 from utils.observe import metrics, tracing
 from utils.observe.counters import count
-from utils.pb import multiplex_pb2
-from utils.rpc.errors import STOPPING, DeadlineExceeded, ServiceError, Unavailable, Unreachable, from_status
+from utils.pb.multiplex_pb2 import CallBatch, Outcome
+from utils.pb.multiplex_pb2_grpc import MultiplexServiceStub
+from utils.rpc.errors import STOPPING, DeadlineExceeded, Unavailable, Unreachable, from_status
+from utils.rpc.health import Health
 from utils.rpc.outbox import Outbox
+from utils.tasks import Tasks, background
 
 # Small writes to a paused (SIGSTOP) or partitioned peer keep succeeding, so only unanswered pings reveal the failure.
 PING_INTERVAL_S = 0.5
@@ -26,62 +27,59 @@ SILENCE_S_MAX = 1.5
 CONNECT_WAIT_S = 1.0
 # A ping that takes longer is late. The peer does no work for it, so the link may be faulty (utils.rpc.detours).
 LATE_S = 0.2
-# A failover uses streams that were idle. Without pings, it would wait for the silence of each dead one in turn.
-_IDLE_PING_INTERVAL_S = 5.0
 # A channel lingers only while this many calls are in flight, like commit_siblings of PostgreSQL's group commit.
 LINGER_CALLS_MIN = 4
 # An older call is a long poll, or waits for a failed peer. It does not show that the caller is busy.
 LINGER_CALL_AGE_S_MAX = 0.5
+CLOSED = "the channel was closed"
 
 
-@dataclass
-class Contact:
-    """How the successive streams of a channel watch the peer, and what they have learned about it."""
+class Calls:
+    """One channel's calls in flight. They share their stream with the calls of other channels."""
 
-    is_connecting: Callable[[], bool]
-    was_slow_to_connect: bool = False
-    failed_at: float | None = None
-    pings_when_idle: bool = True
-    on_late: Callable[[], None] | None = None
+    def __init__(self, linger_s: float = 0.0) -> None:
+        self.linger_s = linger_s
+        self.began_at: dict[asyncio.Future[bytes], float] = {}
+
+    def are_busy(self, now: float) -> bool:
+        newest = list(itertools.islice(reversed(self.began_at.values()), LINGER_CALLS_MIN))
+        return len(newest) == LINGER_CALLS_MIN and now - newest[-1] < LINGER_CALL_AGE_S_MAX
 
 
 class Stream:
     """A multiplexed stream to a peer. The first failure closes the stream permanently and fails all its calls."""
 
-    def __init__(self, address: str, exchange: Any, linger_s: float, contact: Contact) -> None:
+    def __init__(self, address: str, connection: grpc.aio.Channel, health: Health, owner: Tasks) -> None:
         self._address = address
-        self._contact = contact
-        self._linger_s = linger_s
-        self._exchange = exchange
+        self._health = health
+        self._exchange = MultiplexServiceStub(connection).Exchange()
+        self._loop = asyncio.get_running_loop()
         self._ids = itertools.count(1)
         self._pending: dict[int, asyncio.Future[bytes]] = {}
-        self._began_at: dict[int, float] = {}
-        self._outbox: Outbox[multiplex_pb2.CallBatch] = Outbox()
-        self._loop = asyncio.get_running_loop()
-        self._last_response_at = self._loop.time()
-        # True if a call or a ping was sent after the peer's last message.
-        self._is_unanswered = False
-        self._is_watched = asyncio.Event()
-        # The number of the latest ping of `_watch`, and the timer that its response cancels.
-        self._ping_number = 1
+        self._outbox: Outbox[CallBatch] = Outbox()
+        self._lingering = Calls()
+        self._may_write = asyncio.Event()
+        # The peer has owed a response since this time, as long as the `_watch` timer is set.
+        self._silent_since = self._watched_at = self._opened_at = self._loop.time()
+        self._watch: asyncio.TimerHandle | None = None
+        # The number of the latest ping, and the timer that its response cancels.
+        self._ping_number = 0
         self._late: asyncio.TimerHandle | None = None
+        self._is_unanswered = False
         self._is_peer_stopping = False
-        # True once the peer has responded, which counts the stream as an open connection.
-        self._is_open = False
-        self._has_connected = False
-        self.closed = False
+        self._has_response = False
+        self.has_connected = False
         self.fell_silent = False
-        self.is_standing_by = False
-        self._task = asyncio.create_task(self._run())
+        self.closed = False
+        self._task = owner.start(self._run())
 
-    async def call(self, method: str, request: bytes, timeout_s: float) -> bytes:
+    @property
+    def in_flight(self) -> Collection[asyncio.Future[bytes]]:
+        return self._pending.values()
+
+    async def call(self, method: str, request: bytes, timeout_s: float, calls: Calls) -> bytes:
         call_id = next(self._ids)
-        future: asyncio.Future[bytes] = self._loop.create_future()
-        self._expect_response()
-        if self.is_standing_by:
-            self._end_standby()
-        self._pending[call_id], self._began_at[call_id] = future, self._loop.time()
-        batch = multiplex_pb2.CallBatch()
+        batch = CallBatch()
         batch.calls.add(
             id=call_id,
             method=method,
@@ -89,154 +87,162 @@ class Stream:
             timeout_ms=max(1, int(timeout_s * 1000)),
             traceparents=tracing.here(),
         )
-        self._outbox.put(batch, len(request))
+        self._send(batch, len(request))
+        if calls.linger_s:
+            self._lingering = calls
+        else:
+            self._may_write.set()
+        future = self._pending[call_id] = self._loop.create_future()
+        calls.began_at[future] = self._loop.time()
         timer = self._loop.call_later(timeout_s, self._time_out, future, method, timeout_s)
         try:
-            return await future
+            response: bytes = await future
+            return response
         finally:
             timer.cancel()
-            del self._began_at[call_id]
+            del calls.began_at[future]
             # If the call is still pending, it timed out or was cancelled: tell the peer to cancel it too.
             if self._pending.pop(call_id, None) is not None:
-                self._outbox.put(multiplex_pb2.CallBatch(cancelled=[call_id]))
+                self._outbox.put(CallBatch(cancelled=[call_id]))
 
     def ping(self) -> None:
-        self._expect_response()
-        self._outbox.put(multiplex_pb2.CallBatch(ping=1))
+        """The result appears in the peer's health."""
+        self._ping_number += 1
+        self._send(CallBatch(ping=self._ping_number))
+        if self._late is None:
+            self._late = self._loop.call_later(LATE_S, self._report_late)
 
-    async def drained(self) -> None:
-        """Waits until no call is in flight. The caller must not start new calls on this stream."""
-        while self._pending:
-            await asyncio.wait(list(self._pending.values()))
-            # Yield, so that `call` can resume and remove its future.
-            await asyncio.sleep(0)
+    def close(self, why: str = CLOSED) -> None:
+        if self.closed:
+            return
+        self.closed = True
+        for running in (self._task, self._exchange, self._watch, self._late):
+            if running is not None:
+                running.cancel()
+        if self._has_response:
+            metrics.record("bookstore.connections.open", -1)
+        for future in self._pending.values():
+            if not future.done():
+                future.set_exception(unreachable(self._address, why, outcome_unknown=self.has_connected))
+        self._pending.clear()
 
-    async def close(self) -> None:
-        self._task.cancel()
-        await asyncio.wait((self._task,))
+    def _fail(self, why: str) -> None:
+        if not self.closed:
+            self._health.failed_at = self._loop.time()
+            self.close(why)
 
     def _time_out(self, call: asyncio.Future[bytes], method: str, timeout_s: float) -> None:
         if not call.done():
             late = DeadlineExceeded(f"{method} at {self._address} did not respond within {timeout_s:.3f} s")
             call.set_exception(late)
 
-    def _end_standby(self) -> None:
-        """The peer may have died unnoticed. Finding that out must take no longer than a new connection would."""
-        self.is_standing_by = False
-        self.ping()
-        self._last_response_at -= SILENCE_S_MAX / 2
+    def _send(self, batch: CallBatch, size_bytes: int = 0) -> None:
+        if self._is_idle():
+            self._silent_since = self._loop.time()
+        self._is_unanswered = True
+        if self._watch is None:
+            self._watched_at = self._loop.time()
+            self._watch = self._loop.call_later(PING_INTERVAL_S, self._check_silence)
+        self._outbox.put(batch, size_bytes)
 
     def _is_idle(self) -> bool:
         return not self._pending and not self._is_unanswered
 
-    def _expect_response(self) -> None:
+    def _check_silence(self) -> None:
+        self._watch = None
         if self._is_idle():
-            # An idle peer owed no response, so restart the silence timer now.
-            self._last_response_at = self._loop.time()
-            self._is_watched.set()
-        self._is_unanswered = True
+            return
+        now = self._loop.time()
+        # A late wake-up means that this process was stalled, so do not count that time as silence from the peer.
+        if now - self._watched_at > 2 * PING_INTERVAL_S:
+            self._silent_since = self._opened_at = now
+        # Timers are not exact, and one that fires early must not cost another interval.
+        now += PING_INTERVAL_S / 10
+        if not self.has_connected and now - self._opened_at > CONNECT_WAIT_S:
+            self._fail(f"not connected after {CONNECT_WAIT_S} s")
+        elif now - self._silent_since > SILENCE_S_MAX:
+            self.fell_silent = True
+            self._fail(f"silent for {SILENCE_S_MAX} s")
+        else:
+            self.ping()
 
-    def _unreachable(self, why: str) -> Unreachable:
-        error = Unreachable(f"{self._address} is unavailable: {why}")
-        error.outcome_unknown = self._has_connected and why != STOPPING
-        return error
+    def _report_late(self) -> None:
+        self._late = None
+        self._health.is_late = True
+        for callback in self._health.on_late:
+            callback()
 
     async def _run(self) -> None:
-        why = "the channel was closed"
         try:
-            async with asyncio.TaskGroup() as group:
-                for part in (self._write, self._read, self._watch, self._expect_connection):
-                    group.create_task(part())
-        except ExceptionGroup as errors:
-            error = errors.exceptions[0]
-            why = error.details() or "no reason given" if isinstance(error, grpc.aio.AioRpcError) else str(error)
-            self._contact.failed_at = self._loop.time()
+            await self._exchange.wait_for_connection()
+            self.has_connected = True
+            async with background(self._write()):
+                await self._read()
+        except grpc.aio.AioRpcError as error:
+            self._fail(error.details() or "no reason given")
+        except Exception as error:  # noqa: BLE001 gRPC raises many error types, and the callers get each
+            self._fail(str(error))
         finally:
-            self.closed = True
-            if self._is_open:
-                metrics.record("bookstore.connections.open", -1)
-            self._exchange.cancel()
-            for future in self._pending.values():
-                if not future.done():
-                    future.set_exception(self._unreachable(why))
-            self._pending.clear()
+            self._fail("the peer closed the stream")
 
     async def _write(self) -> None:
-        await self._exchange.wait_for_connection()
-        self._has_connected = True
         while True:
-            batch = multiplex_pb2.CallBatch()
+            batch = CallBatch()
             for part in await self._outbox.take():
                 batch.MergeFrom(part)
             count("rpc.client.messages")
             # Decide before the write. A call that begins during it may follow this batch's response, and must not wait.
-            lingers = self._linger_s and self._is_busy()
+            lingers = self._lingering.are_busy(self._loop.time())
+            self._may_write.clear()
             try:
                 await self._exchange.write(batch)
             except asyncio.InvalidStateError:
                 # gRPC raises this error once the stream has closed. `_read` reports why the stream closed.
-                await asyncio.Event().wait()
+                return
             if lingers:
-                await asyncio.sleep(self._linger_s)
-
-    def _is_busy(self) -> bool:
-        newest = list(itertools.islice(reversed(self._began_at.values()), LINGER_CALLS_MIN))
-        return len(newest) == LINGER_CALLS_MIN and self._loop.time() - newest[-1] < LINGER_CALL_AGE_S_MAX
+                timer = self._loop.call_later(self._lingering.linger_s, self._may_write.set)
+                await self._may_write.wait()
+                timer.cancel()
 
     async def _read(self) -> None:
         async for batch in self._exchange:
-            if not self._is_open:
-                self._is_open = True
-                metrics.record("bookstore.connections.open", 1)
-            self._last_response_at, self._is_unanswered = self._loop.time(), False
-            if not self._is_peer_stopping:
-                self._contact.failed_at = None
-            if self._late is not None and batch.pong == self._ping_number:
-                self._late.cancel()
             for outcome in batch.outcomes:
-                future = self._pending.pop(outcome.id, None)
-                if future is None or future.done():
-                    continue
-                if outcome.WhichOneof("result") == "status":
-                    future.set_exception(self._error(outcome.status))
-                else:
-                    future.set_result(outcome.response)
-        raise Unavailable("the peer closed the stream")
+                self._complete(outcome)
+            self._record_response(batch.pong)
 
-    def _error(self, status: bytes) -> ServiceError:
-        error = from_status(status_pb2.Status.FromString(status))
-        if type(error) is not Unavailable or error.message != STOPPING:
-            return error
-        self._is_peer_stopping = True
-        self._contact.failed_at = self._loop.time()
-        return self._unreachable(STOPPING)
+    def _complete(self, outcome: Outcome) -> None:
+        future = self._pending.pop(outcome.id, None)
+        if future is None or future.done():
+            return
+        if outcome.WhichOneof("result") != "status":
+            future.set_result(outcome.response)
+            return
+        error = from_status(status_pb2.Status.FromString(outcome.status))
+        if type(error) is Unavailable and error.message == STOPPING:
+            self._is_peer_stopping = True
+            error = unreachable(self._address, STOPPING, outcome_unknown=False)
+        future.set_exception(error)
 
-    async def _expect_connection(self) -> None:
-        await asyncio.sleep(CONNECT_WAIT_S)
-        if not self._is_open and self._contact.is_connecting():
-            self._contact.was_slow_to_connect = True
-            raise Unavailable(f"not connected after {CONNECT_WAIT_S} s")
+    def _record_response(self, pong: int) -> None:
+        if not self._has_response:
+            self._has_response = True
+            metrics.record("bookstore.connections.open", 1)
+        now = self._loop.time()
+        self._is_unanswered = False
+        self._silent_since = self._health.responded_at = now
+        self._health.failed_at = now if self._is_peer_stopping else None
+        if self._late is not None and pong == self._ping_number:
+            self._late.cancel()
+            self._late = None
+            self._health.is_late = False
+        # A prompt response needs no check, and so a quiet process needs no wake-up.
+        if self._watch is not None and not self._pending and self._late is None and now - self._watched_at < LATE_S:
+            self._watch.cancel()
+            self._watch = None
+            self._health.is_late = False
 
-    async def _watch(self) -> None:
-        loop = self._loop
-        while True:
-            idle_ping = loop.call_later(_IDLE_PING_INTERVAL_S, self.ping)
-            if self.is_standing_by or not self._contact.pings_when_idle:
-                idle_ping.cancel()
-            await self._is_watched.wait()
-            idle_ping.cancel()
-            woken_at = loop.time()
-            await asyncio.sleep(PING_INTERVAL_S)
-            if self._is_idle():
-                self._is_watched.clear()
-                continue
-            # A late wake-up means that this process was stalled, so do not count that time as silence from the peer.
-            if loop.time() - woken_at > 2 * PING_INTERVAL_S:
-                self._last_response_at = loop.time()
-            if loop.time() - self._last_response_at > SILENCE_S_MAX:
-                self.fell_silent = True
-                raise Unavailable(f"silent for {SILENCE_S_MAX} s")
-            self._ping_number += 1
-            self._outbox.put(multiplex_pb2.CallBatch(ping=self._ping_number))
-            if self._contact.on_late is not None:
-                self._late = loop.call_later(LATE_S, self._contact.on_late)
+
+def unreachable(address: str, why: str, *, outcome_unknown: bool) -> Unreachable:
+    error = Unreachable(f"{address} is unavailable: {why}")
+    error.outcome_unknown = outcome_unknown
+    return error

@@ -166,6 +166,8 @@ def open_channel(address: str, credentials: Credentials | None = None) -> grpc.a
     options = [*CHANNEL_OPTIONS, *PROXY_OPTIONS, *credentials.options]
     tls = credentials.channel()
     if tls is None:
+        if name:
+            options.append(("grpc.default_authority", f"{name}:{address.rpartition(':')[2]}"))
         return grpc.aio.insecure_channel(address, options=options)
     if name and _EXPECTED_NAME not in dict(credentials.options):
         options.append((_EXPECTED_NAME, name))

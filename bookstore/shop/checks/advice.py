@@ -46,11 +46,12 @@ async def advise(
     credentials: Credentials | None = None,
     *,
     checks_links: bool = True,
+    pings_links: bool = True,
 ) -> list[Advice]:
     """`addresses` has the nodes of each cluster, by its name in `bookstore cluster`. Returns within a few seconds."""
     checks = [_about_cluster(name, nodes, command, credentials) for name, nodes in addresses.items() if nodes]
     if checks_links:
-        checks.append(_about_links(addresses, credentials))
+        checks.append(_about_links(addresses, credentials, pings=pings_links))
     checks.append(_about_journal(addresses.get("payment", ()), credentials))
     async with contextlib.AsyncExitStack() as stack:
         if queue := addresses.get("order_queue"):
@@ -77,8 +78,10 @@ async def _about_cluster(
     return [Advice(text, name, state.has_lost_majority) for text in clusters.advice(state, command)]
 
 
-async def _about_links(addresses: Mapping[str, Sequence[str]], credentials: Credentials | None) -> list[Advice]:
-    return [Advice(text) for text in await links.faulty_links(addresses, credentials)]
+async def _about_links(
+    addresses: Mapping[str, Sequence[str]], credentials: Credentials | None, *, pings: bool
+) -> list[Advice]:
+    return [Advice(text) for text in await links.faulty_links(addresses, credentials, pings=pings)]
 
 
 async def _about_journal(payment: Sequence[str], credentials: Credentials | None) -> list[Advice]:

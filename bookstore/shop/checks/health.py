@@ -21,7 +21,8 @@ from utils.cluster.topology import split_addresses
 from utils.config import variable
 from utils.pb.archive_pb2 import AcceptLossRequest, CheckArchiveRequest, CheckArchiveResponse, RecordBackupRequest
 from utils.rpc.errors import ServiceError
-from utils.rpc.replicas import DNS_PREFIX, resolve
+from utils.rpc.names import resolve
+from utils.rpc.replicas import DNS_PREFIX
 from utils.rpc.transport import own_credentials
 
 # A daily backup may be late by a day before the owner is told.

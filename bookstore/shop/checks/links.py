@@ -7,9 +7,9 @@ short of CPU time does not look like a network fault.
 import asyncio
 import contextlib
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from itertools import chain
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from babel.lists import format_list
 
@@ -35,13 +35,19 @@ class _Node(NamedTuple):
         return {self.channel.address, self.report.address}
 
 
-async def faulty_links(clusters: Mapping[str, Sequence[str]], credentials: Credentials | None = None) -> list[str]:
-    """`clusters` has the addresses of each cluster's nodes. Returns full sentences, within a few seconds."""
+async def faulty_links(
+    clusters: Mapping[str, Sequence[str]], credentials: Credentials | None = None, *, pings: bool = True
+) -> list[str]:
+    """`clusters` has the addresses of each cluster's nodes. Returns full sentences, within a few seconds.
+
+    Without `pings`, only the links that the nodes already suspect are checked.
+    """
     async with contextlib.AsyncExitStack() as stack:
         channels = [Channel(address, credentials) for address in chain.from_iterable(clusters.values())]
         for channel in channels:
             stack.push_async_callback(channel.close)
-        reports = await asyncio.gather(*map(_check, channels))
+        request = pb.CheckLinksRequest(without_pings=not pings)
+        reports = await asyncio.gather(*(_check(channel, request) for channel in channels))
         nodes = [_Node(channel, report) for channel, report in zip(channels, reports, strict=True) if report.node_id]
         confirming = asyncio.gather(*(_unreachable_from(node, nodes) for node in nodes))
         confirmed, slow = await asyncio.gather(confirming, _slow_nodes(nodes))
@@ -72,19 +78,15 @@ async def _is_late(node: _Node) -> bool:
     await asyncio.sleep(LATE_S / 5)
     loop = asyncio.get_running_loop()
     sent_at = loop.time()
-    return await responds(node.channel, _TIMEOUT_S / 2) and loop.time() - sent_at > LATE_S
+    return await responds(node.channel.peer, _TIMEOUT_S / 2) and loop.time() - sent_at > LATE_S
 
 
-async def _check(channel: StubChannel, suspects: Iterable[str] = ()) -> pb.CheckLinksResponse:
+async def _check(channel: StubChannel, request: pb.CheckLinksRequest) -> pb.CheckLinksResponse:
     """The response is empty if the node is down, or runs an earlier release."""
-    stub = LinkServiceStub(channel)
     try:
-        report: pb.CheckLinksResponse = await stub.CheckLinks(
-            pb.CheckLinksRequest(suspects=suspects), timeout=_TIMEOUT_S
-        )
+        return await LinkServiceStub(channel).CheckLinks(request, timeout=_TIMEOUT_S)
     except ServiceError:
         return pb.CheckLinksResponse()
-    return report
 
 
 async def _unreachable_from(caller: _Node, nodes: Sequence[_Node]) -> list[str]:
@@ -93,10 +95,10 @@ async def _unreachable_from(caller: _Node, nodes: Sequence[_Node]) -> list[str]:
     for node in nodes:
         suspects |= {address: node for address in caller.report.unreachable if address in node.addresses}
     # The second check opens new connections, which would only add to the load of a busy machine.
-    if not suspects or not await responds(caller.channel, LATE_S / 2):
+    if not suspects or not await responds(caller.channel.peer, LATE_S / 2):
         return []
     async with asyncio.TaskGroup() as tasks:
-        check = tasks.create_task(_check(caller.channel, suspects))
+        check = tasks.create_task(_check(caller.channel, pb.CheckLinksRequest(suspects=suspects)))
         caller_is_prompt = tasks.create_task(_is_prompt_during(check, caller))
         is_prompt = {address: tasks.create_task(_is_prompt_during(check, node)) for address, node in suspects.items()}
     if not caller_is_prompt.result():
@@ -104,8 +106,8 @@ async def _unreachable_from(caller: _Node, nodes: Sequence[_Node]) -> list[str]:
     return [suspects[address].report.node_id for address in check.result().unreachable if is_prompt[address].result()]
 
 
-async def _is_prompt_during(check: asyncio.Task[Any], node: _Node) -> bool:
-    while await responds(node.channel, LATE_S / 2):
+async def _is_prompt_during(check: asyncio.Task[pb.CheckLinksResponse], node: _Node) -> bool:
+    while await responds(node.channel.peer, LATE_S / 2):
         if check.done():
             return True
         await asyncio.wait([check], timeout=LATE_S / 2)

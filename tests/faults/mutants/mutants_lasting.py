@@ -8,8 +8,7 @@ from order_executor.failing_steps import FailingSteps
 from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.servicer import CrossCheckServicer
 from tests.faults.simulation.mutation import mutant
-from utils.rpc.channel import Channel
-from utils.rpc.detours import Router
+from utils.rpc.detours import Route
 from utils.rpc.links import Links
 from utils.two_phase_commit.io.journal_health import JournalHealth
 
@@ -24,13 +23,13 @@ _CELL = f"{_SERVICES}the_shop_sells_and_names_the_fault"
 @mutant(killer=f"{_DETOURS}calls_go_around_a_faulty_link_until_it_recovers[requests-dead]")
 def takes_no_detour(patch: pytest.MonkeyPatch) -> None:
     """Mutant: calls keep to a dead link, so the shop stops."""
-    patch.setattr(Router, "to", lambda _self, node: node)
+    patch.setattr(Route, "_suspect", lambda _self: None)
 
 
 @mutant(killer=f"{_DETOURS}calls_go_around_a_faulty_link_until_it_recovers[requests-slow]")
 def ignores_late_pings(patch: pytest.MonkeyPatch) -> None:
     """Mutant: calls keep to a slow link."""
-    patch.setattr(Channel, "when_late", lambda *_: None)
+    patch.setattr("utils.rpc.stream.Stream._report_late", lambda _self: None)
 
 
 @mutant(killer=f"{_DETOURS}a_slow_process_causes_no_detour_and_no_blame_on_the_network")
@@ -48,7 +47,7 @@ def blames_the_network_for_a_slow_process(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=_RELAYS)
 def relays_any_call(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a detour evades the permission table."""
-    patch.setattr("utils.rpc.links.may_relay", lambda *_: True)
+    patch.setattr("utils.rpc.gate.may_relay", lambda *_: True)
 
 
 @mutant(killer=_RELAYS)
@@ -60,13 +59,13 @@ def relays_to_any_address(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_SERVICES}bully_keeps_one_leader_without_a_link_between_its_two_highest_nodes")
 def bully_takes_no_detour(patch: pytest.MonkeyPatch) -> None:
     """Mutant: two executors without a direct link cannot agree on a leader."""
-    patch.setattr("order_executor.bully.wire.Origin", lambda _name: None)
+    patch.setattr("order_executor.bully.wire.Origin", lambda *_: None)
 
 
 @mutant(killer=f"{_CELL}[dns]")
-def connects_only_when_calling(patch: pytest.MonkeyPatch) -> None:
+def keeps_no_addresses(patch: pytest.MonkeyPatch) -> None:
     """Mutant: nobody finds a new leader while DNS is down."""
-    patch.setattr(Channel, "stand_by", lambda _self: None)
+    patch.setattr("utils.rpc.names._needs_dns", lambda _address: False)
 
 
 @mutant(killer=f"{_CELL}[deleted-journal]")

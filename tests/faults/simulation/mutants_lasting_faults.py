@@ -17,7 +17,7 @@ from utils.raft.io.storage import FileStorage
 
 _SCENARIO = "tests/unit/raft/scenarios/test_lasting_faults.py::test_"
 _IO = "tests/unit/raft/io/test_"
-_WITHOUT_DNS = f"{_IO}transport.py::test_the_first_vote_request_arrives_while_no_new_connection_can_be_opened"
+_WITHOUT_DNS = f"{_IO}transport.py::test_the_first_vote_request_arrives_while_dns_is_down"
 
 
 @mutant(killer=f"{_SCENARIO}slow_disks_cause_no_election_and_are_reported_until_they_are_fast_again")
@@ -63,9 +63,9 @@ def discards_an_unreadable_file(patch: pytest.MonkeyPatch) -> None:
 
 
 @mutant(killer=_WITHOUT_DNS)
-def connects_only_for_a_message(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: two followers have no connection when their leader fails while DNS is down."""
-    patch.setattr(transport.GrpcTransport, "_keep_open", lambda *_: None)
+def resolves_only_for_a_message(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: two followers lack each other's addresses when their leader fails while DNS is down."""
+    patch.setattr(transport.GrpcTransport, "keep", lambda *_: None)
 
 
 @mutant(killer=f"{_IO}salvage.py::test_a_shortened_log_is_damaged_also_if_the_count_of_its_records_was_cut_too")

@@ -3,6 +3,7 @@
 A cell's name is SETUP/KIND OF PART/PART/FAULT, such as `raft/link/order_executor.leader-db_node.leader/silent`.
 """
 
+import contextlib
 import itertools
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
@@ -133,6 +134,8 @@ def _shared_cells() -> Iterator[Cell]:
     yield Cell("disk/all/slow", partial(_all_disks_slow, (QUEUE, EXECUTORS, DATABASE, PAYMENT)))
     for kind in (LinkFault.DEAD, LinkFault.SILENT):
         yield Cell(f"dns/all/{kind}", partial(_without_dns, kind), must_be_named=False)
+        yield Cell(f"dns/payment-paused/{kind}", partial(_pause_without_dns, kind), must_be_named=False)
+        yield Cell(f"dns/link-cut/{kind}", partial(_link_cut_without_dns, kind))
         yield Cell(f"node/postgres/{kind}", partial(_without_postgres, kind))
         yield Cell(f"link/{_Role(QUEUE)}-postgres/{kind}", partial(_on_link_to_postgres, kind))
 
@@ -189,6 +192,19 @@ def _without_dns(kind: LinkFault, shop: Shop) -> Injection:
 def _failover_without_dns(cluster: str, kind: LinkFault, shop: Shop) -> Injection:
     leader = shop.leader(cluster)
     return Injection(faults.together([faults.dns_down(shop, kind), faults.hung(leader)]), [leader.name])
+
+
+def _pause_without_dns(kind: LinkFault, shop: Shop) -> Injection:
+    """The pause ends, but it has cost payment's callers their connections."""
+    pause = contextlib.ExitStack()
+    pause.enter_context(faults.hung(shop.leader(PAYMENT)))
+    shop.loop.schedule(3_000_000, pause.close)
+    return _without_dns(kind, shop)
+
+
+def _link_cut_without_dns(kind: LinkFault, shop: Shop) -> Injection:
+    cut, names = _link_cut(_Role(EXECUTORS), _Role(PAYMENT), shop)
+    return Injection(faults.together([faults.dns_down(shop, kind), cut]), names)
 
 
 def _without_postgres(kind: LinkFault, shop: Shop) -> Injection:

@@ -259,7 +259,7 @@ async def test_a_connection_that_dies_while_idle_costs_no_call(
     server: RpcServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """An executor that leads again calls the queue and the participants over the connections of its last term."""
-    monkeypatch.setattr("utils.rpc.stream._IDLE_PING_INTERVAL_S", 0.1)
+    monkeypatch.setattr("utils.rpc.peer.IDLE_PING_INTERVAL_S", 0.1)
     async with Relay(server.port) as relay, contextlib.aclosing(Channel(relay.address)) as channel:
         await stub_of(channel).GetPayment(Get(order_id="before"), timeout=20)
         relay.move()

@@ -119,3 +119,37 @@ async def test_an_error_from_the_leader_is_not_retried(cluster: Cluster, channel
     with pytest.raises(errors.FailedPrecondition):
         await stub_of(channel).GetPayment(Get(), timeout=5)
     assert sum(double.calls for double in cluster.doubles) == 1
+
+
+async def test_a_refusal_is_final_if_no_earlier_try_has_arrived(cluster: Cluster, channel: ClusterChannel) -> None:
+    cluster.elect(2)
+    await cluster.servers[0].stop(0)
+    cluster.doubles[2].error = errors.ResourceExhausted("full")
+    with pytest.raises(errors.ResourceExhausted) as raised:
+        await stub_of(channel).GetPayment(Get(), timeout=20)
+    assert not raised.value.outcome_unknown
+
+
+@pytest.mark.parametrize("refusal", [errors.ResourceExhausted("full"), errors.NotLeader("not me")])
+async def test_no_refusal_settles_a_request_that_has_lost_its_response(
+    cluster: Cluster, channel: ClusterChannel, refusal: errors.ServiceError
+) -> None:
+    first, *others = cluster.doubles
+    first.block()
+    for double in others:
+        double.error = refusal
+    call = asyncio.ensure_future(stub_of(channel).GetPayment(Get(), timeout=60))
+    await first.entered.wait()
+    await cluster.servers[0].stop(0)
+    await asyncio.wait_for(others[0].called(2), 20)
+    others[0].error = errors.FailedPrecondition("no")
+    with pytest.raises(errors.FailedPrecondition) as raised:
+        await call
+    assert raised.value.outcome_unknown
+
+
+async def test_a_call_leaves_a_node_that_answers_only_pings(cluster: Cluster) -> None:
+    cluster.doubles[0].block("a")
+    channel = ClusterChannel(cluster.addresses, try_timeout_s=0.2)
+    assert (await stub_of(channel).GetPayment(Get(order_id="a"), timeout=20)).order_id == "a"
+    await channel.close()

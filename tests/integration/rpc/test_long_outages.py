@@ -38,7 +38,7 @@ class NameServer(asyncio.DatagramProtocol):
 async def test_a_name_that_returns_is_resolved_without_waiting_for_the_backoff_of_grpc(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("utils.rpc.channel.REOPEN_S", 0)
+    monkeypatch.setattr("utils.rpc.peer.REOPEN_S", 0)
     server = await serve(PaymentDouble())
     udp, dns = await asyncio.get_running_loop().create_datagram_endpoint(NameServer, ("127.0.0.1", 0))
     address = f"dns://127.0.0.1:{udp.get_extra_info('sockname')[1]}/peer.test:{server.port}"

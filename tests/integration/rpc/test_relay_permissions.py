@@ -5,15 +5,17 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import structlog
 
 from tests.support.identities import Identities
 from utils.identity.permissions import may_relay
 from utils.identity.spiffe import Identity
+from utils.observe.counters import counters
 from utils.pb import witness_pb2 as pb
 from utils.pb.servicers import add_servicers
 from utils.pb.witness_pb2_grpc import WitnessServiceServicer, WitnessServiceStub
 from utils.rpc.channel import Channel
-from utils.rpc.detours import Detour
+from utils.rpc.detours import Origin
 from utils.rpc.errors import ServiceError
 from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
@@ -31,8 +33,11 @@ async def test_the_callee_authorises_the_original_caller(tmp_path: Path) -> None
     callee, relay, stranger = (f"127.0.0.1:{server.port}" for server in servers)
 
     async def call(caller: str, address: str) -> str:
-        async with contextlib.aclosing(Channel(relay, identities.of(caller))) as channel:
-            stub: Any = WitnessServiceStub(Detour(channel, address))
+        credentials = identities.of(caller)
+        channel = Channel(address, credentials, origin=Origin(caller))
+        async with contextlib.aclosing(Channel(relay, credentials)), contextlib.aclosing(channel):
+            channel.peer.health.relay = relay
+            stub = WitnessServiceStub(channel)
             try:
                 return (await stub.GetMarks(pb.GetMarksRequest(), timeout=20)).identity
             except ServiceError as error:
@@ -45,8 +50,13 @@ async def test_the_callee_authorises_the_original_caller(tmp_path: Path) -> None
             await server.start()
             stack.push_async_callback(server.stop, 0)
         assert await call("order_queue/queue1", callee) == "queue1"
-        assert "executor1 may not call" in await call("order_executor/executor1", callee)
-        assert "relay has no link to" in await call("order_queue/queue1", stranger)
+        denied = counters().get("rpc.server.denied", 0)
+        with structlog.testing.capture_logs() as logged:
+            assert "executor1 may not call" in await call("order_executor/executor1", callee)
+            assert "relay has no link to" in await call("order_queue/queue1", stranger)
+        refused = [line["caller"].rpartition("/")[2] for line in logged if line["event"] == "a call was refused"]
+        assert refused == ["executor1", "queue1"]
+        assert counters()["rpc.server.denied"] == denied + 2
 
 
 @pytest.mark.parametrize(

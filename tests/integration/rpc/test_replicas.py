@@ -14,7 +14,7 @@ from tests.support.identities import Identities
 from tests.support.relay import Relay, notice_silence_quickly
 from tests.support.waiting import eventually_async
 from utils.pb import payment_pb2, payment_pb2_grpc
-from utils.rpc import errors, replicas
+from utils.rpc import errors, names, peer, replicas
 from utils.rpc.replicas import ReplicaChannel
 from utils.rpc.server import RpcServer
 from utils.rpc.transport import Credentials
@@ -69,13 +69,14 @@ async def call(channel: ReplicaChannel, order_id: str = "a") -> None:
 @pytest.fixture(autouse=True)
 def refresh_quickly(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(replicas, "REFRESH_S", 0.05)
-    monkeypatch.setattr(replicas, "REFRESH_S_MIN", 0.01)
+    monkeypatch.setattr(names, "REFRESH_S_MIN", 0.01)
+    monkeypatch.setattr(peer, "IDLE_PING_INTERVAL_S", 0.05)
 
 
 @pytest.fixture
 def dns(monkeypatch: pytest.MonkeyPatch) -> Dns:
     dns = Dns()
-    monkeypatch.setattr(replicas, "resolve", dns.resolve)
+    monkeypatch.setattr(names, "resolve", dns.resolve)
     return dns
 
 

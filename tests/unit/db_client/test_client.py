@@ -13,6 +13,7 @@ from utils.db_client import client as db_client, round_robin
 from utils.db_client.client import DatabaseClient
 from utils.db_client.round_robin import RoundRobinChannel
 from utils.pb import database_pb2_grpc
+from utils.rpc.channel import Channel
 from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, NotFound, NotLeader, Unavailable
 from utils.rpc.server import RpcServer
 
@@ -70,17 +71,16 @@ async def test_a_read_is_retried_while_no_node_serves_it_but_not_after_a_definit
 async def test_an_unreachable_node_is_pinged_instead_of_read_until_it_has_recovered(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(round_robin, "SKIP_S", 0.01)
-    live, dead = mock.Mock(failed_at=None), mock.Mock(failed_at=1.0)
-    channel = RoundRobinChannel([live, dead], mock.Mock())
-
-    def pinged_twice() -> bool:
-        assert channel.next_nodes() == [live]
-        return dead.ping.call_count >= 2
-
-    await eventually_async(pinged_twice, "the node is pinged again")
-    dead.failed_at = None
-    await eventually_async(lambda: dead in channel.next_nodes(), "the node is used again")
+    monkeypatch.setattr("utils.rpc.peer.IDLE_PING_INTERVAL_S", 0.01)
+    [port] = reserve_ports(1)
+    async with contextlib.aclosing(Channel(f"127.0.0.1:{port}")) as node:
+        channel = RoundRobinChannel([node], mock.Mock())
+        node.ping()
+        await eventually_async(lambda: not channel.next_nodes(), "the node is skipped")
+        server = RpcServer(node.address, node_id="db")
+        await server.start()
+        await eventually_async(channel.next_nodes, "the node is used again")
+        await server.stop(0)
 
 
 async def test_stale_reads_go_to_the_nodes_in_turn() -> None:

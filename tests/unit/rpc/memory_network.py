@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import functools
 import math
 from collections.abc import AsyncIterator
 from types import SimpleNamespace
@@ -13,7 +14,7 @@ import pytest
 
 from tests.integration.rpc.payment_double import PaymentDouble
 from utils.pb.servicers import add_servicers
-from utils.rpc import channel, server
+from utils.rpc import peer, server
 from utils.rpc.links import Links
 from utils.rpc.transport import Credentials
 
@@ -23,8 +24,9 @@ SILENT = math.inf
 SLOW = 0.6
 
 
+@functools.cache
 class Host(Credentials):
-    """Tells the network who opens a channel."""
+    """Tells the network who opens a channel. Like a process, each name has one instance."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -42,7 +44,7 @@ class MemoryNetwork:
         # The last part of the name of each method that was called.
         self.called: list[str] = []
         patch.setattr("grpc.aio.server", mock.Mock())
-        patch.setattr(channel, "open_channel", self._open)
+        patch.setattr(peer, "open_channel", self._open)
 
     def add(self, *cluster: str, callees: tuple[str, ...] = ()) -> None:
         peers = {name: name for name in cluster}
@@ -60,7 +62,7 @@ class MemoryNetwork:
         def exchange() -> _Exchange:
             return _Exchange(self, host.name, address)
 
-        return SimpleNamespace(
+        return mock.Mock(
             close=lambda: asyncio.sleep(0),
             stream_stream=lambda *_, **__: exchange,
             get_state=lambda: grpc.ChannelConnectivity.READY,
@@ -94,6 +96,9 @@ class _Exchange:
         self._requests = _Pipe(network, caller, callee)
         self._responses = _Pipe(network, callee, caller)
         self._serving = asyncio.create_task(self._serve(network.servers[callee]))
+
+    async def wait_for_connection(self) -> None:
+        pass
 
     async def write(self, batch: Any) -> None:
         self._called.extend(call.method.rpartition("/")[2] for call in batch.calls)

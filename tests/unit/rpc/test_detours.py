@@ -9,6 +9,7 @@ import pytest
 import structlog
 
 from bookstore.shop.checks.advice import advise
+from bookstore.shop.checks.links import faulty_links
 from tests.integration.rpc.serving import Get, stub_of
 from tests.unit.rpc.memory_network import DEAD, SILENT, SLOW, Host, MemoryNetwork
 from utils.rpc import errors
@@ -159,3 +160,23 @@ async def test_a_long_poll_on_a_working_link_raises_no_suspicion(network: Memory
 async def test_status_names_a_link_that_no_call_needs_yet(network: MemoryNetwork, fault: float) -> None:
     network.delays["db3", "executor2"] = fault
     assert await status() == ["The network from db3 to executor2"]
+
+
+@faults
+async def test_the_records_of_health_name_a_faulty_link_that_calls_use(network: MemoryNetwork, fault: float) -> None:
+    clusters = {"order_executor": EXECUTORS, "payment": ("payment",)}
+    assert await faulty_links(clusters, Host("owner"), pings=False) == []
+    # Only the owner pings, once for each node.
+    assert network.called.count("Ping") == 4
+    network.delays.update({(executor, "payment"): fault for executor in EXECUTORS})
+    await latency_after(3, connect(network, "executor1", ("payment",)))
+    [sentence] = await faulty_links(clusters, Host("owner"), pings=False)
+    assert "executor1" in sentence
+    assert "payment" in sentence
+
+
+async def test_a_new_channel_avoids_a_node_that_another_has_found_silent(network: MemoryNetwork) -> None:
+    network.delays.update({("db1", other): SILENT for other in network.servers})
+    network.doubles["db2"].error = None
+    assert await latency_after(0, connect(network, "executor1")) > 1
+    assert await latency_after(0, connect(network, "executor1")) < FAST_S

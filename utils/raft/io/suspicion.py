@@ -9,6 +9,8 @@ A wrong hint is harmless, because nodes in contact with the leader reject pre-vo
 import asyncio
 from collections.abc import Callable
 
+from utils.tasks import Tasks
+
 # A peer counts as alive if the probe times out, because a TLS server waits for the client to speak first. The timeout
 # is long, because a busy machine may be slow to refuse a connection.
 _PROBE_TIMEOUT_S = 5.0
@@ -20,17 +22,13 @@ class Suspicion:
     def __init__(self, suspect: Callable[[str], None]) -> None:
         """`suspect(peer)` is called when a peer's stream has closed and nothing is listening at the peer's address."""
         self._suspect = suspect
-        self._checks: set[asyncio.Task[None]] = set()
+        self._checks = Tasks()
 
     def stream_ended(self, peer: str, address: str) -> None:
-        check = asyncio.create_task(self._check(peer, address))
-        self._checks.add(check)
-        check.add_done_callback(self._checks.discard)
+        self._checks.start(self._check(peer, address))
 
     async def stop(self) -> None:
-        for check in self._checks:
-            check.cancel()
-        await asyncio.gather(*self._checks, return_exceptions=True)
+        await self._checks.close()
 
     async def _check(self, peer: str, address: str) -> None:
         host, _, port = address.rpartition(":")

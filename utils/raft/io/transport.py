@@ -4,20 +4,23 @@ Raft tolerates lost, delayed and duplicated messages. Sending therefore never bl
 """
 
 import asyncio
-import contextlib
 import math
 from collections.abc import Collection, Iterator, Sequence
 from typing import Protocol
 
 import grpc
 
+from utils.observe import metrics
 from utils.observe.logging import get_logger
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.core.messages import RaftMessage
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.codec import message_to_proto
+from utils.retries import QUICK
+from utils.rpc.names import Name
 from utils.rpc.outbox import BATCH_BYTES_MAX, Outbox
-from utils.rpc.transport import CONNECT_TIMEOUT_S, Credentials, backoff_s, open_channel, own_credentials
+from utils.rpc.transport import CONNECT_TIMEOUT_S, Credentials, open_channel, own_credentials
+from utils.tasks import Tasks
 
 log = get_logger()
 
@@ -27,10 +30,8 @@ MESSAGES_WAITING_MAX = 128
 # Reconnect if a peer is silent for this long. Waiting for a write error would take much longer, because writes to a
 # paused or partitioned peer keep succeeding.
 _SILENCE_S_MAX = 1.5
-# How long a message may wait for a new connection, while there is an idle one that probably works.
-_REPLACE_S_MAX = 0.1
-# An idle link gets an empty batch this often, so that a connection exists when an election needs it.
-_KEEP_OPEN_INTERVAL_S = 2.0
+# How long a new connection waits for DNS before it uses the peer's last known address.
+_LOOKUP_S_MAX = 0.1
 # The maximum number of outgoing streams. It is larger than any cluster, because a node also responds to non-members.
 LINKS_MAX = 64
 
@@ -53,7 +54,7 @@ class Transport(Protocol):
 
 
 class GrpcTransport:
-    """Keeps a connection to each member, and connects to any other node when it has a message for it."""
+    """Connects to a node when it has a message for it. Members' names are resolved earlier, while DNS works."""
 
     def __init__(self, *, cluster_id: str, node_id: str, credentials: Credentials | None = None) -> None:
         self._cluster_id = cluster_id
@@ -61,12 +62,11 @@ class GrpcTransport:
         self._credentials = credentials or own_credentials()
         self._addresses: Addresses | None = None
         self._links: dict[str, _PeerLink] = {}
-        self._ending: set[asyncio.Task[None]] = set()
-        self._timer: asyncio.TimerHandle | None = None
+        self._ending = Tasks()
 
     def start(self, addresses: Addresses) -> None:
         self._addresses = addresses
-        self._keep_open_later(addresses)
+        self.keep(addresses.configured)
 
     def send(self, messages: Sequence[RaftMessage]) -> None:
         for message in messages:
@@ -75,28 +75,17 @@ class GrpcTransport:
 
     def keep(self, peers: Collection[str]) -> None:
         for peer in self._links.keys() - set(peers):
-            task = asyncio.create_task(self._links.pop(peer).close())
-            self._ending.add(task)
-            task.add_done_callback(self._ending.discard)
+            self._ending.start(self._links.pop(peer).close())
+        for peer in peers:
+            if peer not in self._links:
+                self._open(peer)
 
     def heard(self, peer: str) -> None:
         if link := self._links.get(peer):
             link.heard()
 
     async def close(self) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
-        await asyncio.gather(*(link.close() for link in self._links.values()), *self._ending)
-
-    def _keep_open_later(self, addresses: Addresses) -> None:
-        self._timer = asyncio.get_running_loop().call_later(_KEEP_OPEN_INTERVAL_S, self._keep_open, addresses)
-
-    def _keep_open(self, addresses: Addresses) -> None:
-        for peer in addresses.configured:
-            link = self._links.get(peer) or self._open(peer)
-            if link is not None:
-                link.keep_open()
-        self._keep_open_later(addresses)
+        await asyncio.gather(*(link.close() for link in self._links.values()), self._ending.wait())
 
     def _open(self, peer: str) -> "_PeerLink | None":
         addresses = self._addresses
@@ -127,7 +116,7 @@ class _PeerLink:
         self._addresses = addresses
         self._cluster_id = cluster_id
         self._credentials = credentials
-        self._outbox: Outbox[RaftMessage | None] = Outbox()
+        self._outbox: Outbox[RaftMessage] = Outbox()
         self._connection: _Connection | None = None
         # Each failed attempt moves on to the peer's next address.
         self._attempts = 0
@@ -137,17 +126,14 @@ class _PeerLink:
         # because the peer may still reject what was written.
         self._failures = 0
         self._has_written = False
-        self._streaming = asyncio.create_task(self._stream())
+        self._tasks = Tasks()
+        self._names: dict[str, Name] = {}
+        self._name()
+        self._tasks.start(self._stream())
 
     def send(self, message: RaftMessage) -> None:
         if len(self._outbox) < MESSAGES_WAITING_MAX:
             self._outbox.put(message)
-
-    def keep_open(self) -> None:
-        """Sends an empty batch, unless heartbeats or other messages keep the link connected anyway."""
-        idle_s = asyncio.get_running_loop().time() - self._written_at
-        if idle_s >= _KEEP_OPEN_INTERVAL_S and not len(self._outbox):
-            self._outbox.put(None)
 
     def heard(self) -> None:
         self._unanswered_since = None
@@ -156,15 +142,14 @@ class _PeerLink:
             log.info("this node can reach a peer again", peer=self._peer)
 
     async def close(self) -> None:
-        self._streaming.cancel()
-        await asyncio.wait((self._streaming,))
+        await self._tasks.close()
 
     async def _stream(self) -> None:
         task = asyncio.current_task()
         try:
             # A simultaneous gRPC error can mask a CancelledError, so the loop also checks for cancellation.
             while task is not None and not task.cancelling():
-                messages = [message for message in await self._outbox.take() if message is not None]
+                messages = await self._outbox.take()
                 try:
                     await self._write(messages)
                 except Exception as error:  # noqa: BLE001 gRPC raises many error types, and each needs a new stream
@@ -179,17 +164,12 @@ class _PeerLink:
             # The messages go to the next stream. They may be a vote request to a peer that has restarted.
             await self._failed(ConnectionError(await connection.stream.details() or "the peer closed the stream"))
             connection = None
-        if connection is None or connection.credentials_version is not self._credentials.version:
-            connection = await self._connect(CONNECT_TIMEOUT_S)
-        elif messages and now - self._written_at > _SILENCE_S_MAX:
-            # A stream between two followers is idle until an election, and may have died silently meanwhile. A new
-            # connection rules that out in milliseconds. But it needs DNS, so the old one stays if that fails.
-            self._unanswered_since = None
-            with contextlib.suppress(Exception):
-                connection = await self._connect(_REPLACE_S_MAX)
-        if messages:
-            self._check_silence()
-            self._written_at = asyncio.get_running_loop().time()
+        # A stream between two followers is idle until an election, and may have died silently meanwhile.
+        was_idle = now - self._written_at > _SILENCE_S_MAX
+        if connection is None or was_idle or connection.credentials_version is not self._credentials.version:
+            connection = await self._connect()
+        self._check_silence()
+        self._written_at = asyncio.get_running_loop().time()
         for batch in self._batches(messages):
             async with asyncio.timeout(_SILENCE_S_MAX):
                 await connection.stream.write(batch)
@@ -202,11 +182,13 @@ class _PeerLink:
         elif now - self._unanswered_since > _SILENCE_S_MAX:
             raise TimeoutError(f"silent for {_SILENCE_S_MAX} s")
 
-    async def _connect(self, timeout_s: float) -> _Connection:
+    async def _connect(self) -> _Connection:
         """Opens a connection, and replaces the current one only once the new one works."""
-        connection = _Connection(self._address, self._credentials)
+        name = self._name()
+        await name.refreshed(_LOOKUP_S_MAX)
+        connection = _Connection(name.target, self._credentials)
         try:
-            async with asyncio.timeout(timeout_s):
+            async with asyncio.timeout(CONNECT_TIMEOUT_S):
                 await connection.stream.write(self._empty_batch())
         except BaseException:
             await connection.close()
@@ -229,7 +211,13 @@ class _PeerLink:
             log.warning("this node cannot reach a peer", peer=self._peer, address=self._address, why=why)
         self._attempts += 1
         await self._use(None)
-        await asyncio.sleep(backoff_s(self._failures))
+        metrics.record("bookstore.retries")
+        await asyncio.sleep(QUICK.delay_s(self._failures))
+
+    def _name(self) -> Name:
+        if self._address not in self._names:
+            self._names[self._address] = Name(self._address, self._tasks)
+        return self._names[self._address]
 
     @property
     def _address(self) -> str:

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator
 from typing import Any
+from unittest import mock
 
 import grpc
 import pytest
@@ -22,7 +23,7 @@ from utils.raft.io.servicer import RaftServicer
 from utils.raft.io.status import RaftStatus
 from utils.raft.io.transport import GrpcTransport
 from utils.rpc.server import RpcServer
-from utils.rpc.transport import Credentials, open_channel
+from utils.rpc.transport import Credentials
 
 _WAIT_S_MAX = 20.0
 
@@ -135,8 +136,6 @@ def pause(monkeypatch: pytest.MonkeyPatch) -> Any:
     """Sets the silence timeout to 60 s, and returns a function that advances the clock once all is sent."""
     monkeypatch.setattr(module, "_SILENCE_S_MAX", 60.0)
     monkeypatch.setattr(module, "CONNECT_TIMEOUT_S", 60.0)
-    monkeypatch.setattr(module, "_REPLACE_S_MAX", 60.0)
-    monkeypatch.setattr(module, "_KEEP_OPEN_INTERVAL_S", 10_000.0)
     write, writes = module._PeerLink._write, []
 
     async def watched_write(*arguments: Any) -> None:
@@ -188,34 +187,19 @@ async def test_the_first_vote_request_arrives_although_the_idle_connection_has_d
         assert logs == []
 
 
-async def test_the_first_vote_request_arrives_while_no_new_connection_can_be_opened(
-    pause: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """This is what a follower meets if DNS is down when its leader fails. It has never sent anything to this peer."""
+async def test_the_first_vote_request_arrives_while_dns_is_down(monkeypatch: pytest.MonkeyPatch) -> None:
+    """This is what a follower meets when its leader fails. It has never sent anything to this peer."""
+    dns = mock.AsyncMock(return_value={"127.0.0.1"})
+    monkeypatch.setattr("utils.rpc.names._ip_addresses", dns)
     inbox = Inbox()
-    async with _served(_servicer(inbox)) as port, _transport(port) as transport:
-        transport._open("node_2")
-        await pause(transport, 10_001)
-        # Timers fire in order, so the transport's overdue one fires before this one.
-        await asyncio.sleep(0.001)
-        await pause(transport, 1_000)
-        assert transport._links["node_2"]._connection is not None
-        [closed_port] = reserve_ports(1)
-        monkeypatch.setattr(module, "open_channel", lambda *_: open_channel(f"127.0.0.1:{closed_port}"))
+    transport = GrpcTransport(cluster_id="c", node_id="node_1")
+    async with _served(_servicer(inbox)) as port, contextlib.AsyncExitStack() as stack:
+        transport.start(Addresses("node_1", {"node_1": "127.0.0.1:1", "node_2": f"node-2.invalid:{port}"}))
+        stack.push_async_callback(transport.close)
+        await eventually_async(lambda: dns.await_count, "the name is resolved in advance", 5)
+        dns.side_effect = OSError("DNS is down")
         transport.send([_message(1)])
-        await eventually_async(inbox.messages.qsize, "the request arrives")
         assert await inbox.next() == _message(1)
-
-
-@pytest.mark.parametrize(("idle_s", "empty_batches"), [(1, 0), (10_001, 1)])
-async def test_only_an_idle_link_gets_an_empty_batch(pause: Any, idle_s: float, empty_batches: int) -> None:
-    inbox = Inbox()
-    async with _served(_servicer(inbox)) as port, _transport(port) as transport:
-        await _deliver(_message(1), transport, inbox)
-        await pause(transport, idle_s)
-        link = transport._links["node_2"]
-        link.keep_open()
-        assert len(link._outbox) == empty_batches
 
 
 async def test_a_slow_handshake_is_not_abandoned() -> None:
