@@ -4,9 +4,11 @@ python -m benchmarks.against COMMIT ... [--only-commits] [--rounds N] [--shops N
                                         [--idle-seconds N]
 
 All bookstores start first, with this checkout's packages. Each round measures all of them in a random sequence, so that
-changes in the machine's speed affect them equally. A bookstore is paused while it waits for its turn. Prints the
-medians over the rounds, and each version's ratio to the previous one with its 95 % confidence interval. Ctrl-C prints
-the rounds that are complete. Run the benchmark on an otherwise idle machine.
+changes in the machine's speed affect them equally. A bookstore is paused while it waits for its turn. After the
+rounds, all bookstores idle side by side, because a pause would postpone their periodic work.
+
+Prints the medians over the rounds, and each version's ratio to the previous one with its 95 % confidence interval.
+Ctrl-C prints the rounds that are complete. Run the benchmark on an otherwise idle machine.
 """
 
 import argparse
@@ -17,16 +19,20 @@ import random
 import statistics
 import subprocess
 import tempfile
+import time
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from benchmarks.figures import IDLE_S, LABELS
+from benchmarks.figures import IDLE_S, LABELS, Meter
+from benchmarks.processes import Usage, growth
 from benchmarks.shops import running_ours
 from benchmarks.turns import WaitingShop
 
 ROOT: Final = Path(__file__).parents[1]
 CHECKOUT: Final = "this checkout"
+_FEW_CLIENTS: Final = (4, 8)
+_LABELS: Final = LABELS | {f"p50_ms_{clients}": f"median latency in ms, {clients} clients" for clients in _FEW_CLIENTS}
 # The 97.5th percentile of Student's t for 1 to 4 degrees of freedom.
 _T: Final = (12.71, 4.30, 3.18, 2.78)
 
@@ -52,12 +58,34 @@ def code_of(version: str) -> Iterator[Path]:
         yield Path(directory)
 
 
-def _round(shops: Sequence[Sequence[WaitingShop]], seconds: tuple[float, float, float]) -> Round:
+def _round(shops: Sequence[Sequence[WaitingShop]], load_s: float, latency_s: float) -> Round:
     found = {}
     for shop in random.sample([*itertools.chain(*shops)], sum(map(len, shops))):
         with shop.turn() as meter:
-            found[shop] = meter.measure(*seconds).totals
+            found[shop] = meter.measure(load_s, latency_s, 0).totals
+            for clients in _FEW_CLIENTS if latency_s else ():
+                found[shop][f"p50_ms_{clients}"] = statistics.median(meter.order(clients, latency_s).latencies_ms)
     return [{name: statistics.mean(found[shop][name] for shop in own) for name in found[own[0]]} for own in shops]
+
+
+def _idle_rounds(shops: Sequence[Sequence[WaitingShop]], seconds: float) -> list[Round]:
+    with contextlib.ExitStack() as stack:
+        meters = [[stack.enter_context(shop.turn()) for shop in own] for own in shops]
+        # The first round lets the overdue work end.
+        _, *rounds = (_idle_round(meters) for _ in range(1 + math.ceil(seconds / IDLE_S)))
+    return rounds
+
+
+def _idle_round(meters: Sequence[Sequence[Meter]]) -> Round:
+    before = {meter: Usage.of(meter.shop.services) for meter in itertools.chain(*meters)}
+    time.sleep(IDLE_S)
+
+    def percent(meter: Meter) -> float:
+        after = Usage.of(meter.shop.services)
+        used_ms = sum(growth(before[meter].cpu_ms, after.cpu_ms).values())
+        return used_ms / 10 / (after.at_s - before[meter].at_s)
+
+    return [{"idle_cpu_percent": statistics.mean(map(percent, own))} for own in meters]
 
 
 def ratio_with_interval(pairs: Sequence[tuple[float, float]]) -> tuple[float, float, float]:
@@ -71,9 +99,8 @@ def ratio_with_interval(pairs: Sequence[tuple[float, float]]) -> tuple[float, fl
 
 
 def _print(versions: Sequence[str], rounds: Sequence[Sequence[Mapping[str, float]]]) -> None:
-    for name, label in LABELS.items():
+    for name, label in _LABELS.items():
         if name not in rounds[0][0]:
-            print(f"\n{label}: not measured")
             continue
         print(f"\n{label:<34}{'median':>8}{'ratio':>8}  95 % interval")
         for index, version in enumerate(versions):
@@ -92,23 +119,24 @@ def main() -> None:
     # Two bookstores of one version differ a little, for example in where their leaders are.
     parser.add_argument("--shops", type=int, default=2, help="the number of bookstores of each version")
     parser.add_argument("--seconds", type=float, default=3.0, help="the duration of each load phase; 0 skips it")
-    parser.add_argument("--alone-seconds", type=float, default=1.0, help="the same for the phase with one client")
-    parser.add_argument("--idle-seconds", type=float, default=0.0, help=f"the same without clients; try {IDLE_S:g}")
+    parser.add_argument("--alone-seconds", type=float, default=1.0, help="the same with 1, 4 and 8 clients")
+    parser.add_argument("--idle-seconds", type=float, default=120.0, help="how long the shops idle; 0 skips it")
     arguments = parser.parse_args()
     versions = arguments.commits if arguments.only_commits else [*arguments.commits, CHECKOUT]
-    seconds = (arguments.seconds, arguments.alone_seconds, arguments.idle_seconds)
     rounds: list[Round] = []
     with contextlib.ExitStack() as stack:
         folders = [stack.enter_context(code_of(version)) for version in versions]
         shops = [[_start(stack, code) for _ in range(max(1, arguments.shops))] for code in folders]
         try:
             for number in range(1, max(2, arguments.rounds) + 1):
-                rounds.append(_round(shops, seconds))
+                rounds.append(_round(shops, arguments.seconds, arguments.alone_seconds))
                 shown = " | ".join(" ".join(f"{value:.1f}" for value in one.values()) for one in rounds[-1])
                 print(f"round {number}: {shown}", flush=True)
         finally:
             if rounds:
                 _print(versions, rounds)
+        if arguments.idle_seconds:
+            _print(versions, _idle_rounds(shops, arguments.idle_seconds))
         for version, own in zip(versions, shops, strict=True):
             for shop in own:
                 with shop.turn() as meter:

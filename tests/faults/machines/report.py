@@ -13,7 +13,6 @@ from tests.faults.chaos.live.journal import Deed
 from tests.faults.chaos.verdict import VIOLATIONS_SHOWN_MAX
 
 GAP_S_MAX = 10.0
-IDLE_CORES_MAX = 0.4
 # A run is conclusive only if bills and refunds have flowed, too.
 REQUIRED = (Deed.PAID, Deed.TRANSFER, Deed.PACKED, Deed.WHOLE_REFUND, Deed.PARTIAL_REFUND)
 
@@ -55,7 +54,7 @@ class Report:
     violations: list[Violation]
     deeds: Counter[str]
     machines_killed: int
-    # None if the run has not measured it.
+    # None if the run has not measured it. It depends on the machine, so `make bench-against` judges the idle CPU.
     idle_cores: float | None
     certificate_renewals: int
 
@@ -68,8 +67,6 @@ class Report:
             yield f"VIOLATION {violation}"
         if self.longest_gap_s > GAP_S_MAX:
             yield f"STALLED: no order was approved in {self.longest_gap_s:.1f} s, and {GAP_S_MAX:g} are allowed"
-        if self.idle_cores and self.idle_cores > IDLE_CORES_MAX:
-            yield f"BUSY: the idle shop takes {self.idle_cores:.2f} core, and {IDLE_CORES_MAX} is allowed"
         if missing := [deed for deed in REQUIRED if not self.deeds[deed]]:
             yield f"INCONCLUSIVE: this never happened: {', '.join(missing)}"
 

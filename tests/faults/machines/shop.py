@@ -26,7 +26,7 @@ from utils.storage.durable_files import write_file
 CERTIFICATE_HOURS = 0.25
 READY_TIMEOUT_S = 420
 # The run installs this release, and upgrades it to the checkout. Both names are tags of the images.
-RELEASE = "3636c48"
+RELEASE = "a8c005e"
 _CHECKOUT = "checkout"
 _RELEASED_CODE = CACHE / RELEASE
 _IMAGES = ("services", "suggestions", "postgres", "frontend")
