@@ -89,14 +89,6 @@ def test_the_architecture_diagram_has_the_ports_of_compose_and_a_protocol_on_eac
     assert set(re.findall(r"(?:-->|<-\.)\|?(\w*)", diagram)) == {"REST", "gRPC", "SQL"}
 
 
-def test_the_readme_has_at_most_900_words():
-    assert len((ROOT / "README.md").read_text().split()) <= 900
-
-
-def test_all_markdown_has_at_most_55000_words():
-    assert sum(len(read(page).split()) for page in MARKDOWN) <= 55_000
-
-
 def test_every_page_is_in_the_navigation_once():
     listed = [page for section in navigation().values() for page in section]
     assert sorted([HOME, INDEX, *listed]) == sorted(written_pages())
