@@ -6,10 +6,12 @@ fewer orders, while the polls and retries of its waiting customers added to the 
 
 So a checkout needs one of a few slots, and keeps it until its order has completed, even if the client got its response
 earlier. A short queue keeps the slots busy. All other checkouts are refused, and told when to retry.
+
+A checkout that finds the order queue full keeps its slot for the whole lease, so few orders are verified in vain. The
+queue's refusal is never reused for another checkout, because only the queue knows whether that one's key has an order.
 """
 
 import asyncio
-import math
 import random
 import time
 from collections import Counter, OrderedDict
@@ -19,7 +21,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Final
 
-from orchestrator.model.problems import QUEUE_IS_FULL, Overloaded, QueueFull
+from orchestrator.model.problems import Overloaded
 from orchestrator.web.waiting_room import WaitingRoom
 from orchestrator.web.wsgi import Receive
 
@@ -33,8 +35,6 @@ LEASE_S: Final = 3.0
 # This is longer than a lease, so the head of the queue gets its turn even during an outage.
 WAIT_S: Final = 4.0
 RETRY_AFTER_S_MAX: Final = 60
-# After the order queue has reported that it is full, checkouts are refused for this long without being verified.
-FULL_PAUSE_S: Final = 1.0
 KEYS_MAX: Final = 4_096
 
 
@@ -60,7 +60,6 @@ class Admission:
         self._leases: dict[Slot, tuple[float, asyncio.TimerHandle]] = {}
         # A moving average of how long a slot is held.
         self._held_s = 0.0
-        self._full_until = -math.inf
         # The number of refused clients that are due back in each second of the clock.
         self._due_back: Counter[int] = Counter()
         self._keys_with_orders: OrderedDict[str, None] = OrderedDict()
@@ -71,11 +70,8 @@ class Admission:
 
     @asynccontextmanager
     async def slot(self, idempotency_key: str, receive: Receive) -> AsyncIterator[Slot]:
-        """Waits for a slot. The key may be empty. Raises Overloaded, QueueFull."""
+        """Waits for a slot. The key may be empty. Raises Overloaded."""
         await self._room.acquire(receive)
-        if self._clock() < self._full_until:
-            self._room.release()
-            raise QueueFull(QUEUE_IS_FULL)
         slot = Slot()
         expiry = asyncio.get_running_loop().call_later(LEASE_S, self._release, slot)
         self._leases[slot] = (self._clock(), expiry)
@@ -85,10 +81,11 @@ class Admission:
             slot.lacks_thread = True
             raise
         finally:
-            self._note_outcome(slot, idempotency_key)
+            if slot.has_order and idempotency_key:
+                self._remember(idempotency_key)
             if slot.completion is not None and slot in self._leases:
                 asyncio.wrap_future(slot.completion).add_done_callback(lambda _: self._release(slot))
-            else:
+            elif not slot.is_queue_full:
                 self._release(slot)
 
     def schedule_retry(self, at_least_s: int) -> int:
@@ -112,13 +109,10 @@ class Admission:
         for slot in list(self._leases):
             self._release(slot)
 
-    def _note_outcome(self, slot: Slot, idempotency_key: str) -> None:
-        if slot.is_queue_full:
-            self._full_until = self._clock() + FULL_PAUSE_S
-        if slot.has_order and idempotency_key:
-            self._keys_with_orders[idempotency_key] = None
-            if len(self._keys_with_orders) > KEYS_MAX:
-                self._keys_with_orders.popitem(last=False)
+    def _remember(self, idempotency_key: str) -> None:
+        self._keys_with_orders[idempotency_key] = None
+        if len(self._keys_with_orders) > KEYS_MAX:
+            self._keys_with_orders.popitem(last=False)
 
     def _release(self, slot: Slot) -> None:
         """Is idempotent, because a lease may expire before its checkout ends."""
@@ -129,6 +123,6 @@ class Admission:
         taken_at, expiry = self._leases.pop(slot)
         expiry.cancel()
         self._room.release()
-        # These refusals are quick, but must not count as a high rate of orders.
-        held_s = LEASE_S if slot.is_queue_full or slot.lacks_thread else self._clock() - taken_at
+        # A refusal for lack of a thread is quick, but must not count as a high rate of orders.
+        held_s = LEASE_S if slot.lacks_thread else self._clock() - taken_at
         self._held_s += (held_s - self._held_s) / self._slots

@@ -236,13 +236,16 @@ class Edge:
         try:
             with self._checkouts_by_address.counting(variables["REMOTE_ADDR"]):
                 async with self._admission.slot(key, receive) as slot:
-                    return await self._in_thread(variables | {SLOT: slot}, has_priority=False)
-        except (TooManyRequests, Overloaded, QueueFull) as problem:
+                    response = await self._in_thread(variables | {SLOT: slot}, has_priority=False)
+        except (TooManyRequests, Overloaded) as problem:
             await asyncio.sleep(_REFUSAL_PAUSE_S)
-            refusal = await self._refusal(scope, problem)
-            delay_s = self._admission.schedule_retry(at_least_s=problem.retry_after_s or 1)
-            # The idle connections of a large backlog would otherwise use up HTTP_CONNECTIONS.
-            return refusal.with_header("Retry-After", str(delay_s)).with_header("Connection", "close")
+            return self._with_retry(await self._refusal(scope, problem), type(problem))
+        return self._with_retry(response, QueueFull) if slot.is_queue_full else response
+
+    def _with_retry(self, refusal: WsgiResponse, problem: type[Problem]) -> WsgiResponse:
+        delay_s = self._admission.schedule_retry(at_least_s=problem.retry_after_s or 1)
+        # The idle connections of a large backlog would otherwise use up HTTP_CONNECTIONS.
+        return refusal.with_header("Retry-After", str(delay_s)).with_header("Connection", "close")
 
     async def _in_thread(self, variables: WSGIEnvironment, *, has_priority: bool) -> WsgiResponse:
         """Raises TooManyRequests, Overloaded."""
@@ -278,9 +281,7 @@ class Edge:
             async with asyncio.timeout(self._body_timeout_s):
                 return await self._read(receive)
         except TimeoutError:
-            raise BodyTooSlow(
-                f"The body did not arrive within {self._body_timeout_s:g} s; nothing was ordered."
-            ) from None
+            raise BodyTooSlow(f"The body did not arrive within {self._body_timeout_s:g} s.") from None
 
     async def _read(self, receive: Receive) -> bytes:
         body = bytearray()

@@ -125,17 +125,41 @@ async def test_a_preflight_is_never_refused(shop: BusyShop) -> None:
     assert (start["status"], dict(start["headers"])[b"access-control-allow-headers"]) == (200, b"prefer")
 
 
-async def test_a_full_queue_is_left_alone_for_a_moment(shop: BusyShop) -> None:
+async def test_a_full_queue_gets_one_checkout_for_each_slot_and_lease(shop: BusyShop) -> None:
     shop.queue.before = fail_first(1, "enqueue", ResourceExhausted("full"))
-    delays_s = set()
+    status, content, headers = await checkout().through(shop.edge)
+    assert (status, content["error"]["code"], headers[b"retry-after"]) == (503, "queue_full", b"5")
+    await shop.start(checkout(), checkout(), checkout())
     for _ in range(20):
-        status, content, headers = await checkout().through(shop.edge)
-        assert (status, content["error"]["code"]) == (503, "queue_full")
-        delays_s.add(int(headers[b"retry-after"]))
+        assert await shop.status_of(checkout()) == 503
     assert shop.queue.calls == ["enqueue"]
+
+
+async def test_the_clients_of_a_full_queue_return_later_as_their_number_grows(
+    shop: BusyShop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(admission, "LEASE_S", 0.01)
+
+    def full_for_a_second(_method: str, _number: int) -> None:
+        shop.now += 1
+        raise ResourceExhausted("full")
+
+    shop.queue.before = full_for_a_second
+    refusals = [await checkout().through(shop.edge) for _ in range(20)]
+    delays_s = [int(headers[b"retry-after"]) for _, _, headers in refusals]
     assert min(delays_s) == 5 < max(delays_s)
-    shop.now += admission.FULL_PAUSE_S
-    assert await shop.status_of(checkout()) == 200
+
+
+async def test_a_full_queue_does_not_hide_an_order_from_before_a_restart(
+    shop: BusyShop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(admission, "LEASE_S", 0.01)
+    # This request bypasses the edge, which therefore does not know its key.
+    approved = shop.app.test_client().post("/checkout", json=body(), headers={"Idempotency-Key": "old"}).get_json()
+    shop.queue.before = fail_first(10**9, "enqueue", ResourceExhausted("full"))
+    assert await shop.status_of(checkout()) == 503
+    status, content, _ = await checkout(key="old").through(shop.edge)
+    assert (status, content.get("orderId")) == (200, approved["orderId"])
 
 
 async def test_a_backlog_returns_fast_enough_to_keep_the_shop_busy_but_not_much_faster(
