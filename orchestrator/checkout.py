@@ -4,9 +4,9 @@ An infrastructure failure must never be reported as a rejection, and an order mu
 shop's prices, settings and terms of payment are behind the `Sale` interface.
 """
 
+import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from functools import partial
 from typing import Any, Final, Protocol
 
 from msgspec.structs import replace
@@ -19,11 +19,10 @@ from orchestrator.model import problems
 from orchestrator.model.stages import CheckoutRequest, PricedCheckout
 from orchestrator.status.order_lookup import (
     CALL_TIMEOUT_S,
-    POLL_S,
+    FLIGHT_WAIT_S,
     TRANSIENT,
     CheckoutLimits as CheckoutLimits,  # noqa: PLC0414
     OrderLookup,
-    Sleep,
 )
 from orchestrator.status.recent_orders import RecentOrders
 from orchestrator.verification import Verdict
@@ -32,12 +31,11 @@ from utils.domain.order import QueuedOrder, UnpaidLimits
 from utils.domain.reasons import may_quote_request, without_typed_text
 from utils.observe.logging import get_logger
 from utils.rpc.errors import NotFound, ResourceExhausted, ServiceError
-from utils.rpc.transport import backoff_s
 from utils.storage.sealing import Sealer
 
 log = get_logger()
 
-# The delay before a call to an unavailable service is retried. The service may only be restarting.
+# The delay before verification runs again. An unavailable service may only be restarting.
 _RETRY_DELAY_S: Final = 0.5
 # The timeout for recording a rejection when the request has no idempotency key. Such a request cannot be retried, so
 # recording is best effort: the client gets the rejection either way.
@@ -50,6 +48,8 @@ _NOTHING_ORDERED: Final = (
 )  # fmt: skip
 _UNAVAILABLE: Final = "Ordering is temporarily unavailable. Please try again."
 _NO_CLIENT: Final = Client()
+
+Sleep = Callable[[float], object]
 
 
 class Verifier(Protocol):
@@ -108,7 +108,8 @@ class CheckoutFlow(OrderLookup):
         groups: OrderGroups | None = None,
     ) -> None:
         """`read_sale` parses a request's body, or raises a Problem. `groups` is that of the verifier and the queue."""
-        super().__init__(identities=identities, queue=queue, limits=limits, shutdown=shutdown, sleep=sleep)
+        super().__init__(identities=identities, queue=queue, limits=limits, shutdown=shutdown)
+        self._sleep = sleep or time.sleep
         self._read_sale = read_sale
         self._verifier = verifier
         self._sealer = sealer
@@ -144,7 +145,7 @@ class CheckoutFlow(OrderLookup):
             sale = self._read_sale(body)
         except (problems.OrdersPaused, problems.NotOffered, problems.ComponentUnavailable):
             # An earlier request with this idempotency key may have placed its order under other terms.
-            self._flights.wait_for(ticket.order_id, timeout_s=ticket.accept_by.remaining_s(POLL_S))
+            self._flights.wait_for(ticket.order_id, timeout_s=ticket.accept_by.remaining_s(FLIGHT_WAIT_S))
             if ticket.keyed and (earlier := self._earlier(ticket, may_be_stale=False)):
                 return _same_body(earlier, fingerprint)
             raise
@@ -188,7 +189,10 @@ class CheckoutFlow(OrderLookup):
         return _same_body(record, fingerprint)
 
     def _verify(self, ticket: Ticket, priced: PricedCheckout) -> Verdict:
-        """Retries verification while a service is unavailable. Raises ComponentUnavailable near the deadline."""
+        """Raises ComponentUnavailable near the deadline.
+
+        No channel can retry one service's call, because the three services must begin a new run together.
+        """
         while True:
             try:
                 return self._verifier.verify(priced, timeout_s=ticket.accept_by.remaining_s())
@@ -201,31 +205,21 @@ class CheckoutFlow(OrderLookup):
     def _enqueue(
         self, ticket: Ticket, sale: Sale, order: QueuedOrder, fingerprint: bytes, verdict: Verdict
     ) -> OrderRecord:
-        """Retries Enqueue until its outcome is known. The queue deduplicates by order id."""
+        """The channel may deliver the order more than once. The queue deduplicates by order id."""
         delivery = self._sealer.seal(sale.request.delivery.encoded(), order.order_id)
-        enqueue = partial(self._queue.enqueue, order, delivery, fingerprint, verdict.history, unpaid_limits=sale.limits)
-        attempt = 0
         with self._long_poll_slot(ticket.waits) as may_wait:
-            while (timeout_s := ticket.accept_by.remaining_s(CALL_TIMEOUT_S)) > 0:
-                wait_s = ticket.wait_until.remaining_s(_ENQUEUE_WAIT_S) if may_wait else 0.0
-                try:
-                    return enqueue(wait_s=wait_s, timeout_s=timeout_s)
-                except ResourceExhausted as error:
-                    # These errors mean that nothing was ordered, which is certain only on the first attempt. On a
-                    # retry, an earlier attempt may have enqueued the order even though no response arrived.
-                    if attempt == 0:
-                        raise _refusal(sale, order, error) from error
-                    failure: ServiceError = error
-                except TRANSIENT as error:
-                    failure = error
-                attempt += 1
-                log.warning("enqueue outcome is unknown", order_id=order.order_id, error=failure.message)
-                self._sleep(min(backoff_s(attempt), ticket.accept_by.remaining_s()))
-        raise problems.OrderUnconfirmed(
-            "We do not know yet whether your order was accepted. Please check its status, or repeat the request with "
-            "the same Idempotency-Key, before you order again.",
-            order_id=order.order_id,
-        )
+            try:
+                return self._queue.enqueue(
+                    order,
+                    delivery,
+                    fingerprint,
+                    verdict.history,
+                    wait_s=ticket.wait_until.remaining_s(_ENQUEUE_WAIT_S) if may_wait else 0.0,
+                    timeout_s=ticket.accept_by.remaining_s(),
+                    unpaid_limits=sale.limits,
+                )
+            except (*TRANSIENT, ResourceExhausted) as error:
+                raise _enqueue_problem(sale, order, error) from error
 
     def _reject(self, ticket: Ticket, fingerprint: bytes, verdict: Verdict) -> OrderRecord:
         """Records the rejection in the queue, so that a retry gets the same response."""
@@ -257,19 +251,27 @@ class CheckoutFlow(OrderLookup):
         A stale read is cheaper, but can miss an order that was just accepted. A miss is safe, because the order is
         verified again, and Enqueue returns the earlier record. Raises ComponentUnavailable.
         """
-        while True:
-            timeout_s = ticket.accept_by.remaining_s(CALL_TIMEOUT_S)
-            try:
-                return self._queue.get_order(ticket.order_id, wait_s=0, timeout_s=timeout_s, may_be_stale=may_be_stale)
-            except NotFound:
-                return None
-            except TRANSIENT as error:
-                if ticket.accept_by.remaining_s() <= _RETRY_DELAY_S + CALL_TIMEOUT_S:
-                    raise problems.ComponentUnavailable(_UNAVAILABLE) from error
-                self._sleep(_RETRY_DELAY_S)
+        timeout_s = ticket.accept_by.remaining_s()
+        try:
+            return self._queue.get_order(ticket.order_id, wait_s=0, timeout_s=timeout_s, may_be_stale=may_be_stale)
+        except NotFound:
+            return None
+        except TRANSIENT as error:
+            raise problems.ComponentUnavailable(_UNAVAILABLE) from error
 
 
-def _refusal(sale: Sale, order: QueuedOrder, error: ResourceExhausted) -> problems.Problem:
+def _enqueue_problem(sale: Sale, order: QueuedOrder, error: ServiceError) -> problems.Problem:
+    """Says that nothing was ordered only if no delivery of the order can have taken effect."""
+    if error.outcome_unknown:
+        log.warning("enqueue outcome is unknown", order_id=order.order_id, error=error.message)
+        return problems.OrderUnconfirmed(
+            "We do not know yet whether your order was accepted. Please check its status, or repeat the request with "
+            "the same Idempotency-Key, before you order again.",
+            order_id=order.order_id,
+        )
+    if not isinstance(error, ResourceExhausted):
+        log.warning("the queue is unavailable", order_id=order.order_id, error=error.message)
+        return problems.ComponentUnavailable(_UNAVAILABLE)
     over_shop_limit = sale.refusal(order, error)
     if over_shop_limit is not None:
         return over_shop_limit

@@ -73,7 +73,7 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     identities = Identities(config.order_id_key)
     sealer = Sealer([*config.delivery_key.split(), config.order_id_key])
     billing = Billing(identities, ProviderClient(runtime, config.payment_service), config.cors_origins)
-    queue = BlockingOrderQueue(runtime, config.order_queue, groups, sealer)
+    queue = BlockingOrderQueue(runtime, config.order_queue, groups, sealer, shutdown)
     witnesses = stack.enter_context(closing(CrossCheckClient(runtime, config.order_queue, config.order_id_key)))
     checkout = ShopCheckout(
         identities=identities,

@@ -1,14 +1,15 @@
 """A blocking client for the order queue cluster."""
 
-from collections.abc import Sequence
+from collections.abc import Coroutine, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from contextvars import Context
-from typing import Final
+from typing import Any, Final, TypeVar
 
 import msgspec
 
 from orchestrator.clients.groups import OrderGroups
+from orchestrator.deadline import ShutdownDeadline
 from shop_rules.convert import order_record_from_proto
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.sealed_texts import open_texts
@@ -27,20 +28,23 @@ from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import queued_order_to_proto, reason_to_proto
 from utils.rpc.detours import Origin
-from utils.rpc.errors import ServiceError
+from utils.rpc.errors import DeadlineExceeded, ServiceError
 from utils.rpc.mirror import fields_of
 from utils.storage.sealing import Sealer
 
+_Response = TypeVar("_Response")
+
 # Under load, the requests for orders' results share messages too, although they belong to no group (groups.py).
 LINGER_S: Final = 0.03
+# The channel leaves a node that has not responded in this time. A node ends a long poll one second earlier.
+TRY_TIMEOUT_S: Final = 4.0
 
 
 class BlockingOrderQueue:
     """The request threads' client of the order queue.
 
-    All calls block for at most `timeout_s` and raise `utils.rpc.errors.ServiceError`.
-
-    All calls are idempotent, so it is safe if one reaches the cluster more than once.
+    All calls are idempotent, and the channel retries them. They block until `timeout_s` or the shutdown deadline at the
+    latest, and raise `utils.rpc.errors.ServiceError`.
     """
 
     def __init__(
@@ -49,11 +53,15 @@ class BlockingOrderQueue:
         addresses: Sequence[str],
         groups: OrderGroups | None = None,
         sealer: Sealer | None = None,
+        shutdown: ShutdownDeadline | None = None,
     ) -> None:
         self._sealer = sealer or Sealer(())
         self._runtime = runtime
         self._groups = groups or OrderGroups()
-        channel = runtime.open(ClusterChannel, addresses, linger_s=LINGER_S, origin=Origin(ORCHESTRATOR))
+        self._shutdown = shutdown or ShutdownDeadline()
+        channel = runtime.open(
+            ClusterChannel, addresses, linger_s=LINGER_S, origin=Origin(ORCHESTRATOR), try_timeout_s=TRY_TIMEOUT_S
+        )
         self._stub = order_queue_pb2_grpc.OrderQueueServiceStub(channel)
         self._changes = change_pb2_grpc.ChangeServiceStub(channel)
         self._customers = customer_pb2_grpc.CustomerServiceStub(channel)
@@ -86,7 +94,7 @@ class BlockingOrderQueue:
             waited_s = await self._groups.wait(order.order_id, "queue")
             return await self._stub.Enqueue(request, timeout=timeout_s - waited_s)
 
-        return self._opened(self._runtime.run(call()).record)
+        return self._opened(self._run(call()).record)
 
     def record_rejection(
         self,
@@ -106,7 +114,7 @@ class BlockingOrderQueue:
             risk_score=risk_score,
             story=history,
         )
-        return self._opened(self._runtime.run(self._stub.RecordRejection(request, timeout=timeout_s)).record)
+        return self._opened(self._run(self._stub.RecordRejection(request, timeout=timeout_s)).record)
 
     def get_order(
         self,
@@ -133,7 +141,7 @@ class BlockingOrderQueue:
             check_bill=check_bill,
             with_delivery=with_delivery,
         )
-        response = self._runtime.run(self._stub.GetOrder(request, timeout=timeout_s))
+        response = self._run(self._stub.GetOrder(request, timeout=timeout_s))
         record = self._opened(response.record)
         if response.HasField("orders_ahead"):
             record = msgspec.structs.replace(record, orders_ahead=response.orders_ahead)
@@ -154,13 +162,20 @@ class BlockingOrderQueue:
     def find_order(self, position: int, *, timeout_s: float) -> OrderRecord:
         """Returns the approved order at this position, with its encrypted data. Raises NotFound."""
         request = customer_pb2.FindOrderRequest(position=position)
-        return self._opened(self._runtime.run(self._customers.FindOrder(request, timeout=timeout_s)).record)
+        return self._opened(self._run(self._customers.FindOrder(request, timeout=timeout_s)).record)
 
     def change(self, order_id: str, change: msgspec.Struct, *, timeout_s: float) -> OrderRecord:
         """Makes a customer's change (shop_rules/changes). Raises FailedPrecondition if the order refuses it."""
         text = msgspec.json.encode(change).decode()
         request = change_pb2.ChangeOrderRequest(order_id=order_id, change=text, knows_timelines=True)
-        return self._opened(self._runtime.run(self._changes.ChangeOrder(request, timeout=timeout_s)).record)
+        return self._opened(self._run(self._changes.ChangeOrder(request, timeout=timeout_s)).record)
+
+    def _run(self, call: Coroutine[Any, Any, _Response]) -> _Response:
+        response = self._runtime.submit(call)
+        self._shutdown.wait_for(response)
+        if response.cancel():
+            raise DeadlineExceeded("the queue did not respond before the shutdown deadline")
+        return response.result()
 
     def _opened(self, message: pb.OrderRecord) -> OrderRecord:
         return open_texts(order_record_from_proto(message), self._sealer)

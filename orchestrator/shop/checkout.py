@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from orchestrator.checkout import CheckoutFlow, Ticket, Verifier
+from orchestrator.checkout import CheckoutFlow, Sleep, Ticket, Verifier
 from orchestrator.clients.groups import OrderGroups
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import ShutdownDeadline
@@ -16,7 +16,7 @@ from orchestrator.shop.catalogue.book_finder import BookFinder
 from orchestrator.shop.customers.cancellation import CancellingLookup
 from orchestrator.shop.pricing import check_currency, price_items
 from orchestrator.shop.schemas import parse_checkout
-from orchestrator.status.order_lookup import CheckoutLimits, Sleep
+from orchestrator.status.order_lookup import CheckoutLimits
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.settings.charges import charges_for
 from shop_rules.settings.schema import ShopSettings

@@ -1,7 +1,7 @@
 """Finds an accepted order, and waits for it to complete."""
 
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -24,23 +24,19 @@ from utils.rpc.errors import (
     ResourceExhausted,
     Unavailable,
 )
-from utils.rpc.transport import backoff_s
 
 log = get_logger()
 
-# The timeout of one call to the queue. It is long enough to find a new leader, unless the machine is overloaded.
+# The timeout of a short call to the queue. It is long enough to find a new leader, unless the machine is overloaded.
 CALL_TIMEOUT_S: Final = 3.0
-# The timeout of one long poll. It is shorter than the total wait, because the queue's leader may crash meanwhile.
-POLL_S: Final = 5.0
+# How long a request waits for another one that is placing the same order in this process.
+FLIGHT_WAIT_S: Final = 5.0
 # How long a status request waits for the payment page or the cancellation of an approved order, even without Prefer.
 _BILL_WAIT_S: Final = 2.0
 TRANSIENT: Final = (Unavailable, DeadlineExceeded)
 _WITHDRAWN: Final = Reason(
     "withdrawn", "This order was cancelled because it had not arrived when its status was requested."
 )
-
-
-Sleep = Callable[[float], object]
 
 
 @dataclass(frozen=True)
@@ -65,13 +61,11 @@ class OrderLookup:
         queue: BlockingOrderQueue,
         limits: CheckoutLimits | None = None,
         shutdown: ShutdownDeadline | None = None,
-        sleep: Sleep | None = None,
     ) -> None:
         self._identities = identities
         self._queue = queue
         self._limits = limits or CheckoutLimits()
         self._shutdown = shutdown or ShutdownDeadline()
-        self._sleep = sleep or threading.Event().wait
         self._flights = SingleFlight()
         self._waiting = threading.BoundedSemaphore(self._limits.waiting_max)
 
@@ -84,7 +78,7 @@ class OrderLookup:
         order_id = self._identities.order_id(idempotency_key)
         # If this process is still handling the checkout, wait for it to finish. The customer would rather have the
         # order placed than withdrawn.
-        self._flights.wait_for(order_id, timeout_s=Deadline(POLL_S, self._shutdown).remaining_s())
+        self._flights.wait_for(order_id, timeout_s=Deadline(FLIGHT_WAIT_S, self._shutdown).remaining_s())
         try:
             record = self._queue.record_rejection(
                 order_id, self._identities.fingerprint({}), (_WITHDRAWN,), 0, (), timeout_s=CALL_TIMEOUT_S
@@ -106,19 +100,14 @@ class OrderLookup:
         return self._queue.watch(order_id, wait_s=wait_s)
 
     def _poll(self, deadline: Deadline, record: OrderRecord) -> OrderRecord:
-        attempt = 0
-        while record.is_in_progress and (remaining_s := deadline.remaining_s()) > 0:
-            wait_s = min(POLL_S, remaining_s)
-            try:
+        """A node ends each long poll after a few seconds, so that a hung node can be told from a slow order."""
+        try:
+            while record.is_in_progress and (wait_s := deadline.remaining_s()) > 0:
                 record = self._queue.get_order(record.order_id, wait_s=wait_s, timeout_s=wait_s + 1.0)
-                attempt = 0
-            except NotFound:
-                log.exception("the queue cannot find an order that it accepted", order_id=record.order_id)
-                return record
-            except TRANSIENT as error:
-                attempt += 1
-                log.warning("polling an accepted order failed", order_id=record.order_id, error=error.message)
-                self._sleep(min(backoff_s(attempt), deadline.remaining_s()))
+        except NotFound:
+            log.exception("the queue cannot find an order that it accepted", order_id=record.order_id)
+        except TRANSIENT as error:
+            log.warning("polling an accepted order failed", order_id=record.order_id, error=error.message)
         return record
 
     def order(self, order_id: str, *, wait_s: float, with_delivery: bool = False) -> OrderRecord:

@@ -6,7 +6,6 @@ import threading
 import time
 from collections.abc import Callable, Collection, Coroutine, Iterator, Sequence
 from concurrent.futures import Future
-from types import SimpleNamespace
 from typing import Any
 
 from orchestrator.clients.database import BlockingDatabase, Stock
@@ -178,7 +177,7 @@ class FakeQueue(BlockingOrderQueue):
     def __init__(self) -> None:
         self.node = MemoryQueue()
         # The customer's requests go through the real client and the real servicer.
-        self._customers, self._runtime = CustomerServiceStub(self.node), SimpleNamespace(run=self._run)
+        self._customers = CustomerServiceStub(self.node)
         self._changes = ChangeServiceStub(self.node)
         self._sealer = Sealer(())
         # Requests run in several threads, and the state machine expects one.

@@ -2,7 +2,6 @@
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -45,7 +44,7 @@ from tests.unit.order_queue import words
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address, Customer, OrderItem, PricedItem, Reason
-from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ResourceExhausted
+from utils.rpc.errors import DeadlineExceeded, InvalidArgument, NotLeader, ResourceExhausted
 from utils.verification import rules
 
 REJECTED = Verdict((Reason("card_expired", "The card has expired."),), 9, VectorClock(), None, ())
@@ -68,10 +67,6 @@ class Shop:
             sleep=self.pauses.append,
         )
         self.checkout._recent = RecentOrders(clock=lambda: sum(self.pauses))
-
-    def use_virtual_time(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        """Makes the deadline clock advance only during retry delays, so that a slow machine cannot fail the test."""
-        monkeypatch.setattr("orchestrator.deadline.time", SimpleNamespace(monotonic=lambda: sum(self.pauses)))
 
     def order(self, key: str | None = None, **changes: Any) -> OrderRecord:
         return self.checkout.accept(self.checkout.begin(key), body(**changes))
@@ -211,21 +206,9 @@ def test_verification_is_retried_only_while_time_is_left_for_the_queue() -> None
 
 
 @pytest.mark.parametrize("error", [UNAVAILABLE, DeadlineExceeded("late")])
-def test_an_enqueue_of_unknown_outcome_is_sent_again_and_makes_one_order(error: Exception) -> None:
+def test_an_enqueue_that_stays_unknown_is_reported_as_unconfirmed_with_the_order_id(error: Exception) -> None:
     shop = Shop()
-    shop.queue.after = fail_first(2, "enqueue", error)
-    record = shop.order()
-    assert shop.queue.calls == ["enqueue"] * 3
-    assert list(shop.queue.records) == [record.order_id]
-    assert len(shop.pauses) == 2
-
-
-def test_an_enqueue_that_stays_unknown_is_reported_as_unconfirmed_with_the_order_id(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    shop = Shop()
-    shop.use_virtual_time(monkeypatch)
-    shop.queue.after = fail_first(10**9, "enqueue", UNAVAILABLE)
+    shop.queue.after = fail_first(1, "enqueue", error)
     with pytest.raises(OrderUnconfirmed) as raised:
         shop.order("key")
     assert raised.value.status == 503
@@ -233,7 +216,6 @@ def test_an_enqueue_that_stays_unknown_is_reported_as_unconfirmed_with_the_order
     assert list(shop.queue.records) == [raised.value.order_id]
     assert "reject" not in raised.value.message
     # The client retries as the error advised. The order is already in the queue, so it is not verified again.
-    shop.queue.after = lambda _method, _number: None
     assert shop.order("key").order_id == raised.value.order_id
     assert len(shop.verifier.orders) == 1
 
@@ -246,15 +228,10 @@ def test_a_full_queue_is_reported_immediately() -> None:
     assert shop.queue.calls == ["enqueue"]
 
 
-def test_a_queue_that_fills_after_an_unknown_outcome_leaves_it_unknown(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_enqueue_that_reached_no_leader_ordered_nothing() -> None:
     shop = Shop()
-    shop.use_virtual_time(monkeypatch)
-
-    def lost_then_full(_method: str, number: int) -> None:
-        raise UNAVAILABLE if number == 1 else ResourceExhausted("full")
-
-    shop.queue.before = lost_then_full
-    with pytest.raises(OrderUnconfirmed):
+    shop.queue.before = fail_first(1, "enqueue", NotLeader("there is an election"))
+    with pytest.raises(ComponentUnavailable):
         shop.order()
 
 
@@ -340,20 +317,11 @@ def test_without_a_key_each_request_is_an_order() -> None:
 
 
 def test_with_a_key_nothing_is_verified_while_the_queue_is_unavailable() -> None:
-    # Checkout stops retrying 3.5 s before the deadline, to leave time for one delay and one more call.
-    shop = Shop(accept_s=3.6)
+    shop = Shop()
     shop.queue.before = fail_first(10**9, "get_order", UNAVAILABLE)
     with pytest.raises(ComponentUnavailable):
         shop.order("key")
-    assert shop.pauses
     assert shop.verifier.orders == []
-
-
-def test_with_a_key_the_checkout_waits_for_the_queue_to_recover() -> None:
-    shop = Shop()
-    shop.queue.before = fail_first(2, "get_order", UNAVAILABLE)
-    assert shop.order("key").state is OrderState.PENDING
-    assert len(shop.pauses) == 2
 
 
 @pytest.mark.parametrize(("theirs", "ours"), [(REJECTED, PASSED), (PASSED, REJECTED)], ids=["rejected", "accepted"])
@@ -471,13 +439,6 @@ def test_nobody_pays_more_than_was_shown(shown_cents: int | None, ordered: bool)
             shop.order("key", shownTotalCents=shown_cents)
         assert raised.value.total_cents == 1999
         assert shop.queue.records == {}
-
-
-def test_polling_continues_while_the_queue_changes_its_leader() -> None:
-    shop = Shop()
-    shop.queue.before = fail_first(3, "get_order", UNAVAILABLE)
-    assert shop.order_and_wait(completes_late=True).state is OrderState.APPROVED
-    assert len(shop.pauses) == 3
 
 
 def test_an_order_that_does_not_complete_in_time_is_pending() -> None:
