@@ -1,25 +1,20 @@
 """Verifies an order by calling three services concurrently. The first failure stops all three calls.
 
-Pool threads start the calls, and the request's own thread waits for the responses.
+Each call has a worker of a thread pool, which blocks until its service responds, and returns the finding. The request's
+own thread waits for the workers, and merges their findings into a verdict.
 """
 
 import secrets
+import threading
 import time
-from collections.abc import Mapping
-from concurrent.futures import CancelledError, Future, ThreadPoolExecutor
+from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor, as_completed, wait
+from contextlib import contextmanager
 from contextvars import copy_context
 from dataclasses import dataclass
-from queue import Empty, SimpleQueue
 from typing import Final
 
-from orchestrator.clients.verification import (
-    REQUIRED,
-    Finding,
-    Service,
-    ServiceResult,
-    VerificationClient,
-    VerificationRun,
-)
+from orchestrator.clients.verification import REQUIRED, Finding, Service, VerificationClient, VerificationRun
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.model.stages import PricedCheckout
 from utils.clocks.history import EventHistory, HistoryEvent, pack
@@ -31,10 +26,16 @@ from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, ServiceError, 
 
 log = get_logger()
 
+# This many orders are verified concurrently, which is all that admission control lets in by default. Their workers
+# start on demand, and must fit the container's limit on threads.
+ORDERS_MAX: Final = 64
 # After one verification service fails, the others have this long to return their own rejection reasons.
 COLLECT_S: Final = 0.3
 # Suggestions are optional. A verified order waits only this long for them.
 SUGGESTIONS_S: Final = 0.5
+# Any other error of a service, such as InvalidArgument, indicates a bug.
+_OUTAGES: Final = (Unavailable, DeadlineExceeded, ResourceExhausted)
+_NO_TIME: Final = "No time was left to verify the order; nothing was ordered. Please try again."
 
 
 @dataclass(frozen=True)
@@ -56,48 +57,6 @@ class Verdict:
     review_reasons: tuple[Reason, ...] = ()
 
 
-class _Collected:
-    """The responses and errors that one run has received so far."""
-
-    def __init__(self) -> None:
-        self.findings: dict[Service, Finding] = {}
-        self.failures: dict[Service, BaseException] = {}
-        self.first_failure: str | None = None
-
-    def take(self, service: Service, call: Future[Finding]) -> None:
-        """Records the result of a completed call."""
-        error = call.exception() if not call.cancelled() else CancelledError()
-        if error is not None:
-            self.failures[service] = error
-            cause = "unavailable" if service in REQUIRED else None
-        else:
-            finding = self.findings[service] = call.result()
-            reasons = finding.outcome.reasons
-            cause = reasons[0].code if reasons else "stopped" if finding.outcome.stopped else None
-        self.first_failure = self.first_failure or cause
-
-    @property
-    def verified(self) -> bool:
-        """Whether all required services have approved the order."""
-        return self.first_failure is None and all(service in self.findings for service in REQUIRED)
-
-    def reasons(self) -> tuple[Reason, ...]:
-        """Returns the reasons of all services without duplicates, in the order of the events."""
-        found = (self.findings[service].outcome.reasons for service in Service if service in self.findings)
-        return tuple(dict.fromkeys(reason for reasons in found for reason in reasons))[:REASONS_MAX]
-
-    def history(self, start: HistoryEvent) -> EventHistory:
-        """Returns `start` and the events that the services reported, in causal order."""
-        events = [event for finding in self.findings.values() for event in finding.outcome.events]
-        events.sort(key=lambda event: sum(event.clock.entries.values()))
-        return tuple(pack(event) for event in (start, *events))
-
-    def clock(self, start: VectorClock) -> VectorClock:
-        for finding in self.findings.values():
-            start = start.merge(finding.outcome.clock)
-        return start
-
-
 class Verification:
     """Runs an order through the three verification services, and merges their findings into a Verdict. Thread-safe."""
 
@@ -105,94 +64,140 @@ class Verification:
         self._client = client
         self._node_id = node_id
         self._timeout_s = timeout_s
-        # Pool threads only start calls and never block on a response, so three are enough for all orders.
-        self._pool = ThreadPoolExecutor(len(Service), thread_name_prefix="verification")
+        self._pool = ThreadPoolExecutor(ORDERS_MAX * len(Service), thread_name_prefix="verification")
+        self._reservations = threading.BoundedSemaphore(ORDERS_MAX)
 
     def close(self) -> None:
-        self._pool.shutdown(cancel_futures=True)
+        self._pool.shutdown()
 
     def verify(self, order: PricedCheckout, *, timeout_s: float) -> Verdict:
         """Raises ComponentUnavailable, instead of rejecting the order, if a required service does not respond."""
         began_at = time.monotonic()
-        run = VerificationRun(
-            order_id=order.order_id,
-            run=secrets.token_hex(8),
-            clock=VectorClock(tracing.clock_entry()).tick(self._node_id),
-            timeout_s=min(timeout_s, self._timeout_s),
-        )
-        if run.timeout_s <= 0:
-            raise ComponentUnavailable("No time was left to verify the order; nothing was ordered. Please try again.")
-        recording.happened("received", order_id=order.order_id)
-        begun = {
-            service: self._pool.submit(copy_context().run, self._client.begin, service, order, run)
-            for service in Service
-        }
-        log.info("work handed to threads", order_id=order.order_id, run=run.run, services=list(Service))
-        collected = self._collect({future.result(): service for service, future in begun.items()}, run)
+        with self._reserved_workers(timeout_s):
+            run = self._new_run(order, deadline=began_at + timeout_s)
+            calls = self._call_services(order, run)
+            findings = _findings(order.order_id, calls)
         duration_s = time.monotonic() - began_at
         metrics.record("bookstore.verification.duration", duration_s)
         log.info("verification ended", order_id=order.order_id, run=run.run, duration_ms=round(duration_s * 1_000, 1))
-        self._client.forget(run, final_clock := collected.clock(run.clock), collected.findings.keys())
-        history = collected.history(HistoryEvent(self._node_id, "received", run.clock))
-        return _verdict(order.order_id, collected, final_clock, history)
 
-    def _collect(self, running: dict[Future[Finding], Service], run: VerificationRun) -> _Collected:
-        collected = _Collected()
-        # This deadline is only a fallback, because each RPC already has its own timeout.
-        ends_at = time.monotonic() + run.timeout_s + COLLECT_S
-        completed: SimpleQueue[Future[Finding]] = SimpleQueue()
-        for call in running:
-            call.add_done_callback(completed.put)
-        while running:
-            try:
-                call = completed.get(timeout=max(0.0, ends_at - time.monotonic()))
-            except Empty:
-                for call, service in running.items():
-                    call.cancel()
-                    collected.failures[service] = DeadlineExceeded(f"{service} took too long")
-                break
-            had_failed, was_verified = collected.first_failure, collected.verified
-            collected.take(running.pop(call), call)
-            if collected.first_failure is not None and had_failed is None:
-                # Send Stop before cancelling, so that the other services can still return their own rejection reasons.
-                self._client.stop(run, collected.first_failure)
-                ends_at = min(ends_at, time.monotonic() + COLLECT_S)
-            elif collected.verified and not was_verified:
-                ends_at = min(ends_at, time.monotonic() + SUGGESTIONS_S)
-        return collected
+        received = HistoryEvent(self._node_id, "received", run.clock)
+        verdict = _verdict(received, findings)
+        self._client.forget(run, verdict.clock, findings.keys())
+        if not verdict.reasons:
+            _require_approval(calls)
+        return verdict
+
+    def _call_services(self, order: PricedCheckout, run: VerificationRun) -> dict[Service, Future[Finding]]:
+        """Gives each service's call to a worker, and waits for as long as the order needs their findings."""
+        try:
+            # Each worker gets a copy of the request's context, which holds its trace.
+            calls = {
+                service: self._pool.submit(copy_context().run, self._client.call, service, order, run)
+                for service in Service
+            }
+            log.info("work handed to threads", order_id=order.order_id, run=run.run, services=list(Service))
+            if cause := _first_failure([calls[service] for service in REQUIRED], run.timeout_s):
+                self._client.stop(run, cause)
+                wait(calls.values(), timeout=COLLECT_S)
+            else:
+                wait(calls.values(), timeout=SUGGESTIONS_S)
+        finally:
+            # A running thread cannot be cancelled, but its RPC can. So a hung service keeps no worker after the run.
+            run.cancel_calls()
+        return calls
+
+    @contextmanager
+    def _reserved_workers(self, timeout_s: float) -> Iterator[None]:
+        """Reserves an order's three workers together.
+
+        The services wait for each other's events, so a pool that was full of partly started orders would deadlock.
+        """
+        if not self._reservations.acquire(timeout=timeout_s):
+            raise ComponentUnavailable(_NO_TIME)
+        try:
+            yield
+        finally:
+            self._reservations.release()
+
+    def _new_run(self, order: PricedCheckout, *, deadline: float) -> VerificationRun:
+        timeout_s = min(deadline - time.monotonic(), self._timeout_s)
+        if timeout_s <= 0:
+            raise ComponentUnavailable(_NO_TIME)
+        clock = VectorClock(tracing.clock_entry()).tick(self._node_id)
+        recording.happened("received", order_id=order.order_id)
+        return VerificationRun(order_id=order.order_id, run=secrets.token_hex(8), clock=clock, timeout_s=timeout_s)
 
 
-def _verdict(order_id: str, collected: _Collected, final_clock: VectorClock, history: EventHistory) -> Verdict:
-    for service, error in collected.failures.items():
-        log.warning("a verification service did not respond", order_id=order_id, peer=service, error=_message(error))
-    reasons = collected.reasons()
-    if not reasons and not collected.verified:
-        _raise_defect(collected.failures)
-        missing = ", ".join(service.replace("_", " ") for service in REQUIRED if service not in collected.findings)
-        raise ComponentUnavailable(
-            f"The order could not be verified ({missing or 'verification'} is not available); "
-            "nothing was ordered. Please try again."
-        )
-    nothing = Finding(ServiceResult(final_clock))
-    transaction, fraud, suggestions = (collected.findings.get(service, nothing) for service in Service)
+def _first_failure(calls: Sequence[Future[Finding]], timeout_s: float) -> str | None:
+    """Returns the cause as soon as one call fails, or None once all have approved the order."""
+    try:
+        for call in as_completed(calls, timeout_s):
+            if cause := _failure(call):
+                return cause
+    except TimeoutError:
+        return "unavailable"
+    return None
+
+
+def _failure(call: Future[Finding]) -> str | None:
+    """Returns why a call has not approved the order, or None if it has."""
+    if call.exception():
+        return "unavailable"
+    outcome = call.result().outcome
+    if outcome.reasons:
+        return outcome.reasons[0].code
+    return "stopped" if outcome.stopped else None
+
+
+def _findings(order_id: str, calls: Mapping[Service, Future[Finding]]) -> dict[Service, Finding]:
+    """Waits for the workers to return, and leaves out the services that did not respond."""
+    findings = {}
+    for service, call in calls.items():
+        if error := call.exception():
+            message = error.message if isinstance(error, ServiceError) else type(error).__name__
+            log.warning("a verification service did not respond", order_id=order_id, peer=service, error=message)
+        else:
+            findings[service] = call.result()
+    return findings
+
+
+def _verdict(received: HistoryEvent, findings: Mapping[Service, Finding]) -> Verdict:
+    """Merges the services' clocks, reasons and events."""
+    clock = received.clock
+    reasons: list[Reason] = []
+    events: list[HistoryEvent] = []
+    for finding in findings.values():
+        clock = clock.merge(finding.outcome.clock)
+        reasons += finding.outcome.reasons
+        events += finding.outcome.events
+    distinct_reasons = tuple(dict.fromkeys(reasons))
+    # If one event happened before another, its clock has the smaller sum.
+    events.sort(key=lambda event: sum(event.clock.entries.values()))
+
+    transaction = findings.get(Service.TRANSACTION_VERIFICATION)
+    fraud = findings.get(Service.FRAUD_DETECTION)
+    suggestions = findings.get(Service.SUGGESTIONS)
     return Verdict(
-        reasons=reasons,
-        risk_score=fraud.risk_score,
-        clock=final_clock,
-        instrument=transaction.instrument,
-        books=suggestions.books,
-        history=history,
-        review_reasons=fraud.review_reasons[:REASONS_MAX],
+        reasons=distinct_reasons[:REASONS_MAX],
+        risk_score=fraud.risk_score if fraud else 0,
+        clock=clock,
+        instrument=transaction.instrument if transaction else None,
+        books=suggestions.books if suggestions else (),
+        history=tuple(pack(event) for event in (received, *events)),
+        review_reasons=fraud.review_reasons[:REASONS_MAX] if fraud else (),
     )
 
 
-def _raise_defect(failures: Mapping[Service, BaseException]) -> None:
-    """Re-raises a non-retryable error, such as InvalidArgument, which indicates a bug."""
-    for service in REQUIRED:
-        error = failures.get(service)
-        if error and not isinstance(error, Unavailable | DeadlineExceeded | ResourceExhausted | CancelledError):
+def _require_approval(calls: Mapping[Service, Future[Finding]]) -> None:
+    """Raises unless every required service has approved the order."""
+    if not any(_failure(calls[service]) for service in REQUIRED):
+        return
+    errors = {service: error for service in REQUIRED if (error := calls[service].exception())}
+    for error in errors.values():
+        if not isinstance(error, _OUTAGES):
             raise error
-
-
-def _message(error: BaseException) -> str:
-    return error.message if isinstance(error, ServiceError) else type(error).__name__
+    missing = ", ".join(service.replace("_", " ") for service in errors) or "verification"
+    raise ComponentUnavailable(
+        f"The order could not be verified ({missing} is not available); nothing was ordered. Please try again."
+    )

@@ -14,13 +14,14 @@ import math
 import time
 from collections import deque
 from collections.abc import Collection, Mapping
-from concurrent.futures import Future
+from concurrent.futures import CancelledError, Future
 from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
 from msgspec.structs import asdict, replace
 
 from orchestrator.clients.groups import OrderGroups
+from orchestrator.clients.runtime_tasks import RuntimeTasks
 from orchestrator.model.stages import PricedCheckout
 from utils.clocks.history import HistoryEvent
 from utils.clocks.vector_clock import VectorClock
@@ -43,7 +44,7 @@ from utils.pb.verification_pb2 import RunStart
 from utils.rpc import convert
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel, UnaryMethod
-from utils.rpc.errors import ServiceError, Unavailable
+from utils.rpc.errors import DeadlineExceeded, ServiceError, Unavailable
 from utils.rpc.replicas import DNS_PREFIX, ReplicaChannel
 from utils.verification import wire
 
@@ -83,6 +84,12 @@ class VerificationRun(msgspec.Struct, frozen=True):
     timeout_s: float
     # The client fills this in when the run's first call starts. A service that has no address maps to None.
     replicas: dict[Service, Channel | None] = msgspec.field(default_factory=dict)
+    # Done once the order needs no further response.
+    ended: Future[None] = msgspec.field(default_factory=Future)
+
+    def cancel_calls(self) -> None:
+        """Cancels the RPCs that have no response yet, including any that a thread is about to start."""
+        self.ended.set_result(None)
 
 
 class ServiceResult(msgspec.Struct, frozen=True):
@@ -135,21 +142,26 @@ class VerificationClient:
         # The Forget requests that have not been sent yet, by service. Any thread appends, and only the loop pops.
         self._unsent: dict[Service, deque[_Unsent]] = {service: deque() for service in Service}
         self._is_flush_scheduled = False
-        self._scheduled_flush: Future[None] | None = None
+        self._tasks = RuntimeTasks(runtime)
         # How many pairs of the required services' replicas have been left since a run last had both results.
         self._pairs_left = 0
         self._services = {service: runtime.open(ReplicaChannel, each) for service, each in self._addresses.items()}
 
-    def begin(self, service: Service, order: PricedCheckout, run: VerificationRun) -> "Future[Finding]":
-        """Starts one service's part of a run. Cancelling the future cancels the RPC.
+    def call(self, service: Service, order: PricedCheckout, run: VerificationRun) -> Finding:
+        """Blocks until the service responds, or the run times out or is cancelled. Raises ServiceError.
 
-        The future completes with a Finding or a `utils.rpc.errors.ServiceError` within the run's timeout.
+        The three calls of a run must be concurrent, because the services wait for each other's events.
         """
-        return self._runtime.submit(self._call(service, order, run))
+        response = self._send(service, order, run)
+        run.ended.add_done_callback(lambda _: response.cancel())
+        try:
+            return response.result()
+        except CancelledError:
+            raise DeadlineExceeded(f"{service} took too long") from None
 
     def stop(self, run: VerificationRun, cause: str) -> None:
         """Tells all three services to stop the run after a failure. Returns immediately and never raises."""
-        self._runtime.submit(self._stop(run, cause))
+        self._tasks.start(self._stop(run, cause))
 
     def forget(self, run: VerificationRun, final_clock: VectorClock, services: Collection[Service]) -> None:
         """Tells all three services to discard their state for this run. Returns immediately and never raises.
@@ -168,7 +180,8 @@ class VerificationClient:
                 self._unsent[service].append(_Unsent(channel, request, time.monotonic() + FORGET_AFTER_S))
         if not self._is_flush_scheduled:
             self._is_flush_scheduled = True
-            self._scheduled_flush = self._runtime.submit(self._flush_later())
+            self._tasks.start(self._flush_later())
+        # Leaving never waits, so it needs no owner, and takes effect before the next run chooses its replicas.
         if any(service not in services for service in REQUIRED):
             self._runtime.submit(self._leave_pair(run))
             return
@@ -177,9 +190,11 @@ class VerificationClient:
             self._runtime.submit(self._leave_suggestions(run))
 
     def close(self) -> None:
-        if self._scheduled_flush is not None:
-            self._scheduled_flush.cancel()
         self._runtime.run(self._flush())
+        self._tasks.close()
+
+    def _send(self, service: Service, order: PricedCheckout, run: VerificationRun) -> Future[Finding]:
+        return self._runtime.submit(self._call(service, order, run))
 
     async def _call(self, service: Service, order: PricedCheckout, run: VerificationRun) -> Finding:
         run = replace(run, timeout_s=run.timeout_s - await self._groups.wait(run.order_id, "verification"))
@@ -206,7 +221,7 @@ class VerificationClient:
                 _log_comparison(service, request, within_final=is_within)
             # The call has failed, or the service is an older version. Forget is idempotent, so it can be sent again.
             for request in over[len(within_final) :]:
-                self._runtime.submit(self._forget(service, channel, request))
+                self._tasks.start(self._forget(service, channel, request))
 
     async def _choose(self, service: Service) -> Channel | None:
         try:

@@ -74,7 +74,7 @@ def test_fifty_slow_model_calls_are_cancelled(opened: Callable[..., Shop], asks:
     runs = [
         VerificationRun(secrets.token_hex(16), secrets.token_hex(8), VectorClock(), timeout_s=60) for _ in range(ORDERS)
     ]
-    calls = [shop.client.begin(service, order(), run) for run in runs for service in Service]
+    calls = [shop.client._send(service, order(), run) for run in runs for service in Service]
     eventually(lambda: shop.ai_server.open_requests >= ORDERS, "the model is asked about every order", TIMEOUT_S)
     assert data_of_orders(), "the search finds order data while orders are in flight"
     for run in runs:
@@ -201,7 +201,7 @@ class EventDroppingClient:
     def __init__(self, client: VerificationClient, service: str) -> None:
         self._client = client
         self._service = service
-        self.begin, self.stop = client.begin, client.stop
+        self.call, self.stop = client.call, client.stop
 
     def forget(self, run: VerificationRun, final_clock: VectorClock, services: Collection[Service]) -> None:
         entries = final_clock.entries

@@ -6,6 +6,7 @@ import threading
 import time
 from collections.abc import Callable, Collection, Coroutine, Iterator, Sequence
 from concurrent.futures import Future
+from functools import partial
 from typing import Any
 
 from orchestrator.clients.database import BlockingDatabase, Stock
@@ -26,7 +27,6 @@ from shop_rules.record.order_record import OrderRecord, OrderState
 from shop_rules.settings import stored
 from shop_rules.settings.schema import ShopSettings
 from tests.support.order_queue import MemoryQueue
-from tests.support.waiting import TIMEOUT_S
 from tests.unit.order_queue import words
 from utils.clocks.history import EventHistory
 from utils.clocks.vector_clock import VectorClock
@@ -109,29 +109,28 @@ class FakeServices(VerificationClient):
         self.forget_calls: list[tuple[VectorClock, set[Service]]] = []
         self._hanging_first = hanging_first
         self._hanging = 0
-        self._changed = threading.Condition()
+        self._delayed: list[Callable[[], None]] = []
+        self._lock = threading.Lock()
 
-    def begin(self, service: Service, order: PricedCheckout, run: VerificationRun) -> "Future[Finding]":
+    def _send(self, service: Service, order: PricedCheckout, run: VerificationRun) -> "Future[Finding]":
         call: Future[Finding] = Future()
         script = self._scripts[service]
-        with self._changed:
+        with self._lock:
             self.calls[service] = call
             self.orders.append(order)
             self.runs.append(run)
             if script.response is None:
                 self._hanging += 1
-                self._changed.notify_all()
-            elif not self._changed.wait_for(lambda: self._hanging >= self._hanging_first, timeout=TIMEOUT_S):
-                raise AssertionError(f"{self._hanging} calls hang, not {self._hanging_first}")
-        if isinstance(script.response, Finding):
-            call.set_result(script.response)
-        elif script.response is not None:
-            call.set_exception(script.response)
+            else:
+                respond = call.set_result if isinstance(script.response, Finding) else call.set_exception
+                self._delayed.append(partial(respond, script.response))
+            while self._delayed and self._hanging >= self._hanging_first:
+                self._delayed.pop(0)()
         return call
 
     def stop(self, run: VerificationRun, cause: str) -> None:
         self.stops.append(cause)
-        for service, call in self.calls.items():
+        for service, call in self.calls.copy().items():
             if (after_stop := self._scripts[service].after_stop) is not None:
                 call.set_result(after_stop)
 

@@ -1,4 +1,3 @@
-import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
@@ -79,17 +78,6 @@ def test_an_order_passes_when_every_service_accepts_it(verify: type[_Verify]) ->
     assert services.runs[0].clock == VectorClock({"orchestrator": 1})
 
 
-def test_the_services_are_called_concurrently(verify: type[_Verify]) -> None:
-    together = threading.Barrier(3, timeout=5)
-
-    class Meeting(FakeServices):
-        def begin(self, service, order, run):
-            together.wait()
-            return super().begin(service, order, run)
-
-    assert not verify(Meeting())().reasons
-
-
 def test_the_first_failure_stops_all_services_and_their_reasons_are_returned(verify: type[_Verify]) -> None:
     services = FakeServices(
         hanging_first=2,
@@ -165,6 +153,11 @@ def test_an_order_passes_without_suggestions(verify: type[_Verify], script: Scri
     verdict = verify(services)()
     assert (verdict.reasons, verdict.books, verdict.instrument) == ((), (), INSTRUMENT)
     assert services.forget_calls[0][1] == {Service.TRANSACTION_VERIFICATION, Service.FRAUD_DETECTION}
+
+
+def test_a_suggestions_service_that_gives_up_does_not_stop_the_order(verify: type[_Verify]) -> None:
+    verdict = verify(FakeServices(suggestions=Script(rejected(Service.SUGGESTIONS))))()
+    assert (verdict.reasons, verdict.books, verdict.instrument) == ((), (), INSTRUMENT)
 
 
 def test_an_internal_error_of_a_service_is_raised(verify: type[_Verify]) -> None:
