@@ -3,11 +3,13 @@
 import asyncio
 import os
 import threading
+from contextlib import AsyncExitStack
 
 from utils.imports import no_garbage_collection
 
 with no_garbage_collection():
     from granian.http import HTTP1Settings
+    from granian.server.embed import Server
 
     from orchestrator.composition import compose
     from orchestrator.config import OrchestratorConfig
@@ -20,6 +22,7 @@ with no_garbage_collection():
     from utils.observe.logging import configure_logging, get_logger
     from utils.rpc.service import run_service
     from utils.rpc.transport import listen
+    from utils.tasks import Service, background
 
 log = get_logger()
 
@@ -42,21 +45,56 @@ _LOGGING = {
 }
 
 
+class Orchestrator(Service):
+    """The gRPC clients, the request threads and the HTTP server."""
+
+    def __init__(self, config: OrchestratorConfig) -> None:
+        self._config = config
+        self._shutdown = ShutdownDeadline()
+
+    async def _start_parts(self, stack: AsyncExitStack) -> None:
+        config = self._config
+        app, clients = compose(config, self._shutdown)
+        stack.enter_context(clients)
+        edge = Edge(
+            accept_host_aliases(app.wsgi_app, config.cors_origins),
+            requests_max=config.http_threads,
+            requests_per_address_max=config.http_threads_per_address,
+            body_timeout_s=config.body_timeout_s,
+            trusted_proxies=config.trusted_proxies,
+        )
+        server = _server(edge, config)
+        serving, _ = await stack.enter_async_context(
+            background(self._serve(server), _time_out_stalled_clients(config.port, config.response_timeout_s))
+        )
+        stack.push_async_callback(edge.close)
+        stack.push_async_callback(self._drain, server, edge, serving)
+
+    async def _serve(self, server: Server) -> None:
+        await server.serve()
+        if not self._shutdown.has_begun:
+            raise RuntimeError("the server exited unexpectedly")
+
+    async def _drain(self, server: Server, edge: Edge, serving: asyncio.Task[None]) -> None:
+        _exit_within(STOP_S_MAX)
+        self._shutdown.set(DRAIN_S)
+        # Stop accepting connections and close the idle ones. Requests in flight continue.
+        server.stop()  # type: ignore[no-untyped-call]
+        await edge.drained()
+        await asyncio.wait((serving,), timeout=SERVER_EXIT_S)
+
+
 async def main(stopping: asyncio.Event) -> None:
     """Raises ConfigError, or RuntimeError if the port is in use."""
     config = from_environment(OrchestratorConfig)
     configure_logging("orchestrator", config.node_id)
     _check_port(config.bind_host, config.port)
     portability.allow_open_files(config.http_connections + _OTHER_FILES)
-    shutdown = ShutdownDeadline()
-    app, closing = compose(config, shutdown)
-    edge = Edge(
-        accept_host_aliases(app.wsgi_app, config.cors_origins),
-        requests_max=config.http_threads,
-        requests_per_address_max=config.http_threads_per_address,
-        body_timeout_s=config.body_timeout_s,
-        trusted_proxies=config.trusted_proxies,
-    )
+    await Orchestrator(config).run(stopping)
+    log.info("stopped")
+
+
+def _server(edge: Edge, config: OrchestratorConfig) -> Server:
     server = http_server(
         edge,
         address=config.bind_host,
@@ -67,23 +105,7 @@ async def main(stopping: asyncio.Event) -> None:
         log_dictconfig=_LOGGING,
     )
     server.on_startup(lambda: log.info("serving", address=config.bind_host, port=config.port))
-    serving = asyncio.create_task(server.serve())
-    limiting = asyncio.create_task(_time_out_stalled_clients(config.port, config.response_timeout_s))
-    stopped = asyncio.create_task(stopping.wait())
-    await asyncio.wait((serving, stopped), return_when=asyncio.FIRST_COMPLETED)
-    if serving.done():
-        await serving
-        raise RuntimeError("the server exited unexpectedly")
-    limiting.cancel()
-    _exit_within(STOP_S_MAX)
-    shutdown.set(DRAIN_S)
-    # Stop accepting connections and close the idle ones. Requests in flight continue.
-    server.stop()  # type: ignore[no-untyped-call]
-    await edge.drained()
-    await asyncio.wait((serving,), timeout=SERVER_EXIT_S)
-    await edge.close()
-    closing.close()
-    log.info("stopped")
+    return server
 
 
 def _check_port(host: str, port: int) -> None:

@@ -1,14 +1,15 @@
 """Shows the queue this process's key, and follows the verdict of the witnesses (docs/operate/runbook.md)."""
 
-import asyncio
 import contextlib
 from collections.abc import Sequence
 from typing import Final
 
+from orchestrator.clients.runtime_tasks import RuntimeTasks
 from orchestrator.model import problems
 from orchestrator.model.readiness import Component
 from utils.identity.permissions import ORCHESTRATOR
 from utils.pb import witness_pb2 as pb, witness_pb2_grpc
+from utils.retries import repeat
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.detours import Origin
@@ -28,7 +29,8 @@ class CrossCheckClient:
         self._stub = witness_pb2_grpc.CrossCheckServiceStub(queue)
         self._request = pb.CrossCheckRequest(key=fingerprint(key), takes_orders=True)
         self._is_confirmed = self._is_stopped = False
-        self._following = runtime.submit(self._follow())
+        self._tasks = RuntimeTasks(runtime)
+        self._tasks.start(repeat("following the witnesses", self._follow, every_s=_INTERVAL_S))
 
     def require(self) -> None:
         """Raises ComponentUnavailable unless the shop may take orders with this key."""
@@ -41,12 +43,11 @@ class CrossCheckClient:
         return {"witnesses": Component(ready=False, detail=detail)} if self._is_stopped else {}
 
     def close(self) -> None:
-        self._following.cancel()
+        self._tasks.close()
 
-    async def _follow(self) -> None:
-        while True:
-            is_confirmed = await self._ask()
-            await asyncio.sleep(_INTERVAL_S if is_confirmed else _STOPPED_INTERVAL_S)
+    async def _follow(self) -> float:
+        is_confirmed = await self._ask()
+        return _INTERVAL_S if is_confirmed else _STOPPED_INTERVAL_S
 
     async def _ask(self) -> bool:
         with contextlib.suppress(ServiceError):

@@ -1,9 +1,8 @@
 """Probes the readiness of every node and service."""
 
 import asyncio
-from collections.abc import Awaitable, Coroutine, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from typing import Any, Final, TypeVar
+from collections.abc import Awaitable, Mapping, Sequence
+from typing import Final
 
 from orchestrator.clients.verification import REQUIRED
 from orchestrator.model.readiness import Component, cluster_component
@@ -16,8 +15,7 @@ from utils.rpc.channel import Channel, StubChannel
 from utils.rpc.detours import Origin
 from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import ReplicaChannel
-
-_T = TypeVar("_T")
+from utils.tasks import background
 
 _TIMEOUT_S: Final = 1.0
 # How long the checkout probe keeps asking a queue that has no leader.
@@ -60,17 +58,6 @@ async def _gathered(probes: Mapping[str, Awaitable[Component]]) -> dict[str, Com
     return dict(zip(probes, await asyncio.gather(*probes.values()), strict=True))
 
 
-@contextmanager
-def _as_completed(probes: Iterable[Coroutine[Any, Any, _T]]) -> Iterator[Iterator[Awaitable[_T]]]:
-    """Runs the probes concurrently, and cancels those that are still running at the end of the block."""
-    tasks = [asyncio.create_task(probe) for probe in probes]
-    try:
-        yield asyncio.as_completed(tasks)
-    finally:
-        for task in tasks:
-            task.cancel()
-
-
 async def _cluster(channels: Sequence[StubChannel]) -> Component:
     responses = await asyncio.gather(*(status_or_none(channel, timeout_s=_TIMEOUT_S) for channel in channels))
     return cluster_component([status for status in responses if status is not None], len(channels))
@@ -82,8 +69,8 @@ async def _quorum(channels: Sequence[StubChannel]) -> Component:
     deadline = loop.time() + ELECTION_S
     while True:
         statuses: list[NodeStatus] = []
-        with _as_completed(status_or_none(channel, timeout_s=_TIMEOUT_S) for channel in channels) as responses:
-            for response in responses:
+        async with background(*(status_or_none(channel, timeout_s=_TIMEOUT_S) for channel in channels)) as probes:
+            for response in asyncio.as_completed(probes):
                 if (status := await response) is not None:
                     statuses.append(status)
                 if (component := cluster_component(statuses, len(channels))).ready:
@@ -99,8 +86,8 @@ async def _service(replicas: ReplicaChannel) -> Component:
         channels = await replicas.replicas(timeout_s=_TIMEOUT_S)
     except ServiceError as error:
         return Component(ready=False, detail=f"has no address ({error.code})")
-    with _as_completed(_replica(channel) for channel in channels) as responses:
-        for response in responses:
+    async with background(*map(_replica, channels)) as probes:
+        for response in asyncio.as_completed(probes):
             if (component := await response).ready:
                 break
     return component

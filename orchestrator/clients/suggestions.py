@@ -38,11 +38,9 @@ class SuggestionsClient:
 
     def __init__(self, runtime: BlockingRuntime, address: str) -> None:
         self._runtime = runtime
-        to_discovery = runtime.open(ReplicaChannel, split_addresses(address))
-        self._discovery = suggestions_pb2_grpc.DiscoveryServiceStub(to_discovery)
-        # Covers have their own gRPC connection, so that no other call waits behind an image download.
-        to_covers = runtime.open(ReplicaChannel, split_addresses(address))
-        self._covers = covers_pb2_grpc.CoverServiceStub(to_covers)
+        channel = runtime.open(ReplicaChannel, split_addresses(address))
+        self._discovery = suggestions_pb2_grpc.DiscoveryServiceStub(channel)
+        self._covers = covers_pb2_grpc.CoverServiceStub(channel)
 
     def search(self, query: str, limit: int) -> FoundBooks:
         request = pb.SearchBooksRequest(query=query, limit=limit)

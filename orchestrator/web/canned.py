@@ -48,7 +48,9 @@ class CannedResponses:
             # drop the traceback, and run the application in a separate task.
             problem.__traceback__ = problem.__context__ = None
             variables[PROBLEM] = problem
-        return await asyncio.create_task(self._render(key, variables))
+        async with asyncio.TaskGroup() as group:
+            rendering = group.create_task(self._render(key, variables))
+        return rendering.result()
 
     async def _render(self, key: object, variables: WSGIEnvironment) -> WsgiResponse:
         # Requests that arrive together all miss the cache before the first of their tasks runs.

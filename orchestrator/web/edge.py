@@ -42,6 +42,7 @@ from orchestrator.web.wsgi import (
 )
 from utils.observe import metrics
 from utils.observe.logging import get_logger
+from utils.tasks import background
 
 log = get_logger()
 
@@ -182,18 +183,17 @@ class Edge:
     ) -> None:
         """Computes each piece only after the server has taken the previous one, so a slow client uses little memory."""
         self._streams += 1
-        # Watch for a disconnect, because the server silently discards data that is sent after one.
-        disconnected = asyncio.create_task(disconnection(receive))
         try:
-            await send_beginning(response, send)
-            while not (disconnected.done() or self._is_closed):
-                piece = await asyncio.get_running_loop().run_in_executor(self._stream_thread, next, rest, None)
-                await send({"type": "http.response.body", "body": piece or b"", "more_body": piece is not None})
-                if piece is None:
-                    return
-            rest.close()
+            # Watch for a disconnect, because the server silently discards data that is sent after one.
+            async with background(disconnection(receive)) as (disconnected,):
+                await send_beginning(response, send)
+                while not (disconnected.done() or self._is_closed):
+                    piece = await asyncio.get_running_loop().run_in_executor(self._stream_thread, next, rest, None)
+                    await send({"type": "http.response.body", "body": piece or b"", "more_body": piece is not None})
+                    if piece is None:
+                        return
+                rest.close()
         finally:
-            disconnected.cancel()
             self._streams -= 1
 
     async def _discard_body(self, receive: Receive) -> None:

@@ -6,6 +6,7 @@ from typing import Final
 
 from orchestrator.model.problems import Overloaded
 from orchestrator.web.wsgi import Receive, disconnection
+from utils.tasks import background
 
 BUSY: Final = "The shop is too busy to process this request. Please try again."
 
@@ -28,18 +29,16 @@ class WaitingRoom:
             raise Overloaded(BUSY)
         turn: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._turns.append(turn)
-        disconnected = asyncio.create_task(disconnection(receive))
         try:
-            await asyncio.wait((turn, disconnected), timeout=self._wait_s, return_when=asyncio.FIRST_COMPLETED)
-        except asyncio.CancelledError:
+            async with background(disconnection(receive)) as (disconnected,):
+                await asyncio.wait((turn, disconnected), timeout=self._wait_s, return_when=asyncio.FIRST_COMPLETED)
+                is_admitted = turn.done() and not disconnected.done()
+        except BaseException:
             self._give_up(turn)
             raise
-        else:
-            if disconnected.done() or not turn.done():
-                self._give_up(turn)
-                raise Overloaded(BUSY)
-        finally:
-            disconnected.cancel()
+        if not is_admitted:
+            self._give_up(turn)
+            raise Overloaded(BUSY)
 
     def release(self) -> None:
         if self._turns:

@@ -164,7 +164,6 @@ class CatalogueFollower:
         # The type of the last refresh's error. A lasting failure is logged only once.
         failure: type[Exception] | None = None
         while not self._closing.is_set():
-            self._wanted.clear()
             try:
                 self.refresh()
             except ServiceError as error:
@@ -180,5 +179,10 @@ class CatalogueFollower:
                 if failure is not None:
                     log.info("prices and stock are being refreshed again")
                 failure = None
-            if not self._closing.wait(_URGENT_INTERVAL_S):
-                self._wanted.wait(REFRESH_INTERVAL_S - _URGENT_INTERVAL_S)
+            self._wait_until_due()
+
+    def _wait_until_due(self) -> None:
+        earliest = time.monotonic() + _URGENT_INTERVAL_S
+        if self._wanted.wait(REFRESH_INTERVAL_S):
+            self._closing.wait(earliest - time.monotonic())
+            self._wanted.clear()

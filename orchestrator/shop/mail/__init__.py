@@ -1,10 +1,10 @@
 """Sends the email that waits in the queue's outbox (docs/develop/shop.md)."""
 
-import asyncio
 import hmac
 from collections.abc import Callable, Coroutine, Sequence
 from typing import TYPE_CHECKING, Any
 
+from orchestrator.clients.runtime_tasks import RuntimeTasks
 from orchestrator.shop.mail import no_server
 from orchestrator.shop.mail.outbox import Outbox
 from orchestrator.shop.mail.smtp_url import is_off, parse_smtp_url
@@ -28,28 +28,19 @@ class MailTasks:
     """Runs loops on the runtime's event loop until it is closed."""
 
     def __init__(self, runtime: BlockingRuntime, loops: _Loops, mailer: "Mailer | None" = None) -> None:
-        self._runtime, self._mailer = runtime, mailer
-        self._tasks: set[asyncio.Task[None]] = set()
-        runtime.run(self._start(loops))
+        self._mailer = mailer
+        self._tasks = RuntimeTasks(runtime)
+        for loop in loops:
+            self._tasks.start(loop)
 
     def acknowledge(self, number: str, statement: Statement, at_ms: int, is_for_owner: bool = False) -> None:
         """Starts `Mailer.acknowledge`, if the shop sends email."""
         if mailer := self._mailer:
-            self._runtime.run(self._start([mailer.acknowledge(number, statement, at_ms, is_for_owner=is_for_owner)]))
+            self._tasks.start(mailer.acknowledge(number, statement, at_ms, is_for_owner=is_for_owner))
 
     def close(self) -> None:
         """Does not wait for the mail server. The queue hands an interrupted message out again."""
-        self._runtime.run(self._stop())
-
-    async def _start(self, loops: _Loops) -> None:
-        for task in map(asyncio.create_task, loops):
-            self._tasks.add(task)
-            task.add_done_callback(self._tasks.discard)
-
-    async def _stop(self) -> None:
-        # The timeouts in a library can swallow a cancellation that arrives together with a response.
-        while running := [task for task in self._tasks if task.cancel()]:
-            await asyncio.wait(running, timeout=0.1)
+        self._tasks.close()
 
 
 def start_mailer(

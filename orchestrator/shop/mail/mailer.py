@@ -7,8 +7,10 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, Final
 
+from structlog.typing import FilteringBoundLogger
+
 from orchestrator.shop.mail.message import Composer, InvalidAddressError, Message, SkippedError
-from orchestrator.shop.mail.monitor import PAUSE_S_FIRST, PAUSE_S_MAX, Monitor
+from orchestrator.shop.mail.monitor import BACKOFF, Monitor
 from orchestrator.shop.mail.outbox import Outbox
 from orchestrator.shop.mail.replies import Blame
 from orchestrator.shop.mail.smtp import (
@@ -24,6 +26,7 @@ from shop_rules.record.withdrawal import Statement
 from shop_rules.settings.schema import ShopSettings
 from utils.observe.logging import get_logger
 from utils.pb import outbox_pb2 as pb
+from utils.retries import repeat
 from utils.rpc.errors import ServiceError
 from utils.storage.sealing import CannotOpenError
 
@@ -73,17 +76,12 @@ class Mailer:
         return self._composer.sender(settings) if settings else None
 
     async def _keep_sending(self) -> None:
-        pause_s = PAUSE_S_FIRST
-        while True:
-            await self._monitor.is_usable.wait()
-            try:
-                for mail in await self._outbox.take():
-                    await self._outbox.report(mail, *await self._attempt(mail))
-                pause_s = PAUSE_S_FIRST
-            except ServiceError as error:
-                log.warning("the outbox is unavailable", error=error.message)
-                await asyncio.sleep(pause_s)
-                pause_s = min(2 * pause_s, PAUSE_S_MAX)
+        await repeat("sending email", self._send_next, every_s=0, survives=ServiceError, backoff=BACKOFF)
+
+    async def _send_next(self) -> None:
+        await self._monitor.is_usable.wait()
+        for mail in await self._outbox.take():
+            await self._outbox.report(mail, *await self._attempt(mail))
 
     async def _attempt(self, mail: pb.WaitingMail) -> tuple[MailState, pb.MailRefusal | None]:
         def build(settings: ShopSettings) -> Message:
@@ -93,7 +91,7 @@ class Mailer:
         return await self._send(build, about)
 
     async def _send(
-        self, build: Callable[[ShopSettings], Message], about: Any
+        self, build: Callable[[ShopSettings], Message], about: FilteringBoundLogger
     ) -> tuple[MailState, pb.MailRefusal | None]:
         """Returns the message's new state, and the server's refusal if that may concern the whole shop."""
         settings = self._settings()

@@ -9,11 +9,11 @@ from orchestrator.shop.mail.outbox import STATUS_INTERVAL_S, Outbox
 from orchestrator.shop.mail.smtp import LoginPausedError, ServerUnusableError, SmtpClient
 from utils.observe.logging import get_logger
 from utils.pb.outbox_pb2 import ReportMailerRequest
+from utils.retries import Backoff, repeat
 
 log = get_logger()
 
-PAUSE_S_FIRST: Final = 0.25
-PAUSE_S_MAX: Final = 15.0
+BACKOFF: Final = Backoff(first_s=0.25, longest_s=15.0, jitter=0)
 # A working server is checked this often, so that a revoked password is noticed before the next order.
 CHECK_INTERVAL_S: Final = 900.0
 # The owner hears of a silent server after this time. The check goes on, because some servers greet late on purpose.
@@ -29,7 +29,8 @@ class Monitor:
         # Set from a successful check until the next failure. Messages are sent only meanwhile.
         self.is_usable = asyncio.Event()
         self._problem = ""
-        self._check_at, self._pause_s = 0.0, PAUSE_S_FIRST
+        self._check_at = 0.0
+        self._failures = 0
         self._has_news, self._has_turn = asyncio.Event(), asyncio.Event()
 
     def note_failure(self, error: ServerUnusableError) -> None:
@@ -37,12 +38,13 @@ class Monitor:
             log.warning("email waits", why=str(error))
         self._problem = error.problem
         self.is_usable.clear()
-        self._check_at, self._pause_s = _now() + self._pause_s, min(2 * self._pause_s, PAUSE_S_MAX)
+        self._failures += 1
+        self._check_at = _now() + BACKOFF.delay_s(self._failures)
         self._has_news.set()
 
     def note_sent(self) -> None:
         """Only this resets the backoff, because a server can pass every check and still fail each message."""
-        self._pause_s = PAUSE_S_FIRST
+        self._failures = 0
 
     async def keep_reporting(self) -> None:
         while True:
@@ -64,16 +66,19 @@ class Monitor:
                 self.is_usable.clear()
             elif response.may_check and not self._has_news.is_set():
                 self._has_turn.set()
-            wait_s = due_in_s if due_in_s > 0 else STATUS_INTERVAL_S if has_settings else PAUSE_S_FIRST
+            wait_s = due_in_s if due_in_s > 0 else STATUS_INTERVAL_S if has_settings else BACKOFF.first_s
             with suppress(TimeoutError):
-                await asyncio.wait_for(self._has_news.wait(), min(wait_s, STATUS_INTERVAL_S))
+                async with asyncio.timeout(min(wait_s, STATUS_INTERVAL_S)):
+                    await self._has_news.wait()
 
     async def keep_checking(self) -> None:
-        while True:
-            await self._has_turn.wait()
-            if sender := self._sender():
-                await self._check(sender)
-            self._has_turn.clear()
+        await repeat("checking the mail server", self._check_in_turn, every_s=0)
+
+    async def _check_in_turn(self) -> None:
+        await self._has_turn.wait()
+        if sender := self._sender():
+            await self._check(sender)
+        self._has_turn.clear()
 
     async def _check(self, sender: str) -> None:
         slow = asyncio.get_running_loop().call_later(SLOW_S, self._note_silence)

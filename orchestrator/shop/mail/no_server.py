@@ -1,6 +1,5 @@
 """What an orchestrator without a mail server does with the outbox."""
 
-import asyncio
 from collections.abc import Callable
 from typing import Final
 
@@ -9,6 +8,7 @@ from shop_rules.record.mail import MailState
 from shop_rules.settings.schema import ShopSettings
 from utils.observe.logging import get_logger
 from utils.pb.outbox_pb2 import ReportMailerRequest
+from utils.retries import repeat
 from utils.rpc.errors import ServiceError
 
 log = get_logger()
@@ -22,18 +22,23 @@ _SETTINGS_INTERVAL_S: Final = 0.25
 
 async def keep_reporting(outbox: Outbox, settings: Callable[[], ShopSettings | None], problem: str) -> None:
     """Reports only while the shop is live, because a demonstration shop needs no email."""
-    while True:
+
+    async def report() -> float:
         if (known := settings()) and known.is_live:
             await outbox.report_status(ReportMailerRequest(is_checked=True, problem=problem))
-        await asyncio.sleep(STATUS_INTERVAL_S if known else _SETTINGS_INTERVAL_S)
+        return STATUS_INTERVAL_S if known else _SETTINGS_INTERVAL_S
+
+    await repeat("reporting that no email is sent", report, every_s=STATUS_INTERVAL_S)
 
 
 async def keep_skipping(outbox: Outbox) -> None:
     """Empties the outbox of a shop that has switched email off, so that the owner is not warned of late messages."""
-    while True:
-        try:
-            for mail in await outbox.take():
-                log.info("email skipped", order_id=mail.record.order_id, mail=mail.number, why="SMTP_URL is off")
-                await outbox.report(mail, MailState.SKIPPED)
-        except ServiceError:
-            await asyncio.sleep(STATUS_INTERVAL_S)
+
+    async def skip_next() -> float:
+        for mail in await outbox.take():
+            log.info("email skipped", order_id=mail.record.order_id, mail=mail.number, why="SMTP_URL is off")
+            await outbox.report(mail, MailState.SKIPPED)
+        # `take` is a long poll, so only a failure needs a pause.
+        return 0
+
+    await repeat("skipping email", skip_next, every_s=STATUS_INTERVAL_S, survives=ServiceError)

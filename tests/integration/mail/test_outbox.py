@@ -17,13 +17,14 @@ from tests.unit.mail.examples import SHOP
 from tests.unit.order_queue.words import order_id
 from utils.pb import outbox_pb2
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
+from utils.retries import Backoff
 from utils.rpc.cluster import ClusterChannel
 
 
 async def test_a_dead_mail_server_delays_no_order_and_loses_no_message(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(monitor, "PAUSE_S_MAX", monitor.PAUSE_S_FIRST)
+    monkeypatch.setattr(monitor, "BACKOFF", Backoff(first_s=0.25, longest_s=0.25, jitter=0))
     capture = LogCapture()
     for module in (mailer, monitor):
         monkeypatch.setattr(module, "log", structlog.wrap_logger(None, [capture], structlog.BoundLogger))
