@@ -424,7 +424,7 @@ services:
   orchestrator:
     <<: *service
     command: python -m orchestrator
-    # The orchestrator uses one thread per request.
+    # The orchestrator uses one thread per request, and up to 192 for verification.
     pids_limit: 1280
     mem_limit: 768m
     environment:

@@ -768,7 +768,8 @@ components:
       content: *error
     Unavailable:
       description: |
-        `unavailable`, `queue_full` or `overloaded`: this request ordered nothing. `order_unconfirmed`: it is unknown
+        `unavailable`, `queue_full` or `overloaded`: this request ordered nothing. Except after `queue_full`, an
+        earlier request with the same key may have placed an order. `order_unconfirmed`: it is unknown
         whether the order was accepted; poll `Location`. A 404 there is not final, because the order may still be in
         flight: `POST /v2/checkout/outcome` gives a final result. In all these cases you may retry with the same
         `Idempotency-Key`. A different key would create a second order.
