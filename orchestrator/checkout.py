@@ -261,17 +261,14 @@ class CheckoutFlow(OrderLookup):
 
 
 def _enqueue_problem(sale: Sale, order: QueuedOrder, error: ServiceError) -> problems.Problem:
-    """Says that nothing was ordered only if no delivery of the order can have taken effect."""
-    if error.outcome_unknown:
+    """Says that nothing was ordered only if the queue has refused it, and no earlier delivery can have taken effect."""
+    if error.outcome_unknown or not isinstance(error, ResourceExhausted):
         log.warning("enqueue outcome is unknown", order_id=order.order_id, error=error.message)
         return problems.OrderUnconfirmed(
             "We do not know yet whether your order was accepted. Please check its status, or repeat the request with "
             "the same Idempotency-Key, before you order again.",
             order_id=order.order_id,
         )
-    if not isinstance(error, ResourceExhausted):
-        log.warning("the queue is unavailable", order_id=order.order_id, error=error.message)
-        return problems.ComponentUnavailable(_UNAVAILABLE)
     over_shop_limit = sale.refusal(order, error)
     if over_shop_limit is not None:
         return over_shop_limit

@@ -1,7 +1,7 @@
 """Decides whether a checkout asks the queue for an earlier order before it is verified.
 
 Correctness does not need this lookup, because the queue deduplicates by order id. The lookup saves a retry its
-verification. During an outage of the queue, it also lets a request fail as "nothing was ordered", which an unanswered
+verification. During an outage of the queue, it also lets a request fail as "nothing was ordered", which a failed
 Enqueue cannot promise. Neither applies to a new idempotency key while orders are being accepted.
 """
 

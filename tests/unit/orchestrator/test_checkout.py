@@ -228,10 +228,10 @@ def test_a_full_queue_is_reported_immediately() -> None:
     assert shop.queue.calls == ["enqueue"]
 
 
-def test_an_enqueue_that_reached_no_leader_ordered_nothing() -> None:
+def test_an_enqueue_that_reached_no_leader_is_unconfirmed() -> None:
     shop = Shop()
     shop.queue.before = fail_first(1, "enqueue", NotLeader("there is an election"))
-    with pytest.raises(ComponentUnavailable):
+    with pytest.raises(OrderUnconfirmed):
         shop.order()
 
 
