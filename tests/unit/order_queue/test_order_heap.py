@@ -79,6 +79,18 @@ def test_it_agrees_with_a_sorted_list(steps: list[tuple[int, bool]], count: int)
     assert heap.first(len(model) + 1) == [entry[2] for entry in model]
 
 
+@given(st.lists(st.tuples(st.integers(1, 5), st.booleans()), max_size=60), st.sampled_from([0, 1, 20, 1_000]))
+def test_the_orders_ahead_are_those_that_leave_the_heap_earlier(steps: list[tuple[int, bool]], ageing: int) -> None:
+    heap = OrderHeap(ageing=ageing)
+    for number, (quantity, is_removed) in enumerate(steps):
+        heap.push(f"{number}", quantity=quantity, position=20 * number)
+        if is_removed:
+            heap.remove(f"{number}")
+    claimed = heap.first(len(steps))[::3]
+    waiting = heap.first(len(steps), excluding=claimed)
+    assert [heap.ahead_of(order_id, excluding=claimed) for order_id in waiting] == list(range(len(waiting)))
+
+
 class _StopsInside(set[str]):
     """An empty set whose membership test blocks the calling thread."""
 
