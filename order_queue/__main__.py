@@ -15,14 +15,7 @@ with no_garbage_collection():
 async def main(stopping: asyncio.Event) -> None:
     config = from_environment(QueueConfig)
     configure_logging("order_queue", config.node_id)
-    node = QueueNode(config)
-    await node.start()
-    stopped = asyncio.create_task(stopping.wait())
-    await asyncio.wait((stopped, node.failed), return_when=asyncio.FIRST_COMPLETED)
-    stopped.cancel()
-    await node.stop()
-    if node.failed.done():
-        await node.failed
+    await QueueNode(config).run(stopping)
 
 
 if __name__ == "__main__":

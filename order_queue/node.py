@@ -1,7 +1,7 @@
 """Assembles one node of the queue: state machine, consensus, gRPC services and recorder."""
 
-import asyncio
-from collections.abc import Coroutine
+import contextlib
+from collections.abc import Coroutine, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -45,11 +45,11 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
 from utils.storage.postgres_stand_in import StandIn
+from utils.tasks import Service, background
 from utils.witnesses import GatedNode
 
 log = get_logger()
 
-_CANCEL_AGAIN_AFTER_S = 1.0
 # The advice shown to an operator who changes the QUEUE setting on a node that already has data.
 _ENGINE_CHANGE_ADVICE = (
     "only a bookstore without orders can switch, because a new queue restarts its positions at 1, so its orders would "
@@ -57,7 +57,7 @@ _ENGINE_CHANGE_ADVICE = (
 )
 
 
-class QueueNode:
+class QueueNode(Service):
     """One process of the queue's cluster. Every node runs the same tasks, and most of them act only on the leader."""
 
     def __init__(self, config: QueueConfig) -> None:
@@ -126,53 +126,56 @@ class QueueNode:
             self._outbox,
         )
         QueueBackupServicer(self._node, self.machine, self.wakeups).add_to(self._server)
-        self._tasks: list[asyncio.Task[None]] = []
-        self.failed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
-    async def start(self) -> None:
-        """Raises LogDamagedError, or RuntimeError if the port is in use. Later failures are reported via `failed`."""
-        await self.consensus.start()
-        await self._server.start()
-        self._run_in_background(self._follow_leadership())
+    async def _start_parts(self, stack: contextlib.AsyncExitStack) -> None:
+        """Raises LogDamagedError. At the stop, proposals in flight fail with an unknown outcome."""
+        stack.push_async_callback(self._links.close)
+        for channel in self._witnesses.values():
+            stack.push_async_callback(channel.close)
+        if self._archive is not None:
+            stack.push_async_callback(self._archive.close)
         if self._check is not None:
-            self._run_in_background(self._check.run())
-        self._run_in_background(self._outbox.keep_expiring())
-        if metrics.is_on():
-            store = RecordStore(self._config.database_url) if self._config.database_url else None
-            self._run_in_background(self.counting.keep_complete(self.consensus, store))
-        if self._keeper is not None:
-            self._run_in_background(self._keeper.run())
-            self._run_in_background(
-                OrderRecorder(
-                    self._node,
-                    self.machine,
-                    self.wakeups,
-                    RecordStore(self._config.database_url, self._before_write),
-                    interval_s=self._config.record_interval_ms / 1_000,
-                    backoff_s_max=self._config.record_backoff_ms_max / 1_000,
-                    keys_remembered_s=self._config.keys_remembered_s,
-                    remembered_max=self._config.remembered_max,
-                    keeper=self._keeper,
-                ).run()
-            )
-            if self._config.personal_data_days:
-                self._run_in_background(self._eraser.run(self._config.personal_data_days))
-        else:
-            log.warning("DATABASE_URL is not set: order records are not written to PostgreSQL")
+            stack.push_async_callback(self._check.close)
+        # The server stops after the consensus node, which needs it to hand over its leadership.
+        stack.push_async_callback(self._server.stop)
+        stack.callback(self._redirect_long_polls)
+        await self.consensus.start()
+        stack.push_async_callback(self.consensus.stop)
+        await self._server.start()
+        await stack.enter_async_context(background(*self._background_work()))
+        stack.push_async_callback(self._server.set_serving, False)
 
-    async def stop(self) -> None:
-        """Stops the node. In-flight proposals fail with an unknown outcome, and long polls are redirected."""
-        await self._server.set_serving(False)
-        await self._cancel_tasks()
-        await self.consensus.stop()
-        # Redirect waiting callers to another node, so that the server does not have to wait for them.
+    def _background_work(self) -> Iterator[Coroutine[None, None, None]]:
+        config = self._config
+        yield self._follow_leadership()
+        if self._check is not None:
+            yield self._check.run()
+        yield self._outbox.keep_expiring()
+        if metrics.is_on():
+            store = RecordStore(config.database_url) if config.database_url else None
+            yield self.counting.keep_complete(self.consensus, store)
+        if self._keeper is None:
+            log.warning("DATABASE_URL is not set: order records are not written to PostgreSQL")
+            return
+        yield self._keeper.run()
+        yield OrderRecorder(
+            self._node,
+            self.machine,
+            self.wakeups,
+            RecordStore(config.database_url, self._before_write),
+            interval_s=config.record_interval_ms / 1_000,
+            backoff_s_max=config.record_backoff_ms_max / 1_000,
+            keys_remembered_s=config.keys_remembered_s,
+            remembered_max=config.remembered_max,
+            keeper=self._keeper,
+        ).run()
+        if config.personal_data_days:
+            yield self._eraser.run(config.personal_data_days)
+
+    def _redirect_long_polls(self) -> None:
+        """Sends waiting callers to another node, so that the stopping server does not have to wait for them."""
         self.claims.release_all()
         self.wakeups.wake_all()
-        await self._server.stop()
-        if self._archive is not None:
-            await self._archive.close()
-        await asyncio.gather(*(channel.close() for channel in self._witnesses.values()))
-        await self._links.close()
 
     def _add_cross_check(self) -> CrossCheck:
         clusters = {DB_NODE: self._config.db_nodes, ORDER_EXECUTOR: self._config.order_executor}
@@ -209,20 +212,3 @@ class QueueNode:
                 self.claims.release_all()
             self.wakeups.wake_all()
             await self._server.set_serving(status.leader_id is not None)
-
-    async def _cancel_tasks(self) -> None:
-        waiting = set(self._tasks)
-        while waiting:
-            for task in waiting:
-                task.cancel()
-            # A PostgreSQL error that coincides with a cancellation hides the CancelledError.
-            _, waiting = await asyncio.wait(waiting, timeout=_CANCEL_AGAIN_AFTER_S)
-
-    def _run_in_background(self, part: Coroutine[Any, Any, None]) -> None:
-        task = asyncio.create_task(part)
-        task.add_done_callback(self._on_task_done)
-        self._tasks.append(task)
-
-    def _on_task_done(self, task: asyncio.Task[None]) -> None:
-        if not task.cancelled() and (error := task.exception()) and not self.failed.done():
-            self.failed.set_exception(error)

@@ -53,7 +53,6 @@ class UpgradeGate(upgrade_pb2_grpc.UpgradeServiceServicer):
         self._machine = machine
         self._config = config
         self._has_witnesses = has_witnesses
-        self._founding = asyncio.Lock()
 
     @property
     def status(self) -> ConsensusStatus:
@@ -101,9 +100,9 @@ class UpgradeGate(upgrade_pb2_grpc.UpgradeServiceServicer):
 
     async def _read_level(self, timeout_s: float = _TIMEOUT_S) -> int:
         await self._node.read_barrier(timeout_s=timeout_s)
-        async with self._founding:
-            if self._is_new_shop():
-                await activate(self._node, self._machine)
+        if self._is_new_shop():
+            # Concurrent first calls may each propose the activation, which is idempotent.
+            await activate(self._node, self._machine)
         return self._machine.active_level
 
     def _is_new_shop(self) -> bool:

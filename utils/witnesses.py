@@ -12,6 +12,7 @@ from utils.raft.consensus import Consensus, ConsensusStatus
 from utils.raft.errors import NotLeaderError, ProposalDroppedError
 from utils.rpc.channel import StubChannel
 from utils.rpc.errors import PermissionDenied, ServiceError, Unimplemented
+from utils.tasks import Tasks
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.convert import attempt_to_proto
 from utils.two_phase_commit.participant import Phase, Record
@@ -78,6 +79,8 @@ class Gate:
     def __init__(self, check: Callable[[], Coroutine[Any, Any, str]]) -> None:
         """`check` returns why the gate stays closed, or ""."""
         self._check = check
+        # A check may take longer than any caller waits, so it has a task of its own.
+        self._tasks = Tasks()
         self._checking: tuple[int, asyncio.Task[str]] | None = None
         self.open_term: int | None = None
 
@@ -86,10 +89,13 @@ class Gate:
         if self.open_term == term:
             return
         if self._checking is None or self._checking[0] != term or self._checking[1].done():
-            self._checking = term, asyncio.create_task(self._check())
+            self._checking = term, self._tasks.start(self._check())
         if problem := await asyncio.shield(self._checking[1]):
             raise HaltedError(problem)
         self.open_term = term
+
+    async def close(self) -> None:
+        await self._tasks.close()
 
 
 def gate_of_store(queue: StubChannel, store: str, is_empty: Callable[[], bool] = lambda: False) -> Gate:

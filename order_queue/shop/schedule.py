@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Final, Generic, TypeVar
 
 from order_queue.shop.wakeups import Wakeups, loop_time
+from utils.retries import Backoff
 
 _Job = TypeVar("_Job", bound=Hashable)
 
@@ -33,7 +34,7 @@ class Schedule(Generic[_Job]):
         self._wakeups = wakeups
         self._topic = topic
         self._lease_s = lease_s
-        self._backoff_s_max = backoff_s_max
+        self._backoff = Backoff(first_s=_FIRST_BACKOFF_S, longest_s=backoff_s_max, jitter=0)
         self._entries: dict[_Job, _Entry] = {}
 
     async def take(self, jobs: Callable[[], Iterable[_Job]], count: int, deadline: float) -> list[_Job]:
@@ -59,8 +60,8 @@ class Schedule(Generic[_Job]):
 
     def back_off(self, job: _Job) -> None:
         entry = self._entries.setdefault(job, _Entry())
-        entry.due_at = loop_time() + min(self._backoff_s_max, _FIRST_BACKOFF_S * 2 ** min(entry.failures, 20))
         entry.failures += 1
+        entry.due_at = loop_time() + self._backoff.delay_s(entry.failures)
         self._wakeups.wake(self._topic)
 
     def finish(self, job: _Job) -> None:

@@ -23,7 +23,7 @@ from msgspec.structs import replace
 
 from order_queue.claims import Claims
 from order_queue.shop.machine import ShopMachine
-from order_queue.shop.records.record_store import STORE_ERRORS, is_cancelled
+from order_queue.shop.records.record_store import STORE_ERRORS
 from order_queue.shop.wakeups import Wakeups
 from order_queue.witnesses import rules
 from order_queue.witnesses.marks_store import MarksStore
@@ -37,6 +37,7 @@ from utils.pb.witness_pb2_grpc import WitnessServiceStub
 from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError
 from utils.rpc.errors import ServiceError
+from utils.tasks import Tasks
 from utils.witnesses import ABSTAINS, ACCEPTABLE, KEY, POSTGRES, WITNESS_TIMEOUT_S, Gate, problem_of
 
 log = get_logger()
@@ -82,32 +83,32 @@ class CrossCheck:
         self._rounds = 0
         self._is_starting = True
         self._postgres_heard_in: int | None = None
-        self._reading: asyncio.Task[pb.Marks | None] | None = None
+        self._postgres_reads = Tasks()
         # Payment may have lost an order since it was last asked, and then captured a newer one.
         self.captured_ids: list[str] = []
         metrics.watch_all("bookstore.stores.lost", self._figures)
 
     async def run(self) -> None:
-        try:
-            while not is_cancelled():
-                status = self.node.status
-                if status.leader_id not in (None, status.node_id):
-                    self._is_starting = False
-                    self.claims.forget_epoch()
-                if not status.ready:
-                    await self.node.changed()
-                    continue
-                with contextlib.suppress(RaftError):
-                    await self.verdict(fresh=self._term == status.term)
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(_STOPPED_INTERVAL_S if self.is_stopped() else INTERVAL_S):
-                        if self.node.status.term == status.term:
-                            await self.node.changed()
-        finally:
-            if self._reading is not None:
-                self._reading.cancel()
-            if self.postgres is not None:
-                await self.postgres.close()
+        while True:
+            status = self.node.status
+            if status.leader_id not in (None, status.node_id):
+                self._is_starting = False
+                self.claims.forget_epoch()
+            if not status.ready:
+                await self.node.changed()
+                continue
+            with contextlib.suppress(RaftError):
+                await self.verdict(fresh=self._term == status.term)
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(_STOPPED_INTERVAL_S if self.is_stopped() else INTERVAL_S):
+                    if self.node.status.term == status.term:
+                        await self.node.changed()
+
+    async def close(self) -> None:
+        await self.gate.close()
+        await self._postgres_reads.close()
+        if self.postgres is not None:
+            await self.postgres.close()
 
     def is_stopped(self) -> bool:
         return self.gate.open_term != self.node.status.term
@@ -262,9 +263,10 @@ class CrossCheck:
                 return await postgres.marks(self.node.status.term)
             return None
 
-        if self.postgres is not None and (self._reading is None or self._reading.done()):
-            self._reading = asyncio.create_task(read(self.postgres))
-            if (marks := await asyncio.wait_for(asyncio.shield(self._reading), WITNESS_TIMEOUT_S)) is not None:
+        if self.postgres is not None and not self._postgres_reads:
+            reading = self._postgres_reads.start(read(self.postgres))
+            await asyncio.wait([reading], timeout=WITNESS_TIMEOUT_S)
+            if reading.done() and (marks := reading.result()) is not None:
                 return marks
         raise TimeoutError
 

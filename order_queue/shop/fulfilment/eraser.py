@@ -3,17 +3,14 @@
 An order's age is measured by PostgreSQL's clock, from the time when the completed order was written there.
 """
 
-import asyncio
 import contextlib
 from typing import Final
 
 from order_queue.shop.change_servicer import OrderChanger
 from order_queue.shop.records.record_store import STORE_ERRORS
 from order_queue.shop.replica import RecordLost, Replica
-from utils.observe.logging import get_logger
+from utils.retries import repeat
 from utils.rpc.errors import FailedPrecondition, ServiceError
-
-log = get_logger()
 
 _DAY_S: Final = 86_400.0
 _INTERVAL_S: Final = 60.0
@@ -29,13 +26,11 @@ class Eraser:
         self._changer = OrderChanger(replica)
 
     async def run(self, after_days: float) -> None:
-        while True:
+        async def step() -> None:
             if self._replica.node.status.ready:
-                try:
-                    await self.erase_old(after_days)
-                except (*STORE_ERRORS, ServiceError) as error:
-                    log.info("could not erase old personal data, will retry", error=str(error))
-            await asyncio.sleep(_INTERVAL_S)
+                await self.erase_old(after_days)
+
+        await repeat("erase old personal data", step, every_s=_INTERVAL_S, survives=(*STORE_ERRORS, ServiceError))
 
     async def erase_old(self, after_days: float) -> None:
         archive = self._replica.configured_archive

@@ -15,6 +15,7 @@ from shop_rules.changes.outbox import FinishMail
 from shop_rules.record.mail import Mail, MailState
 from utils.observe.logging import get_logger
 from utils.pb import outbox_pb2 as pb, outbox_pb2_grpc
+from utils.retries import repeat
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, ServiceError
 
@@ -41,13 +42,12 @@ class OutboxServicer(outbox_pb2_grpc.OutboxServiceServicer):
 
     async def keep_expiring(self) -> None:
         """Runs on every node, because nobody polls the outbox while there is no working mail server."""
-        while True:
-            await asyncio.sleep(_EXPIRY_INTERVAL_S)
+
+        async def step() -> None:
             if self._replica.node.status.ready:
-                try:
-                    await self._expire()
-                except ServiceError as error:
-                    log.info("could not expire old email, will retry", error=error.message)
+                await self._expire()
+
+        await repeat("expire old email", step, every_s=_EXPIRY_INTERVAL_S, survives=ServiceError)
 
     async def PollMail(self, request: pb.PollMailRequest, context: CallContext) -> pb.PollMailResponse:
         def jobs() -> Iterable[Job]:
@@ -96,7 +96,7 @@ class OutboxServicer(outbox_pb2_grpc.OutboxServiceServicer):
                 return status
             await self._wakeups.wait(_STATUS, remaining_s(deadline))
 
-    async def _finish(self, job: Job, state: MailState, context: CallContext) -> Mail:
+    async def _finish(self, job: Job, state: MailState, context: CallContext | None) -> Mail:
         order_id, number = job
         try:
             result = await self._changer.change(order_id, FinishMail(number, state), context=context)

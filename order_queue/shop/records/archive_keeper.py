@@ -17,13 +17,13 @@ from typing import Final
 
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records.archive_store import ArchiveStore, LastBackup
-from order_queue.shop.records.record_store import STORE_ERRORS, is_cancelled
+from order_queue.shop.records.record_store import STORE_ERRORS
 from order_queue.shop.wakeups import UNRECORDED, Wakeups
 from shop_rules.record.order_record import OrderRecord
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
+from utils.retries import repeat
 from utils.rpc.errors import FailedPrecondition
-from utils.storage.postgres import Outage
 
 log = get_logger()
 
@@ -64,17 +64,14 @@ class ArchiveKeeper:
         self._written_to.add(server)
 
     async def run(self) -> None:
-        outage = Outage()
+        async def step() -> None:
+            if self._node.status.ready:
+                await self.check()
+            else:
+                await self._node.changed()
+
         try:
-            while not is_cancelled():
-                await asyncio.sleep(CHECK_INTERVAL_S)
-                try:
-                    if self._node.status.ready:
-                        await self.check()
-                    outage.end()
-                except STORE_ERRORS as error:
-                    if outage.should_log():
-                        log.warning("could not check the order records", error=str(error))
+            await repeat("check the order records", step, every_s=CHECK_INTERVAL_S, survives=STORE_ERRORS)
         finally:
             await self._store.close()
 

@@ -25,6 +25,7 @@ from utils.observe import metrics
 from utils.observe.logging import get_logger
 from utils.storage import postgres
 from utils.storage.schema import migrate
+from utils.tasks import Tasks
 
 log = get_logger()
 
@@ -154,7 +155,7 @@ class RecordStore:
         # Identifies the server of the latest connection.
         self.server = ""
         self._lock = asyncio.Lock()
-        self._deriving: asyncio.Task[None] | None = None
+        self._deriving = Tasks()
 
     async def write(self, records: Sequence[OrderRecord]) -> None:
         """Writes all records in one transaction. The write is idempotent."""
@@ -239,16 +240,16 @@ class RecordStore:
         return {(row["state"], row["reason"]): row["orders"] for row in rows}
 
     async def close(self) -> None:
-        if self._deriving is not None:
-            self._deriving.cancel()
-            await asyncio.wait([self._deriving])
+        await self._deriving.close()
         await self._disconnect()
 
     @contextlib.asynccontextmanager
     async def _derived_snapshot(self) -> AsyncIterator[psycopg.AsyncCursor[dict[str, Any]] | None]:
         """Yields a cursor on a read-only snapshot, or None if some rows of that snapshot are not derived."""
-        if not await self._is_derived() and self._deriving is not None:
-            await asyncio.wait([self._deriving], timeout=TIMEOUT_S / 2)
+        if not await self._is_derived():
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(TIMEOUT_S / 2):
+                    await self._deriving.wait()
         async with self._cursor() as cursor, cursor.connection.transaction():
             # A restore or an earlier version can write a row at any time, so the check and the sum share a snapshot.
             await cursor.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
@@ -260,11 +261,11 @@ class RecordStore:
 
     async def _is_derived(self) -> bool:
         """Returns whether all rows have current search columns. If not, the rest is derived in the background."""
-        if self._deriving is None or self._deriving.done():
+        if not self._deriving:
             if await self._derive_batch():
                 return True
-            if self._deriving is None or self._deriving.done():
-                self._deriving = asyncio.create_task(self._derive_all())
+            if not self._deriving:
+                self._deriving.start(self._derive_all())
         return False
 
     async def _derive_all(self) -> None:
@@ -309,18 +310,18 @@ class RecordStore:
                     with metrics.timed("db.client.operation.duration", {"db.system.name": "postgresql"}):
                         yield cursor
                 self._connection.require_writable()
-            except BaseException as error:
+            except BaseException:
                 await self._disconnect()
-                # An assertion in psycopg fails if `executemany` is cancelled, or times out, just as it begins.
-                if isinstance(error, AssertionError) and is_cancelled():
-                    raise asyncio.CancelledError from error
                 raise
+            finally:
+                _raise_if_cancelled()
 
 
-def is_cancelled() -> bool:
-    """A loop must check this, because a PostgreSQL error that coincides with a cancellation hides CancelledError."""
+def _raise_if_cancelled() -> None:
+    """psycopg can lose a cancellation that coincides with a result, or raise an error of its own instead."""
     task = asyncio.current_task()
-    return task is not None and task.cancelling() > 0
+    if task is not None and task.cancelling():
+        raise asyncio.CancelledError
 
 
 async def _incarnation(cursor: psycopg.AsyncCursor[dict[str, Any]]) -> str:

@@ -13,7 +13,6 @@ live shop evicts by age only what a backup has, and no order is evicted before t
 (archive_keeper.py).
 """
 
-import asyncio
 from dataclasses import dataclass
 from typing import Final
 
@@ -21,11 +20,12 @@ from order_queue.shop.commands import Evict, Evicted, MarkRecorded
 from order_queue.shop.log_format import encode
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records.archive_keeper import ArchiveKeeper
-from order_queue.shop.records.record_store import STORE_ERRORS, RecordStore, is_cancelled
+from order_queue.shop.records.record_store import STORE_ERRORS, RecordStore
 from order_queue.shop.wakeups import UNRECORDED, Wakeups, loop_time
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError
+from utils.retries import Backoff, repeat
 from utils.storage.postgres import Outage
 
 log = get_logger()
@@ -58,35 +58,37 @@ class OrderRecorder:
     def __post_init__(self) -> None:
         self._evict_again_at = 0.0
         self._outage = Outage()
+        self._backoff = Backoff(first_s=self.interval_s, longest_s=self.backoff_s_max, jitter=0)
+        self._failures = 0
 
     async def run(self) -> None:
-        backoff_s = self.interval_s
         try:
-            while not is_cancelled():
-                if not self.node.status.ready or self.wakeups.is_paused:
-                    # Becoming the leader wakes all waiting tasks, and so does the end of a backup's pause.
-                    await self.wakeups.wait(UNRECORDED)
-                elif not self.machine.unrecorded_count:
-                    await self._idle()
-                elif await self._record():
-                    backoff_s = self.interval_s
-                    await self._evict()
-                    if self.machine.unrecorded_count < BATCH_MAX:
-                        # Let a batch build up. Otherwise a busy queue would write its orders one by one.
-                        await asyncio.sleep(self.interval_s)
-                else:
-                    await asyncio.sleep(backoff_s)
-                    backoff_s = min(backoff_s * 2, self.backoff_s_max)
+            await repeat("record orders", self._step, every_s=self.interval_s)
         finally:
             await self.store.close()
 
-    async def _idle(self) -> None:
+    async def _step(self) -> float:
+        """Returns the pause before the next step."""
+        while not self.node.status.ready or self.wakeups.is_paused:
+            # Becoming the leader wakes all waiting tasks, and so does the end of a backup's pause.
+            await self.wakeups.wait(UNRECORDED)
+        if not self.machine.unrecorded_count:
+            return await self._idle()
+        if not await self._record():
+            self._failures += 1
+            return self._backoff.delay_s(self._failures)
+        self._failures = 0
+        await self._evict()
+        # Let a batch build up. Otherwise a busy queue would write its orders one by one.
+        return self.interval_s if self.machine.unrecorded_count < BATCH_MAX else 0
+
+    async def _idle(self) -> float:
         """Waits for orders to record. It also evicts a surplus, because a full queue gets no order to trigger that."""
         if self._surplus() and await self._evict():
-            return
+            return 0
         if not self.machine.unrecorded_count:
             await self.wakeups.wait(UNRECORDED, self.backoff_s_max if self._surplus() else None)
-        await asyncio.sleep(self.interval_s)
+        return self.interval_s
 
     def _surplus(self) -> int:
         """Returns the number of orders to evict next, whatever their age."""

@@ -13,13 +13,11 @@ from typing import Final
 
 from order_queue.shop.commands import CommandResult, Completed, Registered
 from order_queue.shop.machine import ShopMachine
-from order_queue.shop.records.record_store import STORE_ERRORS, RecordStore, is_cancelled
+from order_queue.shop.records.record_store import STORE_ERRORS, RecordStore
 from order_queue.shop.wakeups import Wakeups, WakingMachine
 from shop_rules.record.order_record import OrderRecord
-from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
-
-log = get_logger()
+from utils.retries import Backoff, repeat
 
 # An order's state, and the code of its first reason or "".
 Outcome = tuple[str, str]
@@ -66,32 +64,29 @@ class CountingMachine(WakingMachine):
 
     async def keep_complete(self, node: Consensus, store: RecordStore | None) -> None:
         """Recounts whenever this node leads with partial totals. Runs until it is cancelled."""
-        retry_s = _RETRY_S_FIRST
-        while not is_cancelled():
-            if not (self._is_partial and node.status.ready):
-                retry_s = _RETRY_S_FIRST
-                await node.changed()
-            elif not await self._recount(node.status.last_applied + self._machine.skipped, store):
-                await asyncio.sleep(retry_s)
-                retry_s = min(retry_s * 2, _RETRY_S_MAX)
 
-    async def _recount(self, last_applied: int, store: RecordStore | None) -> bool:
-        if store is not None and self._machine.unrecorded_count > _UNRECORDED_MAX:
-            return False
+        async def step() -> None:
+            if not (self._is_partial and node.status.ready):
+                await node.changed()
+            elif store is not None and self._machine.unrecorded_count > _UNRECORDED_MAX:
+                await asyncio.sleep(_RETRY_S_FIRST)
+            else:
+                await self._recount(node.status.last_applied + self._machine.skipped, store)
+
+        backoff = Backoff(first_s=_RETRY_S_FIRST, longest_s=_RETRY_S_MAX)
+        await repeat("count the earlier orders", step, every_s=0, survives=STORE_ERRORS, backoff=backoff)
+
+    async def _recount(self, last_applied: int, store: RecordStore | None) -> None:
         unrecorded = self._machine.first_unrecorded(self._machine.unrecorded_count)
         # Commands that are applied during the query add to these counts.
         counts = self._counts = Counter(map(outcome_of, unrecorded))
         if store is not None:
             try:
                 counts.update(await store.outcomes(last_applied, [record.order_id for record in unrecorded]))
-            except STORE_ERRORS as error:
-                log.warning("cannot count the earlier orders for the metrics", error=str(error))
-                return False
             finally:
                 await store.close()
         # A snapshot that arrived during the query has replaced the counts.
         self._is_partial = counts is not self._counts
-        return True
 
     def _count(self, records: Sequence[OrderRecord]) -> None:
         if not self._counts and not self._is_partial and self._is_leading():
