@@ -2,6 +2,7 @@
 
 import heapq
 import threading
+from collections import Counter
 from collections.abc import Collection
 
 # A heap entry is (rank, position, order id). The smallest entry has the highest priority.
@@ -9,8 +10,8 @@ _HeapEntry = tuple[int, int, str]
 
 # The heap is rebuilt when the number of removed entries exceeds the number of live entries plus this margin.
 _REMOVED_SURPLUS_MAX = 64
-# A band holds orders of similar priority, from this many log positions.
-_BAND_WIDTH = 64
+# A bin of the histogram covers this many log positions.
+_BIN_WIDTH = 64
 
 
 class OrderHeap:
@@ -23,7 +24,7 @@ class OrderHeap:
     rebuilt, so `remove` takes amortised O(log n) steps.
 
     A heap cannot count the entries before a given one without visiting them all, and every waiting customer polls for
-    that number. So `ahead_of` reads a histogram of priorities, whose bands are unordered sets.
+    that number. So `ahead_of` reads a histogram of priorities, which has no part in ordering the queue.
     """
 
     def __init__(self, *, ageing: int = 0) -> None:
@@ -31,7 +32,7 @@ class OrderHeap:
         self._ageing = ageing
         self._heap: list[_HeapEntry] = []
         self._present: dict[str, _HeapEntry] = {}
-        self._bands: dict[tuple[int, int], set[_HeapEntry]] = {}
+        self._histogram = _Histogram(has_ageing=ageing > 0)
 
     def push(self, order_id: str, *, quantity: int, position: int) -> None:
         with self._lock:
@@ -39,16 +40,12 @@ class OrderHeap:
             rank = position - quantity * self._ageing if self._ageing else -quantity
             entry = self._present[order_id] = (rank, position, order_id)
             heapq.heappush(self._heap, entry)
-            self._bands.setdefault(self._band_of(entry), set()).add(entry)
+            self._histogram.add(entry)
 
     def remove(self, order_id: str) -> None:
         """Raises KeyError if the order is not in the heap."""
         with self._lock:
-            entry = self._present.pop(order_id)
-            band = self._band_of(entry)
-            self._bands[band].remove(entry)
-            if not self._bands[band]:
-                del self._bands[band]
+            self._histogram.remove(self._present.pop(order_id))
             if len(self._heap) > 2 * len(self._present) + _REMOVED_SURPLUS_MAX:
                 self._heap = list(self._present.values())
                 heapq.heapify(self._heap)
@@ -76,23 +73,55 @@ class OrderHeap:
     def ahead_of(self, order_id: str, *, excluding: Collection[str] = ()) -> int:
         """Counts the orders ahead of the given order, ignoring those in `excluding`.
 
-        Takes one step for each band, and one for each order in its own band. Raises KeyError for an unknown order.
+        Raises KeyError for an unknown order.
         """
         with self._lock:
             own = self._present[order_id]
-            own_band = self._band_of(own)
-            in_earlier_bands = sum(len(entries) for band, entries in self._bands.items() if band < own_band)
-            in_own_band = sum(entry < own for entry in self._bands[own_band])
             excluded = sum(self._present.get(other, own) < own for other in excluding)
-            return in_earlier_bands + in_own_band - excluded
+            return self._histogram.count_before(own) - excluded
 
     def clear(self) -> None:
         with self._lock:
             self._heap.clear()
             self._present.clear()
-            self._bands.clear()
+            self._histogram = _Histogram(has_ageing=self._ageing > 0)
 
-    def _band_of(self, entry: _HeapEntry) -> tuple[int, int]:
-        """Every entry of a smaller band is smaller. With ageing, the rank already includes the position."""
+
+class _Histogram:
+    """Groups entries in rows by rank, and each row in bins by position. Nothing in it is sorted.
+
+    A count visits the rows, the bins of one row and the entries of one bin: a few hundred steps for 10,000 orders.
+    """
+
+    def __init__(self, *, has_ageing: bool) -> None:
+        self._has_ageing = has_ageing
+        self._row_sizes: Counter[int] = Counter()
+        self._rows: dict[int, dict[int, set[_HeapEntry]]] = {}
+
+    def add(self, entry: _HeapEntry) -> None:
+        row, column = self._place_of(entry)
+        self._rows.setdefault(row, {}).setdefault(column, set()).add(entry)
+        self._row_sizes[row] += 1
+
+    def remove(self, entry: _HeapEntry) -> None:
+        row, column = self._place_of(entry)
+        bins = self._rows[row]
+        bins[column].remove(entry)
+        self._row_sizes[row] -= 1
+        if not bins[column]:
+            del bins[column]
+        if not bins:
+            del self._rows[row], self._row_sizes[row]
+
+    def count_before(self, own: _HeapEntry) -> int:
+        own_row, own_column = self._place_of(own)
+        bins = self._rows[own_row]
+        in_earlier_rows = sum(size for row, size in self._row_sizes.items() if row < own_row)
+        in_earlier_bins = sum(len(entries) for column, entries in bins.items() if column < own_column)
+        in_own_bin = sum(entry < own for entry in bins[own_column])
+        return in_earlier_rows + in_earlier_bins + in_own_bin
+
+    def _place_of(self, entry: _HeapEntry) -> tuple[int, int]:
         rank, position, _ = entry
-        return (rank // _BAND_WIDTH, 0) if self._ageing else (rank, position // _BAND_WIDTH)
+        # With ageing, the rank includes the position, so nearly every order would have a row of its own.
+        return (rank // _BIN_WIDTH, 0) if self._has_ageing else (rank, position // _BIN_WIDTH)
