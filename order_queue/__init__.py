@@ -8,9 +8,10 @@ Read in this order:
 1. queue_commands.py: the three commands in the log.
 2. queue_machine.py and order_heap.py: the state that every node derives from them.
 3. claims.py: which orders an executor is working on. Only the leader knows this.
-4. servicer.py: the RPCs.
+4. servicer.py: the RPCs. They propose through replica.py, and wait in wakeups.py.
 5. node.py: how one process is assembled.
 
+capacity.py and memory.py say how full the queue is.
 shop/ has all that happens to an order after its completion. witnesses/ stops the shop if a store has lost data.
 """
 

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from order_queue.shop.memory import DEFAULT_MIB
+from order_queue.memory import DEFAULT_MIB
 from utils.cluster.engines import ENGINES, RAFT
 from utils.config import variable
 from utils.etcd.config import EtcdConfig

@@ -3,13 +3,12 @@
 import contextlib
 from collections.abc import Coroutine, Iterator
 from pathlib import Path
-from typing import Any
 
 from order_queue import measures
 from order_queue.claims import Claims
 from order_queue.config import QueueConfig
 from order_queue.history_servicer import HistoryServicer
-from order_queue.servicer import OrderQueueServicer
+from order_queue.servicer import QueueServicer
 from order_queue.shop.backup.archive_servicer import ArchiveServicer
 from order_queue.shop.backup.backup_servicer import QueueBackupServicer
 from order_queue.shop.change_servicer import ChangeServicer
@@ -26,8 +25,8 @@ from order_queue.shop.released import rpcs
 from order_queue.shop.replica import Replica
 from order_queue.shop.snapshot_format import SNAPSHOT
 from order_queue.shop.texts import TextCipher
-from order_queue.shop.wakeups import Wakeups
 from order_queue.upgrade_gate import UpgradeGate, activate
+from order_queue.wakeups import Wakeups
 from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.servicer import CrossCheckServicer
@@ -98,24 +97,26 @@ class QueueNode(Service):
         if config.database_url:
             store = ArchiveStore(config.database_url, self._before_write)
             self._keeper = ArchiveKeeper(self._node, self.machine, self.wakeups, store)
-        bounds = Bounds(config.pending_max, config.unrecorded_max)
-        shared = (self._node, self.machine, self.claims, self.wakeups, bounds)
         texts = TextCipher(config.text_key, config.order_id_key, config.delivery_key)
         if not texts.has_key:
             log.warning("TEXT_KEY is missing, so reasons, tracking links and discount codes are stored unencrypted")
-        records: dict[str, Any] = {
-            "archive": self._archive,
-            "keeper": self._keeper,
-            "awaits_postgres": self._stand_in.is_active,
-            "texts": texts,
-        }
-        replica = Replica(*shared, **records)
+        replica = Replica(
+            self._node,
+            self.machine,
+            self.claims,
+            self.wakeups,
+            Bounds(config.pending_max, config.unrecorded_max),
+            archive=self._archive,
+            keeper=self._keeper,
+            awaits_postgres=self._stand_in.is_active,
+            texts=texts,
+        )
         self._eraser = Eraser(replica)
         self._outbox = OutboxServicer(replica)
         bills = rpcs.ReleasedBillServicer(replica, read_interval_s=config.bill_read_interval_s)
         add_servicers(
             self._server,
-            OrderQueueServicer(*shared, **records, check_bill=bills.check_soon),
+            QueueServicer(replica, check_bill=bills.check_soon),
             HistoryServicer(replica),
             ChangeServicer(replica),
             ArchiveServicer(replica),

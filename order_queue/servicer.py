@@ -3,13 +3,14 @@
 import asyncio
 import contextlib
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, Final
+from typing import Final
 
 from order_queue import queue_commands as commands
+from order_queue.capacity import capacity_problem
 from order_queue.measures import measure
+from order_queue.replica import QueueReplica, known, now_ms, poll_deadline, queue_full, remaining_s
 from order_queue.shop import validation
-from order_queue.shop.replica import NodeServicer, known, now_ms, poll_deadline, queue_full, remaining_s
-from order_queue.shop.wakeups import WORK, completion_of
+from order_queue.wakeups import WORK, completion_of
 from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.clocks.history import last_clock
 from utils.observe import recording
@@ -31,12 +32,20 @@ _STARVING: Final = (
 )
 
 
-class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceServicer):
+class QueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
     """Serves the orchestrators and the executors. Every method is idempotent, because ClusterChannel may retry."""
 
-    def __init__(self, *shared: Any, check_bill: Callable[[str], None] = lambda _: None, **options: Any) -> None:
-        """Takes the arguments of `Replica`. `check_bill` brings forward the next read of an order's payment page."""
-        super().__init__(*shared, **options)
+    def __init__(
+        self, replica: QueueReplica[commands.QueueCommand], check_bill: Callable[[str], None] = lambda _: None
+    ) -> None:
+        """`check_bill` brings forward the next read of an order's payment page."""
+        self._replica = replica
+        self._node = replica.node
+        self._machine = replica.machine
+        self._queue = replica.machine.queue
+        self._claims = replica.claims
+        self._wakeups = replica.wakeups
+        self._bounds = replica.bounds
         self._check_bill = check_bill
 
     async def Enqueue(self, request: pb.EnqueueRequest, context: CallContext) -> pb.EnqueueResponse:
@@ -52,8 +61,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         history = packed_history_from_proto(request.story)
         delivery = validation.delivery(request.delivery)
         limits = None if is_owner else validation.unpaid_limits(request)
-        if self._replica.encrypts_texts:
-            order = self._replica.texts.seal_order(order)
+        order = self._replica.seal_order(order)
         command = commands.Enqueue(order, fingerprint, self._bounds, history, delivery, limits)
         deadline = poll_deadline(request.wait_ms, context)
         record = await self._register(order.order_id, command, context)
@@ -182,7 +190,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             ],
             pending=self._queue.pending_count,
             ended=self._machine.completed_count,
-            capacity_problem=_STARVING if self._starvation() else self._replica.capacity_problem(),
+            capacity_problem=_STARVING if self._starvation() else capacity_problem(self._machine, self._bounds),
             completed=self._completed_for_lab(request.max_completed),
         )
 
@@ -259,7 +267,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             return pb.DequeueResponse()
         first_pending = self._queue.first_pending_position()
         ended_below = first_pending if first_pending is not None else self._replica.last_applied + 1
-        opened = map(self._replica.texts.open_record, records)
+        opened = map(self._replica.open_record, records)
         return pb.DequeueResponse(orders=_claimed_orders(opened), ended_below=ended_below)
 
     def _is_current(self, poll: int, term: int) -> bool:

@@ -6,17 +6,10 @@ log, because providers repeat their events, and anybody can use the customers' f
 
 from typing import Final
 
+from order_queue.replica import known, now_ms, poll_deadline, queue_full, remaining_s
 from order_queue.shop import commands, log_format, validation
-from order_queue.shop.replica import (
-    RecordLost,
-    Replica,
-    known,
-    now_ms,
-    poll_deadline,
-    queue_full,
-    remaining_s,
-)
-from order_queue.shop.wakeups import completion_of
+from order_queue.shop.replica import RecordLost, Replica
+from order_queue.wakeups import completion_of
 from shop_rules.billing.bill_steps import StepKind, next_step
 from shop_rules.changes.change import Cause, Change, ChangeRefusedError, Role, changed
 from shop_rules.changes.personal_data import Erase, EraseAll

@@ -12,12 +12,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from order_queue.memory import DEFAULT_MIB, MIB, MemoryUse
 from order_queue.queue_machine import QueueCore
 from order_queue.shop import commands, log_format, snapshot_format
 from order_queue.shop.completed.ledger_state import LedgerState
 from order_queue.shop.completed.mail_rules import with_mails
 from order_queue.shop.completed.retention import RetainedOrders
-from order_queue.shop.memory import DEFAULT_MIB, MIB, MemoryUse
 from order_queue.shop.snapshot_format import CapturedState, QueueState
 from shop_rules.accounts.ledger import Posting
 from shop_rules.billing.bill_rules import new_bill
@@ -163,6 +163,14 @@ class ShopMachine(RetainedOrders):
     def out_of_memory(self) -> commands.Full | None:
         """The leader checks this before it proposes a new order or a change."""
         return commands.Full("MiB of memory", self._memory_mib) if self.memory.is_full else None
+
+    def backlogs(self) -> dict[str, int]:
+        """Counts the completed orders that cannot be evicted, by a description for the owner."""
+        return {
+            "waiting for PostgreSQL": self.unrecorded_count,
+            "waiting for the mail server": len(self.work.next_mails),
+            "waiting for a payment or refund": len(self.work.steps),
+        }
 
     # The `Shop` interface of queue_machine.py.
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass
 from typing import Final, Generic, TypeVar
 
-from order_queue.shop.wakeups import Wakeups, loop_time
+from order_queue.wakeups import Wakeups, loop_time
 from utils.retries import Backoff
 
 _Job = TypeVar("_Job", bound=Hashable)

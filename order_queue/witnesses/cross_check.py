@@ -24,7 +24,7 @@ from msgspec.structs import replace
 from order_queue.claims import Claims
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records.record_store import STORE_ERRORS
-from order_queue.shop.wakeups import Wakeups
+from order_queue.wakeups import Wakeups
 from order_queue.witnesses import rules
 from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.rules import Heard, Identity

@@ -7,10 +7,10 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from order_queue.replica import RAFT_TIMEOUT_S
 from order_queue.shop import commands, log_format
 from order_queue.shop.completed.open_work import OpenWork
 from order_queue.shop.records.record_store import STORE_ERRORS
-from order_queue.shop.replica import RAFT_TIMEOUT_S
 from order_queue.witnesses import rules
 from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.rules import Heard

@@ -15,7 +15,8 @@ from order_queue.shop.records.record_store import RecordStore
 from order_queue.shop.released import rpcs
 from order_queue.shop.replica import Replica
 from order_queue.shop.texts import ENCRYPTS_SINCE, TextCipher
-from order_queue.shop.wakeups import Wakeups, WakingMachine
+from order_queue.shop.wakeups import WakingMachine
+from order_queue.wakeups import Wakeups
 from shop_rules.record.order_record import OrderRecord
 from tests.unit.db_node.fake_consensus import FakeConsensus
 from utils.domain.order import QueuedOrder, Reason

@@ -12,7 +12,7 @@ from functools import partial
 from typing import Final
 
 from order_queue.shop.machine import ShopMachine
-from order_queue.shop.wakeups import Wakeups
+from order_queue.wakeups import Wakeups
 from utils.cluster.backup_service import BARRIER_TIMEOUT_S, BackupServicer, capture_machine
 from utils.observe.logging import get_logger
 from utils.pb import backup_pb2 as pb

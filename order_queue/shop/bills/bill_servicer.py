@@ -4,12 +4,14 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
+from order_queue.replica import poll_deadline
 from order_queue.shop import commands, validation
 from order_queue.shop.bills.read_pace import ReadPace
 from order_queue.shop.change_servicer import OrderChanger
-from order_queue.shop.replica import RecordLost, Replica, poll_deadline
+from order_queue.shop.replica import RecordLost, Replica
 from order_queue.shop.schedule import Schedule
-from order_queue.shop.wakeups import BILLS, loop_time
+from order_queue.shop.wakeups import BILLS
+from order_queue.wakeups import loop_time
 from shop_rules.billing import bill_events
 from shop_rules.billing.bill_steps import Step, StepKind
 from shop_rules.changes.money import ReportOnBill

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from order_queue.shop.wakeups import loop_time
+from order_queue.wakeups import loop_time
 from shop_rules.billing.bill_steps import Step, StepKind
 
 _SHARE: Final = 0.1

@@ -5,9 +5,10 @@ leader in the queue or among the executors. Refunds need no claims or epochs, be
 if two executors carry out the same refund, each participant still acts once.
 """
 
+from order_queue.replica import poll_deadline, remaining_s
 from order_queue.shop import validation
 from order_queue.shop.change_servicer import OrderChanger
-from order_queue.shop.replica import Replica, poll_deadline, remaining_s
+from order_queue.shop.replica import Replica
 from order_queue.shop.wakeups import REFUNDS
 from shop_rules.changes.money import FinishRefund
 from shop_rules.record.order_record import OrderRecord

@@ -11,10 +11,11 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
+from order_queue.replica import now_ms
 from order_queue.shop import commands
 from order_queue.shop.fulfilment.unarchived import UnarchivedOrders
 from order_queue.shop.records.record_store import CommittedSums, EntrySums, RecordStore
-from order_queue.shop.replica import Replica, now_ms
+from order_queue.shop.replica import Replica
 from shop_rules.accounts.ledger import entries_of, sum_of
 from shop_rules.accounts.sales import sales_from
 from shop_rules.orders.copies import changing_copies, committed_copies

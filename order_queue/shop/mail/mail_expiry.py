@@ -9,7 +9,7 @@ from typing import Final
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.mail.mail_status import Job
 from order_queue.shop.records.record_store import STORE_ERRORS, RecordStore
-from order_queue.shop.wakeups import loop_time
+from order_queue.wakeups import loop_time
 from shop_rules.record.mail import MailState
 from utils.observe.logging import get_logger
 

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from order_queue.shop.wakeups import loop_time
+from order_queue.wakeups import loop_time
 from utils.pb import outbox_pb2 as pb
 
 # An orchestrator that has not reported for this long has stopped.

@@ -4,13 +4,15 @@ import asyncio
 from collections.abc import Iterable
 from typing import Final
 
+from order_queue.replica import poll_deadline, remaining_s
 from order_queue.shop import validation
 from order_queue.shop.change_servicer import OrderChanger
 from order_queue.shop.mail.mail_expiry import MailExpiry
 from order_queue.shop.mail.mail_status import Job, MailStatus
-from order_queue.shop.replica import Replica, poll_deadline, remaining_s
+from order_queue.shop.replica import Replica
 from order_queue.shop.schedule import Schedule
-from order_queue.shop.wakeups import MAIL, loop_time
+from order_queue.shop.wakeups import MAIL
+from order_queue.wakeups import loop_time
 from shop_rules.changes.outbox import FinishMail
 from shop_rules.record.mail import Mail, MailState
 from utils.observe.logging import get_logger

@@ -18,7 +18,8 @@ from typing import Final
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records.archive_store import ArchiveStore, LastBackup
 from order_queue.shop.records.record_store import STORE_ERRORS
-from order_queue.shop.wakeups import UNRECORDED, Wakeups
+from order_queue.shop.wakeups import UNRECORDED
+from order_queue.wakeups import Wakeups
 from shop_rules.record.order_record import OrderRecord
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus

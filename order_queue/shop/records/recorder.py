@@ -21,7 +21,8 @@ from order_queue.shop.log_format import encode
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records.archive_keeper import ArchiveKeeper
 from order_queue.shop.records.record_store import STORE_ERRORS, RecordStore
-from order_queue.shop.wakeups import UNRECORDED, Wakeups, loop_time
+from order_queue.shop.wakeups import UNRECORDED
+from order_queue.wakeups import Wakeups, loop_time
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError

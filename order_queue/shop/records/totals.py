@@ -14,7 +14,8 @@ from typing import Final
 from order_queue.shop.commands import CommandResult, Completed, Registered
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records.record_store import STORE_ERRORS, RecordStore
-from order_queue.shop.wakeups import Wakeups, WakingMachine
+from order_queue.shop.wakeups import WakingMachine
+from order_queue.wakeups import Wakeups
 from shop_rules.record.order_record import OrderRecord
 from utils.raft.consensus import Consensus
 from utils.retries import Backoff, repeat

@@ -5,13 +5,14 @@ Each class completes one gRPC service, whose current methods are in its base cla
 
 from typing import Any
 
+from order_queue.replica import poll_deadline
 from order_queue.shop import commands, validation
 from order_queue.shop.bills.bill_servicer import BillServicer
 from order_queue.shop.bills.refund_servicer import RefundServicer
 from order_queue.shop.change_servicer import OrderChanger
 from order_queue.shop.fulfilment.customer_servicer import CustomerServicer, approved
 from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
-from order_queue.shop.replica import Replica, poll_deadline
+from order_queue.shop.replica import Replica
 from shop_rules.billing import bill_events
 from shop_rules.changes import customer, fulfilment, money, outbox, personal_data
 from shop_rules.changes.change import Change, Role

@@ -12,7 +12,7 @@ from order_queue import node as queue_node
 from order_queue.config import QueueConfig
 from order_queue.servicer import OrderQueueServicer
 from order_queue.shop.commands import encode
-from order_queue.shop.wakeups import WORK
+from order_queue.wakeups import WORK
 from tests.unit.db_node.fake_consensus import FakeConsensus
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import WAIT_MS, Context

@@ -29,6 +29,6 @@ async def test_the_oldest_order_is_reported_after_minutes(tmp_path: Path, monkey
         monkeypatch.setattr(advice, "PENDING_MINUTES_MAX", 60)
         assert await reported() == []
 
-        monkeypatch.setattr("order_queue.shop.memory.MemoryUse.budget_bytes", 1)
+        monkeypatch.setattr("order_queue.memory.MemoryUse.budget_bytes", 1)
         (full,) = await reported()
         assert "refuses new orders (QUEUE_MEMORY_MIB). Its orders: 2 waiting for the executors" in full

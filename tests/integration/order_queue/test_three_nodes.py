@@ -13,7 +13,7 @@ import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from order_queue.node import QueueNode
-from order_queue.shop.wakeups import WORK, completion_of
+from order_queue.wakeups import WORK, completion_of
 from tests.integration.order_queue.queue_cluster import (
     NODE_IDS,
     TIMEOUT_S,

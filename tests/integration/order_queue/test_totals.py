@@ -9,7 +9,7 @@ from order_queue.shop.commands import Command, encode
 from order_queue.shop.records import totals
 from order_queue.shop.records.record_store import RecordStore
 from order_queue.shop.records.totals import CountingMachine, Outcome
-from order_queue.shop.wakeups import Wakeups
+from order_queue.wakeups import Wakeups
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
 from tests.unit.db_node.fake_consensus import FakeConsensus

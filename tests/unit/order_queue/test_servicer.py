@@ -8,7 +8,7 @@ import pytest
 import structlog
 
 from order_queue.shop.commands import Bounds
-from order_queue.shop.wakeups import completion_of
+from order_queue.wakeups import completion_of
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import (
     WAIT_MS,

@@ -2,17 +2,17 @@
 
 from typing import Final
 
-from order_queue.shop.commands import Bounds
-from order_queue.shop.machine import ShopMachine
+from order_queue.node_state import NodeState
+from order_queue.queue_commands import Bounds
 
 _NEARLY_FULL: Final = 0.8
 
 
-def capacity_problem(machine: ShopMachine, bounds: Bounds) -> str:
+def capacity_problem(machine: NodeState, bounds: Bounds) -> str:
     """Returns full sentences about the limit that is closest, or "" if there is ample room."""
     memory = machine.memory
     shares = {
-        "QUEUE_WAITING_MAX": machine.pending_count / bounds.pending_max,
+        "QUEUE_WAITING_MAX": machine.queue.pending_count / bounds.pending_max,
         "QUEUE_UNRECORDED_MAX": machine.unrecorded_count / bounds.unrecorded_max,
         "QUEUE_MEMORY_MIB": memory.peak_bytes / memory.budget_bytes,
     }
@@ -24,12 +24,10 @@ def capacity_problem(machine: ShopMachine, bounds: Bounds) -> str:
     return f"The order queue {state} new orders ({limit}). Its orders: {_contents(machine)}. {remedy}"
 
 
-def _contents(machine: ShopMachine) -> str:
+def _contents(machine: NodeState) -> str:
     counts = {
-        "waiting for the executors": machine.pending_count,
-        "waiting for PostgreSQL": machine.unrecorded_count,
-        "waiting for the mail server": len(machine.work.next_mails),
-        "waiting for a payment or refund": len(machine.work.steps),
-        "in total": machine.pending_count + machine.completed_count,
+        "waiting for the executors": machine.queue.pending_count,
+        **machine.backlogs(),
+        "in total": machine.queue.pending_count + machine.completed_count,
     }
     return ", ".join(f"{count:,} {what}" for what, count in counts.items() if count)

@@ -1,0 +1,115 @@
+"""How the queue's servicers reach the log and this node's copy of the state."""
+
+import time
+from abc import ABC, abstractmethod
+from typing import Any, Generic, TypeVar
+
+from order_queue.claims import Claims
+from order_queue.node_state import NodeState
+from order_queue.queue_commands import Bounds, Full
+from order_queue.wakeups import Wakeups, loop_time
+from shop_rules.record.order_record import OrderRecord
+from utils.domain.order import QueuedOrder
+from utils.pb import order_queue_pb2
+from utils.raft.consensus import Consensus
+from utils.raft.errors import NotLeaderError
+from utils.raft.io.service_errors import raft_errors
+from utils.rpc.dispatch import CallContext
+from utils.rpc.errors import NotFound, ResourceExhausted
+
+_Command_contra = TypeVar("_Command_contra", contravariant=True)
+
+# The timeout for one proposal or one confirmation of leadership.
+RAFT_TIMEOUT_S = 5.0
+# A long poll returns this long before the caller's deadline, to leave time for the response.
+RESPONSE_RESERVE_S = 1.0
+
+
+class QueueReplica(ABC, Generic[_Command_contra]):
+    """One node's access to the orders: it proposes commands, confirms its leadership, and reads records.
+
+    Methods raise NotLeader on a follower, and Unavailable if a command's outcome is unknown. The shop decides how
+    orders are stored, so it implements the abstract methods.
+    """
+
+    def __init__(self, node: Consensus, machine: NodeState, claims: Claims, wakeups: Wakeups, bounds: Bounds) -> None:
+        self.node = node
+        self.machine = machine
+        self.claims = claims
+        self.wakeups = wakeups
+        self.bounds = bounds
+
+    @property
+    def last_applied(self) -> int:
+        return self.node.status.last_applied + self.machine.skipped
+
+    async def propose(self, command: _Command_contra, context: CallContext | None) -> Any:
+        with raft_errors():
+            return await self.node.propose(self.encode(command), timeout_s=_raft_timeout_s(context))
+
+    async def confirm_leadership(self, context: CallContext | None) -> None:
+        with raft_errors():
+            await self.node.read_barrier(timeout_s=_raft_timeout_s(context))
+
+    def leading_term(self) -> int:
+        """Returns the current term. Raises NotLeader if this node is not the leader."""
+        status = self.node.status
+        with raft_errors():
+            if status.leader_id != status.node_id:
+                raise NotLeaderError(status.leader_id, status.leader_address)
+        return status.term
+
+    async def read(self, order_id: str) -> OrderRecord | None:
+        """Returns the record from memory or PostgreSQL, or None for an unknown order. Raises Unavailable."""
+        if self.machine.is_evicted(order_id):
+            return await self.read_archived(order_id)
+        return self.machine.record(order_id)
+
+    @abstractmethod
+    async def read_archived(self, order_id: str) -> OrderRecord:
+        """Reads an evicted order's record from PostgreSQL. Raises Unavailable."""
+
+    @abstractmethod
+    def encode(self, command: _Command_contra) -> bytes:
+        """Returns the command's entry in the log."""
+
+    @abstractmethod
+    def seal_order(self, order: QueuedOrder) -> QueuedOrder:
+        """Encrypts the order's texts for the log."""
+
+    @abstractmethod
+    def open_record(self, record: OrderRecord) -> OrderRecord:
+        """Decrypts the record's texts."""
+
+    @abstractmethod
+    def message_of(self, record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
+        """Returns the record as callers get it, with its texts decrypted."""
+
+
+def known(order_id: str, record: OrderRecord | None) -> OrderRecord:
+    """Returns the record, or raises NotFound if there is none."""
+    if record is None:
+        raise NotFound(f"order {order_id} is not known")
+    return record
+
+
+def queue_full(full: Full) -> ResourceExhausted:
+    return ResourceExhausted(f"the queue is full: {full.bound} {full.what}")
+
+
+def poll_deadline(wait_ms: int, context: CallContext) -> float:
+    """Returns the time, on the event loop's clock, by which a long poll must respond."""
+    return loop_time() + min(wait_ms / 1_000, context.time_remaining() - RESPONSE_RESERVE_S)
+
+
+def now_ms() -> int:
+    """The wall-clock time that the leader puts into commands."""
+    return time.time_ns() // 1_000_000
+
+
+def remaining_s(deadline: float) -> float:
+    return deadline - loop_time()
+
+
+def _raft_timeout_s(context: CallContext | None) -> float:
+    return RAFT_TIMEOUT_S if context is None else min(RAFT_TIMEOUT_S, context.time_remaining())
