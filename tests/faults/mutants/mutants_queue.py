@@ -9,7 +9,7 @@ import pytest
 from order_queue.claims import Claims
 from order_queue.order_heap import OrderHeap
 from order_queue.queue_machine import QueueCore
-from order_queue.servicer import OrderQueueServicer
+from order_queue.servicer import QueueServicer
 from order_queue.shop.commands import MarkRecorded, encode
 from order_queue.shop.records.recorder import BATCH_MAX, OrderRecorder
 from order_queue.shop.replica import Replica
@@ -28,15 +28,15 @@ _SERVICER = "tests/unit/order_queue/test_servicer.py::test_"
 @mutant(killer=f"{_DEQUEUE}an_order_whose_hand_out_was_lost_is_handed_out_again")
 def dequeue_deletes_early(patch: pytest.MonkeyPatch) -> None:
     """Mutant: an order is deleted from the queue as soon as it is dequeued, so it is lost if the executor crashes."""
-    hand_out = OrderQueueServicer._hand_out
+    hand_out = QueueServicer._hand_out
 
-    def greedy(self: OrderQueueServicer, poll: int, orders_max: int) -> list[OrderRecord]:
+    def greedy(self: QueueServicer, poll: int, orders_max: int) -> list[OrderRecord]:
         records = hand_out(self, poll, orders_max)
         for record in records:
             self._queue._heap.remove(record.order_id)
         return records
 
-    patch.setattr(OrderQueueServicer, "_hand_out", greedy)
+    patch.setattr(QueueServicer, "_hand_out", greedy)
 
 
 @mutant(killer=f"{_DEQUEUE}leadership_is_confirmed_before_orders_are_handed_out")

@@ -3,8 +3,8 @@
 from typing import Any
 
 from db_node.database_machine import Decide, OrderedCopies, Prepare, Restock
+from order_queue.replica import now_ms
 from order_queue.shop import commands
-from order_queue.shop.replica import now_ms
 from shop_rules.billing import bill_events as events
 from shop_rules.billing.bill_steps import StepKind, next_step
 from shop_rules.orders.copies import ordered_copies
