@@ -1,7 +1,9 @@
 """How the queue's servicers reach the log and this node's copy of the state."""
 
+import contextlib
 import time
 from abc import ABC, abstractmethod
+from collections.abc import Iterator
 from typing import Any, Generic, TypeVar
 
 from order_queue.claims import Claims
@@ -15,7 +17,7 @@ from utils.raft.consensus import Consensus
 from utils.raft.errors import NotLeaderError
 from utils.raft.io.service_errors import raft_errors
 from utils.rpc.dispatch import CallContext
-from utils.rpc.errors import NotFound, ResourceExhausted
+from utils.rpc.errors import NotFound, ResourceExhausted, ServiceError, Unavailable
 
 _Command_contra = TypeVar("_Command_contra", contravariant=True)
 
@@ -84,6 +86,18 @@ class QueueReplica(ABC, Generic[_Command_contra]):
     @abstractmethod
     def message_of(self, record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
         """Returns the record as callers get it, with its texts decrypted."""
+
+
+@contextlib.contextmanager
+def partly_done() -> Iterator[None]:
+    """Wraps the steps that follow a call's first write, where no error may claim that the call had no effect."""
+    try:
+        with raft_errors():
+            yield
+    except ServiceError as error:
+        if error.outcome_unknown:
+            raise
+        raise Unavailable(f"the call was interrupted, and may have taken effect: {error.message}") from error
 
 
 def known(order_id: str, record: OrderRecord | None) -> OrderRecord:

@@ -219,11 +219,25 @@ class QueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
     async def _register(
         self, order_id: str, command: commands.Enqueue | commands.RecordRejection, context: CallContext
     ) -> OrderRecord:
-        # If the queue is full, refuse a new order before it reaches the log. Only the leader makes this check, because
+        """Raises ResourceExhausted only if the order has no record."""
+        try:
+            return await self._propose_order(order_id, command, context)
+        except ResourceExhausted:
+            # This may be a retry, and a deposed leader lacks the orders of its successor.
+            await self._replica.confirm_leadership(context)
+            record = await self._replica.read(order_id)
+            if record is None:
+                raise
+            return record
+
+    async def _propose_order(
+        self, order_id: str, command: commands.Enqueue | commands.RecordRejection, context: CallContext
+    ) -> OrderRecord:
+        # If the queue is full, refuse the order before it reaches the log. Only the leader makes this check, because
         # a follower's count of orders may be stale.
         if self._node.status.ready:
             full = self._machine.full(self._bounds) or self._machine.out_of_memory() or self._starvation()
-            if full is not None and self._machine.record(order_id) is None and not self._machine.is_evicted(order_id):
+            if full is not None:
                 raise queue_full(full)
         poll = self._claims.latest_poll
         result: commands.Registration = await self._replica.propose(command, context)

@@ -6,7 +6,7 @@ log, because providers repeat their events, and anybody can use the customers' f
 
 from typing import Final
 
-from order_queue.replica import known, now_ms, poll_deadline, queue_full, remaining_s
+from order_queue.replica import known, now_ms, partly_done, poll_deadline, queue_full, remaining_s
 from order_queue.shop import commands, log_format, validation
 from order_queue.shop.replica import RecordLost, Replica
 from order_queue.wakeups import completion_of
@@ -80,7 +80,10 @@ class OrderChanger:
                     raise queue_full(full)
                 case commands.ChangeRefused(refused, cause):
                     raise _refusal(known(order_id, refused), cause)
-                case commands.Changed() as result if not log_format.is_incomplete(logged, result.record):
+                case commands.Changed(after) if log_format.is_incomplete(logged, after):
+                    with partly_done():
+                        return await self.change(order_id, change, operator, context, known_format=known_format)
+                case commands.Changed() as result:
                     if result.is_new:
                         log.info("order changed", order_id=order_id, change=change.name, operator=operator)
                     return result
@@ -91,12 +94,13 @@ class OrderChanger:
         return EraseAll() if self._machine.active_level >= EraseAll.since else Erase()
 
     async def until_settled(self, record: OrderRecord, deadline: float) -> OrderRecord:
-        """Waits until the executors have closed the order's bill, refunded it and restocked it. Raises NotLeader."""
+        """Waits until the executors have closed the order's bill, refunded it and restocked it. Raises Unavailable."""
         while _awaits_executors(record):
             record = await self._replica.read(record.order_id) or record
             if not _awaits_executors(record) or remaining_s(deadline) <= 0:
                 break
-            self._replica.leading_term()
+            with partly_done():
+                self._replica.leading_term()
             await self._replica.wakeups.wait(completion_of(record.order_id), remaining_s(deadline))
         return record
 

@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from order_queue.replica import RAFT_TIMEOUT_S
+from order_queue.replica import RAFT_TIMEOUT_S, partly_done
 from order_queue.shop import commands, log_format
 from order_queue.shop.completed.open_work import OpenWork
 from order_queue.shop.records.record_store import STORE_ERRORS
@@ -90,8 +90,11 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
         try:
             with raft_errors():
                 async with self._check.lock:
-                    missing = await self._accept(set(request.stores))
-                    await self._check.examine()
+                    verdict, heard = await self._check.examine(with_all_orders=True)
+                    self._require_acceptable(request.stores, verdict, heard)
+                    with partly_done():
+                        missing = await self._accept(set(request.stores), verdict, heard)
+                        await self._check.examine()
         except STORE_ERRORS as error:
             raise Unavailable(f"PostgreSQL is unavailable: {error}") from None
         log.warning("the owner has accepted a loss", stores=list(request.stores), missing=missing)
@@ -109,11 +112,9 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
         except STORE_ERRORS as error:
             raise Unavailable(f"PostgreSQL is unavailable: {error}") from None
 
-    async def _accept(self, stores: Collection[str]) -> list[str]:
+    async def _accept(self, stores: Collection[str], verdict: pb.Verdict, heard: Heard) -> list[str]:
         """The identity is stored last, so the shop stays stopped if a step fails."""
         check = self._check
-        verdict, heard = await check.examine(with_all_orders=True)
-        self._require_acceptable(stores, verdict, heard)
         if DB_NODE in stores and not rules.postgres_knows_shop(heard):
             # No store is left that would know of a recovery of the queue, so numbers are skipped in any case.
             stores = {*stores, ORDER_QUEUE}

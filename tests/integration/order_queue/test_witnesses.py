@@ -29,6 +29,7 @@ from tests.unit.order_queue import words
 from utils.domain.order import PaymentMethod
 from utils.identity.spiffe import Identity
 from utils.pb import witness_pb2 as pb
+from utils.raft.errors import NotLeaderError
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, ServiceError, Unavailable, Unimplemented
 from utils.storage.postgres_stand_in import StandIn
 from utils.two_phase_commit.actions import OrderDecision
@@ -416,3 +417,13 @@ async def test_without_the_queue_only_a_store_with_data_continues() -> None:
     await gate_of_store(queue, DATABASE, lambda: False).enter(1)
     with pytest.raises(HaltedError, match="cannot start without the order queue"):
         await gate_of_store(queue, DATABASE, lambda: True).enter(1)
+
+
+async def test_a_leader_that_is_deposed_during_a_recovery_does_not_deny_it(stores: Stores) -> None:
+    await stores.sell(1)
+    stores.lose(QUEUE)
+    deposed = mock.patch.object(stores.servicer, "_adopt", side_effect=NotLeaderError(None, None))
+    with deposed, pytest.raises(Unavailable) as raised:
+        await stores.accept(QUEUE)
+    assert stores.queue.machine.skipped
+    assert raised.value.outcome_unknown

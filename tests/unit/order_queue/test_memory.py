@@ -7,9 +7,10 @@ import pytest
 
 from benchmarks.memory.orders import Orders
 from deploy.compose_file import read_compose
+from order_queue import memory
 from order_queue.capacity import capacity_problem
 from order_queue.config import QueueConfig
-from order_queue.shop import log_format, memory, snapshot_format
+from order_queue.shop import log_format, snapshot_format
 from order_queue.shop.commands import Bounds, ClosePeriod
 from order_queue.shop.completed import record_pages
 from order_queue.shop.machine import ShopMachine

@@ -28,7 +28,16 @@ from tests.unit.order_queue.harness import WAIT_MS, Context, Harness, started
 from tests.unit.order_queue.words import request_refund
 from utils.pb import refund_pb2 as pb
 from utils.raft.errors import OutcomeUnknownError
-from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, NotLeader, ResourceExhausted, Unavailable
+from utils.rpc.errors import (
+    FailedPrecondition,
+    InvalidArgument,
+    NotFound,
+    NotLeader,
+    ResourceExhausted,
+    Unavailable,
+    from_status,
+    to_status,
+)
 
 pytestmark = pytest.mark.usefixtures("first_format")
 
@@ -168,6 +177,15 @@ async def test_an_operator_waits_until_the_executors_have_refunded_the_order() -
     assert await waiting_for_more == [2]
     order = await queue.get(1)
     assert (order.refund.operator, order.refund.reason, order.refund.restock) == ("ada", "The parcel was lost.", True)
+
+
+async def test_a_leader_that_is_deposed_after_the_commit_does_not_deny_the_refund() -> None:
+    queue = queue_with_approved(1)
+    asking = await started(queue.request(1, wait_ms=WAIT_MS))
+    queue.lose_leadership()
+    with pytest.raises(Unavailable) as raised:
+        await asking
+    assert from_status(to_status(raised.value)).outcome_unknown
 
 
 async def test_a_repeated_request_is_answered_with_the_first() -> None:

@@ -21,7 +21,7 @@ from tests.unit.order_queue.harness import (
     started,
 )
 from utils.pb import order_queue_pb2 as pb
-from utils.raft.errors import OutcomeUnknownError
+from utils.raft.errors import OutcomeUnknownError, ProposalRefusedError
 from utils.rpc.convert import queued_order_to_proto
 from utils.rpc.errors import NotFound, NotLeader, ResourceExhausted, Unavailable
 
@@ -57,6 +57,24 @@ async def test_a_full_queue_refuses_new_orders_before_they_reach_the_log_and_kno
         await queue.enqueue(2)
     assert queue.consensus.status.last_applied == 1
     assert await queue.enqueue(1) == first
+
+
+async def test_a_known_order_is_returned_even_if_raft_refuses_proposals() -> None:
+    queue = Harness()
+    first = await queue.enqueue(1)
+    queue.consensus.failures = [ProposalRefusedError("too many proposals are in flight")]
+    assert await queue.enqueue(1) == first
+
+
+async def test_a_deposed_leader_does_not_refuse_an_order_that_its_successor_may_have() -> None:
+    queue = Harness(Bounds(pending_max=1, unrecorded_max=10))
+    await queue.enqueue(1)
+    queue.consensus.majority.clear()
+    retry = await started(queue.enqueue(2))
+    queue.lose_leadership()
+    queue.consensus.majority.set()
+    with pytest.raises(NotLeader):
+        await retry
 
 
 async def test_a_queue_that_fills_up_while_the_proposal_is_in_flight_refuses_too() -> None:
