@@ -1,9 +1,12 @@
 """ChangeService: the one path on which a completed order changes.
 
 The leader first tries the change on its own copy of the order. One that is refused or has no effect never enters the
-log, because providers repeat their events, and anybody can use the customers' forms.
+log, because providers repeat their events, and anybody can use the customers' forms. Neither does one that meets a bug
+in a rule, because it would crash every node, and again at each restart.
 """
 
+import contextlib
+from collections.abc import Iterator
 from typing import Final
 
 from order_queue.replica import known, now_ms, partly_done, poll_deadline, queue_full, remaining_s
@@ -15,14 +18,19 @@ from shop_rules.changes.change import Cause, Change, ChangeRefusedError, Role, c
 from shop_rules.changes.personal_data import Erase, EraseAll
 from shop_rules.record.order_record import OrderRecord
 from utils.identity.permissions import BACK_OFFICE, OPERATOR, ORCHESTRATOR
+from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import change_pb2 as pb, change_pb2_grpc
 from utils.rpc.dispatch import CallContext
-from utils.rpc.errors import FailedPrecondition, PermissionDenied
+from utils.rpc.errors import FailedPrecondition, Internal, PermissionDenied
 
 log = get_logger()
 
 _CALLERS: Final = {Role.OWNER: (OPERATOR, BACK_OFFICE), Role.CUSTOMER: (ORCHESTRATOR,)}
+
+
+class RuleFailed(Internal):
+    """A rule has a bug, so the change was not proposed. Unlike a refused change, it can succeed after a fix."""
 
 
 class OrderChanger:
@@ -45,7 +53,7 @@ class OrderChanger:
         """Makes the change. `context` is None for background work.
 
         `known_format` is the version that the caller knows. Raises NotFound, FailedPrecondition if the change is
-        refused, and ResourceExhausted if the queue is full.
+        refused, ResourceExhausted if the queue is full, and RuleFailed.
         """
         await self._replica.confirm_leadership(context)
         if self._replica.encrypts_texts:
@@ -61,20 +69,20 @@ class OrderChanger:
                 change = Erase()
             at_ms = now_ms()
             version = max(self._machine.format, known_format)
-            try:
+            with _rule_errors(record, change):
                 change.check(record)
                 if not self._has_effect(record, change, Cause(record.changed_index + 1, at_ms, operator, version)):
                     return commands.Changed(record, is_new=False)
-            except ChangeRefusedError as error:
-                raise _refusal(record, str(error)) from None
             bounds = None if change.is_always_accepted else self._replica.bounds
             out_of_memory = self._machine.out_of_memory()
             if out_of_memory and not change.is_always_accepted:
                 raise queue_full(out_of_memory)
-            archived = change.logged(record) if is_archived else None
             starts_timelines = self._machine.format < log_format.TIMELINES <= version
-            command = commands.ChangeOrder(order_id, change, at_ms, operator, bounds, archived, starts_timelines)
-            logged = log_format.as_logged(command, record, version)
+            with _rule_errors(record, change):
+                archived = change.logged(record) if is_archived else None
+                command = commands.ChangeOrder(order_id, change, at_ms, operator, bounds, archived, starts_timelines)
+                logged = log_format.as_logged(command, record, version)
+                self._machine.dry_run(archived or record, log_format.encode(logged))
             match await self._replica.propose(logged, context):
                 case commands.Full() as full:
                     raise queue_full(full)
@@ -156,6 +164,18 @@ def _awaits_executors(record: OrderRecord) -> bool:
         return record.refund is not None and not record.refund.done_index
     step = next_step(record.bill)
     return step is not None and step.kind in (StepKind.CLOSE, StepKind.REFUND, StepKind.RESTOCK)
+
+
+@contextlib.contextmanager
+def _rule_errors(record: OrderRecord, change: Change) -> Iterator[None]:
+    try:
+        yield
+    except ChangeRefusedError as error:
+        raise _refusal(record, str(error)) from None
+    except Exception as error:
+        count("order_queue.alarms")
+        log.exception("alarm: a rule failed, so the change was refused", order_id=record.order_id, change=change.name)
+        raise RuleFailed(f"order {record.number} was not changed, because of a bug: see the queue's log") from error
 
 
 def _refusal(record: OrderRecord, cause: str) -> FailedPrecondition:

@@ -88,6 +88,17 @@ class ShopMachine(RetainedOrders):
                 self._recover(index, decoded)
         return None
 
+    def dry_run(self, record: OrderRecord, command: bytes) -> None:
+        """Applies a change to a copy of the state that has only this order, and raises whatever `apply` raises."""
+        copy = ShopMachine()
+        copy.format = self.format
+        copy.test_below = self.test_below
+        copy.ledger = self.ledger.copy()
+        copy._keep(record)
+        copy.apply(record.changed_index + 1, command)
+        # A field of the wrong type is stored without an error, and fails only when it is decoded.
+        copy.record(record.order_id)
+
     def snapshot(self) -> bytes:
         """Serializes the state deterministically: equal states give equal bytes. Nodes use `capture` instead."""
         return self._captured().encode_flat()
@@ -236,7 +247,7 @@ class ShopMachine(RetainedOrders):
             unrecorded=[],
             test_below=self.test_below,
             events_read_to_ms=self.events_read_to_ms,
-            ledger=replace(self.ledger, issued=self.ledger.issued.copy()),
+            ledger=self.ledger.copy(),
             format=self.format,
             skipped=self.skipped,
         )

@@ -7,7 +7,7 @@ from typing import Final
 from order_queue.replica import poll_deadline
 from order_queue.shop import commands, validation
 from order_queue.shop.bills.read_pace import ReadPace
-from order_queue.shop.change_servicer import OrderChanger
+from order_queue.shop.change_servicer import OrderChanger, RuleFailed
 from order_queue.shop.replica import RecordLost, Replica
 from order_queue.shop.schedule import Schedule
 from order_queue.shop.wakeups import BILLS
@@ -84,7 +84,12 @@ class BillServicer(billing_pb2_grpc.BillServiceServicer):
         if isinstance(event, bill_events.NotOpened) and event.reason:
             event = bill_events.NotOpened(event.reason, self._is_repeat(order_id, event.reason))
         if event is not None:
-            await self._apply_report(order_id, event, context)
+            try:
+                await self._apply_report(order_id, event, context)
+            except RuleFailed:
+                # A step is handed out again. An executor that repeated its reports would soon have no slot for others.
+                if not request.HasField("step"):
+                    raise
         if request.HasField("step"):
             tried = struct_from_proto(request.step, Step)
             needed = self._machine.work.steps.get(order_id)

@@ -22,6 +22,9 @@ class LedgerState(msgspec.Struct):
     # The last number with each prefix.
     issued: dict[str, int] = {}
 
+    def copy(self) -> "LedgerState":
+        return replace(self, issued=self.issued.copy())
+
     def with_entries(self, before: OrderRecord, after: OrderRecord, posting: Posting, operator: str) -> OrderRecord:
         """Returns `after` with the entries about its change. The caller must store the result."""
         if not self.is_open:

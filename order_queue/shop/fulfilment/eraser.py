@@ -6,7 +6,7 @@ An order's age is measured by PostgreSQL's clock, from the time when the complet
 import contextlib
 from typing import Final
 
-from order_queue.shop.change_servicer import OrderChanger
+from order_queue.shop.change_servicer import OrderChanger, RuleFailed
 from order_queue.shop.records.record_store import STORE_ERRORS
 from order_queue.shop.replica import RecordLost, Replica
 from utils.retries import repeat
@@ -36,7 +36,7 @@ class Eraser:
         archive = self._replica.configured_archive
         assert archive is not None
         for order_id in await archive.erasable(after_days * _DAY_S, _ORDERS_MAX, self._machine.test_below):
-            # The keeper reports a lost record. It must not hold up the erasure of other orders.
+            # A lost record and a failed rule have their own alarms, and must not hold up the erasure of other orders.
             # An order that has changed since it was written to PostgreSQL may need its data again.
-            with contextlib.suppress(RecordLost, FailedPrecondition):
+            with contextlib.suppress(RecordLost, RuleFailed, FailedPrecondition):
                 await self._changer.change(order_id, self._changer.erasure())

@@ -6,7 +6,7 @@ from typing import Final
 
 from order_queue.replica import poll_deadline, remaining_s
 from order_queue.shop import validation
-from order_queue.shop.change_servicer import OrderChanger
+from order_queue.shop.change_servicer import OrderChanger, RuleFailed
 from order_queue.shop.mail.mail_expiry import MailExpiry
 from order_queue.shop.mail.mail_status import Job, MailStatus
 from order_queue.shop.replica import Replica
@@ -113,7 +113,11 @@ class OutboxServicer(outbox_pb2_grpc.OutboxServiceServicer):
                 return
             expire_at = loop_time() + _EXPIRY_INTERVAL_S
             for job in await self._expiry.expired():
-                await self._finish(job, MailState.UNDELIVERABLE, None)
+                try:
+                    await self._finish(job, MailState.UNDELIVERABLE, None)
+                except RuleFailed:
+                    # Each poll expires email first, so one order would block the whole outbox.
+                    continue
                 log.warning("email is undeliverable", order_id=job[0], mail=job[1], why="it has waited for seven days")
             self._expire_at = expire_at
 

@@ -1,0 +1,76 @@
+"""A bug in a rule refuses one change. In the log, that change would crash every node at every start."""
+
+import asyncio
+
+import pytest
+from msgspec.structs import replace
+
+from order_queue.shop import commands
+from order_queue.shop.completed import ledger_state, mail_rules, open_work
+from order_queue.shop.mail.mail_expiry import WAIT_S_MAX
+from shop_rules.billing import bill_events as events
+from shop_rules.record.order_record import OrderRecord
+from tests.unit.order_queue import words
+from tests.unit.order_queue.billing import FIRST, LONG, OPENED, PAID, Queue
+from utils.pb.billing_pb2 import WithdrawOrderRequest
+from utils.rpc.errors import Internal
+
+REFUND = events.Refund(events.WHOLE, "ada", "Lost.", restock=True)
+
+
+def two_orders() -> Queue:
+    queue = Queue(*(replace(words.billed(number), notify=True) for number in (1, 2)))
+    queue.commit(commands.ClosePeriod(1))
+    return queue
+
+
+def break_for_first_order(patch: pytest.MonkeyPatch, module: object = mail_rules, name: str = "_caused") -> None:
+    rule = getattr(module, name)
+
+    def broken(record: OrderRecord, *rest: object) -> object:
+        if record.order_id == FIRST:
+            raise KeyError("a bug")
+        return rule(record, *rest)
+
+    patch.setattr(module, name, broken)
+
+
+@pytest.mark.parametrize("is_evicted", [False, True])
+@pytest.mark.parametrize(
+    ("module", "rule"), [(mail_rules, "_caused"), (ledger_state, "posted"), (open_work, "_next_mails")]
+)
+async def test_a_bug_in_a_derived_rule_refuses_only_that_change(module: object, rule: str, is_evicted: bool) -> None:
+    queue = two_orders()
+    queue.happen(OPENED, PAID)
+    if is_evicted:
+        queue.archive.records[FIRST] = queue.record
+        queue.commit(commands.Adopt(records=(), evicted_ids=(FIRST,)))
+    before = queue.machine.snapshot()
+    with pytest.MonkeyPatch.context() as patch:
+        break_for_first_order(patch, module, rule)
+        with pytest.raises(Internal, match="was not changed"):
+            await queue.change(REFUND)
+        assert not queue.consensus.commands
+        assert queue.machine.snapshot() == before
+        other = await queue.bills.WithdrawOrder(WithdrawOrderRequest(order_id=words.order_id(2)), LONG)
+        assert other.record.bill.closing
+    assert (await queue.change(REFUND)).bill.refunds
+
+
+async def test_a_step_whose_report_meets_a_bug_is_handed_out_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    queue = Queue(replace(words.billed(1), notify=True))
+    break_for_first_order(monkeypatch)
+    await queue.report("open", OPENED)
+    assert await queue.next_step() == (0.5, "open")
+    # Nobody would repeat an event of the provider, so its report must not pass for a success.
+    with pytest.raises(Internal):
+        await queue.report("", OPENED)
+
+
+async def test_email_that_cannot_expire_does_not_block_the_outbox(monkeypatch: pytest.MonkeyPatch) -> None:
+    queue = Queue(*(replace(words.order(number), notify=True) for number in (1, 2)))
+    await queue.waiting_mail()
+    break_for_first_order(monkeypatch)
+    await asyncio.sleep(WAIT_S_MAX + 1)
+    await queue.waiting_mail()
+    assert list(queue.machine.work.next_mails) == [FIRST]
