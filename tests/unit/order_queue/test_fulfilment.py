@@ -16,7 +16,9 @@ from order_queue.shop.replica import Replica
 from shop_rules.record.order_record import OrderRecord
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, FakeArchive, Harness
-from utils.pb import fulfilment_pb2 as pb, order_queue_pb2
+from utils.identity.permissions import BACK_OFFICE, OPERATOR, ORCHESTRATOR, ORDER_QUEUE, SERVICES, may_call
+from utils.identity.spiffe import Identity
+from utils.pb import customer_pb2, fulfilment_pb2 as pb, order_queue_pb2
 from utils.raft.errors import OutcomeUnknownError
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, NotLeader, ResourceExhausted, Unavailable
 
@@ -241,8 +243,30 @@ async def test_the_eraser_erases_old_shipped_orders() -> None:
     assert queue.kept(1).erased_index
 
 
-async def test_only_operators_get_the_sealed_address() -> None:
+async def test_only_the_owner_and_the_storefront_get_the_sealed_address() -> None:
     queue = Fulfilment(1)
-    assert not (await queue.get(1)).delivery
-    request = order_queue_pb2.GetOrderRequest(order_id=words.order_id(1), with_delivery=True)
-    assert (await queue.servicer.GetOrder(request, Context())).record.delivery == SEALED
+    order = await queue.get(1)
+    assert not order.delivery
+    queue.commit(enqueue(2))
+    reads = {
+        "OrderQueueService/GetOrder": order_queue_pb2.GetOrderRequest(order_id=order.order_id, with_delivery=True),
+        "OrderQueueService/ListPendingOrders": order_queue_pb2.ListPendingOrdersRequest(max_orders=9, max_completed=9),
+        "OrderQueueService/Dequeue": order_queue_pb2.DequeueRequest(executor_id="first", epoch=1, max_orders=9),
+        "FulfilmentService/ListOrders": pb.ListOrdersRequest(),
+        "ArchiveService/ListOutcomes": pb.ListOrdersRequest(),
+        "CustomerService/FindOrder": customer_pb2.FindOrderRequest(position=order.position),
+    }
+    callee = Identity(ORDER_QUEUE, "order_queue_1")
+    readers = {}
+    for path, request in reads.items():
+        method = path.partition("/")[2]
+        response = await queue.call(method, request)
+        if SEALED in response.SerializeToString():
+            readers[method] = {
+                name for name in SERVICES if may_call(Identity(name, name), callee, f"/bookstore.v1.{path}")
+            }
+    assert readers == {
+        "GetOrder": {OPERATOR, BACK_OFFICE, ORCHESTRATOR},
+        "ListOrders": {OPERATOR, BACK_OFFICE},
+        "FindOrder": {ORCHESTRATOR},
+    }
