@@ -11,7 +11,7 @@ _HeapEntry = tuple[int, int, str]
 # The heap is rebuilt when the number of removed entries exceeds the number of live entries plus this margin.
 _REMOVED_SURPLUS_MAX = 64
 # A bin of the histogram covers this many log positions.
-_BIN_WIDTH = 64
+_BIN_WIDTH = 32
 
 
 class OrderHeap:
