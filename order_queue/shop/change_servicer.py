@@ -60,13 +60,7 @@ class OrderChanger:
             change = self._replica.texts.seal_change(change, order_id)
         while True:
             record, is_archived = await self._current(order_id)
-            has_code = record.order is not None and record.order.discount_code != ""
-            if type(change) is Erase and has_code:
-                # Clients of release 1.0 know no EraseAll.
-                change = self.erasure()
-            elif type(change) is EraseAll and not has_code:
-                # The caller may have seen a code that is stored only with the address. Erase needs no newer format.
-                change = Erase()
+            change = self._fitted(change, record)
             at_ms = now_ms()
             version = max(self._machine.format, known_format)
             with _rule_errors(record, change):
@@ -111,6 +105,17 @@ class OrderChanger:
                 self._replica.leading_term()
             await self._replica.wakeups.wait(completion_of(record.order_id), remaining_s(deadline))
         return record
+
+    def _fitted(self, change: Change, record: OrderRecord) -> Change:
+        """Returns the kind of erasure that the order needs, and any other change as it is."""
+        has_code = record.order is not None and record.order.discount_code != ""
+        if type(change) is Erase and has_code:
+            # Clients of release 1.0 know no EraseAll.
+            return self.erasure()
+        if type(change) is EraseAll and not has_code:
+            # The caller may have seen a code that is stored only with the address. Erase needs no newer format.
+            return Erase()
+        return change
 
     def _has_effect(self, record: OrderRecord, change: Change, cause: Cause) -> bool:
         """Compares plain texts, because a repeated one may be stored in another form. Raises ChangeRefusedError."""

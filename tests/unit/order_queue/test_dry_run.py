@@ -60,6 +60,7 @@ async def test_a_bug_in_a_derived_rule_refuses_only_that_change(module: object, 
 async def test_a_step_whose_report_meets_a_bug_is_handed_out_again(monkeypatch: pytest.MonkeyPatch) -> None:
     queue = Queue(replace(words.billed(1), notify=True))
     break_for_first_order(monkeypatch)
+    await queue.next_step()
     await queue.report("open", OPENED)
     assert await queue.next_step() == (0.5, "open")
     # Nobody would repeat an event of the provider, so its report must not pass for a success.
