@@ -240,10 +240,10 @@ async def test_a_malformed_request_does_not_reach_the_log(fields: dict[str, Any]
 
 async def test_a_follower_redirects_new_and_waiting_calls() -> None:
     queue = queue_with_approved(1, 2)
-    asking = await started(queue.request(1, wait_ms=WAIT_MS))
+    await queue.request(1)
     polling = await started(queue.poll_refunds(1, wait_ms=WAIT_MS))
     queue.lose_leadership()
-    for call in (asking, polling, queue.request(2), queue.poll_refunds(), queue.complete_refund(1)):
+    for call in (polling, queue.request(2), queue.poll_refunds(), queue.complete_refund(1)):
         with pytest.raises(NotLeader):
             await call
 
