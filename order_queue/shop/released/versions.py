@@ -41,6 +41,8 @@ _FIELDS_SINCE: Final = {
     "adjustments": 11,
 }
 _ORDER_DEFAULTS: Final = {field.name: field.default for field in msgspec.structs.fields(QueuedOrder)}
+# `from_lab` and every later field are left out unless they are set, so a new field changes no old command.
+_OPTIONAL_FIELDS: Final = QueuedOrder.__struct_fields__[QueuedOrder.__struct_fields__.index("from_lab") :]
 
 
 def oldest_form(command: object) -> tuple[object, int]:
@@ -55,8 +57,9 @@ def oldest_form(command: object) -> tuple[object, int]:
             del fields["order"][name]
     if version < _BILLS:
         del fields["unpaid_limits"]
-    if command.order.from_lab is None:
-        del fields["order"]["from_lab"]
+    for name in _OPTIONAL_FIELDS:
+        if getattr(command.order, name) == _ORDER_DEFAULTS[name]:
+            del fields["order"][name]
     return fields, version
 
 

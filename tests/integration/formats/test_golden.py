@@ -99,6 +99,9 @@ def test_snapshots_of_every_version_match_a_replay_of_their_commands(path: Path)
         encoded = [kept.encode(command) for command in commands.values()][: int(counted.split()[1])]
         machine = MACHINES[name][1]()
         machine.restore(state)
+        if path.stem.endswith("-paged"):
+            # A page keeps its release's bytes, which lack later fields. Restoring a flat snapshot encodes them anew.
+            machine.restore(machine.snapshot())
         expected = applied(name, encoded).snapshot()
         assert machine.snapshot() == (without_histories(expected) if path.stem == BEFORE_HISTORIES else expected)
 
