@@ -1,6 +1,7 @@
 """Order records in a real PostgreSQL."""
 
 import asyncio
+import contextlib
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from typing import Any
@@ -343,3 +344,23 @@ async def test_a_timeout_at_the_start_of_a_batch_is_an_ordinary_failure(
                 await store.write(records)
     await store.write(records)
     assert await store.read(records[1].order_id) == records[1]
+
+
+@pytest.mark.parametrize("error", [None, psycopg.OperationalError("gone")], ids=["lost", "replaced"])
+async def test_a_cancellation_that_the_driver_hides_still_ends_the_task(
+    postgres: PostgresServer, error: Exception | None
+) -> None:
+    store = RecordStore(postgres.dsn)
+
+    async def query() -> None:
+        async with store._cursor():
+            task.cancel()
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.Event().wait()
+            if error is not None:
+                raise error
+
+    task = asyncio.create_task(query())
+    await asyncio.wait([task])
+    await store.close()
+    assert task.cancelled()
