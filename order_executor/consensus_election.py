@@ -1,5 +1,6 @@
 """Leader election by the executors' own consensus cluster. The term is the epoch, and the log holds the decisions."""
 
+import contextlib
 from collections.abc import Coroutine, Sequence
 from typing import Any
 
@@ -8,7 +9,8 @@ from order_executor.recorder import record_decided
 from order_executor.retry_policy import OPERATION_TIMEOUT_S
 from utils.raft.consensus import TermConsensus
 from utils.raft.io.service_errors import raft_errors
-from utils.rpc.errors import InvalidArgument, ResourceExhausted
+from utils.retries import retry
+from utils.rpc.errors import InvalidArgument, ResourceExhausted, ServiceError
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command, DecisionLog, encode
 
@@ -44,3 +46,14 @@ class ConsensusElection:
     async def hand_over(self) -> None:
         with raft_errors():
             await self._node.transfer_leadership(timeout_s=OPERATION_TIMEOUT_S)
+
+    async def step_down(self) -> None:
+        """Retries the handover, because the other nodes may be recovering from the same fault."""
+        epoch = self.status.epoch
+
+        async def hand_over_unless_deposed() -> None:
+            if self.status.leads(epoch):
+                await self.hand_over()
+
+        with contextlib.suppress(ServiceError):
+            await retry(hand_over_unless_deposed, on=ServiceError, within_s=OPERATION_TIMEOUT_S)

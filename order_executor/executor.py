@@ -1,11 +1,11 @@
 """Runs a LeaderEpoch whenever this node is the leader of the executors."""
 
-import asyncio
 from collections.abc import Callable
 
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.ports import Election
 from utils.observe.logging import get_logger
+from utils.tasks import background
 from utils.two_phase_commit.decision_log import resolve
 from utils.two_phase_commit.messages import Attempt, Resolution
 
@@ -31,16 +31,13 @@ class Executor:
         """Runs until it is cancelled. The caller must exit the process on any exception."""
         while True:
             status = self._election.status
-            if status.ready and not self._is_retiring:
-                if status.epoch <= self._epoch_ended:
-                    # If the disk was briefly full, this node can become ready again in an epoch that it has already
-                    # stopped leading. It no longer knows which attempt numbers it used, and reusing one would break
-                    # fencing. The node therefore crashes, so that it can only lead again in a higher epoch.
-                    raise RuntimeError(f"epoch {status.epoch} had already ended on this node, and cannot be led again")
+            if not status.ready or self._is_retiring:
+                await self._election.changed()
+            elif status.epoch > self._epoch_ended:
                 await self._lead(status.epoch)
                 self._epoch_ended = status.epoch
             else:
-                await self._election.changed()
+                await self._refuse(status.epoch)
 
     async def retire(self) -> None:
         """Prepares for shutdown: briefly drains the orders in flight, then transfers the leadership."""
@@ -60,19 +57,25 @@ class Executor:
 
     async def _lead(self, epoch: int) -> None:
         self.leading = self._new_epoch(epoch)
-        work = asyncio.create_task(self.leading.run())
-        deposed = asyncio.create_task(self._until_deposed(self.leading))
         try:
-            await asyncio.wait((work, deposed), return_when=asyncio.FIRST_COMPLETED)
+            # All tasks of this epoch have stopped before the next epoch starts on this node.
+            async with background(self.leading.run()):
+                await self._until_deposed(self.leading)
         finally:
-            deposed.cancel()
-            work.cancel()
-            # All tasks of this epoch must have stopped before the next epoch starts on this node.
-            await asyncio.wait((work, deposed))
             self.leading = None
-        if not work.cancelled():
-            work.result()
         log.info("no longer leading", epoch=epoch, leader=self._election.status.leader_id)
+
+    async def _refuse(self, epoch: int) -> None:
+        """Gives up an epoch that this node has already stopped leading, for example while its disk hung.
+
+        The node no longer knows which attempt numbers it used, and reusing one would break fencing.
+        """
+        if epoch == self._epoch_ended:
+            log.info("stepping down after an interruption", epoch=epoch)
+            await self._election.step_down()
+        if self._election.status.leads(epoch):
+            # Only a restart helps if no other node can take over, or if the election's store has lost its epochs.
+            raise RuntimeError(f"epoch {epoch} had already ended on this node, and cannot be led again")
 
     async def _until_deposed(self, leading: LeaderEpoch) -> None:
         """Waits until this node stops being the leader of its epoch.

@@ -78,6 +78,9 @@ class LeaderStatus:
     leader_address: str | None
     ready: bool
 
+    def leads(self, epoch: int) -> bool:
+        return self.ready and self.epoch == epoch
+
     def not_leader(self) -> NotLeader:
         """Returns the error that redirects a caller to the leader."""
         return NotLeader(
@@ -112,3 +115,6 @@ class Election(Protocol):
 
     async def hand_over(self) -> None:
         """Transfers the leadership. This node is not ready meanwhile. Raises ServiceError if no node takes over."""
+
+    async def step_down(self) -> None:
+        """Ends this node's epoch if that is possible. The node may be elected again."""

@@ -111,6 +111,9 @@ class BullyElection:
         except TimeoutError:
             raise Unavailable("no node has taken over in time") from None
 
+    async def step_down(self) -> None:
+        self._after_step(self._core.fenced())
+
     def _tick(self) -> None:
         for _ in range(self._ticker.passed()):
             self._after_step(self._core.tick())

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
+from unittest.mock import AsyncMock
 
 import pytest
 import structlog
@@ -11,6 +12,7 @@ from tests.support.waiting import eventually_async
 from tests.unit.order_executor.setup import Setup
 from tests.unit.order_executor.world import Message, World, order_id, queued_order
 from utils.domain.order import Reason
+from utils.raft.errors import TransferFailedError
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import PublishFinished, RecordDecision, encode
 from utils.two_phase_commit.messages import Attempt, Decision, Transaction
@@ -112,12 +114,13 @@ async def test_a_deposed_leader_stops_sending_and_the_next_term_fences_it() -> N
     world.assert_consistent()
 
 
-async def test_an_epoch_that_ended_is_not_led_again() -> None:
+async def test_an_epoch_that_ended_is_not_led_again(monkeypatch: pytest.MonkeyPatch) -> None:
     """A node forgets its attempt numbers when an epoch ends.
 
-    If the node led the same epoch again, it could reuse those numbers.
+    If the node led the same epoch again, it could reuse those numbers. It exits if no other node takes over.
     """
     setup = Setup(World(), term=4)
+    monkeypatch.setattr(setup.node, "transfer_leadership", AsyncMock(side_effect=TransferFailedError("no voter")))
     task = asyncio.create_task(setup.executor.run())
     await eventually_async(lambda: len(setup.world.queue.polls) > 0, "it leads")
     setup.node.become(term=4, ready=False)
