@@ -74,6 +74,12 @@ class Batcher(Generic[_Item, _Result]):
         self._schedule()
         return future
 
+    def hurry(self) -> None:
+        """Ends the `delay_s` of the waiting items."""
+        if self._waiting:
+            self._due_at = 0.0
+            self._schedule()
+
     async def close(self) -> None:
         """Cancels the waiting items and the calls in flight."""
         for _, future in self._waiting:
