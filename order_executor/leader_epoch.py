@@ -24,7 +24,7 @@ from utils.domain.order_result import OrderResult
 from utils.observe import metrics, tracing
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
-from utils.rpc.batching import Batcher
+from utils.rpc.batching import ITEMS_MAX, Batcher
 from utils.rpc.errors import ServiceError, Unavailable
 from utils.rpc.transport import backoff_s
 from utils.two_phase_commit import actions
@@ -46,7 +46,9 @@ HELD_FACTOR = 16
 PUBLISH_POSITIONS = 256
 # No customer waits for the record that an order is fully acknowledged, so it may wait this long to share the log entry
 # of the next decision. If the leader crashes meanwhile, its successor delivers the decision again, which is idempotent.
-FINISHED_DELAY_S = 0.05
+FINISHED_DELAY_S = 0.5
+# A log entry has room for a full batch of decisions, beside the records that have waited for them.
+_COMMANDS_PER_ENTRY = 2 * ITEMS_MAX
 
 
 @dataclass(frozen=True)
@@ -112,6 +114,7 @@ class LeaderEpoch:
         self._has_room.set()
         self._is_empty = asyncio.Event()
         self._is_empty.set()
+        self._is_draining = False
         self._is_retiring = False
         self._polling: asyncio.Task[None] | None = None
 
@@ -139,7 +142,9 @@ class LeaderEpoch:
                 for name, participant in self._participants.items()
             }
             self._records: Batcher[Command, OrderDecision | None] = Batcher(
-                lambda commands: self._election.record(commands, epoch=self.epoch), start=tasks.create_task
+                lambda commands: self._election.record(commands, epoch=self.epoch),
+                start=tasks.create_task,
+                items_max=_COMMANDS_PER_ENTRY,
             )
             self._results: Batcher[OrderResult, None] = Batcher(self._queue.complete, start=tasks.create_task)
             unfinished = self._decisions.unfinished()
@@ -198,10 +203,14 @@ class LeaderEpoch:
             self.is_handing_over = False
         else:
             log.info("rotation postponed: orders are slow", epoch=self.epoch, orders=len(self._orders))
+        self._is_draining = False
         self._rotation.tried(self._orders)
 
     async def _drained(self) -> bool:
         """Returns whether all orders in flight were fully acknowledged within DRAIN_TIMEOUT_S."""
+        self._is_draining = True
+        if self._orders:
+            self._records.hurry()
         try:
             async with asyncio.timeout(DRAIN_TIMEOUT_S):
                 await self._is_empty.wait()
@@ -264,10 +273,14 @@ class LeaderEpoch:
             self.failing.forget(coordinator.order_id)
             if not self._orders:
                 self._is_empty.set()
-        if len(self._undecided) < self._in_flight_max and len(self._orders) < HELD_FACTOR * self._in_flight_max:
+        if len(self._undecided) < self._in_flight_max and not self._holds_too_many:
             self._has_room.set()
         else:
             self._has_room.clear()
+
+    @property
+    def _holds_too_many(self) -> bool:
+        return len(self._orders) >= HELD_FACTOR * self._in_flight_max
 
     async def _carry_out(self, order: _Order, action: actions.Request | actions.TryAgain) -> None:
         """Executes the action, passes the response to the coordinator, and schedules the resulting actions."""
@@ -342,7 +355,8 @@ class LeaderEpoch:
                 await self._results.submit(result)
                 return coordinator.completed()
             case actions.RecordAsFinished(order_id):
-                await self._records.submit(RecordFinished(order_id), delay_s=FINISHED_DELAY_S)
+                is_awaited = self._is_draining or self._holds_too_many
+                await self._records.submit(RecordFinished(order_id), delay_s=0.0 if is_awaited else FINISHED_DELAY_S)
                 count("executor.orders_finished")
                 return coordinator.finished()
             case actions.ConfirmFinished():
