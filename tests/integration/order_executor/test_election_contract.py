@@ -163,3 +163,11 @@ async def test_a_change_wakes_callers_that_were_already_waiting(cluster: Electio
     assert not waiting.done()
     await cluster.crash(leader)
     await asyncio.wait_for(waiting, 10)
+
+
+async def test_a_higher_epoch_begins_after_the_leader_steps_down(cluster: ElectionCluster) -> None:
+    leader = await cluster.ready()
+    epoch = epoch_of(leader.election)
+    await leader.election.step_down()
+    assert not leader.election.status.leads(epoch)
+    assert epoch_of((await cluster.ready()).election) > epoch
