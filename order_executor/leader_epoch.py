@@ -16,7 +16,7 @@ from order_executor.failing_steps import FailingSteps
 from order_executor.order_clock import OrderClock
 from order_executor.ports import BackgroundWork, Claimed, Election, OrderQueue
 from order_executor.recorder import record_decision
-from order_executor.retry_policy import DRAIN_TIMEOUT_S, PAUSE_S_MAX, POLL_WAIT_S, is_worth_a_line, until_answered
+from order_executor.retry_policy import BACKOFF, DRAIN_TIMEOUT_S, POLL_WAIT_S, until_answered
 from order_executor.rotation import Rotation
 from utils.clocks.history import EventHistory, PackedClock, last_clock, pack_clock, unpack_clock
 from utils.domain.order import QueuedOrder
@@ -24,9 +24,9 @@ from utils.domain.order_result import OrderResult
 from utils.observe import metrics, tracing
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
+from utils.retries import is_worth_logging
 from utils.rpc.batching import ITEMS_MAX, Batcher
 from utils.rpc.errors import ServiceError, Unavailable
-from utils.rpc.transport import backoff_s
 from utils.two_phase_commit import actions
 from utils.two_phase_commit.actions import Action, OrderDecision
 from utils.two_phase_commit.coordinator import Coordinator
@@ -287,7 +287,8 @@ class LeaderEpoch:
         if isinstance(action, actions.TryAgain):
             log.info("attempt abandoned", **action.attempt.log_fields, why=action.why)
         if action.tries:
-            await asyncio.sleep(backoff_s(action.tries, PAUSE_S_MAX))
+            metrics.record("bookstore.retries")
+            await asyncio.sleep(BACKOFF.delay_s(action.tries))
         try:
             with tracing.span(
                 type(action).__name__,
@@ -297,7 +298,7 @@ class LeaderEpoch:
         except ServiceError as error:
             assert not isinstance(action, actions.TryAgain)
             tries = action.tries + 1
-            if is_worth_a_line(tries):
+            if is_worth_logging(tries):
                 fields = order.coordinator.attempt.log_fields | {"participant": getattr(action, "participant", None)}
                 log.warning("a step failed", step=type(action).__name__, **fields, tries=tries, error=str(error))
             if not order.coordinator.is_finished:

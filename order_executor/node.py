@@ -1,6 +1,7 @@
 """One node of the executors. `__main__` runs it as a process."""
 
-import asyncio
+import contextlib
+from collections.abc import AsyncIterator
 from functools import partial
 from pathlib import Path
 
@@ -35,6 +36,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.links import Links
 from utils.rpc.replicas import ReplicaChannel
 from utils.rpc.server import RpcServer
+from utils.tasks import Service, background
 from utils.two_phase_commit.decision_log import COMMANDS, DecisionLog
 from utils.two_phase_commit.io.participant_service import ParticipantClient
 from utils.witnesses import gate_of_store
@@ -56,7 +58,7 @@ def _elect(
     return ConsensusElection(consensus, decisions), consensus
 
 
-class ExecutorNode:
+class ExecutorNode(Service):
     """Assembles one executor: its election, its clients of the queue and the participants, and its gRPC server."""
 
     def __init__(self, config: ExecutorConfig) -> None:
@@ -111,25 +113,22 @@ class ExecutorNode:
         witness = ExecutorWitness(self.election, config.election, participants[PAYMENT], tuple(participants))
         add_servicers(self._server, servicer, witness, BackupServicer(servicer.capture))
 
-    async def run(self, stopping: asyncio.Event) -> None:
-        """Runs until `stopping` is set. Raises LogDamagedError, and RuntimeError if the port is in use."""
+    async def _start_parts(self, stack: contextlib.AsyncExitStack) -> None:
+        """Raises LogDamagedError, and RuntimeError if the port is in use."""
+        stack.push_async_callback(self._links.close)
+        for channel in self._channels:
+            stack.push_async_callback(channel.close)
         await self._server.start()
+        stack.push_async_callback(self._server.stop)
         await self._member.start()
-        stop = asyncio.create_task(stopping.wait())
+        stack.push_async_callback(self._member.stop)
+        stack.push_async_callback(self._server.set_serving, False)
+        await stack.enter_async_context(self._executing())
+
+    @contextlib.asynccontextmanager
+    async def _executing(self) -> AsyncIterator[None]:
         health = self._server.report_health(lambda: self.election.status.leader_id is not None, self.election.changed)
-        work = [stop, asyncio.create_task(self.executor.run()), asyncio.create_task(health)]
-        try:
-            done, _ = await asyncio.wait(work, return_when=asyncio.FIRST_COMPLETED)
-            if done == {stop}:
-                await self.executor.retire()
-        finally:
-            for task in work:
-                task.cancel()
-            await asyncio.wait(work)
-            await self._server.set_serving(False)
-            await self._member.stop()
-            await self._server.stop()
-            await asyncio.gather(*(channel.close() for channel in self._channels))
-            await self._links.close()
-        for task in done:
-            task.result()
+        async with background(self.executor.run(), health):
+            yield
+            # Only a graceful stop gets here.
+            await self.executor.retire()

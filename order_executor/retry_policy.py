@@ -4,15 +4,14 @@ The executors do not rely on these timeouts to detect a failed node. A refused c
 heartbeat reveals the failure sooner, and the call then fails over to another node before its deadline.
 """
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 from order_executor.failing_steps import FailingSteps
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
+from utils.retries import Backoff, is_worth_logging, retry
 from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, ServiceError, Unavailable
-from utils.rpc.transport import backoff_s
 
 log = get_logger()
 
@@ -26,7 +25,7 @@ DRAIN_TIMEOUT_S = 2.0
 # How often a leader elected by Bully checks that it still holds the epoch.
 EPOCH_CHECK_S = 0.5
 # The maximum backoff between retries is short, because an order must complete within 3 s of a recovery.
-PAUSE_S_MAX = 1.0
+BACKOFF = Backoff(longest_s=1.0)
 
 _Response = TypeVar("_Response")
 
@@ -35,27 +34,18 @@ async def until_answered(
     step: str, call: Callable[[], Awaitable[_Response]], *, order_id: str = "", failing: FailingSteps | None = None
 ) -> _Response:
     """Retries `call` with backoff until it succeeds. If `order_id` is given, a non-transient error raises an alarm."""
-    tries = 0
-    while True:
-        try:
-            response = await call()
-        except ServiceError as error:
-            tries += 1
-            if failing is not None:
-                failing.failed(order_id, step, error)
-            fields = {"step": step, "order_id": order_id, "tries": tries, "error": str(error)}
-            if order_id and not isinstance(error, Unavailable | DeadlineExceeded | ResourceExhausted):
-                count("executor.alarms")
-                log.error("alarm: a step failed with a non-transient error", **fields)  # noqa: TRY400 - no traceback needed
-            elif is_worth_a_line(tries):
-                log.warning("a step failed", **fields)
-        else:
-            if failing is not None:
-                failing.succeeded(order_id, step)
-            return response
-        await asyncio.sleep(backoff_s(tries, PAUSE_S_MAX))
 
+    def report(error: ServiceError, tries: int) -> None:
+        if failing is not None:
+            failing.failed(order_id, step, error)
+        fields = {"step": step, "order_id": order_id, "tries": tries, "error": str(error)}
+        if order_id and not isinstance(error, Unavailable | DeadlineExceeded | ResourceExhausted):
+            count("executor.alarms")
+            log.error("alarm: a step failed with a non-transient error", **fields)
+        elif is_worth_logging(tries):
+            log.warning("a step failed", **fields)
 
-def is_worth_a_line(tries: int) -> bool:
-    """Limits logging to tries 1, 2, 4, 8, ..., because a service may be unavailable for hours."""
-    return tries.bit_count() == 1
+    response = await retry(call, on=ServiceError, backoff=BACKOFF, on_failure=report)
+    if failing is not None:
+        failing.succeeded(order_id, step)
+    return response

@@ -23,8 +23,10 @@ from utils.observe.logging import get_logger
 from utils.pb.servicers import add_servicers
 from utils.raft.io.failure import INVARIANT_BROKEN, end_process
 from utils.raft.io.ticker import Ticker
+from utils.retries import repeat
 from utils.rpc.errors import FailedPrecondition, ServiceError, Unavailable
 from utils.rpc.server import RpcServer
+from utils.tasks import Tasks
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command, DecisionLog, RecordDecision
 from utils.two_phase_commit.fenced_log import Epoch
@@ -47,6 +49,7 @@ class BullyElection:
         # The epoch that this node holds. It stays None until the node has read all earlier decisions.
         self._epoch: Epoch | None = None
         self._epoch_seen = 0
+        self._tasks = Tasks()
         self._reign = 0
         self._reigning: asyncio.Task[None] | None = None
         self._last: LeaderStatus | None = None
@@ -66,6 +69,7 @@ class BullyElection:
         self._ticker.stop()
         self._after_step(self._core.resign())
         await self._messenger.close()
+        await self._tasks.close()
 
     @property
     def status(self) -> LeaderStatus:
@@ -136,7 +140,7 @@ class BullyElection:
             self._epoch = None
         if leads and self._reigning is None:
             self._reign = self._core.reign
-            self._reigning = asyncio.create_task(self._lead())
+            self._reigning = self._tasks.start(self._lead())
         self._publish()
 
     def _publish(self) -> None:
@@ -185,15 +189,14 @@ class BullyElection:
 
     async def _watch(self, epoch: Epoch) -> None:
         """Polls the database for the epoch, because a new leader's messages may not reach this node."""
-        while True:
-            await asyncio.sleep(EPOCH_CHECK_S)
-            try:
-                current = await self._fenced_log.epoch()
-            except ServiceError:
-                # It is safe to miss one epoch check here, because the database also checks the epoch on every write.
-                continue
+
+        async def check() -> None:
+            current = await self._fenced_log.epoch()
             if current != epoch:
                 self._fenced(epoch, f"{current.node_id} has raised the epoch to {current.number}")
+
+        # It is safe to miss a check, because the database also checks the epoch on every write.
+        await repeat("check the epoch", check, every_s=EPOCH_CHECK_S, survives=ServiceError)
 
     def _fenced(self, epoch: Epoch | None, why: str) -> None:
         if self._core.role is Role.LEADER and epoch == self._epoch:

@@ -1,6 +1,5 @@
 """Sends and receives Bully messages, each as one RPC with an empty response."""
 
-import asyncio
 import contextlib
 from collections.abc import Callable, Mapping
 
@@ -8,11 +7,12 @@ from order_executor.bully.core import Kind, Message
 from utils.observe import recording
 from utils.observe.logging import get_logger
 from utils.pb import bully_pb2 as pb, bully_pb2_grpc
-from utils.rpc.channel import Channel
+from utils.rpc.channel import Channel, close_all
 from utils.rpc.detours import Origin
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument, ServiceError
 from utils.rpc.gate import check_sender
+from utils.tasks import Tasks
 
 log = get_logger()
 
@@ -56,22 +56,17 @@ class Messenger:
         origin = Origin(node_id, tuple(others.values()))
         self._channels = {peer: Channel(address, origin=origin) for peer, address in others.items()}
         self._timeout_s = timeout_s
-        self._calls: dict[str, set[asyncio.Task[None]]] = {peer: set() for peer in self._channels}
+        self._calls = {peer: Tasks() for peer in self._channels}
 
     def send(self, message: Message, epoch: int) -> None:
         calls = self._calls[message.recipient]
-        # A peer's request can arrive after `close`, when this node no longer has channels to reply on.
-        if self._channels and len(calls) < CALLS_MAX:
-            task = asyncio.create_task(self._tell(message, epoch))
-            calls.add(task)
-            task.add_done_callback(calls.discard)
+        if len(calls) < CALLS_MAX:
+            calls.start(self._tell(message, epoch))
 
     async def close(self) -> None:
-        channels = self._channels
-        self._channels = {}
-        for task in [task for calls in self._calls.values() for task in calls]:
-            task.cancel()
-        await asyncio.gather(*(channel.close() for channel in channels.values()))
+        for calls in self._calls.values():
+            await calls.close()
+        await close_all(self._channels.values())
 
     async def _tell(self, message: Message, epoch: int) -> None:
         stub = bully_pb2_grpc.BullyServiceStub(self._channels[message.recipient])

@@ -33,10 +33,10 @@ from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb
 from utils.pb.billing_pb2_grpc import BillServiceStub, ProviderServiceStub
+from utils.retries import Backoff, repeat, retry
 from utils.rpc.convert import packed_clock_from_proto
 from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound, ServiceError, Unavailable
 from utils.rpc.mirror import struct_from_proto
-from utils.rpc.transport import backoff_s
 from utils.two_phase_commit.io.participant_service import Participant
 from utils.two_phase_commit.messages import Compensated, Compensation
 
@@ -158,13 +158,16 @@ class Bills:
 
     async def _follow_events(self) -> None:
         read_to_ms = await self._mark_events_read(0)
-        while True:
+
+        async def read_on() -> None:
+            nonlocal read_to_ms
             began_at_ms = _now_ms()
             since_ms = max(min(read_to_ms, began_at_ms) - _EVENTS_OVERLAP_MS, began_at_ms - _EVENTS_KEPT_MS)
             # A shop without events writes nothing, so older nodes can still read the log of a demonstration shop.
             if await self._report_events(since_ms):
                 read_to_ms = await self._mark_events_read(began_at_ms)
-            await asyncio.sleep(self._events_interval_s)
+
+        await repeat("follow the provider's events", read_on, every_s=self._events_interval_s)
 
     async def _mark_events_read(self, read_to_ms: int) -> int:
         request = pb.MarkEventsReadRequest(read_to_ms=read_to_ms)
@@ -201,15 +204,14 @@ class Bills:
 
     async def _page_of_events(self, request: pb.ListProviderEventsRequest) -> pb.ListProviderEventsResponse:
         """Retries this page alone. Starting over after each failure might never reach the oldest events."""
-        tries = 0
-        while True:
-            try:
-                return await self._provider.ListProviderEvents(request, timeout=_PROVIDER_TIMEOUT_S)
-            except ServiceError as error:
-                tries += 1
-                log.info("the provider's events could not be read", error=str(error), tries=tries)
-            # A key can stay refused for weeks, and Stripe rations reads.
-            await asyncio.sleep(backoff_s(tries, self._events_interval_s))
+
+        def report(error: ServiceError, tries: int) -> None:
+            log.info("the provider's events could not be read", error=str(error), tries=tries)
+
+        read = partial(self._provider.ListProviderEvents, request, timeout=_PROVIDER_TIMEOUT_S)
+        # A key can stay refused for weeks, and Stripe rations reads.
+        backoff = Backoff(longest_s=self._events_interval_s)
+        return await retry(read, on=ServiceError, backoff=backoff, on_failure=report)
 
 
 def _is_ignored(report: pb.ReportBillRequest, answer: _Answer) -> bool:

@@ -7,12 +7,11 @@ import pytest
 
 from order_executor.config import ExecutorConfig
 from order_executor.node import ExecutorNode
-from order_executor.retry_policy import PAUSE_S_MAX
+from order_executor.retry_policy import BACKOFF
 from order_executor.rotation import rotate_after
 from tests.unit.order_executor.environment import ENVIRONMENT
 from utils.config import ConfigError, from_environment
 from utils.rpc.cluster import ClusterChannel
-from utils.rpc.transport import backoff_s
 
 
 def test_a_complete_environment_is_enough() -> None:
@@ -72,7 +71,7 @@ def test_participants_can_be_added_beside_database_and_payment() -> None:
 
 def test_the_backoff_lets_an_order_complete_within_three_seconds() -> None:
     for tries in (1, 2, 10, 1_000_000):
-        pauses = {backoff_s(tries, PAUSE_S_MAX) for _ in range(50)}
+        pauses = {BACKOFF.delay_s(tries) for _ in range(50)}
         assert len(pauses) > 1
         assert all(0 < pause <= 1 for pause in pauses)
     assert min(pauses) >= 0.5
