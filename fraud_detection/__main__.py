@@ -3,6 +3,7 @@
 import asyncio
 import secrets
 import time
+from contextlib import AsyncExitStack
 
 from utils.imports import no_garbage_collection
 
@@ -17,6 +18,7 @@ with no_garbage_collection():
     from utils.pb.servicers import add_servicers
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
+    from utils.tasks import background
     from utils.verification.events import FRAUD_DETECTION
     from utils.verification.peer import VerificationPeer
 
@@ -30,16 +32,17 @@ async def main(stopping: asyncio.Event) -> None:
     ai = open_generative_ai(config)
     servicer = FraudDetectionServicer(verification, config, Detector(config, fingerprints), time.monotonic, ai)
     add_servicers(server, verification, servicer)
-    await server.start()
-    await server.set_serving(True)
-    # Load the AI client in the background, so that orders do not have to wait for it.
-    loading = asyncio.create_task(ai.load()) if ai is not None else None
-    await stopping.wait()
-    await server.stop()
-    await verification.close()
-    if ai is not None and loading is not None:
-        await loading
-        await ai.close()
+    async with AsyncExitStack() as stack:
+        if ai is not None:
+            stack.push_async_callback(ai.close)
+        stack.push_async_callback(verification.close)
+        await server.start()
+        stack.push_async_callback(server.stop)
+        await server.set_serving(True)
+        if ai is not None:
+            # Orders do not wait for the AI client.
+            await stack.enter_async_context(background(ai.load()))
+        await stopping.wait()
 
 
 if __name__ == "__main__":

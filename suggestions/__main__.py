@@ -1,7 +1,7 @@
 """Runs suggestions: `python -m suggestions`."""
 
 import asyncio
-from contextlib import suppress
+from contextlib import AsyncExitStack, suppress
 from functools import partial
 
 from utils.imports import no_garbage_collection
@@ -34,6 +34,7 @@ with no_garbage_collection():
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
     from utils.storage.postgres_stand_in import StandIn
+    from utils.tasks import background
     from utils.verification.events import SUGGESTIONS
     from utils.verification.peer import VerificationPeer
 
@@ -92,30 +93,22 @@ async def main(stopping: asyncio.Event) -> None:
         on_covers=partial(server.set_serving, part=ALL_COVERS),
         on_changes=recommender.invalidate_caches,
     )
-    try:
+    async with AsyncExitStack() as stack:
+        if ai is not None:
+            stack.push_async_callback(ai.close)
+        for part in (encoder, database, covers, writer, store, recommender, verification):
+            stack.push_async_callback(part.close)
+        stack.push_async_callback(server.stop)
         await covers.open()
         await server.start()
         await searcher.set_vectors(False)
         await store.open()
         await writer.open()
         server.stay_ready()
-        async with asyncio.TaskGroup() as group:
-            tasks = [group.create_task(part) for part in (indexer.run(), vectoriser.run(), stock.run(), load_encoder())]
-            if ai is not None:
-                group.create_task(ai.load())
-            await stopping.wait()
-            for task in tasks:
-                task.cancel()
-    finally:
-        await server.stop()
-        await verification.close()
-        await store.close()
-        await writer.close()
-        await covers.close()
-        await database.close()
-        encoder.close()
+        await stack.enter_async_context(background(indexer.run(), vectoriser.run(), stock.run(), load_encoder()))
         if ai is not None:
-            await ai.close()
+            await stack.enter_async_context(background(ai.load()))
+        await stopping.wait()
 
 
 if __name__ == "__main__":

@@ -6,6 +6,8 @@ from collections import OrderedDict
 from collections.abc import Callable, Coroutine
 from typing import Any, Generic, TypeVar
 
+from utils.tasks import Tasks
+
 _K = TypeVar("_K")
 _V = TypeVar("_V")
 
@@ -39,6 +41,7 @@ class ReadThroughCache(Generic[_K, _V]):
         self._load = load
         self._entries_max = entries_max
         self._age_s_max = age_s_max
+        self._tasks = Tasks()
         self.clear()
 
     async def get(self, key: _K) -> _V:
@@ -50,33 +53,32 @@ class ReadThroughCache(Generic[_K, _V]):
         if value is not None:
             return value
         if key not in self._loads:
-            self._loads[key] = asyncio.create_task(self._reload(key, self._entries, self._loads))
-            self._loads[key].add_done_callback(_retrieve_exception)
+            self._loads[key] = self._tasks.start(self._reload(key, self._entries, self._loads))
         # Shield the load, so that cancelling this caller does not cancel it for the others.
-        return await asyncio.shield(self._loads[key])
+        loaded = await asyncio.shield(self._loads[key])
+        if isinstance(loaded, Exception):
+            raise loaded
+        return loaded
+
+    async def close(self) -> None:
+        await self._tasks.close()
 
     def clear(self) -> None:
         """Evicts all values. Loads in flight still return to their callers, but their results are not cached."""
         self._entries: LruCache[_K, _V] = LruCache(self._entries_max)
-        self._loads: dict[_K, asyncio.Task[_V]] = {}
+        self._loads: dict[_K, asyncio.Task[_V | Exception]] = {}
 
-    async def _reload(self, key: _K, entries: LruCache[_K, _V], loads: dict[_K, asyncio.Task[_V]]) -> _V:
+    async def _reload(
+        self, key: _K, entries: LruCache[_K, _V], loads: dict[_K, asyncio.Task[_V | Exception]]
+    ) -> _V | Exception:
         """`entries` and `loads` are passed in because `clear` may replace those attributes during the load."""
         started_at = asyncio.get_running_loop().time()
         try:
             value = await self._load(key)
-        except Exception:
+        except Exception as error:  # noqa: BLE001 `get` raises it, if a caller still waits
             expired = entries.get(key, allow_expired=True)
-            if expired is None:
-                raise
-            return expired
+            return error if expired is None else expired
         finally:
             del loads[key]
         entries.put(key, value, started_at + self._age_s_max)
         return value
-
-
-def _retrieve_exception(load: asyncio.Task[Any]) -> None:
-    """Prevents asyncio from logging the error of a load whose callers have all been cancelled."""
-    if not load.cancelled():
-        load.exception()

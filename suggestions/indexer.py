@@ -8,7 +8,6 @@
 | The database cluster is unavailable. | It deletes nothing. An empty PostgreSQL gets the sample books. |
 """
 
-import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
@@ -20,9 +19,12 @@ from suggestions.book_writer import BookWriter
 from suggestions.catalogue import LiveCatalogue, Update
 from suggestions.lost_covers import LostCovers
 from suggestions.postgres import StoreUnavailableError
+from suggestions.ticks import until_next_tick_s
 from utils.observe.logging import get_logger
+from utils.retries import repeat
 from utils.rpc.errors import ServiceError
 from utils.storage.postgres import Outage
+from utils.tasks import background
 
 log = get_logger()
 
@@ -68,17 +70,18 @@ class Indexer:
 
     async def run(self) -> None:
         """Runs until it is cancelled."""
-        await self._check_store()
-        async with asyncio.TaskGroup() as group:
-            group.create_task(self._watch_store())
-            while True:
-                await self._follow_catalogue()
-                await asyncio.sleep(FOLLOW_INTERVAL_S)
 
-    async def _watch_store(self) -> None:
-        while True:
-            await asyncio.sleep(CHECK_INTERVAL_S if self._has_books else RETRY_INTERVAL_S)
+        async def check() -> float:
             await self._check_store()
+            return until_next_tick_s(CHECK_INTERVAL_S if self._has_books else RETRY_INTERVAL_S)
+
+        async def follow() -> float:
+            await self._follow_catalogue()
+            return until_next_tick_s(FOLLOW_INTERVAL_S)
+
+        await self._check_store()
+        async with background(repeat("check PostgreSQL", check, every_s=CHECK_INTERVAL_S)):
+            await repeat("follow the catalogue", follow, every_s=FOLLOW_INTERVAL_S)
 
     async def _check_store(self) -> None:
         try:

@@ -14,6 +14,7 @@ from psycopg.rows import TupleRow
 
 from utils.observe import metrics
 from utils.storage.postgres import SILENCE_S, Connection, connect
+from utils.tasks import Tasks
 
 # When this many queries are in progress or waiting for a connection, further ones fail immediately.
 QUERIES_MAX: Final = 100
@@ -50,16 +51,14 @@ class Postgres:
         self._idle: list[Connection] = []
         # The server of the newest connection. After a failover, older connections may still reach the old primary.
         self._server = ""
-        self._queries: set[asyncio.Task[Any]] = set()
+        self._queries = Tasks()
 
     async def open(self) -> None:
         """Connects in the background, so that the first query need not."""
-        self._start(lambda connection: connection.execute("SELECT 1"), SILENCE_S)
+        self._queries.start(self._outcome(lambda connection: connection.execute("SELECT 1"), SILENCE_S))
 
     async def close(self) -> None:
-        for task in self._queries:
-            task.cancel()
-        await asyncio.gather(*self._queries, return_exceptions=True)
+        await self._queries.close()
         await self._close_idle()
 
     async def fetch(self, query: str, parameters: dict[str, Any], timeout_s: float) -> list[TupleRow]:
@@ -71,24 +70,27 @@ class Postgres:
     async def run(self, work: Callable[[Connection], Awaitable[_T]], timeout_s: float) -> _T:
         if len(self._queries) >= QUERIES_MAX:
             raise StoreUnavailableError(f"{QUERIES_MAX} queries are waiting for PostgreSQL")
-        task = self._start(work, timeout_s)
-        done, _ = await asyncio.wait((task,), timeout=timeout_s)
-        if not done or task.cancelled() or isinstance(task.exception(), TimeoutError):
-            raise StoreUnavailableError(f"PostgreSQL did not respond within {timeout_s} s")
-        try:
-            return task.result()
-        except psycopg.errors.UndefinedTable as error:
-            raise TableMissingError(str(error)) from error
-        except psycopg.Error as error:
-            raise StoreUnavailableError(str(error)) from error
-
-    def _start(self, work: Callable[[Connection], Awaitable[_T]], timeout_s: float) -> "asyncio.Task[_T]":
         # The task outlives its caller's timeout. Otherwise a connection that takes longer to open than a query may take
         # would never open, and every slow query would cost a connection.
-        task = asyncio.create_task(self._query(work, timeout_s))
-        self._queries.add(task)
-        task.add_done_callback(self._end_query)
-        return task
+        task = self._queries.start(self._outcome(work, timeout_s))
+        done, _ = await asyncio.wait((task,), timeout=timeout_s)
+        outcome = task.result() if done and not task.cancelled() else TimeoutError()
+        if isinstance(outcome, TimeoutError):
+            raise StoreUnavailableError(f"PostgreSQL did not respond within {timeout_s} s")
+        if isinstance(outcome, psycopg.errors.UndefinedTable):
+            raise TableMissingError(str(outcome)) from outcome
+        if isinstance(outcome, psycopg.Error):
+            raise StoreUnavailableError(str(outcome)) from outcome
+        return outcome
+
+    async def _outcome(
+        self, work: Callable[[Connection], Awaitable[_T]], timeout_s: float
+    ) -> _T | psycopg.Error | TimeoutError:
+        """Returns an expected error instead of raising it, because nobody may be waiting for it any more."""
+        try:
+            return await self._query(work, timeout_s)
+        except (psycopg.Error, TimeoutError) as error:
+            return error
 
     async def _query(self, work: Callable[[Connection], Awaitable[_T]], timeout_s: float) -> _T:
         async with asyncio.timeout(timeout_s):
@@ -128,9 +130,3 @@ class Postgres:
     async def _close_idle(self) -> None:
         while self._idle:
             await self._idle.pop().close()
-
-    def _end_query(self, task: "asyncio.Task[Any]") -> None:
-        self._queries.discard(task)
-        if not task.cancelled():
-            # Retrieve the exception, or asyncio would log it as unhandled when the caller has already timed out.
-            task.exception()

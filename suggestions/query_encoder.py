@@ -4,12 +4,14 @@ import asyncio
 import sys
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from typing import Final
 
 from suggestions.cache import ReadThroughCache
 from suggestions.encoder import ENGLISH, Encoder, EncoderError, Model
 from utils.observe.logging import get_logger
+from utils.retries import Backoff, retry
 
 log = get_logger()
 
@@ -26,29 +28,34 @@ async def find_model(chosen: str, model: Model = ENGLISH) -> Path:
     """Returns the model directory: `chosen` if it is set. Otherwise downloads the model, retrying until it succeeds."""
     if chosen:
         return Path(chosen)
-    while True:
-        # Download in a subprocess, because a thread cannot be cancelled.
-        fetching = await asyncio.create_subprocess_exec(
-            sys.executable,
-            "-m",
-            "suggestions.model",
-            model.name,
-            stdout=asyncio.subprocess.PIPE,
-            stderr=asyncio.subprocess.PIPE,
-        )
-        try:
-            folder, stderr = await fetching.communicate()
-        except asyncio.CancelledError:
-            fetching.kill()
-            # Close the pipes. This returns promptly, because the process was killed.
-            await fetching.communicate()
-            raise
-        if fetching.returncode == 0:
-            return Path(folder.decode().strip())
-        log.warning(
-            "the model download failed: using full-text search", cause=stderr.decode().strip(), again_s=FETCH_RETRY_S
-        )
-        await asyncio.sleep(FETCH_RETRY_S)
+
+    def report(error: EncoderError, _failures: int) -> None:
+        log.warning("the model download failed: using full-text search", cause=str(error), again_s=FETCH_RETRY_S)
+
+    backoff = Backoff(first_s=FETCH_RETRY_S, longest_s=FETCH_RETRY_S, jitter=0)
+    return await retry(partial(_download, model), on=EncoderError, backoff=backoff, on_failure=report)
+
+
+async def _download(model: Model) -> Path:
+    # Download in a subprocess, because a thread cannot be cancelled.
+    fetching = await asyncio.create_subprocess_exec(
+        sys.executable,
+        "-m",
+        "suggestions.model",
+        model.name,
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.PIPE,
+    )
+    try:
+        folder, stderr = await fetching.communicate()
+    except asyncio.CancelledError:
+        fetching.kill()
+        # Close the pipes. This returns promptly, because the process was killed.
+        await fetching.communicate()
+        raise
+    if fetching.returncode:
+        raise EncoderError(stderr.decode().strip())
+    return Path(folder.decode().strip())
 
 
 def open_encoder(kind: str, directory: Path, model: Model = ENGLISH) -> Encoder:
@@ -74,7 +81,8 @@ class QueryEncoder:
         self._find_model = find_model
         self._open_encoder = open_encoder
         self._encoder: Encoder | None = None
-        self._loading: asyncio.Task[Encoder] | None = None
+        self._load_error: EncoderError | None = None
+        self._loading = asyncio.Lock()
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="query encoder")
         self._vectors = ReadThroughCache(self._encode, entries_max=VECTORS_CACHED_MAX)
         self._in_flight = 0
@@ -85,9 +93,10 @@ class QueryEncoder:
 
     async def load(self) -> Encoder:
         """Returns the encoder, which is loaded only once. Raises EncoderError."""
-        if self._loading is None:
-            self._loading = asyncio.create_task(self._load())
-        return await asyncio.shield(self._loading)
+        async with self._loading:
+            if self._load_error is not None:
+                raise self._load_error
+            return self._encoder or await self._load()
 
     async def vector_of(self, text: str) -> list[float]:
         """Raises EncoderBusyError."""
@@ -97,8 +106,9 @@ class QueryEncoder:
         except TimeoutError:
             raise EncoderBusyError(f"no vector within {WAIT_S_MAX} s") from None
 
-    def close(self) -> None:
+    async def close(self) -> None:
         """Shuts down without waiting for the text that is being encoded."""
+        await self._vectors.close()
         self._thread.shutdown(wait=False, cancel_futures=True)
 
     async def _load(self) -> Encoder:
@@ -107,7 +117,8 @@ class QueryEncoder:
         started_at = loop.time()
         try:
             self._encoder = await loop.run_in_executor(self._thread, self._open_encoder, model)
-        except EncoderError:
+        except EncoderError as error:
+            self._load_error = error
             log.exception("the encoder cannot be loaded: using full-text search")
             raise
         log.info("the encoder is loaded", duration_s=round(loop.time() - started_at, 1))

@@ -100,6 +100,11 @@ class Recommender:
         self._outage = Outage()
         self.invalidate_caches()
 
+    async def close(self) -> None:
+        for cache in self._near.values():
+            await cache.close()
+        await self._bought.close()
+
     def invalidate_caches(self) -> None:
         """Call this when books or vectors have changed."""
         for cache in self._near.values():

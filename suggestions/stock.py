@@ -1,17 +1,15 @@
 """Caches which books are sold out, so that suggestions need no inventory read per order."""
 
-import asyncio
 import time
 from collections.abc import Callable, Container
 from typing import Final
 
+from suggestions.ticks import until_next_tick_s
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import STOCK_PREFIX
 from utils.db_client.watch import Changes, Watcher
-from utils.observe.logging import get_logger
+from utils.retries import repeat
 from utils.rpc.errors import ServiceError
-
-log = get_logger()
 
 REFRESH_INTERVAL_S: Final = 2.0
 # Inventory data is ignored once it is older than this, because sold-out books may have been restocked in the meantime.
@@ -27,7 +25,6 @@ class StockWatcher:
         self._on_restock = on_restock
         # The garbage collector would traverse a set, but skips a dict of strings.
         self._sold_out: dict[str, None] = {}
-        self._failing = False
 
     def sold_out(self) -> Container[str]:
         """Returns the keys of the books that have no unreserved copies left.
@@ -39,23 +36,17 @@ class StockWatcher:
 
     async def run(self) -> None:
         """Runs until it is cancelled."""
-        while True:
+
+        async def poll() -> float:
             await self.refresh()
-            await asyncio.sleep(REFRESH_INTERVAL_S)
+            return until_next_tick_s(REFRESH_INTERVAL_S)
+
+        await repeat("read the inventory", poll, every_s=REFRESH_INTERVAL_S, survives=ServiceError)
 
     async def refresh(self) -> None:
-        """Reads the latest changes. If that fails, the previous result is used until it expires."""
-        try:
-            async for changes in self._watcher.changes():
-                self._apply(changes)
-        except ServiceError as error:
-            if not self._failing:
-                log.warning("the inventory cannot be read", error=error.message)
-            self._failing = True
-            return
-        if self._failing:
-            log.info("the inventory can be read again")
-        self._failing = False
+        """Reads the latest changes. Raises ServiceError, and the previous result is then used until it expires."""
+        async for changes in self._watcher.changes():
+            self._apply(changes)
 
     def _apply(self, changes: Changes) -> None:
         if changes.starts_over:

@@ -1,9 +1,9 @@
 """Computes and stores the vectors of the books in the backlog."""
 
 import asyncio
-import itertools
 from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 from suggestions.backlog import Backlog
@@ -12,6 +12,7 @@ from suggestions.encoder import EncoderError
 from suggestions.postgres import StoreUnavailableError
 from suggestions.vectors import VectorWorker
 from utils.observe.logging import get_logger
+from utils.retries import Backoff, retry
 
 log = get_logger()
 
@@ -82,12 +83,10 @@ class Vectoriser:
 
     async def _save(self, texts: Mapping[str, str], vectors: Sequence[Sequence[float]]) -> None:
         """Retries until PostgreSQL is available, so that no computed vector is lost."""
-        for attempt in itertools.count():
-            try:
-                await self.writer.save_vectors(texts, vectors)
-            except StoreUnavailableError as error:
-                if attempt == 0:
-                    log.warning("vectors cannot be stored yet", cause=str(error))
-                await asyncio.sleep(STORE_RETRY_S)
-            else:
-                return
+
+        def report(error: StoreUnavailableError, failures: int) -> None:
+            if failures == 1:
+                log.warning("vectors cannot be stored yet", cause=str(error))
+
+        save = partial(self.writer.save_vectors, texts, vectors)
+        await retry(save, on=StoreUnavailableError, backoff=Backoff(longest_s=STORE_RETRY_S), on_failure=report)

@@ -1,6 +1,7 @@
 """Runs the service that checks an order's items, user data and payment: `python -m transaction_verification`."""
 
 import asyncio
+from contextlib import AsyncExitStack
 from datetime import UTC, date, datetime
 
 from utils.imports import no_garbage_collection
@@ -28,11 +29,12 @@ async def main(stopping: asyncio.Event) -> None:
     server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
     verification = VerificationPeer(TRANSACTION_VERIFICATION)
     add_servicers(server, verification, TransactionVerificationServicer(verification, _today))
-    await server.start()
-    await server.set_serving(True)
-    await stopping.wait()
-    await server.stop()
-    await verification.close()
+    async with AsyncExitStack() as stack:
+        stack.push_async_callback(verification.close)
+        await server.start()
+        stack.push_async_callback(server.stop)
+        await server.set_serving(True)
+        await stopping.wait()
 
 
 if __name__ == "__main__":

@@ -9,14 +9,16 @@ While a call to a peer is in flight, notifications of other runs are batched for
 import asyncio
 from collections import OrderedDict
 from collections.abc import Sequence
+from functools import partial
 
 from utils.observe import tracing
 from utils.observe.logging import get_logger
 from utils.pb import verification_pb2, verification_pb2_grpc
+from utils.retries import retry
 from utils.rpc.batching import Batcher
 from utils.rpc.channel import Channel
 from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, ServiceError, Unavailable
-from utils.rpc.transport import backoff_s
+from utils.tasks import Tasks
 from utils.verification import wire
 from utils.verification.events import OWNER, PREREQUISITE, Event
 from utils.verification.runs import LocalRun
@@ -28,6 +30,8 @@ HOLD_S = 0.01
 CALLS_MAX = 8
 ATTEMPT_TIMEOUT_S = 1.0
 SENDERS_MAX = 64
+_SEND_AGAIN_S = 0.05
+_TRANSIENT = (Unavailable, DeadlineExceeded, ResourceExhausted)
 
 # Maps each event to the service that is waiting for it.
 _WAITING = {prerequisite: OWNER[event] for event, prerequisite in PREREQUISITE.items() if prerequisite is not None}
@@ -38,7 +42,7 @@ class Notifier:
 
     def __init__(self) -> None:
         self._senders: OrderedDict[str, _Sender] = OrderedDict()
-        self._closing: set[asyncio.Task[None]] = set()
+        self._closing = Tasks()
 
     def notify_event(self, run: LocalRun, event: Event) -> None:
         address = run.peers.get(_WAITING.get(event, ""))
@@ -53,7 +57,7 @@ class Notifier:
 
     async def close(self) -> None:
         """Drops all undelivered notifications."""
-        await asyncio.gather(*self._closing, *(sender.close() for sender in self._senders.values()))
+        await asyncio.gather(self._closing.wait(), *(sender.close() for sender in self._senders.values()))
         self._senders.clear()
 
     def _sender(self, address: str) -> "_Sender":
@@ -63,9 +67,7 @@ class Notifier:
             if len(self._senders) >= SENDERS_MAX:
                 idle = next((address for address, sender in self._senders.items() if sender.idle), None)
                 if idle is not None:
-                    closing = asyncio.create_task(self._senders.pop(idle).close())
-                    self._closing.add(closing)
-                    closing.add_done_callback(self._closing.discard)
+                    self._closing.start(self._senders.pop(idle).close())
             sender = self._senders[address] = _Sender(Channel(address))
         self._senders.move_to_end(address)
         return sender
@@ -80,7 +82,6 @@ class _Sender:
         self._batcher: Batcher[LocalRun, None] = Batcher(
             self._send, items_max=wire.NOTIFICATIONS_MAX, calls_max=CALLS_MAX, hold_s=HOLD_S
         )
-        self._failures = 0
 
     @property
     def idle(self) -> bool:
@@ -97,22 +98,24 @@ class _Sender:
         await self._channel.close()
 
     async def _send(self, batch: Sequence[LocalRun]) -> Sequence[None]:
-        due = [run for run in dict.fromkeys(batch) if _needs_notification(run)]
-        again = await self._notify(due) if due else []
-        self._failures = self._failures + 1 if again else 0
+        again = await retry(partial(self._notify, batch), on=_TRANSIENT)
         if again:
-            await asyncio.sleep(backoff_s(self._failures))
+            # These join a later batch, so that they do not hold up the runs that the peer has room for.
+            await asyncio.sleep(_SEND_AGAIN_S)
             for run in again:
                 self.submit(run)
         return [None] * len(batch)
 
-    async def _notify(self, batch: Sequence[LocalRun]) -> Sequence[LocalRun]:
-        """Returns the runs whose notification must be retried."""
+    async def _notify(self, runs: Sequence[LocalRun]) -> Sequence[LocalRun]:
+        """Returns the runs for which the peer has no room yet."""
+        batch = [run for run in dict.fromkeys(runs) if _needs_notification(run)]
+        if not batch:
+            return []
         request = verification_pb2.NotifyRequest(notifications=[wire.notification(run) for run in batch])
         try:
             response = await self._stub.Notify(request, timeout=ATTEMPT_TIMEOUT_S)
-        except (Unavailable, DeadlineExceeded, ResourceExhausted):
-            return batch
+        except _TRANSIENT:
+            raise
         except ServiceError as error:
             log.warning("a peer rejected notifications", peer=self._channel.address, cause=error.message)
             return []

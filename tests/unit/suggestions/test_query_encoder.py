@@ -53,7 +53,7 @@ async def encoder(fake: FakeEncoder) -> AsyncIterator[QueryEncoder]:
     encoder = QueryEncoder(partial(find_model, "here"), fake.open)
     yield encoder
     fake.may_encode.set()
-    encoder.close()
+    await encoder.close()
 
 
 async def test_the_encoder_is_loaded_once_in_a_worker_thread(fake: FakeEncoder, encoder: QueryEncoder) -> None:

@@ -8,6 +8,7 @@ from suggestions import stock as module
 from suggestions.stock import StockWatcher
 from tests.support.waiting import eventually_async
 from tests.unit.suggestions.fake_database import FakeDatabase
+from utils.rpc.errors import ServiceError
 
 
 @pytest.fixture
@@ -45,7 +46,8 @@ async def test_cached_inventory_is_used_during_an_outage_until_it_expires(
     stock = StockWatcher(database)
     await stock.refresh()
     database.unavailable = True
-    await stock.refresh()
+    with pytest.raises(ServiceError):
+        await stock.refresh()
     assert sold_out(stock) == ["none", "reserved"]
     monkeypatch.setattr(module, "AGE_S_MAX", 0.0)
     assert sold_out(stock) == []
@@ -68,7 +70,7 @@ async def test_nothing_is_sold_out_in_an_emptied_database(database: FakeDatabase
 
 
 async def test_polling_continues_after_a_failure(database: FakeDatabase, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "REFRESH_INTERVAL_S", 0)
+    monkeypatch.setattr(module, "REFRESH_INTERVAL_S", 0.001)
     database.unavailable = True
     stock = StockWatcher(database)
     running = asyncio.create_task(stock.run())
