@@ -105,7 +105,7 @@ async def rankings_of(books: Sequence[CatalogueBook], model: Model) -> AsyncIter
             yield Rankings(books, store, searcher)
         finally:
             await store.close()
-            encoder.close()
+            await encoder.close()
 
 
 async def _store_books(database_url: str, books: Sequence[CatalogueBook], model: Model) -> None:
