@@ -81,27 +81,34 @@ async def connect(database_url: str, application: str, *, options: str = "", sil
     Raises psycopg.OperationalError, whose message is one line with each host's failure and never has the password.
     """
     hosts = _parameters_by_host(database_url, application, options, silence_s)
-    attempts: list[asyncio.Task[Connection]] = []
-    winner: asyncio.Task[Connection] | None = None
+    untried = list(range(len(hosts)))
+    opened: list[Connection] = []
+    causes = [""] * len(hosts)
+
+    async def attempt(index: int) -> None:
+        try:
+            opened.append(await _connect_to(hosts[index]))
+        except Exception as error:  # noqa: BLE001 the next host may work, whatever is wrong with this one
+            causes[index] = f"{_name(hosts[index])}: {error}"
+
     try:
-        while winner is None:
-            if len(attempts) < len(hosts):
-                attempts.append(asyncio.create_task(_connect_to(hosts[len(attempts)])))
-            running = [attempt for attempt in attempts if not attempt.done()]
-            if not running:
-                causes = (f"{_name(host)}: {one.exception()}" for host, one in zip(hosts, attempts, strict=True))
-                message = f"no writable server: {'; '.join(causes)}"
-                on_one_line = " ".join(message.split())
-                raise psycopg.OperationalError(on_one_line)
-            head_start_s = HEAD_START_S if len(attempts) < len(hosts) else None
-            await asyncio.wait(running, timeout=head_start_s, return_when=asyncio.FIRST_COMPLETED)
-            winner = next((attempt for attempt in attempts if attempt.done() and not attempt.exception()), None)
-        return winner.result()
+        async with asyncio.TaskGroup() as group:
+            running: set[asyncio.Task[None]] = set()
+            while not opened and (untried or running):
+                if untried:
+                    running.add(group.create_task(attempt(untried.pop(0))))
+                head_start_s = HEAD_START_S if untried else None
+                _, running = await asyncio.wait(running, timeout=head_start_s, return_when=asyncio.FIRST_COMPLETED)
+            for loser in running:
+                loser.cancel()
+        if opened:
+            return opened.pop(0)
     finally:
-        for attempt in attempts:
-            if attempt is not winner:
-                attempt.cancel()
-                attempt.add_done_callback(_close_unused)
+        for unused in opened:
+            unused.pgconn.finish()
+    message = f"no writable server: {'; '.join(causes)}"
+    on_one_line = " ".join(message.split())
+    raise psycopg.OperationalError(on_one_line)
 
 
 async def _connect_to(parameters: dict[str, Any]) -> Connection:
@@ -116,11 +123,6 @@ async def _connect_to(parameters: dict[str, Any]) -> Connection:
             raise psycopg.OperationalError("the server does not respond") from None
         raise
     return connection
-
-
-def _close_unused(attempt: "asyncio.Task[Connection]") -> None:
-    if not attempt.cancelled() and attempt.exception() is None:
-        attempt.result().pgconn.finish()
 
 
 def _name(parameters: dict[str, Any]) -> str:
