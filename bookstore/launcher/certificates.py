@@ -1,8 +1,11 @@
 """Certificates for `MUTUAL_TLS=on make up`: one for each process, and one for the operator."""
 
 import asyncio
+import contextlib
+import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from bookstore.launcher.environment import with_own
@@ -10,6 +13,7 @@ from bookstore.launcher.system import PAGE, ProcessSpec
 from utils.config import from_environment, variable
 from utils.identity.config import TlsConfig
 from utils.identity.permissions import OPERATOR
+from utils.retries import Backoff, is_worth_logging, repeat, retry
 from utils.rpc.transport import credentials_from, use_credentials
 
 
@@ -43,14 +47,18 @@ class Certificates:
         distribute(self._authorities, members, self._directory)
 
     async def keep_renewing(self) -> None:
+        """Runs until it is cancelled. A renewal that fails is reported on standard error, and retried."""
         from utils.identity.authority import CHECK_INTERVAL  # noqa: PLC0415
         from utils.identity.distribution import WallClockTimer  # noqa: PLC0415
 
         timer = WallClockTimer(CHECK_INTERVAL, self._authorities.now)
-        while True:
-            await asyncio.sleep(timer.poll_s)
+        backoff = Backoff(first_s=timer.poll_s, longest_s=CHECK_INTERVAL.total_seconds())
+
+        async def renew_if_due() -> None:
             if timer.poll():
-                await asyncio.to_thread(self.issue)
+                await retry(partial(asyncio.to_thread, self.issue), on=Exception, backoff=backoff, on_failure=_report)
+
+        await repeat("renew the certificates", renew_if_due, every_s=timer.poll_s)
 
     def configure(self, spec: ProcessSpec) -> ProcessSpec:
         """Returns `spec` with the settings for its certificate."""
@@ -58,6 +66,13 @@ class Certificates:
             return spec
         own = {"MUTUAL_TLS": "on", "TLS_DIR": str(self._directory / spec.name)}
         return replace(spec, environment=with_own(spec.environment, own))
+
+
+def _report(error: Exception, failures: int) -> None:
+    if is_worth_logging(failures):
+        # The terminal may be closed, or the output may go to the same full disk.
+        with contextlib.suppress(OSError):
+            print(f"The certificates cannot be renewed: {error} (failure {failures} in a row)", file=sys.stderr)
 
 
 def issue_if_enabled(directory: Path, specs: Sequence[ProcessSpec]) -> Certificates | None:
