@@ -8,20 +8,14 @@ with no_garbage_collection():
     from frontend.config import FrontendConfig
     from frontend.server import PageServer
     from utils.config import from_environment
-    from utils.observe.logging import configure_logging, get_logger
+    from utils.observe.logging import configure_logging
     from utils.rpc.service import run_service
-
-log = get_logger()
 
 
 async def main(stopping: asyncio.Event) -> None:
     config = from_environment(FrontendConfig)
     configure_logging("frontend", config.node_id)
-    server = PageServer(config.bind_host, config.port, config.orchestrator_port)
-    await server.start()
-    log.info("serving", address=config.bind_host, port=server.port)
-    await stopping.wait()
-    await server.stop()
+    await PageServer(config.bind_host, config.port, config.orchestrator_port).run(stopping)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,8 @@
 """The HTTP server for the storefront outside containers."""
 
 import asyncio
+import contextlib
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -15,12 +17,18 @@ from starlette.staticfiles import StaticFiles
 from frontend.proxy import Proxy
 from utils.api.http_server import http_server
 from utils.api.web_page import HOST, PageHeaders
+from utils.observe.logging import get_logger
+from utils.retries import retry
 from utils.rpc.transport import listen
+from utils.tasks import Service
+
+log = get_logger()
 
 PAGE: Final = Path(__file__).with_name("page")
 # Connections beyond this limit wait for a free slot.
 CONNECTIONS_MAX: Final = 128
 HEADER_TIMEOUT_MS: Final = 15_000
+_START_S_MAX: Final = 60.0
 # Maps each wildcard listen address to the loopback address that reaches the server from the same machine.
 _LOOPBACK: Final = {"0.0.0.0": "127.0.0.1", "::": "localhost"}
 
@@ -47,7 +55,7 @@ def talks_to(host: str, orchestrator_port: int) -> str:
     return f"'self' {name}:{orchestrator_port}"
 
 
-class PageServer:
+class PageServer(Service):
     """Raises OSError if the port is taken. Port 0 picks a free one."""
 
     def __init__(self, host: str, port: int, orchestrator_port: int) -> None:
@@ -63,24 +71,16 @@ class PageServer:
             log_enabled=False,
         )
 
-    async def start(self) -> None:
-        """Returns when the server accepts connections."""
-        self._serving = asyncio.create_task(self._server.serve())
-        while not self._serving.done():
-            try:
-                _, writer = await asyncio.open_connection(self.host, self.port)
-            except ConnectionRefusedError:
-                await asyncio.sleep(0.01)
-            else:
-                writer.close()
-                return
-        await self._serving
-
-    async def stop(self) -> None:
-        """Stops accepting connections, and waits for the requests in progress to finish."""
-        self._server.stop()  # type: ignore[no-untyped-call]
-        await self._serving
-        await self._proxy.close()
+    async def _start_parts(self, stack: contextlib.AsyncExitStack) -> None:
+        """Returns when the server accepts connections. A stop waits for the requests in progress."""
+        stack.push_async_callback(self._proxy.close)
+        group = await stack.enter_async_context(asyncio.TaskGroup())
+        group.create_task(self._server.serve())
+        stack.callback(self._server.stop)
+        connect = partial(asyncio.open_connection, self.host, self.port)
+        _, writer = await retry(connect, on=ConnectionRefusedError, within_s=_START_S_MAX)
+        writer.close()
+        log.info("serving", address=self.host, port=self.port)
 
 
 def _usable_port(host: str, port: int) -> int:

@@ -20,6 +20,7 @@ with no_garbage_collection():
     from utils.observe.logging import configure_logging, get_logger
     from utils.rpc.service import run_service
     from utils.rpc.transport import listen
+    from utils.tasks import background
 
 log = get_logger()
 
@@ -64,13 +65,18 @@ async def main(stopping: asyncio.Event) -> None:
         log_enabled=False,
     )
     server.on_startup(lambda: log.info("serving", address=config.bind_host, port=config.port))
-    serving = asyncio.create_task(server.serve())
-    await asyncio.wait((serving, asyncio.create_task(stopping.wait())), return_when=asyncio.FIRST_COMPLETED)
     deadline = threading.Timer(STOP_S_MAX, os._exit, (0,))
     deadline.daemon = True
-    deadline.start()
-    server.stop()  # type: ignore[no-untyped-call]
-    await serving
+
+    async def stop_on_request() -> None:
+        try:
+            await stopping.wait()
+        finally:
+            deadline.start()
+        server.stop()  # type: ignore[no-untyped-call]
+
+    async with background(stop_on_request()):
+        await server.serve()
 
 
 if __name__ == "__main__":

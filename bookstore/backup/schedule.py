@@ -19,6 +19,7 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from utils.identity.permissions import ORDER_QUEUE
 from utils.pb.archive_pb2 import CheckArchiveResponse
+from utils.retries import Backoff
 
 # Between backups, the shop's mode and the folder are checked this often.
 CHECK_INTERVAL_S: Final = 10
@@ -143,7 +144,8 @@ class Schedule:
             self._problem = report.problem_of(error, self._job.path)
             self._failures += 1
             print(f"{self._problem} (failure {self._failures} in a row)", file=sys.stderr, flush=True)
-            self._wait(min(self._every_s, RETRY_S * 2 ** (self._failures - 1), RETRY_S_MAX))
+            backoff = Backoff(first_s=RETRY_S, longest_s=min(self._every_s, RETRY_S_MAX), jitter=0)
+            self._wait(backoff.delay_s(self._failures))
             return False
         self._has_written, self._failures, self._problem = True, 0, ""
         self._wait(self._every_s)

@@ -28,6 +28,7 @@ from lab.live_shop import CLOSED
 from lab.server import Lab
 from utils import portability
 from utils.config import ConfigError
+from utils.tasks import Tasks, background
 
 console = Console(soft_wrap=True)
 
@@ -99,23 +100,24 @@ async def _run(plan: Plan, postgres_spec: ProcessSpec, *, on_free_ports: bool) -
     )
     live: asyncio.Queue[SystemState] = asyncio.Queue()
     changes: asyncio.Queue[SystemState] = asyncio.Queue()
-    reporter = asyncio.create_task(_report(runner, lab, started_at, live.put_nowait, changes.put_nowait))
-    advice = warnings.lasting_advice(plan.data_directory, changes, runner.wait_for_owner)
-    warners = [asyncio.create_task(_warn(lines)) for lines in (advice, warnings.news(live.get))]
-    runner.start()
-    serving = asyncio.create_task(lab.run_unless_live(runner.set_lab_link))
-    try:
-        await asyncio.wait((asyncio.create_task(stopping.wait()), reporter), return_when=asyncio.FIRST_COMPLETED)
-        if reporter.done():
-            reporter.result()
-    finally:
-        for task in (reporter, serving, *warners):
-            task.cancel()
-        await asyncio.wait((serving, *warners))
-        _say("Stopping...")
-        await runner.stop()
-        start, delete = (hints.command(plan.data_directory, name) for name in ("up", "reset"))
-        _say(escape(f"Stopped. Orders and stock are kept: `{start}` resumes with them, `{delete}` deletes them."))
+    async with contextlib.AsyncExitStack() as stack:
+        runner.start()
+        stack.push_async_callback(_stop, runner)
+        # The shop keeps selling if its warnings or its lab fail.
+        extras = Tasks()
+        stack.push_async_callback(extras.close)
+        async with background(_report(runner, lab, started_at, live.put_nowait, changes.put_nowait)):
+            extras.start(_warn(warnings.lasting_advice(plan.data_directory, changes, runner.wait_for_owner)))
+            extras.start(_warn(warnings.news(live.get)))
+            extras.start(lab.run_unless_live(runner.set_lab_link))
+            await stopping.wait()
+
+
+async def _stop(runner: Runner) -> None:
+    _say("Stopping...")
+    await runner.stop()
+    start, delete = (hints.command(runner.data_directory, name) for name in ("up", "reset"))
+    _say(escape(f"Stopped. Orders and stock are kept: `{start}` resumes with them, `{delete}` deletes them."))
 
 
 async def _warn(lines: AsyncIterator[str]) -> None:

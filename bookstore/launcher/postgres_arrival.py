@@ -24,6 +24,7 @@ from bookstore.launcher import postgres, postgres_programs
 from bookstore.launcher.postgres_programs import NoProgramsError, PostgresError, programs
 from bookstore.launcher.system import PORTS, POSTGRES, ProcessSpec
 from utils.portability import die_with_parent
+from utils.retries import Backoff, retry
 from utils.storage.postgres_stand_in import StandIn
 
 RETRY_S_FIRST: Final = 5.0
@@ -50,16 +51,19 @@ def prepare_or_postpone(data_directory: Path, port: int) -> ProcessSpec:
 
 async def arrival(data_directory: Path, port: int, on_notice: Callable[[str], None]) -> ProcessSpec:
     """Returns how to run the server, once that is possible. Until then, `on_notice` is told why it is not."""
+
+    async def prepare() -> ProcessSpec:
+        folder = await _find_programs()
+        return await asyncio.to_thread(postgres.prepare, data_directory, port, folder)
+
     on_notice(StandIn.of(data_directory).notice())
-    pause_s = RETRY_S_FIRST
-    while True:
-        await asyncio.sleep(pause_s)
-        pause_s = min(2 * pause_s, RETRY_S_MAX)
-        try:
-            folder = await _find_programs()
-            return await asyncio.to_thread(postgres.prepare, data_directory, port, folder)
-        except (PostgresError, OSError) as error:
-            on_notice(f"{_UNAVAILABLE}\n{error}")
+    await asyncio.sleep(RETRY_S_FIRST)
+    return await retry(
+        prepare,
+        on=(PostgresError, OSError),
+        backoff=Backoff(first_s=RETRY_S_FIRST, longest_s=RETRY_S_MAX, jitter=0),
+        on_failure=lambda error, _: on_notice(f"{_UNAVAILABLE}\n{error}"),
+    )
 
 
 def _may_have_had_postgres(data_directory: Path) -> bool:

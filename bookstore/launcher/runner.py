@@ -16,6 +16,7 @@ from bookstore.launcher.lifecycle import CannotStart, Plan
 from bookstore.launcher.postgres_arrival import arrival
 from bookstore.launcher.supervisor import Supervisor, tail
 from bookstore.launcher.system import BACK_OFFICE, ORCHESTRATOR, PAGE, POSTGRES, ProcessSpec, processes
+from utils.tasks import Tasks
 
 READY_TIMEOUT_S = 120.0
 WRITE_RETRY_S = 2.0
@@ -41,7 +42,7 @@ class Runner:
         self._waits_for_owner = False
         self._backups = LocalBackups(self.data_directory)
         self._needs_backups = self._has_backups = False
-        self._tasks: list[asyncio.Task[None]] = []
+        self._tasks = Tasks()
         database_url = postgres.database_url(self.data_directory, plan.ports[POSTGRES])
         specs = [postgres_spec, *processes(self.data_directory, plan.ports, database_url, plan.own_settings)]
         self._back_office = next((_back_office_url(spec) for spec in specs if spec.name == BACK_OFFICE), "")
@@ -56,15 +57,13 @@ class Runner:
 
     def start(self) -> None:
         if self._certificates:
-            self._tasks.append(asyncio.create_task(self._certificates.keep_renewing()))
+            self._tasks.start(self._certificates.keep_renewing())
         if not self.supervisor.processes[POSTGRES].spec.command:
-            self._tasks.append(asyncio.create_task(self._start_postgres_on_arrival()))
+            self._tasks.start(self._start_postgres_on_arrival())
         self.supervisor.start()
 
     async def stop(self) -> None:
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self._tasks.close()
         await self.supervisor.stop()
         await self._prober.close()
         (self.data_directory / state.STATE_FILE).unlink(missing_ok=True)

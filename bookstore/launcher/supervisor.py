@@ -7,6 +7,7 @@ import shutil
 import signal
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 
 from bookstore.launcher.environment import with_own
@@ -14,6 +15,8 @@ from bookstore.launcher.exit_reason import FormatCommand, plain_command, problem
 from bookstore.launcher.health import Prober
 from bookstore.launcher.system import ProcessSpec, environment_now
 from utils.portability import cut_beginning, die_with_parent, killed_if_orphaned
+from utils.retries import Backoff, repeat
+from utils.tasks import Tasks
 
 RESTART_DELAY_S_FIRST = 0.2
 RESTART_DELAY_S_MAX = 10.0
@@ -94,7 +97,7 @@ class Supervisor:
         self._prober = prober
         self._on_change = on_change
         self._format_command = format_command
-        self._tasks: list[asyncio.Task[None]] = []
+        self._tasks = Tasks()
         self._next_probes = asyncio.Event()
 
     @property
@@ -111,7 +114,8 @@ class Supervisor:
         self._log_directory.mkdir(parents=True, exist_ok=True)
         for process in self.installed:
             self._supervise(process)
-        self._tasks.append(asyncio.create_task(self._keep_rotating_logs()))
+        rotate = partial(asyncio.to_thread, self._rotate_logs)
+        self._tasks.start(repeat("rotate the logs", rotate, every_s=LOG_INTERVAL_S))
 
     def start_late(self, spec: ProcessSpec) -> None:
         """Starts a process whose program was not installed at the start."""
@@ -123,13 +127,11 @@ class Supervisor:
     def start_job(self, spec: ProcessSpec) -> None:
         """Keeps one more process running. It serves nothing, so it has no health check and is not in `processes`."""
         self._jobs.append(job := Supervised(spec))
-        self._tasks.append(asyncio.create_task(self._keep_running(job)))
+        self._tasks.start(self._keep_running(job))
 
     async def stop(self) -> None:
         """Stops the processes in reverse order, and kills those that do not exit in time."""
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self._tasks.close()
         # A job stops first, while the services can still end its work.
         await asyncio.gather(*map(_terminate, self._jobs))
         # PostgreSQL is first in the list and stops last, because the others may write to it during shutdown.
@@ -138,11 +140,12 @@ class Supervisor:
         await _terminate(first)
 
     def _supervise(self, process: Supervised) -> None:
-        self._tasks.append(asyncio.create_task(self._keep_running(process)))
-        self._tasks.append(asyncio.create_task(self._keep_probing(process)))
+        self._tasks.start(self._keep_running(process))
+        self._tasks.start(self._keep_probing(process))
 
     async def _keep_running(self, supervised: Supervised) -> None:
         loop = asyncio.get_running_loop()
+        backoff = Backoff(first_s=RESTART_DELAY_S_FIRST, longest_s=RESTART_DELAY_S_MAX, jitter=0)
         quick_exits = 0
         supervised.may_run.set()
         while True:
@@ -180,7 +183,7 @@ class Supervisor:
             self._on_change()
             is_steady = loop.time() - started_at > STEADY_AFTER_S or not supervised.may_run.is_set()
             quick_exits = 0 if is_steady else quick_exits + 1
-            await asyncio.sleep(min(RESTART_DELAY_S_MAX, RESTART_DELAY_S_FIRST * 2 ** max(0, quick_exits - 1)))
+            await asyncio.sleep(backoff.delay_s(max(1, quick_exits)))
 
     async def _keep_probing(self, supervised: Supervised) -> None:
         loop = asyncio.get_running_loop()
@@ -205,11 +208,6 @@ class Supervisor:
         """Probes every process, because the failure of one may affect the others."""
         due, self._next_probes = self._next_probes, asyncio.Event()
         due.set()
-
-    async def _keep_rotating_logs(self) -> None:
-        while True:
-            await asyncio.to_thread(self._rotate_logs)
-            await asyncio.sleep(LOG_INTERVAL_S)
 
     def _rotate_logs(self) -> None:
         for process in (*self.processes.values(), *self._jobs):
