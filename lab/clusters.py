@@ -1,6 +1,5 @@
 """Polls what the services do not record: the queue's list, and the nodes that use etcd."""
 
-import asyncio
 import contextlib
 from collections.abc import Collection
 from typing import Final
@@ -9,6 +8,7 @@ from lab.board import Board
 from lab.timeline import Timeline
 from utils.observe.recording import NodeState
 from utils.pb import order_queue_pb2, order_queue_pb2_grpc, raft_pb2, raft_pb2_grpc
+from utils.retries import Backoff, repeat, retry
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError, Unimplemented
@@ -23,30 +23,32 @@ async def watch_if_etcd(timeline: Timeline, name: str, address: str) -> None:
         if await runs_raft(channel):
             return
         stub = raft_pb2_grpc.RaftServiceStub(channel)
-        while True:
+
+        async def sample() -> None:
             try:
                 status = await stub.GetRaftStatus(raft_pb2.GetRaftStatusRequest(), timeout=1)
             except Unimplemented:
-                return
+                raise
             except ServiceError:
-                pass  # The timeline reports a node that stays silent.
-            else:
-                timeline.add(NodeState(status.role, status.term, status.leader_id, engine="etcd", node=name))
-            await asyncio.sleep(SAMPLE_INTERVAL_S)
+                return  # The timeline reports a node that stays silent.
+            timeline.add(NodeState(status.role, status.term, status.leader_id, engine="etcd", node=name))
+
+        with contextlib.suppress(Unimplemented):
+            await repeat(f"watch {name}", sample, every_s=SAMPLE_INTERVAL_S)
 
 
 async def runs_raft(channel: Channel) -> bool:
     """Waits until the node responds."""
     stub = raft_pb2_grpc.RaftAdminServiceStub(channel)
-    while True:
+
+    async def ask() -> bool:
         try:
             await stub.WatchNode(raft_pb2.WatchNodeRequest(), timeout=1)
         except Unimplemented:
             return False
-        except ServiceError:
-            await asyncio.sleep(SAMPLE_INTERVAL_S)
-        else:
-            return True
+        return True
+
+    return await retry(ask, on=ServiceError, backoff=Backoff(longest_s=SAMPLE_INTERVAL_S))
 
 
 async def watch_queue(board: Board, addresses: Collection[str]) -> None:
@@ -54,7 +56,8 @@ async def watch_queue(board: Board, addresses: Collection[str]) -> None:
     async with contextlib.aclosing(ClusterChannel(list(addresses))) as channel:
         stub = order_queue_pb2_grpc.OrderQueueServiceStub(channel)
         request = order_queue_pb2.ListPendingOrdersRequest(max_orders=QUEUE_SHOWN, max_completed=QUEUE_SHOWN)
-        while True:
+
+        async def sample() -> None:
             try:
                 response = await stub.ListPendingOrders(request, timeout=1)
             except ServiceError:
@@ -70,4 +73,5 @@ async def watch_queue(board: Board, addresses: Collection[str]) -> None:
                 ]
                 board.put("queue", {"pending": response.pending, "ended": response.ended, "orders": orders})
                 board.put("completed", completed)
-            await asyncio.sleep(SAMPLE_INTERVAL_S)
+
+        await repeat("watch the queue", sample, every_s=SAMPLE_INTERVAL_S)

@@ -15,6 +15,8 @@ from utils.api.sample_order import order_body
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import LAB_EDITION, price_key, stock_key
 from utils.domain.lab_orders import LAB_PRICE_CENTS
+from utils.retries import repeat
+from utils.tasks import Tasks
 
 # The name under which the timeline has the customers' events.
 CUSTOMERS: Final = "customers"
@@ -76,7 +78,7 @@ class Customers:
         self._on_change = on_change
         self._timeline = timeline
         self._shop = httpx.AsyncClient(base_url=orchestrator_url, trust_env=False, timeout=_RESPONSE_TIMEOUT_S)
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks = Tasks()
         self._stream: asyncio.Task[None] | None = None
         self._stocking = asyncio.Lock()
         self._last_completion_ms = 0
@@ -95,7 +97,7 @@ class Customers:
     def stream(self) -> None:
         """Places orders continuously until `stop_stream` is called."""
         if self._stream is None:
-            self._stream = asyncio.create_task(self._keep_ordering())
+            self._stream = self._tasks.start(repeat("place orders", self._order_if_room, every_s=STREAM_INTERVAL_S))
             self._on_change()
 
     def stop_stream(self) -> None:
@@ -107,9 +109,7 @@ class Customers:
 
     async def close(self) -> None:
         self.stop_stream()
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self._tasks.close()
         await self._shop.aclose()
 
     def summary(self) -> dict[str, Any]:
@@ -130,12 +130,10 @@ class Customers:
                 self.stocked[title] = copies
         return title
 
-    async def _keep_ordering(self) -> None:
-        while True:
-            if len(self.open) < WAITING_MAX:
-                is_declined = self.count % _DECLINED_EVERY == _DECLINED_EVERY - 1
-                await self.order(secrets.choice((1, 1, 2, 3)), _DECLINED_CARD if is_declined else _CARD)
-            await asyncio.sleep(STREAM_INTERVAL_S)
+    async def _order_if_room(self) -> None:
+        if len(self.open) < WAITING_MAX:
+            is_declined = self.count % _DECLINED_EVERY == _DECLINED_EVERY - 1
+            await self.order(secrets.choice((1, 1, 2, 3)), _DECLINED_CARD if is_declined else _CARD)
 
     def _begin(self, title: str, copies: int, card: str) -> Purchase:
         if not self.open:
@@ -144,9 +142,7 @@ class Customers:
         purchase = Purchase(self.count, title, copies, now_ms())
         self.open.append(purchase)
         self._latest.append(purchase)
-        task = asyncio.create_task(self._buy(purchase, card))
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
+        self._tasks.start(self._buy(purchase, card))
         self._on_change()
         return purchase
 

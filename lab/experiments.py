@@ -18,6 +18,7 @@ from lab.scenarios.run import Disturbed, NotObserved, Run, listed
 from lab.timeline import Step
 from lab.timing import now_ms
 from utils.rpc.errors import ServiceError
+from utils.tasks import Tasks
 
 RUNS_MAX: Final = 5
 SCENARIOS: Final[Mapping[str, Callable[[Run], Awaitable[None]]]] = {
@@ -70,6 +71,7 @@ class Experiments:
 
     def __post_init__(self) -> None:
         self._timeline = self.board.timeline
+        self._tasks = Tasks()
         self._task: asyncio.Task[None] | None = None
         self._progress = ExperimentProgress("", "done", 0)
         self.actions = dict(SCENARIOS)
@@ -81,13 +83,17 @@ class Experiments:
         self.stop()
         self._progress = ExperimentProgress(name, "running", now_ms(), first_event=self._timeline.number + 1)
         self._show()
-        self._task = asyncio.create_task(self._run(name))
+        self._task = self._tasks.start(self._run(name))
 
     def stop(self) -> None:
         if self._task is not None and not self._task.done():
             self._task.cancel()
             self.faults.heal()
             self._show(state="failed", failure="The experiment was stopped.")
+
+    async def close(self) -> None:
+        self.stop()
+        await self._tasks.close()
 
     async def _run(self, name: str) -> None:
         try:

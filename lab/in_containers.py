@@ -1,7 +1,6 @@
 """Runs the lab in a container (the `lab` profile in docker-compose.yaml), without fault injection."""
 
 import asyncio
-import contextlib
 import secrets
 import socket
 from dataclasses import dataclass
@@ -17,7 +16,9 @@ from lab.live_shop import CLOSED, serve_unless_live
 from utils.cluster.topology import ORCHESTRATOR, PARTICIPANTS, VERIFICATION_SERVICES, ProcessState
 from utils.config import from_environment, variable
 from utils.observe.logging import configure_logging
+from utils.retries import repeat
 from utils.rpc.service import run_service
+from utils.tasks import background
 
 _PROBE_INTERVAL_S: Final = 2.0
 # The lab has no access to the container engine, so it cannot stop other containers.
@@ -45,9 +46,11 @@ async def main(stopping: asyncio.Event) -> None:
 
     async def watch_services() -> None:
         async with httpx.AsyncClient(base_url=f"http://{config.orchestrator}", trust_env=False) as shop:
-            while True:
+
+            async def probe() -> None:
                 board.put("processes", await _processes(shop))
-                await asyncio.sleep(_PROBE_INTERVAL_S)
+
+            await repeat("probe the services", probe, every_s=_PROBE_INTERVAL_S)
 
     addresses = session.Addresses(nodes, config.orchestrator, config.payment)
     faults = Faults({}, lambda: None, board.timeline, limits=_LIMITS)
@@ -63,10 +66,8 @@ async def main(stopping: asyncio.Event) -> None:
             # Stay idle, because the container would be restarted if the process exited.
             await stopping.wait()
 
-    running = asyncio.create_task(run())
-    asyncio.create_task(stopping.wait()).add_done_callback(lambda _: running.cancel())
-    with contextlib.suppress(asyncio.CancelledError):
-        await running
+    async with background(run(), stopping.wait()) as tasks:
+        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
 
 
 async def _processes(shop: httpx.AsyncClient) -> list[ProcessState]:

@@ -16,6 +16,7 @@ from shop_rules.settings import stored
 from utils.db_client.client import DatabaseClient
 from utils.rpc.errors import ServiceError
 from utils.storage.formats import FormatTooNewError
+from utils.tasks import background
 
 POLL_INTERVAL_S: Final = 1.0
 _TIMEOUT_S: Final = 3.0
@@ -30,14 +31,8 @@ async def serve_unless_live(database_nodes: Sequence[str], serve: Callable[[], C
     async with contextlib.aclosing(DatabaseClient(database_nodes)) as database:
         if await _wait_for_mode(database, (True, False)):
             return True
-        serving = asyncio.create_task(serve())
-        going_live = asyncio.create_task(_wait_for_mode(database, (True,)))
-        try:
-            done, _ = await asyncio.wait((serving, going_live), return_when=asyncio.FIRST_COMPLETED)
-        finally:
-            serving.cancel()
-            going_live.cancel()
-            await asyncio.wait((serving, going_live))
+        async with background(serve(), _wait_for_mode(database, (True,))) as tasks:
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         return bool(done.pop().result())
 
 

@@ -14,6 +14,7 @@ from shop_rules.accounts.audit import Sale, check_captures
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import STOCK_PREFIX, stock_key
 from utils.pb import payment_pb2, payment_pb2_grpc
+from utils.retries import repeat
 from utils.rpc.channel import Channel
 from utils.rpc.errors import NotFound, ServiceError
 
@@ -54,9 +55,7 @@ class Promises:
     async def run(self) -> None:
         async with contextlib.aclosing(Channel(self._payment_address)) as channel:
             payment = payment_pb2_grpc.PaymentServiceStub(channel)
-            while True:
-                await self._check(payment)
-                await asyncio.sleep(INTERVAL_S)
+            await repeat("check the promises", lambda: self._check(payment), every_s=INTERVAL_S)
 
     async def _check(self, payment: payment_pb2_grpc.PaymentServiceStub) -> None:
         is_due = self._is_note_wanted and all(one.state == "lost" for one in self._customers.open)

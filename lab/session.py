@@ -20,9 +20,7 @@ from lab.faults.fault import unavailable_faults
 from lab.faults.injector import Faults
 from lab.promises import Promises
 from utils.db_client.client import DatabaseClient
-from utils.observe.logging import get_logger
-
-log = get_logger()
+from utils.tasks import Tasks, background
 
 CLUSTERS: Final = ("order_queue", "order_executor", "db_node")
 # Once no lab page has been open for this long, the lab ends all faults, stops placing orders and stops recording. The
@@ -79,13 +77,14 @@ async def run(
         server = uvicorn.Server(
             uvicorn.Config(app, log_config=None, access_log=False, lifespan="off", timeout_graceful_shutdown=1)
         )
-        serving = asyncio.create_task(server.serve(sockets=[listening]))
-        watcher = asyncio.create_task(_watch_while_open(board.pages, watches, leave))
+        # A cancellation must not reach the server, which would then leave its connections open.
+        tasks = Tasks()
+        serving = tasks.start(server.serve(sockets=[listening]))
         try:
-            await asyncio.wait((serving, watcher), return_when=asyncio.FIRST_COMPLETED)
+            async with background(_watch_while_open(board.pages, watches, leave)):
+                await tasks.wait()
         finally:
-            await _cancel([watcher])
-            experiments.stop()
+            await experiments.close()
             await customers.close()
             server.should_exit = True
             await serving
@@ -102,23 +101,23 @@ async def _watch_while_open(pages: Audience, watches: Sequence[Watch], leave: Ca
     """Runs the `watches` tasks while a page is open. Ends them and calls `leave` RELOAD_GRACE_S after the last one."""
     while True:
         await pages.some.wait()
-        watching = [asyncio.create_task(watch()) for watch in watches]
+        watching = Tasks()
+        for watch in watches:
+            watching.start(watch())
         try:
             with contextlib.suppress(TimeoutError):
                 while True:
                     await pages.none.wait()
-                    await asyncio.wait_for(pages.some.wait(), RELOAD_GRACE_S)
+                    async with asyncio.timeout(RELOAD_GRACE_S):
+                        await pages.some.wait()
             leave()
         finally:
             await _cancel(watching)
 
 
-async def _cancel(tasks: Sequence[asyncio.Task[None]]) -> None:
+async def _cancel(tasks: Tasks) -> None:
     # A gRPC call can swallow a cancellation that arrives together with its response, so one may not be enough.
-    while running := [task for task in tasks if not task.done()]:
-        for task in running:
-            task.cancel()
-        await asyncio.wait(running, timeout=_CANCEL_AGAIN_S)
-    for result in await asyncio.gather(*tasks, return_exceptions=True):
-        if isinstance(result, Exception):
-            log.error("a background task of the lab failed", cause=repr(result))
+    while tasks:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_CANCEL_AGAIN_S):
+                await tasks.close()

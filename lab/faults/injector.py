@@ -18,6 +18,7 @@ from lab.faults.restarts import KeptHooks, kill, restart, restarted_with_hooks
 from lab.process import Process
 from lab.timeline import Timeline
 from lab.timing import until
+from utils.tasks import Tasks
 
 # The limit for an order to reach a crash point. A fault's own duration begins after it.
 ARMED_S_MAX: Final = 60.0
@@ -46,8 +47,9 @@ class Faults:
         self.processes = processes
         self.limits = limits
         self._on_change = on_change
-        # Maps each fault's task to the name of its process.
-        self._tasks: dict[asyncio.Task[None], str] = {}
+        self._tasks = Tasks()
+        # The task of each process's latest fault.
+        self._latest: dict[str, asyncio.Task[None]] = {}
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._timeline = timeline or Timeline()
         self._runs: dict[str, FaultRun] = {}
@@ -85,20 +87,18 @@ class Faults:
 
     def begin(self, fault: Fault) -> None:
         self.heal(fault.process)
-        task = asyncio.create_task(self._run(fault))
-        self._tasks[task] = fault.process
-        task.add_done_callback(self._tasks.pop)
+        self._latest[fault.process] = self._tasks.start(self._run(fault))
 
     def heal(self, *names: str) -> None:
         """Ends the faults of the named processes, or all faults if no name is given."""
-        for task, name in self._tasks.items():
+        for name, task in self._latest.items():
             if not names or name in names:
                 task.cancel()
 
     async def end(self) -> None:
         """Ends all faults and waits for their cleanup."""
         self.heal()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self._tasks.wait()
         await self._hooks.discard()
 
     async def _run(self, fault: Fault) -> None:
