@@ -13,6 +13,7 @@ from collections import deque
 from utils.pb import database_pb2, database_pb2_grpc
 from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError
+from utils.retries import repeat
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
 
@@ -45,11 +46,7 @@ class Freshness:
 
     async def run(self) -> None:
         try:
-            while True:
-                # While no primary responds, the staleness bound keeps growing.
-                with contextlib.suppress(RaftError, ServiceError):
-                    await self.measure()
-                await asyncio.sleep(FIRST_INTERVAL_S if self.stale_ms is None else INTERVAL_S)
+            await repeat("measuring staleness", self._try_to_measure, every_s=INTERVAL_S)
         finally:
             await asyncio.gather(*(channel.close() for channel in self._channels.values()))
 
@@ -70,6 +67,12 @@ class Freshness:
             response = await stub.GetDatabaseStatus(database_pb2.GetDatabaseStatusRequest(), timeout=RPC_TIMEOUT_S)
             if response.is_primary and response.HasField("stale_ms") and len(self._pending) < _PENDING_MAX:
                 self._pending.append((started_at - response.stale_ms / 1_000, response.last_applied))
+
+    async def _try_to_measure(self) -> float | None:
+        # Every election makes a sample fail, so that is not logged. The staleness bound keeps growing meanwhile.
+        with contextlib.suppress(RaftError, ServiceError):
+            await self.measure()
+        return FIRST_INTERVAL_S if self.stale_ms is None else None
 
     def _catch_up(self) -> None:
         while self._pending and self._pending[0][1] <= self._node.status.last_applied:

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import AsyncExitStack, suppress
 from functools import partial
 from pathlib import Path
 
@@ -19,6 +19,7 @@ from utils.clocks.history import DATABASE
 from utils.cluster.backup_service import BackupServicer, capture_machine
 from utils.cluster.digest_service import DigestServicer, ObservedMachine
 from utils.cluster.engines import claim, consensus_node
+from utils.cluster.leadership import whenever_leading
 from utils.cluster.upgrades import MemberServicer
 from utils.config import ConfigError
 from utils.db_client.keys import price_key, stock_key
@@ -33,6 +34,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
+from utils.tasks import Service
 from utils.two_phase_commit.io.replica import Replica
 from utils.witnesses import VERDICT_TIMEOUT_S, GatedNode, HaltedError, gate_of_store
 
@@ -44,7 +46,7 @@ _HALTED_PAUSE_S = 1.0
 _ENGINE_CHANGE_ADVICE = "the stock is not migrated; to start over with the catalogue's stock, stop the database's nodes"
 
 
-class DatabaseNode:
+class DatabaseNode(Service):
     """Connects the state machine to its consensus engine and its gRPC services."""
 
     def __init__(self, config: DatabaseConfig, books: Sequence[CatalogueBook]) -> None:
@@ -94,15 +96,14 @@ class DatabaseNode:
             origin=self._links.origin,
         )
 
-    async def run(self, stopping: asyncio.Event) -> None:
-        """Runs until `stopping` is set. Raises LogDamagedError, and RuntimeError if the port is in use."""
+    async def _start_parts(self, stack: AsyncExitStack) -> None:
+        """Raises LogDamagedError, and RuntimeError if the port is in use."""
+        stack.push_async_callback(self._links.close)
+        if self._queue is not None:
+            stack.push_async_callback(self._queue.close)
         seeding = partial(seed, self._node, self.machine, self._books)
-        try:
-            await self._replica.run(stopping, self._freshness.run, seeding, self._announce_leadership)
-        finally:
-            if self._queue is not None:
-                await self._queue.close()
-            await self._links.close()
+        announcing = partial(whenever_leading, self.consensus, self._announce_leadership)
+        await self._replica.start_on(stack, self._freshness.run, seeding, announcing)
 
     async def _announce_leadership(self) -> None:
         """Has the queue look for this node as soon as it leads. The verdict is left to the gate, which asks again.
@@ -110,13 +111,7 @@ class DatabaseNode:
         The executors and the queue each need 1.5 s to notice a silent primary. If the queue began only when the first
         write reached the gate, orders would wait for both in turn.
         """
-        announced_in = None
-        while self._queue is not None:
-            status = self.consensus.status
-            if not status.ready or status.term == announced_in:
-                await self.consensus.changed()
-                continue
-            announced_in = status.term
+        if self._queue is not None:
             stub = CrossCheckServiceStub(self._queue)
             with suppress(ServiceError):
                 await stub.CrossCheck(CrossCheckRequest(fresh=True), timeout=VERDICT_TIMEOUT_S)

@@ -5,6 +5,7 @@ With RAFT_PEERS, the process is one node of a cluster. Otherwise it runs alone, 
 
 import asyncio
 import contextlib
+from collections.abc import Awaitable, Callable
 from functools import partial
 from pathlib import Path
 
@@ -65,23 +66,18 @@ async def _serve_alone(config: PaymentConfig, server: RpcServer, stopping: async
     rebuild = Rebuild(participant, payments, config.gateway)
     is_behind = asyncio.Event()
     add_servicers(server, PaymentServicer(participant, payments, marker.exists, is_behind.set), MemberServicer())
-    rebuilding = asyncio.create_task(
-        rebuild.keep_complete(marker, config.order_executor, is_behind, Origin(config.node_id))
-    )
-    rebuilding.add_done_callback(partial(_exit_if_failed, "the rebuild failed"))
-    following = asyncio.create_task(_follow_level(config, journal, participant))
-    following.add_done_callback(partial(_exit_if_failed, "the journal's migration failed"))
-    # Both tasks must end before the journal closes.
-    stopped = asyncio.create_task(stopping.wait())
-    stopped.add_done_callback(lambda _: rebuilding.cancel())
-    stopped.add_done_callback(lambda _: following.cancel())
     server.report_problem(rebuild.problem)
-    watching = asyncio.create_task(exit_when_deleted(path))
-    try:
-        await serve_participant(participant, server, config, stopping)
-    finally:
-        watching.cancel()
-        stopped.cancel()
+    rebuilding = partial(rebuild.keep_complete, marker, config.order_executor, is_behind, Origin(config.node_id))
+    following = partial(_follow_level, config, journal, participant)
+    await serve_participant(
+        participant,
+        server,
+        config,
+        stopping,
+        partial(_exit_on_error, "the rebuild failed", rebuilding),
+        partial(_exit_on_error, "the journal's migration failed", following),
+        partial(exit_when_deleted, path),
+    )
 
 
 async def _follow_level(config: PaymentConfig, journal: Journal, participant: JournalledParticipant[Charge]) -> None:
@@ -95,8 +91,10 @@ async def _follow_level(config: PaymentConfig, journal: Journal, participant: Jo
         await LevelFollower(executors=executors, written_level=written_level, adopt_level=adopt_level).run()
 
 
-def _exit_if_failed(event: str, task: asyncio.Task[None]) -> None:
-    if not task.cancelled() and (error := task.exception()) is not None:
+async def _exit_on_error(event: str, work: Callable[[], Awaitable[None]]) -> None:
+    try:
+        await work()
+    except Exception as error:  # noqa: BLE001 - a bug or a disk failure
         end_process(DISK_FAILED if isinstance(error, OSError) else INVARIANT_BROKEN, event, error)
 
 

@@ -1,12 +1,12 @@
 """Keeps payment's formats at the shop's active level (order_queue/upgrade_gate.py)."""
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Final
 
 from utils.cluster.upgrades import CHECK_TIMEOUT_S, active_level
 from utils.pb.upgrade_pb2_grpc import UpgradeRelayServiceStub
+from utils.retries import repeat
 from utils.rpc.channel import StubChannel
 from utils.rpc.errors import ServiceError
 
@@ -16,7 +16,7 @@ _RETRY_S: Final = 1.0
 
 @dataclass(frozen=True, kw_only=True)
 class LevelFollower:
-    """Polls the queue through the executors. Both functions may raise ServiceError, as they do on a follower."""
+    """Polls the queue through the executors. Both functions may raise ServiceError."""
 
     executors: StubChannel
     # Returns the level of the formats that payment has written.
@@ -26,9 +26,12 @@ class LevelFollower:
 
     async def run(self) -> None:
         """Continues at the newest level too, because a queue that has lost its log learns the level from the polls."""
-        while True:
+
+        async def step() -> float | None:
             is_in_step = await self.poll()
-            await asyncio.sleep(POLL_S if is_in_step else _RETRY_S)
+            return None if is_in_step else _RETRY_S
+
+        await repeat("following the format level", step, every_s=POLL_S)
 
     async def poll(self) -> bool:
         """Returns False if the poll failed, or if the queue is behind payment."""

@@ -12,10 +12,12 @@ from utils.clocks.history import PAYMENT
 from utils.cluster.backup_service import BackupServicer
 from utils.cluster.digest_service import DigestServicer, ObservedMachine
 from utils.cluster.engines import RAFT, consensus_node
+from utils.cluster.leadership import whenever_leading
 from utils.cluster.upgrades import MemberServicer
 from utils.pb import payment_pb2, payment_pb2_grpc
 from utils.pb.servicers import add_servicers
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
+from utils.rpc.dispatch import CallContext
 from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit.io.replica import Replica
@@ -24,14 +26,17 @@ from utils.two_phase_commit.io.replica import Replica
 class _PeerServicer(payment_pb2_grpc.PaymentPeerServiceServicer):
     """Only a leader of release 1.1 calls this service."""
 
-    async def GetFormat(self, request: payment_pb2.GetFormatRequest, context: object) -> payment_pb2.GetFormatResponse:
+    async def GetFormat(
+        self, request: payment_pb2.GetFormatRequest, context: CallContext
+    ) -> payment_pb2.GetFormatResponse:
         return payment_pb2.GetFormatResponse(command_version=COMMAND.version)
 
 
 async def serve_node(config: PaymentNodeConfig, server: RpcServer, stopping: asyncio.Event) -> None:
     """Serves until `stopping` is set. Raises LogDamagedError, and RuntimeError if the port is in use."""
     machine = PaymentMachine()
-    with contextlib.closing(machine.journal):
+    async with contextlib.AsyncExitStack() as stack:
+        stack.callback(machine.journal.close)
         observed = ObservedMachine(machine, machine)
         node = consensus_node(RAFT, config, observed)
         add_servicers(server, DigestServicer(node, observed, COMMAND.version))
@@ -42,6 +47,7 @@ async def serve_node(config: PaymentNodeConfig, server: RpcServer, stopping: asy
         links = Links(
             server, peers=config.peers, callees=config.order_executor, leader_address=lambda: node.status.leader_address
         )
+        stack.push_async_callback(links.close)
         replica = Replica(
             node,
             server,
@@ -53,11 +59,8 @@ async def serve_node(config: PaymentNodeConfig, server: RpcServer, stopping: asy
         )
         assert replica.executors is not None
         coordinator = CoordinatorServiceStub(replica.executors)
-        try:
-            await replica.run(
-                stopping,
-                partial(participant.keep_complete, coordinator, is_behind),
-                partial(participant.follow_level, replica.executors),
-            )
-        finally:
-            await links.close()
+        rebuilding = partial(participant.keep_complete, coordinator, is_behind)
+        following = partial(participant.follow_level, replica.executors)
+        await replica.run(
+            stopping, partial(whenever_leading, node, following), partial(whenever_leading, node, rebuilding)
+        )

@@ -26,11 +26,11 @@ from payment.simulated_gateway import SimulatedGateway
 from utils.observe.logging import get_logger
 from utils.pb import two_phase_commit_pb2 as pb
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
+from utils.retries import Backoff, is_worth_logging, retry
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import instrument_from_proto
 from utils.rpc.detours import Origin
 from utils.rpc.errors import ServiceError
-from utils.rpc.transport import backoff_s
 from utils.storage.durable_files import sync_directory
 from utils.two_phase_commit.convert import attempt_from_proto
 from utils.two_phase_commit.io.journal import REBUILDING_FILE, JournalledParticipant
@@ -96,17 +96,12 @@ class CommitReader:
         return not is_partial
 
     async def _restore_page(self, coordinator: CoordinatorServiceStub, after: int) -> pb.ListCommitsResponse:
-        tries = 0
-        while True:
-            try:
-                page = await coordinator.ListCommits(pb.ListCommitsRequest(after=after), timeout=_TIMEOUT_S)
-                restored = await self._store(Commits(tuple(map(_commit, page.orders)), page.finished_below))
-                break
-            except ServiceError as error:
-                tries += 1
-                if tries.bit_count() == 1:
-                    log.info("the new journal cannot be compared with the orders yet", error=str(error), tries=tries)
-            await asyncio.sleep(backoff_s(tries, _PAUSE_S_MAX))
+        async def read_and_store() -> tuple[pb.ListCommitsResponse, int]:
+            page = await coordinator.ListCommits(pb.ListCommitsRequest(after=after), timeout=_TIMEOUT_S)
+            return page, await self._store(Commits(tuple(map(_commit, page.orders)), page.finished_below))
+
+        backoff = Backoff(longest_s=_PAUSE_S_MAX)
+        page, restored = await retry(read_and_store, on=ServiceError, backoff=backoff, on_failure=_log_failure)
         if restored and not self._restored:
             self._has_lost_records = True
             log.error("alarm: the journal was lost, and is being rebuilt from the order records")
@@ -138,6 +133,11 @@ class Rebuild(CommitReader):
             is_behind.clear()
             await asyncio.to_thread(marker.touch)
             await asyncio.to_thread(sync_directory, marker.parent)
+
+
+def _log_failure(error: ServiceError, failures: int) -> None:
+    if is_worth_logging(failures):
+        log.info("the new journal cannot be compared with the orders yet", error=str(error), tries=failures)
 
 
 def _commit(order: pb.CommittedOrder) -> Commit:

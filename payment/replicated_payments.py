@@ -71,22 +71,16 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
         return Capture(lambda: io.BytesIO(content), file_name=JOURNAL_FILE)
 
     async def keep_complete(self, coordinator: CoordinatorServiceStub, is_behind: asyncio.Event) -> None:
-        """As the leader, fills a new cluster's journal, and fills it again whenever `is_behind` is set.
-
-        `coordinator` is a stub of CoordinatorService. Runs until it is cancelled.
-        """
+        """Fills a new cluster's journal, and again whenever `is_behind` is set. Run it while this node leads."""
         while self._machine.is_rebuilding:
-            if self._node.status.ready:
-                await self._fill_while_leading(coordinator)
-            else:
-                await self._node.changed()
+            await self._fill(coordinator)
         while True:
             await is_behind.wait()
             is_behind.clear()
-            await self._fill_while_leading(coordinator)
+            await self._fill(coordinator)
 
     async def follow_level(self, executors: StubChannel) -> None:
-        """As the leader, sets the journal's limit once its format is active. Runs until it is cancelled."""
+        """Sets the journal's limit once its format is active. Run it while this node leads."""
         self._levels = LevelFollower(
             executors=executors, written_level=self._written_level, adopt_level=self._adopt_level
         )
@@ -98,13 +92,6 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
     async def _adopt_level(self, level: int) -> None:
         if level >= _LIMIT_LEVEL and not self._machine.retention.payments_max:
             await self._propose(payment_machine.LimitPayments(PAYMENTS_MAX))
-
-    async def _fill_while_leading(self, coordinator: CoordinatorServiceStub) -> None:
-        async with asyncio.TaskGroup() as group:
-            tasks = (group.create_task(self._fill(coordinator)), group.create_task(self._until_deposed()))
-            await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-            for task in tasks:
-                task.cancel()
 
     async def _fill(self, coordinator: CoordinatorServiceStub) -> None:
         await CommitReader(self._restore).run(coordinator)
@@ -119,10 +106,6 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
             await self._levels.poll()
         restored: int = await self._propose(payment_machine.Restore(commits))
         return restored
-
-    async def _until_deposed(self) -> None:
-        while self._node.status.ready:
-            await self._node.changed()
 
     def _prepared(self) -> Sequence[Attempt]:
         return self.records.in_doubt()

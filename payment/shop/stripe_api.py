@@ -68,7 +68,7 @@ class StripeApi:
         return result
 
     async def disconnect(self) -> None:
-        self.health.stop()
+        await self.health.close()
         await self._http.close_async()  # type: ignore[no-untyped-call]
 
     def _read_clock(self, headers: Mapping[str, str]) -> None:

@@ -14,6 +14,8 @@ from time import monotonic
 from typing import Final
 
 from payment.shop.provider import FailureCause, Unusable
+from utils.retries import Backoff
+from utils.tasks import Tasks
 
 # The minimum time between a failed probe and the next one. A response counts as fresh for as long.
 PROBE_PAUSE_S: Final = 2.0
@@ -33,29 +35,30 @@ class StripeHealth:
         # Why Stripe refuses the shop's payment pages. Only a probe that opens one clears it.
         self.page_refusal: Unusable | None = None
         self._responded_at = self._probe_failed_at = -math.inf
+        self._failed_probes = 0
         self._pause_s = 0.0
+        self._tasks = Tasks()
         self._probe: asyncio.Task[None] | None = None
 
     def responded(self) -> None:
         self.failure, self._responded_at = None, monotonic()
         if self.page_refusal is None:
-            self._pause_s = 0.0
+            self._failed_probes, self._pause_s = 0, 0.0
 
     async def require_working(self, probe: Callable[[], Awaitable[None]], *, fresh: bool, urgent: bool) -> None:
         """Raises Unusable. Concurrent callers share one probe."""
         if self._problem or (fresh and monotonic() - self._responded_at >= PROBE_PAUSE_S):
             pause_s = min(self._pause_s, PROBE_PAUSE_S) if fresh or urgent else self._pause_s
             if self._probe is None and monotonic() - self._probe_failed_at >= pause_s:
-                self._probe = asyncio.create_task(self._send(probe))
+                self._probe = self._tasks.start(self._send(probe))
             if self._probe is not None:
                 await asyncio.shield(self._probe)
         if problem := self._problem:
             # Raising the same object again would lengthen its traceback with every check.
             raise Unusable(problem.cause, problem.message)
 
-    def stop(self) -> None:
-        if self._probe is not None:
-            self._probe.cancel()
+    async def close(self) -> None:
+        await self._tasks.close()
 
     @property
     def _problem(self) -> Unusable | None:
@@ -67,11 +70,13 @@ class StripeHealth:
         except Unusable as error:
             is_refused_read = isinstance(error, Forbidden) and self.page_refusal is None
             pause_s_max = FORBIDDEN_PAUSE_S_MAX if is_refused_read else PROBE_PAUSE_S_MAX
-            self._pause_s = min(max(2 * self._pause_s, PROBE_PAUSE_S), pause_s_max)
+            backoff = Backoff(first_s=PROBE_PAUSE_S, longest_s=pause_s_max, jitter=0)
+            self._failed_probes += 1
+            self._pause_s = backoff.delay_s(self._failed_probes)
             self._probe_failed_at = monotonic()
             if self._problem is None:
                 self.failure = error
         else:
-            self._pause_s = 0.0
+            self._failed_probes, self._pause_s = 0, 0.0
         finally:
             self._probe = None

@@ -75,7 +75,7 @@ class BackupServicer(backup_pb2_grpc.BackupServiceServicer):
         taken = self._current(request.capture_id)
         self._keep()
         if self._content is None:
-            self._content = asyncio.ensure_future(asyncio.to_thread(taken.content))
+            self._content = asyncio.get_running_loop().run_in_executor(None, taken.content)
         content = await asyncio.shield(self._content)
         # Another backup may have replaced the capture meanwhile.
         self._current(request.capture_id)

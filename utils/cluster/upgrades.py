@@ -1,7 +1,7 @@
 """What the services share to finish an upgrade. order_queue/upgrade_gate.py describes the protocol."""
 
 from collections.abc import Collection
-from typing import Any, Final
+from typing import Final, Protocol, runtime_checkable
 
 from utils.cluster.node_status import ask_each
 from utils.pb import upgrade_pb2 as pb
@@ -11,6 +11,7 @@ from utils.pb.upgrade_pb2_grpc import (
     UpgradeRelayServiceStub,
     UpgradeServiceStub,
 )
+from utils.raft.io.status import MemberStatus, RaftStatus
 from utils.rpc.channel import StubChannel
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, ServiceError, Unimplemented
@@ -23,18 +24,27 @@ MEMBER_TIMEOUT_S: Final = 2.0
 CHECK_TIMEOUT_S: Final = 3 * MEMBER_TIMEOUT_S
 
 
+@runtime_checkable
+class _Reconfigurable(Protocol):
+    """A node whose members can differ from its settings. Raft's can, unlike those on etcd or with Bully."""
+
+    @property
+    def members(self) -> tuple[MemberStatus, ...]: ...
+    @property
+    def status(self) -> RaftStatus: ...
+
+
 class MemberServicer(MemberServiceServicer):
-    def __init__(self, node: Any = None) -> None:
-        """`node` is the process's consensus node. Only a RaftNode has `members` that can differ from the settings."""
+    def __init__(self, node: object = None) -> None:
+        """`node` is the process's member of its cluster, whichever engine it uses."""
         self._node = node
 
     async def DescribeMember(
         self, request: pb.DescribeMemberRequest, context: CallContext
     ) -> pb.DescribeMemberResponse:
         response = pb.DescribeMemberResponse(readable_level=NEWEST_LEVEL)
-        members = getattr(self._node, "members", ())
-        if members and self._node.status.ready:
-            response.members.update({member.node_id: member.address for member in members})
+        if isinstance(self._node, _Reconfigurable) and self._node.status.ready:
+            response.members.update({member.node_id: member.address for member in self._node.members})
         return response
 
 

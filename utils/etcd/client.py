@@ -13,8 +13,11 @@ from typing import Any, TypeVar
 import grpc
 
 from utils.etcd.errors import EtcdFullError, EtcdRefusedError, EtcdUnavailableError
+from utils.observe import metrics
 from utils.pb import etcd_pb2 as pb, etcd_pb2_grpc
-from utils.rpc.transport import CHANNEL_OPTIONS, backoff_s, open_channel, own_credentials
+from utils.retries import QUICK
+from utils.rpc.transport import CHANNEL_OPTIONS, open_channel, own_credentials
+from utils.tasks import Tasks
 
 # Long enough for a healthy member with a slow disk, but short enough to retry before a lease expires.
 TRY_TIMEOUT_S = 1.0
@@ -41,7 +44,7 @@ class _EtcdMember:
         self.address = address
         self._given = credentials
         self._own = own_credentials()
-        self._closing: set[asyncio.Task[None]] = set()
+        self._closing = Tasks()
         self._open()
 
     def check(self) -> None:
@@ -50,15 +53,14 @@ class _EtcdMember:
             return
         if self._version is not self._own.version:
             # In-flight calls get a grace period on the old connection. Watches are cancelled, and then restarted.
-            task = asyncio.create_task(self._channel.close(TRY_TIMEOUT_S))
-            self._closing.add(task)
-            task.add_done_callback(self._closing.discard)
+            self._closing.start(self._channel.close(TRY_TIMEOUT_S))
             self._open()
         if expired := self._own.expiry_error():
             raise EtcdUnavailableError(expired)
 
     async def close(self) -> None:
-        await asyncio.gather(self._channel.close(), *self._closing)
+        await self._channel.close()
+        await self._closing.wait()
 
     def _open(self) -> None:
         self._version = self._own.version
@@ -78,7 +80,7 @@ class EtcdClient:
         """`endpoints` has the host:port of each member. `credentials` defaults to those of this process."""
         self._members = [_EtcdMember(address, credentials) for address in endpoints]
         self._current = 0
-        self._watches: set[Any] = set()
+        self._watches: set[grpc.aio.Call] = set()
 
     async def txn(self, request: pb.TxnRequest, *, timeout_s: float) -> pb.TxnResponse:
         """Runs a transaction linearizably, even a read-only one.
@@ -152,6 +154,7 @@ class EtcdClient:
     async def _with_retries(
         self, call: Callable[[_EtcdMember, float], Awaitable[_Response]], timeout_s: float
     ) -> _Response:
+        """Unlike `retry`, this also works in a cancelled task, which still has to revoke its lease."""
         loop = asyncio.get_running_loop()
         deadline = loop.time() + timeout_s
         tries = 0
@@ -160,9 +163,10 @@ class EtcdClient:
                 return await self._call_member(self._current, call, min(TRY_TIMEOUT_S, deadline - loop.time()))
             except EtcdUnavailableError:
                 tries += 1
-                pause_s = backoff_s(tries)
+                pause_s = QUICK.delay_s(tries)
                 if loop.time() + pause_s >= deadline:
                     raise
+                metrics.record("bookstore.retries")
                 await asyncio.sleep(pause_s)
 
     async def _call_member(

@@ -8,6 +8,7 @@ term ends can never be appended later.
 
 import asyncio
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from utils.etcd.client import EtcdClient
@@ -20,7 +21,8 @@ from utils.pb.etcd_pb2 import TxnRequest, TxnResponse
 from utils.raft.errors import NotLeaderError
 from utils.raft.io.proposals import Proposal, Proposals
 from utils.raft.state_machine import capture
-from utils.rpc.transport import backoff_s
+from utils.retries import is_worth_logging, retry
+from utils.tasks import Tasks, background
 
 log = get_logger()
 
@@ -54,7 +56,7 @@ class LeaderTerm:
         self._read_requested = asyncio.Event()
         self._idle = asyncio.Event()
         self._idle.set()
-        self._saving: asyncio.Task[None] | None = None
+        self._saving = Tasks()
 
     def propose(self, command: bytes) -> asyncio.Future[Any]:
         """Returns a future for the state machine's result. Raises ProposalRefusedError."""
@@ -78,21 +80,13 @@ class LeaderTerm:
         await self._idle.wait()
 
     async def run(self) -> None:
-        """Returns when the term is over."""
+        """Returns when the term is over. The first part that learns of that returns."""
         work = (self.lease.keep_alive(), self._append(), self._confirm(), self.resigned.wait())
-        parts: list[asyncio.Task[Any]] = [asyncio.create_task(part) for part in work]
         try:
-            done, _ = await asyncio.wait(parts, return_when=asyncio.FIRST_COMPLETED)
+            async with background(*work) as parts:
+                await asyncio.wait(parts, return_when=asyncio.FIRST_COMPLETED)
         finally:
-            if self._saving is not None:
-                parts.append(self._saving)
-            for part in parts:
-                part.cancel()
-            await asyncio.gather(*parts, return_exceptions=True)
-        for part in done:
-            error = part.exception()
-            if error is not None and not isinstance(error, TermOverError):
-                raise error
+            await self._saving.close()
 
     def close(self, error: NotLeaderError) -> None:
         """Fails all waiting proposals and reads. Call it after `run` has returned."""
@@ -107,7 +101,10 @@ class LeaderTerm:
         while True:
             await self._proposed.wait()
             if batch := self._proposals.take(APPEND_BYTES_MAX):
-                await self._write(self._replica.last_applied + 1, batch)
+                try:
+                    await self._write(self._replica.last_applied + 1, batch)
+                except TermOverError:
+                    return
                 self._save_snapshot_if_due()
             if not self._proposals.waiting:
                 self._proposed.clear()
@@ -141,7 +138,7 @@ class LeaderTerm:
             readers = list(self._readers)
             head = self._layout.confirmed(await self._txn(self._layout.confirm(self.term)))
             if head is None:
-                raise TermOverError
+                return
             # Wait for the replica, which lags behind the log while the response to an append is in flight.
             await self._replica.applied(head)
             del self._readers[: len(readers)]
@@ -151,11 +148,11 @@ class LeaderTerm:
 
     def _save_snapshot_if_due(self) -> None:
         replica = self._replica
-        if replica.schedule.is_due and (self._saving is None or self._saving.done()):
+        if replica.schedule.is_due and not self._saving:
             encode = capture(replica.machine)
             replica.schedule.started()
             keep_after = replica.last_applied - replica.schedule.kept_entries
-            self._saving = asyncio.create_task(self._save(replica.last_applied, encode, keep_after))
+            self._saving.start(self._save(replica.last_applied, encode, keep_after))
 
     async def _save(self, index: int, encode: Callable[[], bytes], keep_after: int) -> None:
         data = await asyncio.to_thread(encode)
@@ -172,12 +169,9 @@ class LeaderTerm:
 
     async def _txn(self, request: TxnRequest) -> TxnResponse:
         """Retries until etcd responds, or until the end of the term cancels the task."""
-        failures = 0
-        while True:
-            try:
-                return await self._client.txn(request, timeout_s=CALL_TIMEOUT_S)
-            except EtcdError as error:
-                failures += 1
-                if failures.bit_count() == 1:
-                    log.warning("a call to etcd failed, retrying", error=str(error), term=self.term, tries=failures)
-                await asyncio.sleep(backoff_s(failures))
+        call = partial(self._client.txn, request, timeout_s=CALL_TIMEOUT_S)
+        return await retry(call, on=EtcdError, on_failure=self._log_failure)
+
+    def _log_failure(self, error: EtcdError, failures: int) -> None:
+        if is_worth_logging(failures):
+            log.warning("a call to etcd failed, retrying", error=str(error), term=self.term, tries=failures)

@@ -4,8 +4,9 @@ import asyncio
 
 from utils.etcd.client import EtcdClient
 from utils.etcd.errors import EtcdError, EtcdUnavailableError
+from utils.observe import metrics
 from utils.observe.logging import get_logger
-from utils.rpc.transport import backoff_s
+from utils.retries import QUICK
 
 log = get_logger()
 
@@ -51,7 +52,8 @@ class Lease:
             except EtcdError as error:
                 failures += 1
                 log.info("etcd did not extend the lease", why=str(error), tries=failures)
-                await asyncio.sleep(min(backoff_s(failures), interval_s))
+                metrics.record("bookstore.retries")
+                await asyncio.sleep(min(QUICK.delay_s(failures), interval_s))
                 continue
             failures = 0
             # A paused process may read the response after the local expiry time. The lease then stays expired.

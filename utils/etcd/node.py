@@ -9,7 +9,7 @@ nothing on its own disk.
 import asyncio
 import contextlib
 import time
-from collections.abc import Coroutine
+from collections.abc import AsyncIterator, Coroutine
 from typing import Any
 
 import grpc
@@ -32,10 +32,11 @@ from utils.raft.io.servicer import status_to_proto
 from utils.raft.io.snapshots import SnapshotSchedule
 from utils.raft.io.status import RaftStatus, StatusWatch
 from utils.raft.state_machine import StateMachine
-from utils.rpc.dispatch import CallContext
+from utils.retries import QUICK, repeat, retry
+from utils.rpc.dispatch import CallContext, GrpcContext
 from utils.rpc.server import RpcServer
-from utils.rpc.transport import backoff_s
 from utils.storage.formats import FormatTooNewError
+from utils.tasks import Tasks, background
 
 log = get_logger()
 
@@ -72,21 +73,21 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         self._abstains = False
         self._is_etcd_full = False
         self._etcd_changed = asyncio.Event()
-        self._tasks: list[asyncio.Task[None]] = []
+        self._tasks = Tasks()
         self._watch = StatusWatch()
 
     def add_to(self, server: RpcServer) -> None:
         add_servicers(server, self)
 
     async def start(self) -> None:
-        self._tasks = [asyncio.create_task(part) for part in (self._run(), self._watch_etcd(), self._check_space())]
+        self._tasks.start(self._run())
+        self._tasks.start(retry(self._watch_etcd, on=EtcdError))
+        self._tasks.start(repeat("checking etcd's space", self._check_space, every_s=self._config.etcd_lease_s))
         self._publish()
 
     async def stop(self) -> None:
         """Gives up leadership. In-flight proposals fail with OutcomeUnknownError."""
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self._tasks.close()
         self._leader, self._last_read_at = None, float("-inf")
         self._publish()
         await self._client.close()
@@ -175,24 +176,21 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
             raise self._not_leader() from None
 
     async def _run(self) -> None:
-        """Follows the log, and campaigns when there is no leader."""
-        failures = 0
-        while True:
-            try:
-                await self._follow()
-                failures = 0
-                await self._campaign()
-            except EtcdError as error:
-                failures += 1
-                self._publish()
-                if failures.bit_count() == 1:
-                    log.warning("a call to etcd failed, retrying", error=str(error), tries=failures)
-                await asyncio.sleep(backoff_s(failures))
-            except FormatTooNewError as error:
-                where = f"entry {self._replica.last_applied + 1} or the snapshot of {self._config.cluster_id} in etcd"
-                end_process(FORMAT_TOO_NEW, "this node on etcd cannot continue", error.at(where))
-            except Exception as error:  # noqa: BLE001 a lost log, a broken invariant, or a state machine that raised
-                end_process(INVARIANT_BROKEN, "this node on etcd cannot continue", error)
+        try:
+            await repeat("following etcd", self._follow_and_campaign, every_s=0, survives=EtcdError, backoff=QUICK)
+        except FormatTooNewError as error:
+            where = f"entry {self._replica.last_applied + 1} or the snapshot of {self._config.cluster_id} in etcd"
+            end_process(FORMAT_TOO_NEW, "this node on etcd cannot continue", error.at(where))
+        except Exception as error:  # noqa: BLE001 a lost log, a broken invariant, or a state machine that raised
+            end_process(INVARIANT_BROKEN, "this node on etcd cannot continue", error)
+
+    async def _follow_and_campaign(self) -> None:
+        try:
+            await self._follow()
+            await self._campaign()
+        finally:
+            # While etcd is unreachable, what this node knows of the leader expires.
+            self._publish()
 
     async def _follow(self) -> None:
         """Follows the log until this node can run for leader.
@@ -239,13 +237,9 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
 
     async def _catch_up(self, lease: Lease) -> None:
         """Applies all entries of earlier terms, while keeping the lease alive."""
-        keeping = asyncio.create_task(lease.keep_alive())
-        try:
+        async with background(lease.keep_alive()):
             while lease.is_held and (await self._look()).head > self._replica.last_applied:
                 pass
-        finally:
-            keeping.cancel()
-            await asyncio.gather(keeping, return_exceptions=True)
 
     async def _lead(self, lease: Lease, term: int) -> None:
         leading = LeaderTerm(self._client, self._layout, self._replica, lease, term)
@@ -260,36 +254,27 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
             log.info("this node no longer leads", term=term)
 
     async def _watch_etcd(self) -> None:
-        """Sets `_etcd_changed` whenever the log grows or the leader changes."""
-        failures = 0
-        while True:
-            try:
-                changes = self._client.watch(self._layout.watch_start, self._layout.watch_end)
-                async with contextlib.aclosing(changes):
-                    async for _ in changes:
-                        failures = 0
-                        self._etcd_changed.set()
-            except EtcdError:
-                failures += 1
-                await asyncio.sleep(backoff_s(failures))
+        """Sets `_etcd_changed` whenever the log grows or the leader changes. Ends only with an EtcdError."""
+        changes = self._client.watch(self._layout.watch_start, self._layout.watch_end)
+        async with contextlib.aclosing(changes):
+            async for _ in changes:
+                self._etcd_changed.set()
 
     async def _check_space(self) -> None:
-        """Finds out once per lease period whether etcd accepts writes, so that an idle cluster notices too.
+        """Finds out whether etcd accepts writes, so that an idle cluster notices too.
 
         A full etcd still renews leases and serves reads, so the leader stays. Each probe is an entry in etcd's own log,
         so a follower leaves it to its leader.
         """
-        while True:
-            await asyncio.sleep(self._config.etcd_lease_s)
-            try:
-                if self._leading is not None or self._leader is None:
-                    await self._client.txn(self._layout.probe_space(), timeout_s=CALL_TIMEOUT_S)
-                self._is_etcd_full = False
-            except EtcdFullError:
-                self._is_etcd_full = True
-            except EtcdError:
-                # The last result stands. A member does not respond while it is being defragmented.
-                pass
+        try:
+            if self._leading is not None or self._leader is None:
+                await self._client.txn(self._layout.probe_space(), timeout_s=CALL_TIMEOUT_S)
+            self._is_etcd_full = False
+        except EtcdFullError:
+            self._is_etcd_full = True
+        except EtcdError:
+            # The last result stands. A member does not respond while it is being defragmented.
+            pass
 
     def _active(self) -> LeaderTerm:
         """Returns the term that this node is leading. Raises NotLeaderError."""
@@ -308,7 +293,9 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
     def _publish(self) -> None:
         self._watch.publish(self.status)
 
-    async def Deliver(self, request_iterator: Any, context: Any) -> raft_pb2.StreamEnd:
+    async def Deliver(
+        self, request_iterator: AsyncIterator[raft_pb2.MessageBatch], context: GrpcContext
+    ) -> raft_pb2.StreamEnd:
         await context.abort(grpc.StatusCode.UNIMPLEMENTED, "this cluster's log is in etcd")
         raise AssertionError("aborted")
 

@@ -24,6 +24,7 @@ from utils.rpc.errors import ServiceError
 from utils.rpc.names import resolve
 from utils.rpc.replicas import DNS_PREFIX
 from utils.rpc.transport import own_credentials
+from utils.tasks import background
 
 # A daily backup may be late by a day before the owner is told.
 BACKUP_DAYS_MAX: Final = 2
@@ -73,12 +74,13 @@ def problems(shop: Shop, nodes: Nodes, settings: ShopSettings | None = None) -> 
 
     async def ask_all() -> list[HealthProblem]:
         clusters = {name: split_addresses(",".join(getattr(nodes, field))) for field, name in _CLUSTERS.items()}
-        advised = asyncio.create_task(advise(clusters, credentials=shop.credentials))
-        services = (_service_problems(shop, nodes, field, advised) for field in _SERVICES)
-        stored = (_archive_problems(shop), _cover_problems(shop, nodes.suggestions))
-        outside = (_card_problems(shop, nodes, settings), _mail_problems(shop, nodes, settings)) if settings else ()
-        others = [problem for found in await asyncio.gather(*services, *outside, *stored) for problem in found]
-        return [*(HealthProblem("node", advice.text) for advice in await advised), *others]
+        async with background(advise(clusters, credentials=shop.credentials)) as (advised,):
+            checks = [_service_problems(shop, nodes, field, advised) for field in _SERVICES]
+            if settings:
+                checks += [_card_problems(shop, nodes, settings), _mail_problems(shop, nodes, settings)]
+            checks += [_archive_problems(shop), _cover_problems(shop, nodes.suggestions)]
+            others = [problem for found in await asyncio.gather(*checks) for problem in found]
+            return [*(HealthProblem("node", advice.text) for advice in await advised), *others]
 
     return shop.run(ask_all) + _certificate_problems(shop)
 

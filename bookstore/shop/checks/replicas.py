@@ -28,6 +28,7 @@ from babel.lists import format_list
 
 from bookstore.shop.checks import clusters
 from utils.cluster.node_status import ask_each
+from utils.cluster.upgrades import FROM_EARLIER_RELEASE
 from utils.pb.digest_pb2 import GetDigestRequest, GetDigestResponse
 from utils.pb.digest_pb2_grpc import DigestServiceStub
 from utils.pb.raft_pb2 import GetRaftStatusRequest, GetRaftStatusResponse
@@ -144,8 +145,7 @@ class _ClusterComparison:
         try:
             response = await DigestServiceStub(self._channels[node]).GetDigest(request, timeout=_DIGEST_TIMEOUT_S)
         except ServiceError as error:
-            # With mutual TLS, a node denies a method that it does not know.
-            is_old = error.code in ("unimplemented", "permission_denied")
+            is_old = isinstance(error, FROM_EARLIER_RELEASE)
             self._skip(node, "it runs release 1.1 or earlier" if is_old else error.message)
             return node, None
         if response.index < request.index_min:

@@ -2,9 +2,9 @@
 
 import asyncio
 import time
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
@@ -18,6 +18,7 @@ from utils.raft.io.proposals import Proposals
 from utils.raft.io.snapshots import SnapshotSchedule
 from utils.raft.io.storage import Storage
 from utils.raft.state_machine import StateMachine, capture
+from utils.tasks import Tasks
 
 log = get_logger()
 
@@ -49,7 +50,7 @@ class Applier:
         self.snapshot_index = 0
         # The task that is saving a snapshot. Its result is False if the disk was full.
         self.saving: asyncio.Task[bool] | None = None
-        self._tasks: set[asyncio.Task[Any]] = set()
+        self._tasks = Tasks()
         self._thread = ThreadPoolExecutor(max_workers=1, thread_name_prefix="raft-snapshot")
 
     def restore(self, snapshot: RaftSnapshot) -> None:
@@ -92,14 +93,11 @@ class Applier:
 
     def provide_snapshot(self) -> None:
         """Reads the newest durable snapshot and gives it to the core."""
-        self._start(self._read())
+        self._tasks.start(self._read())
 
     async def stop(self) -> None:
         """Waits for any snapshot read or write in progress. The Raft core is not told the result."""
-        for task in self._tasks:
-            task.cancel()
-        if self._tasks:
-            await asyncio.wait(self._tasks)
+        await self._tasks.close()
         await asyncio.to_thread(self._thread.shutdown)
 
     def _take_snapshot(self) -> asyncio.Task[bool]:
@@ -117,7 +115,7 @@ class Applier:
             snapshot = RaftSnapshot(base.index, base.term, configuration, data, self._founding_id)
             return await self._save(snapshot, compactable_index)
 
-        self.saving = self._start(encode_and_save())
+        self.saving = self._tasks.start(encode_and_save())
         return self.saving
 
     async def _save(self, snapshot: RaftSnapshot, compactable_index: int) -> bool:
@@ -137,16 +135,10 @@ class Applier:
         snapshot = await self._in_thread(self._storage.read_snapshot)
         self._tell(lambda core: core.provide_snapshot(snapshot))
 
-    async def _in_thread(self, action: Callable[..., Any], *arguments: Any) -> Any:
+    async def _in_thread(self, action: Callable[..., _T], *arguments: object) -> _T:
         try:
             return await asyncio.get_running_loop().run_in_executor(self._thread, action, *arguments)
         except StorageFullError:
             raise
         except Exception as error:  # noqa: BLE001 the state of the disk is unknown after any error
             end_process(DISK_FAILED, "a snapshot cannot be written or read", error)
-
-    def _start(self, work: Coroutine[Any, Any, _T]) -> asyncio.Task[_T]:
-        task = asyncio.create_task(work)
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
-        return task

@@ -11,14 +11,15 @@ no vote while it has no configuration (core/election.py), and once it knows the 
 node in that term (core/follower.py).
 """
 
-import asyncio
 import contextlib
+from functools import partial
 from pathlib import Path
 
 from utils.observe.logging import get_logger
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.config import RaftConfig
 from utils.raft.io.storage import StoredState
+from utils.retries import Backoff, retry
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.rpc.transport import Credentials
@@ -27,7 +28,7 @@ from utils.storage.durable_files import sync_directory
 log = get_logger()
 
 _TIMEOUT_S = 5.0
-_PAUSE_S = 0.5
+_BACKOFF = Backoff(first_s=0.5, longest_s=0.5, jitter=0)
 
 
 def is_initial_voter(config: RaftConfig, directory: Path, stored: StoredState) -> bool:
@@ -58,17 +59,16 @@ async def join_cluster(config: RaftConfig, credentials: Credentials | None) -> N
     request = raft_pb2.JoinRequest(
         cluster_id=config.cluster_id, node_id=config.node_id, address=config.peers[config.node_id]
     )
+    logged = ""
+
+    def log_new_cause(error: ServiceError, _failures: int) -> None:
+        nonlocal logged
+        if error.message != logged:
+            logged = error.message
+            log.warning("this node cannot join its cluster yet", asked=list(config.join), why=logged)
+
     async with contextlib.aclosing(ClusterChannel(config.join, credentials)) as channel:
-        stub = raft_pb2_grpc.RaftAdminServiceStub(channel)
-        logged = ""
-        while True:
-            try:
-                await stub.Join(request, timeout=_TIMEOUT_S)
-            except ServiceError as error:
-                if error.message != logged:
-                    logged = error.message
-                    log.warning("this node cannot join its cluster yet", asked=list(config.join), why=logged)
-                await asyncio.sleep(_PAUSE_S)
-            else:
-                log.info("this node has joined its cluster as a learner")
-                return
+        join = partial(raft_pb2_grpc.RaftAdminServiceStub(channel).Join, request, timeout=_TIMEOUT_S)
+        # A refusal is retried too, because it ends when the operator removes the voter with this id.
+        await retry(join, on=ServiceError, backoff=_BACKOFF, on_failure=log_new_cause)
+    log.info("this node has joined its cluster as a learner")

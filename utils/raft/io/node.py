@@ -30,6 +30,7 @@ from utils.raft.io.transport import GrpcTransport, Transport
 from utils.raft.state_machine import StateMachine
 from utils.rpc.server import RpcServer
 from utils.rpc.transport import Credentials
+from utils.tasks import Tasks
 
 log = get_logger()
 
@@ -81,8 +82,8 @@ class RaftNode:
             limits=limits,
         )
         self._suspicion = Suspicion(self._owner.suspect)
+        self._tasks = Tasks()
         self._joining: asyncio.Task[None] | None = None
-        self._watching_log: asyncio.Task[None] | None = None
         self._kept_damage: dict[Path, str] = {}
         self._reported_founding_id: int | None = None
 
@@ -105,20 +106,19 @@ class RaftNode:
         if self._directory is not None:
             self._kept_damage = await asyncio.to_thread(kept_damage, self._directory)
         if self._config.join and (stored.is_empty or stored.hard_state.doubt >= Doubt.EMPTY):
-            self._joining = asyncio.create_task(self._join())
+            self._joining = self._tasks.start(self._join())
         self._transport.start(self._addresses)
         self._owner.start(stored, is_initial_voter=is_initial)
         if self._file_storage is not None:
-            self._watching_log = asyncio.create_task(exit_when_log_is_deleted(self._file_storage))
+            self._tasks.start(exit_when_log_is_deleted(self._file_storage))
 
     async def stop(self) -> None:
         """Stops the node. A leader first transfers its leadership. Proposals in flight raise OutcomeUnknownError."""
-        await self._hand_over()
+        if self._owner.leads and sum(member.is_voter for member in self.members) > 1:
+            # The caller may be a cancelled task. Before Python 3.11.3, a timeout in it would cancel the rest of `stop`.
+            await self._tasks.start(self._hand_over())
         self._servicer.stop()
-        for task in (self._joining, self._watching_log):
-            if task is not None:
-                task.cancel()
-                await asyncio.gather(task, return_exceptions=True)
+        await self._tasks.close()
         await self._owner.stop()
         await self._suspicion.stop()
         await self._transport.close()
@@ -297,11 +297,8 @@ class RaftNode:
 
     async def _hand_over(self) -> None:
         """Transfers leadership before a stop, with a short timeout, so that followers need not wait for an election."""
-        if not self._owner.leads or sum(member.is_voter for member in self.members) == 1:
-            return
         try:
-            # The caller may be a cancelled task. Before Python 3.11.3, a timeout in it would cancel the rest of `stop`.
-            await asyncio.create_task(self.transfer_leadership(timeout_s=2 * self._config.election_timeout_ms / 1_000))
+            await self.transfer_leadership(timeout_s=2 * self._config.election_timeout_ms / 1_000)
         except RaftError as error:
             log.info("the leadership transfer before the stop failed", why=str(error))
 

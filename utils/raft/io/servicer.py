@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime
-from typing import Any, Protocol
+from typing import Protocol
 
 import grpc
 from google.protobuf.message import DecodeError
@@ -15,9 +15,10 @@ from utils.raft.core.configuration import is_address, is_node_id
 from utils.raft.core.messages import PreVoteRequest, RaftMessage, Response
 from utils.raft.io.codec import check_message, message_from_proto
 from utils.raft.io.status import RaftStatus
-from utils.rpc.dispatch import CallContext
+from utils.rpc.dispatch import CallContext, GrpcContext
 from utils.rpc.errors import PermissionDenied
 from utils.rpc.gate import certificate_of, check_sender
+from utils.tasks import background
 
 log = get_logger()
 
@@ -47,26 +48,17 @@ class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
         """Closes the incoming streams. Otherwise the server's shutdown would wait for them."""
         self._stopped.set()
 
-    async def Deliver(self, request_iterator: AsyncIterator[raft_pb2.MessageBatch], context: Any) -> raft_pb2.StreamEnd:
+    async def Deliver(
+        self, request_iterator: AsyncIterator[raft_pb2.MessageBatch], context: GrpcContext
+    ) -> raft_pb2.StreamEnd:
         senders: set[str] = set()
         peer = certificate_of(context)
-        reader = asyncio.create_task(self._read(request_iterator, senders, peer))
-        stopped = asyncio.create_task(self._stopped.wait())
         try:
-            await asyncio.wait((reader, stopped), return_when=asyncio.FIRST_COMPLETED)
-            if reader.done() and (error := reader.exception()) is not None:
-                if not isinstance(error, ValueError | DecodeError | PermissionDenied):
-                    raise error
-                if str(error) != self._last_refusal:
-                    self._last_refusal = str(error)
-                    log.error("this node refused a stream", why=str(error), peer=context.peer())
-                denied = isinstance(error, PermissionDenied)
-                code = grpc.StatusCode.PERMISSION_DENIED if denied else grpc.StatusCode.INVALID_ARGUMENT
-                await context.abort(code, str(error))
+            async with background(self._read(request_iterator, senders, peer), self._stopped.wait()) as tasks:
+                await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        except (ValueError, DecodeError, PermissionDenied) as error:
+            await self._refuse(context, error)
         finally:
-            reader.cancel()
-            stopped.cancel()
-            await asyncio.gather(reader, stopped, return_exceptions=True)
             for sender in senders:
                 self._node.stream_ended(sender)
         return raft_pb2.StreamEnd()
@@ -75,6 +67,14 @@ class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
         self, request: raft_pb2.GetRaftStatusRequest, context: CallContext
     ) -> raft_pb2.GetRaftStatusResponse:
         return status_to_proto(self._node.status, self._cluster_id, self._node.disk_fault)
+
+    async def _refuse(self, context: GrpcContext, error: Exception) -> None:
+        if str(error) != self._last_refusal:
+            self._last_refusal = str(error)
+            log.error("this node refused a stream", why=str(error), peer=context.peer())
+        denied = isinstance(error, PermissionDenied)
+        code = grpc.StatusCode.PERMISSION_DENIED if denied else grpc.StatusCode.INVALID_ARGUMENT
+        await context.abort(code, str(error))
 
     async def _read(
         self, batches: AsyncIterator[raft_pb2.MessageBatch], senders: set[str], peer: Certificate | None

@@ -7,7 +7,7 @@ the loop for that long would delay heartbeats.
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any
+from functools import partial
 
 from utils.observe import metrics
 from utils.observe.logging import get_logger
@@ -16,11 +16,13 @@ from utils.raft.io.disk_thread import DiskThread
 from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
 from utils.raft.io.log_file import StorageFullError
 from utils.raft.io.storage import Storage
+from utils.retries import Backoff, retry
 from utils.rpc.outbox import Outbox
+from utils.tasks import Tasks
 
 log = get_logger()
 
-_FULL_RETRY_S = 0.5
+_WHILE_FULL = Backoff(first_s=0.5, longest_s=0.5, jitter=0)
 
 
 class LogWriter:
@@ -39,14 +41,15 @@ class LogWriter:
         self._outbox: Outbox[Ready] = Outbox()
         self._writing = False
         self._thread = DiskThread("raft-log")
-        self._task: asyncio.Task[None] | None = None
+        self._tasks = Tasks()
+        self._is_full = False
 
     @property
     def is_idle(self) -> bool:
         return not self._writing and not len(self._outbox)
 
     def start(self) -> None:
-        self._task = asyncio.create_task(self._run())
+        self._tasks.start(self._run())
 
     def put(self, ready: Ready) -> None:
         if ready.needs_disk or not self.is_idle:
@@ -56,9 +59,7 @@ class LogWriter:
 
     async def stop(self) -> None:
         """Waits for the write in progress, and discards the queued Readies."""
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.wait((self._task,))
+        await self._tasks.close()
         await asyncio.to_thread(self._thread.shutdown)
 
     async def _run(self) -> None:
@@ -89,27 +90,25 @@ class LogWriter:
         elif hard_state is not None or entries:
             await self._do(self._storage.append, hard_state, entries)
 
-    async def _do(self, write: Callable[..., None], *arguments: Any) -> None:
+    async def _do(self, write: Callable[..., None], *arguments: object) -> None:
         loop = asyncio.get_running_loop()
-        is_full = False
         began_at = loop.time()
-        while True:
-            try:
-                await loop.run_in_executor(self._thread, write, *arguments)
-            except StorageFullError as error:
-                if not is_full:
-                    is_full = True
-                    log.warning("the disk is full, and this node is unavailable until there is space", why=str(error))
-                    self._full(True)
-                await asyncio.sleep(_FULL_RETRY_S)
-            except Exception as error:  # noqa: BLE001 the state of the disk is unknown after any error
-                end_process(DISK_FAILED, "the log cannot be written", error)
-            else:
-                if is_full:
-                    log.info("the disk has space again")
-                    self._full(False)
-                metrics.record("bookstore.log.write.duration", loop.time() - began_at)
-                return
+        in_thread = partial(loop.run_in_executor, self._thread, write, *arguments)
+        try:
+            await retry(in_thread, on=StorageFullError, backoff=_WHILE_FULL, on_failure=self._on_full)
+        except Exception as error:  # noqa: BLE001 the state of the disk is unknown after any error
+            end_process(DISK_FAILED, "the log cannot be written", error)
+        if self._is_full:
+            self._is_full = False
+            log.info("the disk has space again")
+            self._full(False)
+        metrics.record("bookstore.log.write.duration", loop.time() - began_at)
+
+    def _on_full(self, error: StorageFullError, _failures: int) -> None:
+        if not self._is_full:
+            self._is_full = True
+            log.warning("the disk is full, and this node is unavailable until there is space", why=str(error))
+            self._full(True)
 
 
 def _groups(readies: Sequence[Ready]) -> Iterator[list[Ready]]:

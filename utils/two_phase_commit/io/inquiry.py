@@ -7,6 +7,7 @@ from utils.observe import metrics
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import two_phase_commit_pb2, two_phase_commit_pb2_grpc
+from utils.retries import repeat
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.two_phase_commit.convert import attempt_to_proto, resolution_from_proto
@@ -39,14 +40,12 @@ class InDoubtInquiry:
         metrics.watch("bookstore.orders.held", lambda: len(self._since))
 
     async def run(self) -> None:
-        """Runs until it is cancelled."""
-        while True:
-            await asyncio.sleep(self._in_doubt_s / 5)
-            try:
-                await self._resolve()
-            except ServiceError as error:
-                # The attempts stay prepared, so the next round retries them.
-                log.warning("could not resolve attempts in doubt", attempts=len(self._since), error=error.message)
+        """Runs until it is cancelled. After a failure the attempts stay prepared, so the next round asks again."""
+        try:
+            await repeat("resolving attempts", self._resolve, every_s=self._in_doubt_s / 5, survives=ServiceError)
+        finally:
+            # A former leader must not count its attempts in the metric.
+            self._since = {}
 
     async def _resolve(self) -> None:
         now = asyncio.get_running_loop().time()

@@ -4,7 +4,6 @@ SQLite appends commits to its write-ahead log, and only a checkpoint changes the
 checkpoint and suspends further ones. The file is then a snapshot, which the backup reads while commits continue.
 """
 
-import asyncio
 import sqlite3
 from functools import partial
 from pathlib import Path
@@ -12,6 +11,7 @@ from typing import IO, Any, Final
 
 from utils.cluster.backup_service import Capture
 from utils.rpc.errors import FailedPrecondition, Unavailable
+from utils.tasks import Tasks
 from utils.two_phase_commit.io.journal import REBUILDING_FILE, JournalledParticipant
 
 STILL_REBUILDING: Final = "its journal is new or was lost, and is still being rebuilt: try again afterwards"
@@ -27,7 +27,8 @@ class JournalCaptures:
         self._file: IO[bytes] | None = None
         # Identifies the latest capture, so that a late release of an earlier one does not resume the checkpoints.
         self._holder = object()
-        self._releases: set[asyncio.Task[None]] = set()
+        # Each task only waits for the journal's thread, so closing the journal ends it.
+        self._releases = Tasks()
 
     async def take(self) -> Capture:
         """Raises FailedPrecondition while the journal is being rebuilt, or Unavailable."""
@@ -62,6 +63,4 @@ class JournalCaptures:
             if holder is self._holder:
                 database.executescript(f"PRAGMA wal_autocheckpoint = {_CHECKPOINT_PAGES};")
 
-        task = asyncio.create_task(self._participant.between_transactions(thaw))
-        self._releases.add(task)
-        task.add_done_callback(self._releases.discard)
+        self._releases.start(self._participant.between_transactions(thaw))

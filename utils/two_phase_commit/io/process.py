@@ -1,7 +1,10 @@
 """Runs a participant as a single, unreplicated process, such as the payment service."""
 
 import asyncio
+from collections.abc import Callable, Coroutine
+from contextlib import AsyncExitStack
 from dataclasses import dataclass
+from typing import Any
 
 from utils.cluster.backup_service import BackupServicer
 from utils.cluster.topology import PARTICIPANTS
@@ -9,6 +12,7 @@ from utils.config import variable
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
+from utils.tasks import background
 from utils.two_phase_commit.io.inquiry import InDoubtInquiry
 from utils.two_phase_commit.io.journal import JournalledParticipant
 from utils.two_phase_commit.io.journal_capture import JournalCaptures
@@ -33,9 +37,13 @@ class ParticipantConfig:
 
 
 async def serve_participant(
-    participant: JournalledParticipant[Work], server: RpcServer, config: ParticipantConfig, stopping: asyncio.Event
+    participant: JournalledParticipant[Work],
+    server: RpcServer,
+    config: ParticipantConfig,
+    stopping: asyncio.Event,
+    *parts: Callable[[], Coroutine[Any, Any, None]],
 ) -> None:
-    """Serves until `stopping` is set. The caller may have added other services to `server`."""
+    """Serves, and runs `parts`, until `stopping` is set. The caller may have added other services to `server`."""
     name = PARTICIPANTS.get(config.node_id, config.node_id)
     ParticipantServicer(participant, name).add_to(server)
     server.report_problem(participant.health.problem)
@@ -44,16 +52,14 @@ async def serve_participant(
     links = Links(server, peers={}, callees=config.order_executor)
     executors = ClusterChannel(config.order_executor, origin=links.origin)
     inquiry = InDoubtInquiry(executors, participant, in_doubt_s=config.in_doubt_s, name=name)
-    try:
-        async with asyncio.TaskGroup() as tasks:
-            asking = tasks.create_task(inquiry.run())
-            await server.start()
-            await server.set_serving(True)
-            await stopping.wait()
-            asking.cancel()
-    finally:
-        await server.stop()
-        await executors.close()
-        await links.close()
-        await participant.close()
-        captures.close()
+    async with AsyncExitStack() as stack:
+        stack.callback(captures.close)
+        stack.push_async_callback(participant.close)
+        stack.push_async_callback(links.close)
+        stack.push_async_callback(executors.close)
+        stack.push_async_callback(server.stop)
+        await server.start()
+        await server.set_serving(True)
+        work = [part() for part in (inquiry.run, *parts)]
+        await stack.enter_async_context(background(*work))
+        await stopping.wait()

@@ -10,14 +10,18 @@
 
 import asyncio
 from collections.abc import Callable, Coroutine, Sequence
+from contextlib import AsyncExitStack
+from functools import partial
 from typing import Any, Final, Generic, TypeVar
 
 from utils.clocks.history import EventHistory
+from utils.cluster.leadership import whenever_leading
 from utils.raft.consensus import Consensus, ConsensusNode
 from utils.raft.io.service_errors import raft_errors
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.detours import Origin
 from utils.rpc.server import RpcServer
+from utils.tasks import background
 from utils.two_phase_commit.io.inquiry import InDoubtInquiry
 from utils.two_phase_commit.io.participant_service import LocalParticipant, ParticipantServicer
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decide, Decision
@@ -97,24 +101,27 @@ class Replica:
         self.executors = ClusterChannel(executors, origin=origin) if executors else None
         self._parts = [lambda: server.report_health(lambda: node.status.leader_id is not None, node.changed)]
         if self.executors is not None:
-            self._parts.append(InDoubtInquiry(self.executors, participant, in_doubt_s=in_doubt_s, name=name).run)
+            inquiry = InDoubtInquiry(self.executors, participant, in_doubt_s=in_doubt_s, name=name)
+            self._parts.append(partial(whenever_leading, node, inquiry.run))
 
     async def run(self, stopping: asyncio.Event, *parts: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Runs the node and `parts` until `stopping` is set.
 
         Raises LogDamagedError, and RuntimeError if the port is in use.
         """
+        async with AsyncExitStack() as stack:
+            await self.start_on(stack, *parts)
+            await stopping.wait()
+
+    async def start_on(self, stack: AsyncExitStack, *parts: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        """Like `run`, for a `Service`: everything runs until `stack` closes."""
+        if self.executors is not None:
+            stack.push_async_callback(self.executors.close)
         await self._node.start()
+        # The node stops before the server, which it needs to transfer its leadership.
+        stack.push_async_callback(self._server.stop)
+        stack.push_async_callback(self._node.stop)
         await self._server.start()
-        try:
-            async with asyncio.TaskGroup() as group:
-                tasks = [group.create_task(part()) for part in (*self._parts, *parts)]
-                await stopping.wait()
-                for task in tasks:
-                    task.cancel()
-        finally:
-            await self._server.set_serving(False)
-            await self._node.stop()
-            await self._server.stop()
-            if self.executors is not None:
-                await self.executors.close()
+        stack.push_async_callback(self._server.set_serving, False)
+        work = [part() for part in (*self._parts, *parts)]
+        await stack.enter_async_context(background(*work))

@@ -13,6 +13,7 @@ from tests.unit.raft.io.memory import MemoryStorage
 from utils.raft.core.messages import LogBase, PreVoteResponse, RaftMessage, RaftSnapshot
 from utils.raft.core.ready import Compaction, HardState, Ready
 from utils.raft.io.writer import LogWriter
+from utils.retries import Backoff
 
 _MESSAGE = RaftMessage("node_1", "node_2", PreVoteResponse(1, granted=True))
 
@@ -83,7 +84,7 @@ async def test_a_compaction_is_written_in_order_and_after_its_snapshot() -> None
 
 
 async def test_a_full_disk_is_reported_and_the_write_is_retried(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("utils.raft.io.writer._FULL_RETRY_S", 0.001)
+    monkeypatch.setattr("utils.raft.io.writer._WHILE_FULL", Backoff(longest_s=0.001))
     storage = MemoryStorage()
     storage.is_full = True
     full_reports: asyncio.Queue[bool] = asyncio.Queue()

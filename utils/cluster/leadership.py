@@ -1,0 +1,18 @@
+"""Work that only a cluster's leader does, so that a follower needs no timer for it."""
+
+from collections.abc import Callable, Coroutine
+from typing import Any, NoReturn
+
+from utils.raft.consensus import Consensus
+from utils.tasks import background
+
+
+async def whenever_leading(node: Consensus, work: Callable[[], Coroutine[Any, Any, None]]) -> NoReturn:
+    """Starts `work` each time that the node becomes a ready leader, and cancels it when that ends."""
+    while True:
+        while not node.status.ready:
+            await node.changed()
+        term = node.status.term
+        async with background(work()):
+            while node.status.ready and node.status.term == term:
+                await node.changed()
