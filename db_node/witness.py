@@ -55,6 +55,18 @@ class DatabaseWitness(witness_pb2_grpc.WitnessServiceServicer):
         )
 
     async def Settle(self, request: pb.SettleRequest, context: CallContext) -> pb.SettleResponse:
+        """Idempotent: the identity is written last, so a request whose identity is stored has had all its effects."""
+        with raft_errors():
+            await self._node.read_barrier(timeout_s=WITNESS_TIMEOUT_S)
+        try:
+            await self._settle(request)
+        except FailedPrecondition:
+            stored = self._machine.keyspace.get(IDENTITY_KEY)
+            if stored is None or stored.value != request.identity:
+                raise
+        return pb.SettleResponse()
+
+    async def _settle(self, request: pb.SettleRequest) -> None:
         stored = self._machine.keyspace.get(IDENTITY_KEY)
         if (stored.value if stored else "") != request.replaces:
             raise FailedPrecondition("the shop's identity has changed meanwhile")
@@ -73,7 +85,6 @@ class DatabaseWitness(witness_pb2_grpc.WitnessServiceServicer):
         result = await self._propose(Transact((write,), RequestId(self._client_id, next(self._sequence))))
         if isinstance(result, Refusal):
             raise FailedPrecondition(result.message)
-        return pb.SettleResponse()
 
     async def _propose(self, command: Command) -> Any:
         with raft_errors():

@@ -164,18 +164,24 @@ class _Cluster:
         """The address at which other nodes reach the leader."""
         return self.status.leader_address or self.state.newest.members[0].address
 
-    async def call_leader(self, method: _AdminMethod[_Request, _Response], request: _Request) -> _Response:
-        """Sends the request to the leader, and retries across leader changes. Exits on timeout."""
+    async def call_leader(
+        self, method: _AdminMethod[_Request, _Response], request: _Request, is_done: Callable[[], bool] = lambda: False
+    ) -> None:
+        """Sends the request to the leader, and retries across leader changes. Exits on timeout.
+
+        A request that is not idempotent needs `is_done`, which says whether `state` shows its effect.
+        """
         deadline = time.monotonic() + TIMEOUT_S
-        while time.monotonic() < deadline:
+        while not is_done():
             leader_id = self.status.leader_id
+            if time.monotonic() >= deadline:
+                sys.exit(self._why_no_leader(leader_id))
             if leader_id in self.state.nodes:
-                # Retrying is safe because the admin requests are idempotent.
                 with contextlib.suppress(Unavailable, DeadlineExceeded):
-                    return await self.call(leader_id, method, request)
+                    await self.call(leader_id, method, request)
+                    return
             await asyncio.sleep(_POLL_INTERVAL_S)
             await self.refresh()
-        sys.exit(self._why_no_leader(self.status.leader_id))
 
     async def until(self, condition: Callable[[], object], wait_s: float, meanwhile: _Step | None = None) -> bool:
         """Polls the nodes, and returns whether the condition was met in time."""
@@ -232,8 +238,16 @@ async def _act_without_raft(addresses: Sequence[str], arguments: argparse.Namesp
 
 async def _add(cluster: _Cluster, node: str, address: str, wait_s: float) -> None:
     request = raft_pb2.AddNodeRequest(node_id=node, address=address)
-    await cluster.call_leader(lambda admin: admin.AddNode, request)
-    print(f"{node} is a learner; it becomes a voter once it runs and has caught up.")
+    try:
+        await cluster.call_leader(lambda admin: admin.AddNode, request)
+    except FailedPrecondition:
+        # Releases up to 1.1 refuse a node that an earlier delivery, or its own Join, has made a voter.
+        await cluster.refresh()
+        addresses = {member.node_id: member.address for member in cluster.state.newest.members}
+        if addresses.get(node) != address:
+            raise
+    if node not in cluster.state.voters:
+        print(f"{node} is a learner; it becomes a voter once it runs and has caught up.")
     await _until_voter(cluster, node, wait_s)
 
 
@@ -247,8 +261,15 @@ async def _remove(cluster: _Cluster, node: str) -> None:
 
 async def _transfer(cluster: _Cluster, node: str) -> None:
     request = raft_pb2.TransferLeadershipRequest(node_id=node)
-    await cluster.call_leader(lambda admin: admin.TransferLeadership, request)
-    print(f"{await cluster.next_leader()} leads now.")
+    before = cluster.status
+
+    def has_moved() -> bool:
+        leader_id = cluster.status.leader_id
+        return leader_id == node if node else leader_id not in ("", before.leader_id)
+
+    await cluster.call_leader(lambda admin: admin.TransferLeadership, request, has_moved)
+    leader_id = cluster.status.leader_id if has_moved() else await cluster.next_leader()
+    print(f"{leader_id} leads now.")
 
 
 async def _snapshot(cluster: _Cluster, only_node: str | None) -> None:
@@ -350,8 +371,10 @@ async def _until_voter(cluster: _Cluster, node: str, wait_s: float, meanwhile: _
     """Waits until the node is a voter that is not recovering. Exits on timeout."""
 
     def is_voter() -> bool:
-        state = cluster.state
-        return node in state.voters and not (node in state.nodes and state.nodes[node].status.doubt)
+        found = cluster.state.nodes.get(node)
+        # A voter that has lost its disk is in doubt or, without RAFT_RECOVERY, knows no members.
+        lacks_data = found is not None and (found.status.doubt or not found.members)
+        return node in cluster.state.voters and not lacks_data
 
     if not await cluster.until(is_voter, wait_s, meanwhile):
         message = (

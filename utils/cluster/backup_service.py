@@ -55,6 +55,8 @@ class BackupServicer(backup_pb2_grpc.BackupServiceServicer):
         self._capture_id = ""
         self._capture: Capture | None = None
         self._content: asyncio.Future[IO[bytes]] | None = None
+        # The request that reached the end of its capture, and so dropped it. It may be resent.
+        self._final_read: pb.ReadCaptureRequest | None = None
         self._expiry: asyncio.TimerHandle | None = None
 
     def add_to(self, server: RpcServer) -> None:
@@ -72,6 +74,8 @@ class BackupServicer(backup_pb2_grpc.BackupServiceServicer):
         )
 
     async def ReadCapture(self, request: pb.ReadCaptureRequest, context: CallContext) -> pb.ReadCaptureResponse:
+        if request == self._final_read:
+            return pb.ReadCaptureResponse()
         taken = self._current(request.capture_id)
         self._keep()
         if self._content is None:
@@ -82,6 +86,7 @@ class BackupServicer(backup_pb2_grpc.BackupServiceServicer):
         content.seek(request.offset)
         data = content.read(PIECE_BYTES)
         if not data:
+            self._final_read = request
             self._drop()
         return pb.ReadCaptureResponse(data=data)
 

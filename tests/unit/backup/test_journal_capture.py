@@ -71,3 +71,10 @@ async def test_a_journal_that_is_being_rebuilt_refuses_with_an_error_that_is_not
     payment.path.with_name(REBUILDING_FILE).touch()
     with pytest.raises(FailedPrecondition, match="still being rebuilt"):
         await payment.capture()
+
+
+async def test_the_read_that_ends_a_download_can_be_resent(payment: Payment) -> None:
+    captured = await payment.capture()
+    size = sum([len(piece) async for piece in download(payment.stub, captured)])
+    request = pb.ReadCaptureRequest(capture_id=captured.capture_id, offset=size)
+    assert (await payment.stub.ReadCapture(request, timeout=1)).data == b""

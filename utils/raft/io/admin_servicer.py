@@ -16,9 +16,8 @@ from utils.rpc.gate import check_sender
 
 # A WatchNode response includes the terms of this many log entries.
 _LATEST_TERMS = 10
-# A voter may be only briefly late, so a removal that needs it is checked this often before it is refused.
-_REMOVAL_CHECKS = 10
-_REMOVAL_CHECK_INTERVAL_S = 0.2
+# A voter may be only briefly late, so a removal that needs it waits this long before it is refused.
+_LATE_VOTER_S = 1.8
 
 
 class AdministeredNode(Protocol):
@@ -36,6 +35,8 @@ class AdministeredNode(Protocol):
     def changed(self) -> Coroutine[Any, Any, None]: ...
     def changes_after(self, number: int) -> list[StatusChange]: ...
     def latest_terms(self, count: int) -> list[int]: ...
+    async def heard_from_peer(self) -> None: ...
+    async def read_barrier(self, *, timeout_s: float) -> None: ...
     async def change_membership(self, change: Change, *, timeout_s: float) -> None: ...
     async def transfer_leadership(self, to: str | None = None, *, timeout_s: float) -> None: ...
     async def take_snapshot(self, *, timeout_s: float) -> int: ...
@@ -73,7 +74,13 @@ class RaftAdminServicer(raft_pb2_grpc.RaftAdminServiceServicer):
         )
 
     async def AddNode(self, request: raft_pb2.AddNodeRequest, context: CallContext) -> raft_pb2.AddNodeResponse:
-        await self._change(AddLearner(request.node_id, request.address), context)
+        try:
+            await self._change(AddLearner(request.node_id, request.address), context)
+        except FailedPrecondition:
+            # An earlier delivery, or the node's own Join, may have made it a voter already.
+            addresses = {member.node_id: member.address for member in self._node.members}
+            if addresses.get(request.node_id) != request.address:
+                raise
         return raft_pb2.AddNodeResponse()
 
     async def RemoveNode(
@@ -87,7 +94,11 @@ class RaftAdminServicer(raft_pb2_grpc.RaftAdminServiceServicer):
         self, request: raft_pb2.TransferLeadershipRequest, context: CallContext
     ) -> raft_pb2.TransferLeadershipResponse:
         with raft_errors():
-            await self._node.transfer_leadership(request.node_id or None, timeout_s=context.time_remaining())
+            if request.node_id == self._node.status.node_id:
+                # A resent request finds its target leading. If this node does not lead, the barrier redirects.
+                await self._node.read_barrier(timeout_s=context.time_remaining())
+            else:
+                await self._node.transfer_leadership(request.node_id or None, timeout_s=context.time_remaining())
         return raft_pb2.TransferLeadershipResponse()
 
     async def TakeSnapshot(
@@ -125,16 +136,21 @@ class RaftAdminServicer(raft_pb2_grpc.RaftAdminServiceServicer):
 
     async def _check_removal(self, node_id: str) -> None:
         """A configuration takes effect at once, and without a working majority nobody could undo it."""
-        for _ in range(_REMOVAL_CHECKS):
-            voters = {it.node_id: it for it in self._node.members if it.is_voter and it.node_id != node_id}
-            unavailable = [it.node_id for it in voters.values() if it.is_active is False or it.is_in_doubt]
-            if not unavailable or len(voters) - len(unavailable) >= majority_of(voters):
-                return
-            await asyncio.sleep(_REMOVAL_CHECK_INTERVAL_S)
-        raise FailedPrecondition(
-            f"removing {node_id} would stop the cluster: first repair or remove what is down or recovering "
-            f"({', '.join(unavailable)})"
-        )
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_LATE_VOTER_S):
+                while self._missing_for_majority(without=node_id):
+                    await self._node.heard_from_peer()
+        if missing := self._missing_for_majority(without=node_id):
+            raise FailedPrecondition(
+                f"removing {node_id} would stop the cluster: first repair or remove what is down or recovering "
+                f"({', '.join(missing)})"
+            )
+
+    def _missing_for_majority(self, *, without: str) -> list[str]:
+        """Returns the unavailable voters, unless the others are a majority."""
+        voters = {it.node_id: it for it in self._node.members if it.is_voter and it.node_id != without}
+        unavailable = [it.node_id for it in voters.values() if it.is_active is False or it.is_in_doubt]
+        return unavailable if len(voters) - len(unavailable) < majority_of(voters) else []
 
     async def _change(self, change: Change, context: CallContext) -> None:
         with raft_errors():

@@ -221,6 +221,11 @@ class RaftNode:
         """
         return self._owner.watch.changed()
 
+    async def heard_from_peer(self) -> None:
+        """Waits until the node has handled another message, which may have changed `members`."""
+        self._owner.has_heard.clear()
+        await self._owner.has_heard.wait()
+
     def changes_after(self, number: int) -> list[StatusChange]:
         """See `StatusWatch.changes_after`."""
         return self._owner.watch.changes_after(number)

@@ -89,6 +89,8 @@ class Owner:
         self.proposals = Proposals()
         self.applier = Applier(machine, self.proposals, storage, schedule, self.tell)
         self.watch = StatusWatch()
+        # Each round that handles a message sets this event.
+        self.has_heard = asyncio.Event()
         self.core: RaftCore | None = None
         # The pending reads, by read id. Each waits for the core to confirm it.
         self.reads: dict[int, asyncio.Future[None]] = {}
@@ -282,6 +284,8 @@ class Owner:
         inbox, self._inbox = self._inbox, []
         for message in inbox:
             core.step(message)
+        if inbox:
+            self.has_heard.set()
         if self.proposals.waiting:
             self.proposals.propose(core, self._address_of(core.leader_id))
         return inbox
