@@ -31,7 +31,6 @@ with no_garbage_collection():
     from utils.rpc.service import run_service
     from utils.storage.format_levels import FIRST_LEVEL, Stored, level_of, version_at
     from utils.two_phase_commit.io.journal import Journal, JournalledParticipant
-    from utils.two_phase_commit.io.journal_health import exit_when_deleted
     from utils.two_phase_commit.io.process import serve_participant
     from utils.two_phase_commit.participant import Record
 
@@ -76,7 +75,7 @@ async def _serve_alone(config: PaymentConfig, server: RpcServer, stopping: async
         stopping,
         partial(_exit_on_error, "the rebuild failed", rebuilding),
         partial(_exit_on_error, "the journal's migration failed", following),
-        partial(exit_when_deleted, path),
+        partial(participant.exit_when_deleted, path),
     )
 
 

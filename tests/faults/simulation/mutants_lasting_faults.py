@@ -10,10 +10,11 @@ from utils.raft.core.core import RaftCore
 from utils.raft.core.state import ElectionTimer
 from utils.raft.io import transport
 from utils.raft.io.admin_servicer import RaftAdminServicer
-from utils.raft.io.disk_health import DiskHealth
 from utils.raft.io.files import OsFiles
 from utils.raft.io.last_record import LastRecord
+from utils.raft.io.owner import Owner
 from utils.raft.io.storage import FileStorage
+from utils.storage.disk_watcher import DiskWatcher
 
 _SCENARIO = "tests/unit/raft/scenarios/test_lasting_faults.py::test_"
 _IO = "tests/unit/raft/io/test_"
@@ -35,7 +36,7 @@ def never_waits_longer_for_votes(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_SCENARIO}a_leader_whose_disk_hangs_gives_way_to_one_that_can_send_a_snapshot")
 def leads_with_a_hung_disk(patch: pytest.MonkeyPatch) -> None:
     """Mutant: the heartbeats of a leader that can commit nothing prevent an election."""
-    patch.setattr(DiskHealth, "is_hung", property(lambda _: False))
+    patch.setattr(DiskWatcher, "is_hung", property(lambda _: False))
 
 
 @mutant(killer=f"{_SCENARIO}a_removal_that_would_leave_no_working_majority_is_refused")
@@ -77,4 +78,4 @@ def takes_a_cut_count_for_a_power_cut(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_SCENARIO}a_candidate_does_not_time_out_while_it_writes_its_own_vote")
 def times_out_while_writing(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a candidate abandons its election before it has sent its requests for votes."""
-    patch.setattr(DiskHealth, "is_delayed", property(lambda _: False))
+    patch.setattr(Owner, "_is_delayed", property(lambda _: False))

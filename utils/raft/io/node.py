@@ -16,8 +16,7 @@ from utils.raft.core.replication import CoreLimits
 from utils.raft.errors import MembershipBusyError, RaftError, TransferFailedError
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.admin_servicer import RaftAdminServicer
-from utils.raft.io.disk_health import exit_when_log_is_deleted
-from utils.raft.io.failure import INVARIANT_BROKEN, end_process
+from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
 from utils.raft.io.joining import is_initial_voter, join_cluster
 from utils.raft.io.owner import Owner
 from utils.raft.io.proposals import Proposal, within
@@ -110,7 +109,7 @@ class RaftNode:
         self._transport.start(self._addresses)
         self._owner.start(stored, is_initial_voter=is_initial)
         if self._file_storage is not None:
-            self._tasks.start(exit_when_log_is_deleted(self._file_storage))
+            self._tasks.start(self._exit_when_log_is_deleted(self._file_storage))
 
     async def stop(self) -> None:
         """Stops the node. A leader first transfers its leadership. Proposals in flight raise OutcomeUnknownError."""
@@ -312,3 +311,7 @@ class RaftNode:
             await join_cluster(self._config, self._credentials)
         except Exception as error:  # noqa: BLE001 join_cluster retries failed RPCs, so any error here is a bug
             end_process(INVARIANT_BROKEN, "this Raft node cannot join its cluster", error)
+
+    async def _exit_when_log_is_deleted(self, storage: FileStorage) -> None:
+        error = await self._owner.disk.until_file_is_lost(storage.check_log_exists)
+        end_process(DISK_FAILED, "the log cannot be written", error)

@@ -34,17 +34,17 @@ from utils.raft.core.replication import CoreLimits
 from utils.raft.errors import MembershipBusyError, NotLeaderError
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.applier import Applier
-from utils.raft.io.disk_health import DiskHealth
 from utils.raft.io.failure import FORMAT_TOO_NEW, INVARIANT_BROKEN, end_process
 from utils.raft.io.proposals import Proposals
 from utils.raft.io.recorder import RaftRecorder
 from utils.raft.io.snapshots import SnapshotSchedule
-from utils.raft.io.status import RaftStatus, StatusWatch
+from utils.raft.io.status import RaftStatus, StatusWatch, disk_problem_of
 from utils.raft.io.storage import Storage, StoredState
 from utils.raft.io.ticker import Ticker
 from utils.raft.io.transport import Transport
 from utils.raft.io.writer import LogWriter
 from utils.raft.state_machine import StateMachine
+from utils.storage.disk_watcher import DiskWatcher
 from utils.storage.formats import FormatTooNewError
 
 log = get_logger()
@@ -54,6 +54,9 @@ _TICK_MS = 25
 _HEARTBEAT_TICKS_MIN = 3
 # Incoming messages beyond this limit are dropped. Flow control keeps healthy peers far below the limit.
 _INBOX_MAX = 4_096
+# A shorter wait for the disk than this fits between a heartbeat and the election timeout.
+_DELAY_TICKS = 2
+_HUNG_ELECTION_TIMEOUTS = 10
 
 
 class Owner:
@@ -101,7 +104,10 @@ class Owner:
         # This callback schedules a round. The callback is None while the node is not running.
         self._begin_round: Callable[[], asyncio.Handle] | None = None
         self._is_stopped = False
-        self._disk = DiskHealth(tick_s, self._election_ticks)
+        # A write is timed in ticks, so that a pause of the process is not blamed on the disk.
+        self._write_ticks = 0
+        hung_ticks = _HUNG_ELECTION_TIMEOUTS * self._election_ticks
+        self.disk = DiskWatcher(lambda: self._write_ticks * tick_s, hung_after_s=hung_ticks * tick_s)
         self._keepalive_tick = 0
         # True once this node has copied data that it had lost. A learner is new, but a removed node counts.
         self.has_replaced_data = False
@@ -203,7 +209,7 @@ class Owner:
             doubt=core.doubt,
             last_log_term=core.last_term,
             founding_id=core.founding_id,
-            disk_problem=self._disk.problem,
+            disk_problem=disk_problem_of(self.disk),
         )
 
     def _restored_core(self, stored: StoredState, *, is_initial_voter: bool) -> RaftCore:
@@ -232,17 +238,17 @@ class Owner:
 
     def _round(self, core: RaftCore) -> None:
         self._next_round = None
-        if self._disk.is_unusable:
+        if self.disk.is_unusable:
             self._recorder.inactive(core)
             return
         try:
             self._tick(core)
-            if self._disk.is_hung:
+            if self.disk.is_hung:
                 log.warning("the disk hangs, and this node is unavailable until its write completes")
                 self._fail_pending()
                 return
             received = self._take_input(core)
-            if received and self._disk.is_delayed:
+            if received and self._is_delayed:
                 self._send_keepalive(core)
             ready = core.ready()
             self._recorder.round(core, received, ready, self._ticks)
@@ -261,9 +267,9 @@ class Owner:
     def _tick(self, core: RaftCore) -> None:
         for _ in range(self._ticker.passed()):
             if not self._writer.is_idle:
-                self._disk.waited_a_tick()
+                self._write_ticks += 1
             # A vote or a request for votes may be waiting for the disk, so no response to it is overdue yet.
-            if core.role is RaftRole.LEADER or not self._disk.is_delayed:
+            if core.role is RaftRole.LEADER or not self._is_delayed:
                 core.tick()
             self._ticks += 1
             if self._ticks % self._election_ticks == 0:
@@ -397,17 +403,23 @@ class Owner:
 
     @property
     def _is_inactive(self) -> bool:
-        return self._is_stopped or self._disk.is_unusable
+        return self._is_stopped or self.disk.is_unusable
+
+    @property
+    def _is_delayed(self) -> bool:
+        """True while the write in progress holds back the node's messages noticeably."""
+        return self._write_ticks > _DELAY_TICKS
 
     def _address_of(self, node_id: str | None) -> str | None:
         return self._addresses.of(node_id) if node_id is not None else None
 
     def _on_written(self, group: Sequence[Ready]) -> None:
-        if self._disk.is_hung:
+        if self.disk.is_hung:
             log.info("the disk responds again")
             self.wake()
         if any(ready.needs_disk for ready in group):
-            self._disk.write_completed()
+            self.disk.write_completed()
+            self._write_ticks = 0
         messages = [message for ready in group for message in ready.messages]
         self._recorder.sent(messages)
         self._transport.send(messages)
@@ -417,7 +429,7 @@ class Owner:
 
     def _on_full(self, is_full: bool) -> None:
         """While its disk is full, a node acts as if it were stopped, so that another node becomes the leader."""
-        self._disk.is_full = is_full
+        self.disk.is_full = is_full
         self._recorder.disk(is_full=is_full)
         if is_full:
             self._fail_pending()

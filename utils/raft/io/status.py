@@ -11,6 +11,7 @@ import msgspec
 from utils.observe.logging import get_logger
 from utils.raft.core.messages import Doubt
 from utils.raft.core.ready import RaftRole
+from utils.storage.disk_watcher import SLOW_WRITE_S, DiskWatcher
 
 log = get_logger()
 
@@ -38,7 +39,7 @@ class RaftStatus(msgspec.Struct, frozen=True):
     last_log_term: int = 0
     # Nodes with different ids ignore each other (core/founding.py). It is None until the first entry is committed.
     founding_id: int | None = None
-    # See `DiskHealth.problem`.
+    # See `disk_problem_of`.
     disk_problem: str = ""
 
 
@@ -113,6 +114,17 @@ class StatusWatch:
         self._was_ready = status.ready
         change, self._change = self._change, asyncio.Event()
         change.set()
+
+
+def disk_problem_of(disk: DiskWatcher) -> str:
+    """Completes the sentence "The disk ...", or is empty."""
+    if disk.is_full:
+        return "is full"
+    if disk.is_hung:
+        return f"hangs: a write has not completed in {disk.hung_after_s:g} s"
+    if disk.is_slow:
+        return f"is slow: each of its latest writes took at least {SLOW_WRITE_S:g} s"
+    return ""
 
 
 async def _wait(event: asyncio.Event) -> None:

@@ -15,9 +15,9 @@ from utils.clocks.history import EventHistory
 from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
 from utils.rpc.batching import Batcher
 from utils.rpc.errors import ResourceExhausted, ServiceError
+from utils.storage.disk_watcher import SLOW_WRITE_S, DiskWatcher
 from utils.storage.durable_files import sync_directory
 from utils.storage.formats import FormatTooNewError
-from utils.two_phase_commit.io.journal_health import JournalHealth
 from utils.two_phase_commit.messages import (
     Acknowledgement,
     Attempt,
@@ -37,6 +37,7 @@ Function = Callable[[bytes], bytes | int | None]
 IN_MEMORY = Path(":memory:")
 # This file lies beside a journal that may still lack records, because it is being rebuilt after the loss of its disk.
 REBUILDING_FILE = "rebuilding"
+_HUNG_S = 5.0
 
 # The first migration, which creates the participant's tables. Do not edit it: released versions have already run it.
 RECORDS = """
@@ -226,7 +227,8 @@ class JournalledParticipant(Generic[Work]):
         """
         self._journal = journal
         self._resource_manager = business
-        self.health = JournalHealth()
+        self._busy_since: float | None = None
+        self._disk = DiskWatcher(self._busy_s, hung_after_s=_HUNG_S)
         # Use the records only inside `ask`.
         self.records = StoredRecords(journal.database, record)
         self._core = ParticipantCore(business, self.records, host=host)
@@ -267,25 +269,47 @@ class JournalledParticipant(Generic[Work]):
         """Calls `use` in the journal's thread while no transaction is open. Its errors go to the caller."""
         return await asyncio.get_running_loop().run_in_executor(self._thread, use, self._journal.database)
 
+    def disk_problem(self) -> str:
+        """See `RpcServer.report_problem`."""
+        if self._disk.is_hung:
+            return "has a disk that hangs, so orders wait. Check the disk."
+        if self._disk.is_full:
+            return "has a full disk, so orders wait. Free some space."
+        if self._disk.is_slow:
+            return f"has a slow disk: each of its latest writes took at least {SLOW_WRITE_S:g} s."
+        return ""
+
+    async def exit_when_deleted(self, journal: Path) -> None:
+        error = await self._disk.until_file_is_lost(journal.stat)
+        end_process(DISK_FAILED, "the journal cannot be written", error)
+
     async def close(self) -> None:
         await self._requests.close()
         self._thread.shutdown()
         self._journal.close()
 
     async def _run_batch(self, requests: Sequence[Callable[[], Any]]) -> Sequence[Any]:
+        loop = asyncio.get_running_loop()
+        self._busy_since = loop.time()
         try:
-            with self.health.timed():
-                loop = asyncio.get_running_loop()
-                results, has_written = await loop.run_in_executor(self._thread, self._run_and_compare, requests)
-                if has_written:
-                    self.health.has_written()
-                return results
+            results, has_written = await loop.run_in_executor(self._thread, self._run_and_compare, requests)
         except ResourceExhausted:
+            self._disk.is_full = True
             raise
         except Exception as error:  # noqa: BLE001 - a bug or a disk failure
             # Exit, because later responses could report state that is not durable.
             status = DISK_FAILED if isinstance(error, sqlite3.Error) else INVARIANT_BROKEN
             end_process(status, "the journal cannot be written", error)
+        else:
+            # A transaction that has only read says nothing about the disk.
+            if has_written:
+                self._disk.write_completed()
+            return results
+        finally:
+            self._busy_since = None
+
+    def _busy_s(self) -> float:
+        return 0.0 if self._busy_since is None else asyncio.get_running_loop().time() - self._busy_since
 
     def _run_and_compare(self, requests: Sequence[Callable[[], Any]]) -> tuple[list[Any], bool]:
         """Returns the results, and whether a row has changed."""

@@ -46,7 +46,7 @@ async def serve_participant(
     """Serves, and runs `parts`, until `stopping` is set. The caller may have added other services to `server`."""
     name = PARTICIPANTS.get(config.node_id, config.node_id)
     ParticipantServicer(participant, name).add_to(server)
-    server.report_problem(participant.health.problem)
+    server.report_problem(participant.disk_problem)
     captures = JournalCaptures(participant)
     BackupServicer(captures.take).add_to(server)
     links = Links(server, peers={}, callees=config.order_executor)

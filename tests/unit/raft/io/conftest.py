@@ -9,7 +9,7 @@ import pytest
 
 from tests.unit.raft.io.disks import HeldStorage, storage_in
 from tests.unit.raft.io.memory import MemoryStorage
-from utils.raft.io import applier, disk_health, owner, writer
+from utils.raft.io import applier, node, owner, writer
 from utils.raft.io.storage import Storage
 
 
@@ -40,6 +40,6 @@ def exits(monkeypatch: pytest.MonkeyPatch) -> "asyncio.Queue[tuple[int, str]]":
         calls.put_nowait((status, what))
         raise ProcessExited from error
 
-    for module in (applier, disk_health, owner, writer):
+    for module in (applier, node, owner, writer):
         monkeypatch.setattr(module, "end_process", end_process)
     return calls
