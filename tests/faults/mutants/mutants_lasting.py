@@ -10,7 +10,8 @@ from order_queue.witnesses.servicer import CrossCheckServicer
 from tests.faults.simulation.mutation import mutant
 from utils.rpc.detours import Route
 from utils.rpc.links import Links
-from utils.two_phase_commit.io.journal_health import JournalHealth
+from utils.storage.disk_watcher import DiskWatcher
+from utils.two_phase_commit.io.journal import JournalledParticipant
 
 _DETOURS = "tests/unit/rpc/test_detours.py::test_"
 _RELAYS = "tests/integration/rpc/test_relay_permissions.py::test_the_callee_authorises_the_original_caller"
@@ -71,13 +72,13 @@ def keeps_no_addresses(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_CELL}[deleted-journal]")
 def writes_to_a_deleted_journal(patch: pytest.MonkeyPatch) -> None:
     """Mutant: payment keeps confirming captures that no disk has."""
-    patch.setattr("payment.__main__.exit_when_deleted", mock.AsyncMock())
+    patch.setattr(JournalledParticipant, "exit_when_deleted", mock.AsyncMock())
 
 
 @mutant(killer=f"{_CELL}[slow-journal]")
 def hides_a_slow_journal(patch: pytest.MonkeyPatch) -> None:
     """Mutant: `status` does not say why orders are slow."""
-    patch.setattr(JournalHealth, "has_written", lambda _self: None)
+    patch.setattr(DiskWatcher, "write_completed", lambda _self: None)
 
 
 @mutant(killer=f"{_CELL}[postgres-link]")
