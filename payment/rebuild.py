@@ -62,7 +62,7 @@ class CommitReader:
         self._has_lost_records = False
 
     def problem(self) -> str:
-        """Continues a sentence that begins with the process's name, or is empty."""
+        """See `RpcServer.report_problem`."""
         if not self._has_lost_records:
             return ""
         return "had to rebuild its journal from the orders. Check its disk. This warning ends when you restart it."

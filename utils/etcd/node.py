@@ -45,6 +45,7 @@ log = get_logger()
 _POLLS_PER_LEASE = 3
 # A follower that cannot catch up for a read within this time sends the caller to the leader.
 _FOLLOWER_READ_S_MAX = 0.5
+_FULL = "etcd is out of space"
 
 
 class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
@@ -78,6 +79,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
 
     def add_to(self, server: RpcServer) -> None:
         add_servicers(server, self)
+        server.report_problem(lambda: f"cannot write its log, because {_FULL}." if self._is_etcd_full else "")
 
     async def start(self) -> None:
         self._tasks.start(self._run())
@@ -303,5 +305,5 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         self, request: raft_pb2.GetRaftStatusRequest, context: CallContext
     ) -> raft_pb2.GetRaftStatusResponse:
         response = status_to_proto(self.status, self._config.cluster_id)
-        response.storage_problem = "etcd is out of space" if self._is_etcd_full else ""
+        response.storage_problem = _FULL if self._is_etcd_full else ""
         return response

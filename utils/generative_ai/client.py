@@ -19,7 +19,7 @@ from utils.generative_ai.config import GenerativeAiConfig
 from utils.generative_ai.errors import Failure, GenerativeAiError
 from utils.generative_ai.prompt import Prompt, ResponseT, document, parse
 from utils.observe import metrics
-from utils.observe.counters import count, set_problem
+from utils.observe.counters import count
 from utils.observe.logging import get_logger
 
 if TYPE_CHECKING:
@@ -35,7 +35,6 @@ COOLDOWN_S: Final = 30.0
 TIMEOUT_S_MIN: Final = 0.02
 # These failures occur before a request is sent. They are not the model's fault, so they are logged at DEBUG level.
 _NOT_SENT: Final = frozenset({Failure.LOADING, Failure.BUSY, Failure.CIRCUIT_OPEN, Failure.NO_TIME})
-_TOPIC: Final = "generative_ai"
 
 
 class GenerativeAi:
@@ -51,6 +50,7 @@ class GenerativeAi:
         self._in_flight = 0
         self._failures = 0
         self._open_until = 0.0
+        self._why_unused = ""
         metrics.watch("bookstore.circuit_breaker.open", lambda: time.monotonic() < self._open_until)
 
     async def load(self) -> None:
@@ -60,7 +60,7 @@ class GenerativeAi:
         except Exception as error:  # noqa: BLE001 (libraries raise many kinds for a wrong key, URL or proxy)
             # Log only the exception's type, because its message might contain the API key.
             log.warning("generative AI cannot be used: using the fallback", cause=type(error).__name__)
-            _report(f"its client could not be created ({type(error).__name__})")
+            self._why_unused = f"its client could not be created ({type(error).__name__})"
         else:
             log.info("generative AI is on; its key has not been tried yet", model=self._config.google_model)
 
@@ -92,6 +92,12 @@ class GenerativeAi:
         count(f"generative_ai.{prompt.name}.answered")
         return response
 
+    def problem(self) -> str:
+        """See `RpcServer.report_problem`."""
+        if not self._why_unused:
+            return ""
+        return f"works without generative AI, because {self._why_unused}. `bookstore ai check` tries it again."
+
     async def close(self) -> None:
         if self._model is not None:
             await self._model.close()
@@ -112,7 +118,7 @@ class GenerativeAi:
             text = await self._generate(self._model, prompt, data, timeout_s)
             response = parse(prompt, text, valid)
         except GenerativeAiError as error:
-            _report(f"its latest prompt failed ({error})")
+            self._why_unused = f"its latest prompt failed ({error})"
             self._failures += 1
             if self._failures >= FAILURES_MAX:
                 self._open_until = time.monotonic() + COOLDOWN_S
@@ -120,7 +126,7 @@ class GenerativeAi:
         finally:
             self._in_flight -= 1
         self._failures = 0
-        set_problem(_TOPIC, "")
+        self._why_unused = ""
         return response
 
     async def _generate(self, model: "GoogleModel", prompt: Prompt[ResponseT], data: object, timeout_s: float) -> str:
@@ -141,10 +147,6 @@ def open_generative_ai(config: GenerativeAiConfig) -> GenerativeAi | None:
         log.info("generative AI is off: GOOGLE_API_KEY is not set")
         return None
     return GenerativeAi(config)
-
-
-def _report(cause: str) -> None:
-    set_problem(_TOPIC, f"works without generative AI, because {cause}. `bookstore ai check` tries it again.")
 
 
 def _open_model(config: GenerativeAiConfig) -> "GoogleModel":

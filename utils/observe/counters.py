@@ -1,4 +1,4 @@
-"""This process's counters since its start, and its current problems. IntrospectionService serves both."""
+"""This process's counters since its start, which IntrospectionService serves."""
 
 from collections import Counter
 from typing import Final
@@ -7,7 +7,6 @@ from typing import Final
 BOOKS_WITHOUT_VECTOR: Final = "suggestions.books_without_vector"
 
 _counters: Counter[str] = Counter()
-_problems: dict[str, str] = {}
 
 
 def count(name: str, amount: int = 1) -> None:
@@ -17,12 +16,3 @@ def count(name: str, amount: int = 1) -> None:
 
 def counters() -> dict[str, int]:
     return dict(_counters)
-
-
-def set_problem(topic: str, text: str) -> None:
-    """`text` continues a sentence that begins with the service's name. An empty text ends the problem."""
-    _problems[topic] = text
-
-
-def problems() -> list[str]:
-    return [text for text in _problems.values() if text]

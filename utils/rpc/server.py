@@ -14,7 +14,7 @@ from utils.config import ConfigError, from_environment
 from utils.identity.certificate import Certificate
 from utils.identity.spiffe import Identity
 from utils.observe import tracing
-from utils.observe.counters import count, counters, problems
+from utils.observe.counters import count, counters
 from utils.observe.logging import get_logger
 from utils.pb import introspection_pb2, introspection_pb2_grpc, multiplex_pb2, multiplex_pb2_grpc
 from utils.pb.servicers import add_servicers
@@ -120,7 +120,10 @@ class RpcServer:
                 await changed()
 
     def report_problem(self, problem: Callable[[], str]) -> None:
-        """Has IntrospectionService report the text that `problem` returns, unless it is empty."""
+        """Adds a source to this process's list of problems, which IntrospectionService serves and `status` shows.
+
+        `problem` returns the rest of a sentence that begins with the process's name, or "" while all is well.
+        """
         self._introspection.sources.append(problem)
 
     def stay_ready(self) -> None:
@@ -203,7 +206,7 @@ class _Introspection(introspection_pb2_grpc.IntrospectionServiceServicer):
 
     async def GetCounters(self, request: Any, context: CallContext) -> introspection_pb2.GetCountersResponse:
         texts = [source() for source in self.sources]
-        found = [*problems(), *filter(None, texts)]
+        found = [text for text in texts if text]
         return introspection_pb2.GetCountersResponse(
             node_id=self._node_id, counters=counters(), problems=found, version=VERSION
         )

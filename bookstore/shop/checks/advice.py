@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import itertools
 import time
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
@@ -52,7 +53,7 @@ async def advise(
     checks = [_about_cluster(name, nodes, command, credentials) for name, nodes in addresses.items() if nodes]
     if checks_links:
         checks.append(_about_links(addresses, credentials, pings=pings_links))
-    checks.append(_about_journal(addresses.get("payment", ()), credentials))
+    checks += [_about_problems(nodes, credentials) for nodes in addresses.values()]
     async with contextlib.AsyncExitStack() as stack:
         if queue := addresses.get("order_queue"):
             channel = await stack.enter_async_context(contextlib.aclosing(ClusterChannel(queue, credentials)))
@@ -64,7 +65,12 @@ async def advise(
                 _about_dates(channel, command),
             ]
         checks.append(_about_failing_steps(addresses.get("order_executor", ()), credentials))
-        return [advice for found in await asyncio.gather(*checks) for advice in found]
+        results = await asyncio.gather(*checks)
+    # A disk's problem is both in its node's list and in the advice about its cluster.
+    by_text: dict[str, Advice] = {}
+    for advice in itertools.chain(*results):
+        by_text.setdefault(advice.text, advice)
+    return list(by_text.values())
 
 
 async def _about_cluster(
@@ -84,12 +90,12 @@ async def _about_links(
     return [Advice(text) for text in await links.faulty_links(addresses, credentials, pings=pings)]
 
 
-async def _about_journal(payment: Sequence[str], credentials: Credentials | None) -> list[Advice]:
+async def _about_problems(nodes: Sequence[str], credentials: Credentials | None) -> list[Advice]:
     async def ask(node: StubChannel) -> GetCountersResponse:
         return await IntrospectionServiceStub(node).GetCounters(GetCountersRequest(), timeout=TIMEOUT_S)
 
     found: list[Advice] = []
-    for response in await ask_each(payment, ask, credentials):
+    for response in await ask_each(nodes, ask, credentials):
         if not isinstance(response, ServiceError):
             found += [Advice(f"{response.node_id} {text}") for text in response.problems]
     return found

@@ -17,4 +17,3 @@ async def fake() -> AsyncIterator[FakeGenerativeAi]:
 @pytest.fixture(autouse=True)
 def fresh_counters(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(counters, "_counters", type(counters._counters)())
-    monkeypatch.setattr(counters, "_problems", {})

@@ -29,7 +29,7 @@ from utils.generative_ai.client import GenerativeAi, open_generative_ai
 from utils.generative_ai.config import GenerativeAiConfig
 from utils.generative_ai.errors import Failure, GenerativeAiError
 from utils.generative_ai.prompt import Prompt
-from utils.observe.counters import counters, problems
+from utils.observe.counters import counters
 
 
 class Number(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -125,11 +125,10 @@ async def test_googles_reason_is_logged_and_reported_until_a_prompt_succeeds(fak
             await failure(ai)
         assert [line["detail"] for line in lines] == [reason]
         assert "not valid" not in str(lines)
-        (problem,) = problems()
-        assert f"its latest prompt failed (http: {reason})" in problem
+        assert f"its latest prompt failed (http: {reason})" in ai.problem()
         fake.reply = says('{"value": 1}')
         await ai.ask(NUMBER, {}, timeout_s=20)
-    assert problems() == []
+    assert ai.problem() == ""
 
 
 async def test_a_refused_connection_is_a_connection_failure() -> None:
