@@ -30,6 +30,8 @@ async def main(stopping: asyncio.Event) -> None:
     verification = VerificationPeer(FRAUD_DETECTION)
     fingerprints = Fingerprints(config.fraud_key or secrets.token_hex(32))
     ai = open_generative_ai(config)
+    if ai is not None:
+        server.report_problem(ai.problem)
     servicer = FraudDetectionServicer(verification, config, Detector(config, fingerprints), time.monotonic, ai)
     add_servicers(server, verification, servicer)
     async with AsyncExitStack() as stack:

@@ -59,6 +59,8 @@ async def main(stopping: asyncio.Event) -> None:
     recommender = Recommender(store, catalogue.listings, stock.sold_out, Chooser(ai) if ai is not None else None)
     verification = VerificationPeer(SUGGESTIONS)
     server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
+    if ai is not None:
+        server.report_problem(ai.problem)
     searcher = Searcher(
         store, encoder, stock.sold_out, partial(server.set_serving, part=SEMANTIC_SEARCH), model.distance_max
     )
