@@ -84,7 +84,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         self._own_sequence = count(1)
 
     async def Read(self, request: pb.ReadRequest, context: CallContext) -> pb.ReadResponse:
-        if _is_hidden(request.key, context.caller):
+        if context.caller is not None and _is_hidden(request.key, context.caller):
             raise PermissionDenied(f"{context.caller.uri} may not read the back office's keys")
         stale_ms = await self._consistent(request.consistency, context)
         entry = self._machine.keyspace.get(request.key)

@@ -15,6 +15,7 @@ import msgspec
 from utils.pb import digest_pb2 as pb, digest_pb2_grpc
 from utils.raft.consensus import Consensus
 from utils.raft.state_machine import StateMachine, capture
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import ResourceExhausted
 from utils.version import VERSION
 
@@ -103,7 +104,7 @@ class DigestServicer(digest_pb2_grpc.DigestServiceServicer):
         self._version = f"{VERSION}, format {format_version}"
         self._calls = asyncio.Semaphore(CALLS_MAX)
 
-    async def GetDigest(self, request: pb.GetDigestRequest, context: object) -> pb.GetDigestResponse:
+    async def GetDigest(self, request: pb.GetDigestRequest, context: CallContext) -> pb.GetDigestResponse:
         if self._calls.locked():
             raise ResourceExhausted("other audits are running")
         async with self._calls:

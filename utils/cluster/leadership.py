@@ -14,5 +14,10 @@ async def whenever_leading(node: Consensus, work: Callable[[], Coroutine[Any, An
             await node.changed()
         term = node.status.term
         async with background(work()):
-            while node.status.ready and node.status.term == term:
+            while _leads_in(node, term):
                 await node.changed()
+
+
+def _leads_in(node: Consensus, term: int) -> bool:
+    status = node.status
+    return status.ready and status.term == term

@@ -114,3 +114,18 @@ def test_a_removal_that_would_leave_no_working_majority_is_refused(state: str, m
         assert f"down or recovering ({faulty.node_id})" in str(_remove(stage, leader, needed))
     assert _remove(stage, leader, faulty) is None
     _commit(stage, leader)
+
+
+def test_a_removal_goes_ahead_as_soon_as_a_late_voter_responds(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("utils.raft.io.admin_servicer._LATE_VOTER_S", 3_600)
+    stage, leader = _settled()
+    late, healthy = stage.others(leader)
+    late.kill()
+    stage.run(2)
+    request, context = RemoveNodeRequest(node_id=healthy.node_id), SimpleNamespace(time_remaining=lambda: 5.0)
+    call = stage.ask(leader, lambda raft: RaftAdminServicer(raft).RemoveNode(request, context))
+    stage.run(1)
+    assert not call.done()
+    late.start()
+    stage.run(2)
+    assert call.exception() is None
