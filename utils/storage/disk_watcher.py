@@ -8,15 +8,15 @@
 """
 
 import asyncio
-import contextlib
+import threading
 from collections.abc import Callable
+from concurrent.futures import Future
 from typing import Final
 
 # Any disk has a slow write now and then, so only a series is reported.
 SLOW_WRITE_S: Final = 0.25
 _SLOW_WRITES_MIN: Final = 5
-_CHECK_PAUSE_S: Final = 1.0
-_IDLE_CHECK_PAUSE_S: Final = 10.0
+CHECK_PAUSE_S: Final = 1.0
 
 
 class DiskWatcher:
@@ -28,13 +28,11 @@ class DiskWatcher:
         self.hung_after_s = hung_after_s
         self.is_full = False
         self._slow_writes = 0
-        self._has_written = asyncio.Event()
 
     def write_completed(self) -> None:
         """Call this while `waited_s` still returns the write's duration."""
         self.is_full = False
         self._slow_writes = self._slow_writes + 1 if self._waited_s() >= SLOW_WRITE_S else 0
-        self._has_written.set()
 
     @property
     def is_slow(self) -> bool:
@@ -49,18 +47,25 @@ class DiskWatcher:
         return self.is_full or self.is_hung
 
     async def until_file_is_lost(self, check_exists: Callable[[], object]) -> OSError:
-        """Returns the first error of `check_exists`, which runs in a thread.
+        """Calls `check_exists` once a second, and returns its first error.
 
-        Writes to a deleted file still succeed, so only a look at the directory shows that they are lost. A check
-        follows each write within a second. An idle process loses no writes, so it checks less often.
+        Writes to a deleted file still succeed, so only a look at the directory shows that they are lost. That look may
+        hang, so it needs a thread. The thread keeps its own time, which saves the event loop two wake-ups per check.
         """
-        while True:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(_IDLE_CHECK_PAUSE_S - _CHECK_PAUSE_S):
-                    await self._has_written.wait()
-            self._has_written.clear()
+        stopped = threading.Event()
+        lost: Future[OSError] = Future()
+        # A running future cannot be cancelled, so the thread can always set its result.
+        lost.set_running_or_notify_cancel()
+
+        def watch() -> None:
             try:
-                await asyncio.to_thread(check_exists)
+                while not stopped.wait(CHECK_PAUSE_S):
+                    check_exists()
             except OSError as error:
-                return error
-            await asyncio.sleep(_CHECK_PAUSE_S)
+                lost.set_result(error)
+
+        threading.Thread(target=watch, name="disk-watcher", daemon=True).start()
+        try:
+            return await asyncio.wrap_future(lost)
+        finally:
+            stopped.set()

@@ -13,10 +13,7 @@ from utils.raft.io.failure import DISK_FAILED
 from utils.raft.io.node import RaftNode
 
 
-async def test_a_leader_whose_directory_is_deleted_exits(
-    tmp_path: Path, exits: asyncio.Queue, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("utils.storage.disk_watcher._IDLE_CHECK_PAUSE_S", 1.0)
+async def test_a_leader_whose_directory_is_deleted_exits(tmp_path: Path, exits: asyncio.Queue) -> None:
     config = RaftConfig(node_id="a", port=1, peers={"a": "127.0.0.1:1"}, data_dir=str(tmp_path))
     node = RaftNode(config, mock.Mock())
     await node.start()
