@@ -26,6 +26,7 @@ from utils.observe import logging, metrics
 from utils.raft.io import failure, storage
 from utils.raft.io.disk_thread import DiskThread
 from utils.raft.io.node import RaftNode
+from utils.storage.disk_watcher import CHECK_PAUSE_S, DiskWatcher
 from utils.two_phase_commit.io.journal import IN_MEMORY
 
 _BEGINS_AT_S: Final = 1_800_000_000
@@ -92,6 +93,17 @@ def _replace_disks(patch: pytest.MonkeyPatch, release: Release) -> None:
     # The loop runs an executor's calls itself.
     patch.setattr(release.own(DiskThread), "__init__", _nothing)
     patch.setattr(release.own(DiskThread), "shutdown", _nothing)
+    patch.setattr(DiskWatcher, "until_file_is_lost", _until_file_is_lost)
+
+
+async def _until_file_is_lost(_watcher: DiskWatcher, check_exists: Callable[[], object]) -> OSError:
+    """The real method's thread sleeps in real time."""
+    try:
+        while True:
+            await asyncio.sleep(CHECK_PAUSE_S)
+            await asyncio.to_thread(check_exists)
+    except OSError as error:
+        return error
 
 
 def _replace_processes(system: System, patch: pytest.MonkeyPatch, release: Release) -> None:
