@@ -36,7 +36,7 @@ from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
 from utils.tasks import Service
 from utils.two_phase_commit.io.replica import Replica
-from utils.witnesses import VERDICT_TIMEOUT_S, GatedNode, HaltedError, gate_of_store
+from utils.witnesses import VERDICT_TIMEOUT_S, Gate, GatedNode, HaltedError, gate_of_store
 
 log = get_logger()
 
@@ -76,9 +76,10 @@ class DatabaseNode(Service):
         has_witnesses = config.recovery == "on" and config.order_queue
         self._queue = ClusterChannel(config.order_queue, origin=self._links.origin) if has_witnesses else None
         self._node: Consensus = self.consensus
+        self._gate: Gate | None = None
         confirm_empty = None
         if self._queue is not None:
-            gate = gate_of_store(self._queue, DB_NODE, lambda: not self.machine.keyspace.stored)
+            gate = self._gate = gate_of_store(self._queue, DB_NODE, lambda: not self.machine.keyspace.stored)
             self._node = GatedNode(self.consensus, gate)
             confirm_empty = lambda: gate.enter(self.consensus.status.term)  # noqa: E731
         witness = DatabaseWitness(self.consensus, self.machine, partial(_unseeded, self.machine, books))
@@ -101,6 +102,8 @@ class DatabaseNode(Service):
         stack.push_async_callback(self._links.close)
         if self._queue is not None:
             stack.push_async_callback(self._queue.close)
+        if self._gate is not None:
+            stack.push_async_callback(self._gate.close)
         seeding = partial(seed, self._node, self.machine, self._books)
         announcing = partial(whenever_leading, self.consensus, self._announce_leadership)
         await self._replica.start_on(stack, self._freshness.run, seeding, announcing)

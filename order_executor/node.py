@@ -93,8 +93,8 @@ class ExecutorNode(Service):
         failing = FailingSteps()
         billing = BillServiceStub(queue)
         bills = Bills(billing, provider, clients, events_interval_s=config.provider_events_interval_s, failing=failing)
-        gate = gate_of_store(queue, ORDER_EXECUTOR) if config.recovery == "on" else None
-        queue_client = OrderQueueClient(queue, config.node_id, gate)
+        self._gate = gate_of_store(queue, ORDER_EXECUTOR) if config.recovery == "on" else None
+        queue_client = OrderQueueClient(queue, config.node_id, self._gate)
         new_epoch = partial(
             LeaderEpoch,
             election=self.election,
@@ -118,6 +118,8 @@ class ExecutorNode(Service):
         stack.push_async_callback(self._links.close)
         for channel in self._channels:
             stack.push_async_callback(channel.close)
+        if self._gate is not None:
+            stack.push_async_callback(self._gate.close)
         await self._server.start()
         stack.push_async_callback(self._server.stop)
         await self._member.start()

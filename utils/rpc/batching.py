@@ -35,7 +35,7 @@ class Batcher(Generic[_Item, _Result]):
         self,
         send: Callable[[Sequence[_Item]], Awaitable[Sequence[_Result]]],
         *,
-        start: Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]] = asyncio.create_task,
+        start: Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]] = asyncio.create_task,  # noqa: TID251
         items_max: int = ITEMS_MAX,
         calls_max: int = CALLS_MAX,
         hold_s: float = HOLD_S,
