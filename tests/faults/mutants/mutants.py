@@ -1,6 +1,13 @@
 """All mutants of the order-processing code."""
 
-from tests.faults.mutants import mutants_clocks, mutants_commit, mutants_lasting, mutants_queue, mutants_refunds
+from tests.faults.mutants import (
+    mutants_clocks,
+    mutants_commit,
+    mutants_lasting,
+    mutants_queue,
+    mutants_refunds,
+    mutants_system,
+)
 from tests.faults.simulation.mutation import mutants_in
 
-MUTANTS = mutants_in(mutants_clocks, mutants_queue, mutants_commit, mutants_refunds, mutants_lasting)
+MUTANTS = mutants_in(mutants_clocks, mutants_queue, mutants_commit, mutants_refunds, mutants_lasting, mutants_system)

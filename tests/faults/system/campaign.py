@@ -5,7 +5,7 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from tests.faults.system import seeds, upgrades
+from tests.faults.system import seeds, states, upgrades
 from tests.faults.system.run import Report, run
 from tests.faults.system.table import CELLS
 from tests.faults.system.world.releases import EARLIER
@@ -39,6 +39,7 @@ class _Outcome(NamedTuple):
     failure: str
     simulated_s: float
     cpu_s: float
+    reached: set[str]
 
 
 def run_all(jobs: Sequence[Job], workers: int | None) -> bool:
@@ -52,11 +53,21 @@ def run_all(jobs: Sequence[Job], workers: int | None) -> bool:
         if time.monotonic() - shown_at_s >= _PROGRESS_EVERY_S:
             shown_at_s = time.monotonic()
             print(f"{len(outcomes)} of {len(jobs)} runs are done", flush=True)
+    # The table alone has neither small thresholds nor aimed faults.
+    if not all(job.cell for job in jobs):
+        _print_unreached(outcomes)
     failures = sum(bool(outcome.failure) for outcome in outcomes)
     minutes = sum(outcome.simulated_s for outcome in outcomes) / 60
     cpu_s = sum(outcome.cpu_s for outcome in outcomes)
     print(f"{len(jobs)} runs, {failures} failed, {minutes:.0f} simulated minutes, {cpu_s:.0f} s of CPU")
     return not failures
+
+
+def _print_unreached(outcomes: Sequence[_Outcome]) -> None:
+    unreached = [state for state in states.STATES if not any(state in outcome.reached for outcome in outcomes)]
+    for state in unreached:
+        print(f"NEVER REACHED: {state}")
+    print(f"{len(states.STATES) - len(unreached)} of {len(states.STATES)} important states were reached")
 
 
 def _outcomes(jobs: Sequence[Job], workers: int | None) -> Iterator[_Outcome]:
@@ -75,4 +86,4 @@ def _run_job(job: Job) -> _Outcome:
         cause = str(report.error) if isinstance(report.error, AssertionError) else repr(report.error)
         first_line = cause.partition("\n")[0]
         failure = f"FAILED {job.command}\n       {first_line}"
-    return _Outcome(failure, report.simulated_s, time.process_time() - began_s)
+    return _Outcome(failure, report.simulated_s, time.process_time() - began_s, states.reached(report.events))

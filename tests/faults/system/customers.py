@@ -4,31 +4,46 @@ import asyncio
 import itertools
 import random
 import time
-from dataclasses import dataclass
+from collections.abc import Coroutine
+from dataclasses import dataclass, field
 from typing import Any, Final
 
+from tests.faults.system.world.host import Host
 from tests.faults.system.world.system import QUEUE, System
 from utils.domain.order import BRAND_TEST_APPROVED, BRAND_TEST_DECLINED
 from utils.pb import order_pb2, order_queue_pb2 as pb
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.pb.refund_pb2 import RequestRefundRequest
 from utils.pb.refund_pb2_grpc import RefundServiceStub
+from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.detours import Origin
-from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, ServiceError, Unavailable
+from utils.rpc.errors import DeadlineExceeded, NotFound, ResourceExhausted, ServiceError, Unavailable
 
 STOCK: Final = {"plenty": 9_000, "some": 12, "last": 3}
+# The event of a customer whose order or rejection is stored.
+ACKNOWLEDGED: Final = "IS ACKNOWLEDGED"
+QUEUE_FULL: Final = "the queue is full"
+FRAUD: Final = "fraud_suspected"
 _BASKETS: Final = (("plenty",), ("plenty",), ("plenty", "some"), ("some", "last"))
 _PRICE_CENTS: Final = 100
 _DECLINED_SHARE: Final = 0.1
 _REFUNDED_SHARE: Final = 0.15
+_FRAUD_SHARE: Final = 0.1
+_KEYLESS_SHARE: Final = 0.3
 _WAITING_MAX: Final = 6
-_TIMEOUT_S: Final = 5.0
-_POLL_MS: Final = 3_000
+# These two are the orchestrator's.
+_DEADLINE_S: Final = 20.0
+_TRY_TIMEOUT_S: Final = 3.0
+# Few faults outlast the whole deadline, so varied orders often have only a part of it left.
+_DEADLINES_S: Final = (0.3, 1.5, 4.0, _DEADLINE_S)
+_POLL_MS: Final = 2_000
 _RETRY_S: Final = 0.5
+# The REST API tells its clients to retry after these errors.
+_TRANSIENT: Final = (Unavailable, DeadlineExceeded, ResourceExhausted)
 
 
-@dataclass
+@dataclass(eq=False)
 class Order:
     request: pb.EnqueueRequest
     placed_at_s: float
@@ -36,6 +51,15 @@ class Order:
     # The first outcome that the customer saw.
     outcome: pb.OrderRecord | None = None
     is_refunded: bool = False
+    # A customer without an Idempotency-Key sends only one request.
+    has_key: bool = True
+    deadline_s: float = _DEADLINE_S
+    fails_verification: bool = False
+    is_acknowledged: bool = False
+    # Whether a request has ended with an unknown outcome.
+    was_unconfirmed: bool = False
+    # The requests that "ordered nothing", by their `accepted_at_ms`, with the errors' messages.
+    refusals: dict[int, str] = field(default_factory=dict)
 
     @property
     def order_id(self) -> str:
@@ -53,23 +77,39 @@ class Customers:
     def __init__(self, system: System) -> None:
         self._system = system
         self._rng = random.Random(system.rng.random())
-        channel: Any = ClusterChannel(system.addresses(QUEUE), origin=Origin(system.orchestrator.name))
+        origin = Origin(system.orchestrator.name)
+        channel: Any = ClusterChannel(system.addresses(QUEUE), origin=origin, try_timeout_s=_TRY_TIMEOUT_S)
         self._queue: Any = OrderQueueServiceStub(channel)
         self._refunds: Any = RefundServiceStub(channel)
         self._arrivals: asyncio.Task[None] | None = None
-        self._visits: set[asyncio.Task[None]] = set()
+        self._visits: set[asyncio.Task[object]] = set()
+        # Each of these must get an outcome.
         self.orders: list[Order] = []
+        # An order moves to one of these lists when its customer has no key, and leaves after an error.
+        self.refused: list[Order] = []
+        self.unconfirmed: list[Order] = []
+
+    @property
+    def verified_orders(self) -> list[Order]:
+        """The orders that need the executors."""
+        return [order for order in self.orders if not order.fails_verification]
 
     def start(self, interval_s: float = 1.0, *, is_varied: bool = False) -> None:
-        """Keeps ordering. Varied orders compete for the last copies, and some are declined or refunded."""
+        """Keeps ordering. Varied orders compete for the last copies, and some are rejected, refunded or keyless."""
         self._arrivals = asyncio.create_task(self._arrive(interval_s, is_varied=is_varied))
 
     def add_visitor(self, *, is_varied: bool = False) -> None:
         """Places one order in the background, unless many customers are waiting already."""
         if len(self._visits) < _WAITING_MAX:
-            visit = asyncio.create_task(self._visit(is_varied=is_varied))
-            self._visits.add(visit)
-            visit.add_done_callback(self._visits.discard)
+            self._start_visit(self._buy_anything() if is_varied else self.buy())
+
+    def add_hasty_visitor(self, *, deadline_s: float) -> None:
+        """Places one order in the background, without a key. The queue responds as soon as it has stored the order."""
+        order = self._new_order({"plenty": 1}, BRAND_TEST_APPROVED)
+        order.request.wait_ms = 0
+        order.has_key = False
+        order.deadline_s = deadline_s
+        self._start_visit(self._place(order))
 
     async def finish(self) -> None:
         """Places no more orders, and waits for those in progress."""
@@ -78,20 +118,28 @@ class Customers:
         if self._visits:
             await asyncio.wait(self._visits)
 
+    async def settle_unconfirmed(self) -> None:
+        """Gives each unconfirmed order an outcome, and returns it to `orders`.
+
+        Its request may still arrive, so a lookup would not be final. A rejection is, because the first record wins.
+        """
+        while self.unconfirmed:
+            order = self.unconfirmed.pop()
+            response = await self._call(self._queue.RecordRejection, _rejection(order))
+            if not order.fails_verification:
+                is_stored = response.record.HasField("order")
+                order.fails_verification = not is_stored
+                self._note(f"FINDS AN UNCONFIRMED ORDER {'STORED' if is_stored else 'MISSING'}", order)
+            self.orders.append(order)
+            await self._await_outcome(order, response.record)
+
     async def buy(
         self, basket: dict[str, int] | None = None, *, card: str = BRAND_TEST_APPROVED, discount_code: str = ""
     ) -> Order:
         """Places one order, and returns it once it is approved or rejected."""
-        order = Order(self._request(basket or {"plenty": 1}, card), self._system.now_s)
+        order = self._new_order(basket or {"plenty": 1}, card)
         order.request.order.discount_code = discount_code
-        self.orders.append(order)
-        record = await self.submit(order)
-        while record.state == pb.OrderRecord.STATE_PENDING:
-            record = await self.look_up(order, wait_ms=_POLL_MS)
-        order.outcome = record
-        order.completed_at_s = self._system.now_s
-        waited_s = round(order.completed_at_s - order.placed_at_s, 3)
-        self._system.events.add("customer", "SEES THE OUTCOME", order_id=order.order_id, waited_s=waited_s)
+        await self._place(order)
         return order
 
     async def submit(self, order: Order) -> pb.OrderRecord:
@@ -102,6 +150,35 @@ class Customers:
         request = pb.GetOrderRequest(order_id=order.order_id, **options)
         response: pb.GetOrderResponse = await self._call(self._queue.GetOrder, request)
         return response.record
+
+    async def is_stored(self, order: Order) -> bool:
+        try:
+            await self._call(self._queue.GetOrder, pb.GetOrderRequest(order_id=order.order_id), expected=(NotFound,))
+        except NotFound:
+            return False
+        return True
+
+    async def look_up_at(self, node: Host) -> None:
+        """Asks one node for the latest orders. It may fail, but must not contradict what a customer has been told."""
+
+        async def check(order: Order) -> None:
+            told = order.outcome
+            try:
+                response = await queue.GetOrder(pb.GetOrderRequest(order_id=order.order_id), timeout=_RETRY_S)
+            except NotFound:
+                raise AssertionError(f"guarantee 1: {node} denies the acknowledged order {order.order_id}") from None
+            except _TRANSIENT:
+                return
+            is_stale = told is not None and response.record.state != told.state
+            assert not is_stale, f"guarantee 1: {node} contradicts the outcome of {order.order_id}"
+
+        acknowledged = [order for order in self.orders if order.is_acknowledged]
+        channel: Any = Channel(node.address)
+        queue: Any = OrderQueueServiceStub(channel)
+        try:
+            await asyncio.gather(*map(check, acknowledged[-_WAITING_MAX:]))
+        finally:
+            await channel.close()
 
     async def refund(self, order: Order) -> None:
         """Returns once the money and the copies are back."""
@@ -118,11 +195,12 @@ class Customers:
     def longest_stall_s(self, since_s: float = 0.0) -> float:
         """Returns the longest time for which a customer waited while no order completed."""
         now_s = self._system.now_s
-        completions = sorted(order.completed_at_s for order in self.orders if order.completed_at_s)
+        orders = self.verified_orders
+        completions = sorted(order.completed_at_s for order in orders if order.completed_at_s)
         moments = [since_s, *(at_s for at_s in completions if at_s > since_s), now_s]
         longest_s = 0.0
         for from_s, until_s in itertools.pairwise(moments):
-            waiting = [order.placed_at_s for order in self.orders if (order.completed_at_s or now_s) >= until_s]
+            waiting = [order.placed_at_s for order in orders if (order.completed_at_s or now_s) >= until_s]
             began_s = max(from_s, min(waiting, default=until_s))
             longest_s = max(longest_s, until_s - began_s)
         return longest_s
@@ -134,18 +212,85 @@ class Customers:
                 self.add_visitor(is_varied=is_varied)
             await asyncio.sleep(interval_s * self._rng.uniform(0.5, 1.5))
 
-    async def _visit(self, *, is_varied: bool) -> None:
-        try:
-            await (self._buy_anything() if is_varied else self.buy())
-        except AssertionError as error:
-            self._system.events.fail(str(error))
+    def _start_visit(self, purchase: Coroutine[Any, Any, object]) -> None:
+        visit = asyncio.create_task(purchase)
+        self._visits.add(visit)
+        visit.add_done_callback(self._end_visit)
+
+    def _end_visit(self, visit: asyncio.Task[object]) -> None:
+        self._visits.discard(visit)
+        if not visit.cancelled() and (error := visit.exception()):
+            self._system.events.fail(str(error) if isinstance(error, AssertionError) else repr(error))
 
     async def _buy_anything(self) -> None:
         basket = {title: self._rng.randint(1, 2) for title in self._rng.choice(_BASKETS)}
         card = BRAND_TEST_DECLINED if self._rng.random() < _DECLINED_SHARE else BRAND_TEST_APPROVED
-        order = await self.buy(basket, card=card)
+        order = self._new_order(basket, card)
+        order.has_key = self._rng.random() >= _KEYLESS_SHARE
+        order.fails_verification = self._rng.random() < _FRAUD_SHARE
+        order.deadline_s = self._rng.choice(_DEADLINES_S)
+        await self._place(order)
         if order.is_approved and self._rng.random() < _REFUNDED_SHARE:
             await self.refund(order)
+
+    async def _place(self, order: Order) -> None:
+        self.orders.append(order)
+        while (record := await self._check_out(order)) is None:
+            if not order.has_key:
+                self._leave(order)
+                return
+            await asyncio.sleep(_RETRY_S)
+            self._note("REPEATS AN UNCONFIRMED ORDER" if order.was_unconfirmed else "REPEATS A REFUSED ORDER", order)
+        order.is_acknowledged = True
+        self._note(ACKNOWLEDGED, order)
+        if order.fails_verification:
+            self._note("IS REJECTED BY VERIFICATION", order)
+        await self._await_outcome(order, record)
+
+    async def _check_out(self, order: Order) -> pb.OrderRecord | None:
+        """Makes the one call of a checkout request, which only the channel retries. Returns None if it fails."""
+        # The stored order keeps this time, which shows whose request it came from.
+        accepted_at_ms = int(time.time() * 1_000)
+        order.request.order.accepted_at_ms = accepted_at_ms
+        if order.fails_verification:
+            call = self._queue.RecordRejection(_rejection(order), timeout=order.deadline_s)
+        else:
+            call = self._queue.Enqueue(order.request, timeout=order.deadline_s)
+        try:
+            response: pb.EnqueueResponse | pb.RecordRejectionResponse = await self._system.orchestrator.spawn(call)
+        except _TRANSIENT as error:
+            if error.outcome_unknown:
+                order.was_unconfirmed = True
+                self._note("IS UNCONFIRMED", order, why=error.message)
+            else:
+                order.refusals[accepted_at_ms] = error.message
+                what = "FINDS THE QUEUE FULL" if QUEUE_FULL in error.message else "HAS ORDERED NOTHING"
+                self._note(what, order, why=error.message)
+            return None
+        except ServiceError as error:
+            raise _unexpected(error) from error
+        return response.record
+
+    def _leave(self, order: Order) -> None:
+        self.orders.remove(order)
+        if order.was_unconfirmed:
+            self.unconfirmed.append(order)
+        else:
+            self.refused.append(order)
+            self._note("LEAVES WITHOUT AN ORDER", order)
+
+    async def _await_outcome(self, order: Order, record: pb.OrderRecord) -> None:
+        while record.state == pb.OrderRecord.STATE_PENDING:
+            record = await self.look_up(order, wait_ms=_POLL_MS)
+        order.outcome = record
+        order.completed_at_s = self._system.now_s
+        self._note("SEES THE OUTCOME", order, waited_s=round(order.completed_at_s - order.placed_at_s, 3))
+
+    def _note(self, what: str, order: Order, **fields: object) -> None:
+        self._system.events.add("customer", what, order_id=order.order_id, **fields)
+
+    def _new_order(self, basket: dict[str, int], card: str) -> Order:
+        return Order(self._request(basket, card), self._system.now_s)
 
     def _request(self, basket: dict[str, int], card: str) -> pb.EnqueueRequest:
         order = pb.QueuedOrder(
@@ -158,13 +303,24 @@ class Customers:
             order.items.add(title=title, quantity=quantity, unit_price_cents=_PRICE_CENTS)
         return pb.EnqueueRequest(order=order, fingerprint=bytes(32), wait_ms=self._rng.choice((0, 1_000)))
 
-    async def _call(self, method: Any, request: Any) -> Any:
-        """Repeats the request after each error that the REST API tells its clients to retry."""
+    async def _call(self, method: Any, request: Any, *, expected: tuple[type[ServiceError], ...] = ()) -> Any:
+        """Repeats the request after each transient error. Any other error fails the run, unless it is `expected`."""
         while True:
             try:
-                return await self._system.orchestrator.spawn(method(request, timeout=_TIMEOUT_S))
-            except (Unavailable, DeadlineExceeded, ResourceExhausted) as error:
+                return await self._system.orchestrator.spawn(method(request, timeout=_DEADLINE_S))
+            except _TRANSIENT as error:
                 self._system.events.add("customer", "MUST TRY AGAIN", why=error.message)
+            except expected:
+                raise
             except ServiceError as error:
-                raise AssertionError(f"guarantees 1 and 4: a customer got {error.code}: {error.message}") from error
+                raise _unexpected(error) from error
             await asyncio.sleep(_RETRY_S)
+
+
+def _rejection(order: Order) -> pb.RecordRejectionRequest:
+    reason = order_pb2.Reason(code=FRAUD, message="The order looks fraudulent.")
+    return pb.RecordRejectionRequest(order_id=order.order_id, fingerprint=order.request.fingerprint, reasons=[reason])
+
+
+def _unexpected(error: ServiceError) -> AssertionError:
+    return AssertionError(f"guarantees 1 and 4: a customer got {error.code}: {error.message}")

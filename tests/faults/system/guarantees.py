@@ -6,8 +6,10 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from bookstore.shop.checks import clusters
-from tests.faults.system.customers import STOCK, Order
+from shop_rules.convert import order_record_to_proto
+from tests.faults.system.customers import FRAUD, QUEUE_FULL, STOCK, Order
 from tests.faults.system.shop import Shop
+from tests.faults.system.thresholds import CAPACITIES
 from tests.faults.system.world.system import PAYMENT
 from utils.db_client.keys import stock_key
 from utils.domain.order import BRAND_TEST_DECLINED
@@ -27,6 +29,8 @@ async def check_guarantees(shop: Shop) -> None:
     shop.events.add("simulator", "CHECKS THE GUARANTEES")
     async with shop.within(RECOVERY_S_MAX, "guarantee 1: every order completes"):
         await asyncio.gather(shop.customers.finish(), shop.customers.buy())
+        await shop.customers.settle_unconfirmed()
+        await _check_refusals(shop)
     for order in shop.customers.orders:
         _check_reasons(shop, order)
     async with shop.within(RECOVERY_S_MAX, "guarantee 5: a repeated request gets its result"):
@@ -52,8 +56,28 @@ async def _eventually(shop: Shop, check: Callable[[Shop], Awaitable[None]]) -> N
     await check(shop)
 
 
+async def _check_refusals(shop: Shop) -> None:
+    """If a refused request is delivered even later, the checks of the stock and the payments find it."""
+    customers = shop.customers
+    stored = await asyncio.gather(*map(customers.is_stored, customers.refused))
+    for order, is_stored in zip(customers.refused, stored, strict=True):
+        assert not is_stored, f"guarantee 4: {order.order_id} is stored, but it ordered nothing: {order.refusals}"
+    for order in customers.orders:
+        refusal = order.refusals.get(order.outcome.order.accepted_at_ms) if order.outcome else None
+        assert refusal is None, f"guarantee 4: {order.order_id} is from a request that ordered nothing: {refusal}"
+    if CAPACITIES.keys().isdisjoint(shop.setup.environment):
+        for order in (*customers.orders, *customers.refused):
+            is_full = any(QUEUE_FULL in refusal for refusal in order.refusals.values())
+            assert not is_full, f"guarantee 4: a queue with ample room refused {order.order_id}: {order.refusals}"
+
+
 def _check_reasons(shop: Shop, order: Order) -> None:
     assert order.outcome is not None, f"guarantee 1: {order.order_id} has no outcome"
+    reasons = {reason.code for reason in order.outcome.reasons}
+    if order.fails_verification:
+        is_rejected = not order.is_approved and reasons == {FRAUD}
+        assert is_rejected, f"guarantee 4: {order.order_id} failed verification, but got {_result(order.outcome)}"
+        return
     is_declined = order.request.order.instrument.brand == BRAND_TEST_DECLINED
     assert not (is_declined and order.is_approved), f"guarantee 3: {order.order_id} is approved with a declined card"
     true_reasons = set()
@@ -63,7 +87,6 @@ def _check_reasons(shop: Shop, order: Order) -> None:
         sold = sum(other.copies(item.title) for other in shop.customers.orders if other.is_approved)
         if sold + item.quantity > STOCK[item.title]:
             true_reasons.add("out_of_stock")
-    reasons = {reason.code for reason in order.outcome.reasons}
     is_justified = bool(reasons) and reasons <= true_reasons
     assert order.is_approved or is_justified, f"guarantee 4: {order.order_id} is rejected for {sorted(reasons)}"
 
@@ -73,6 +96,7 @@ async def _check_outcome_stays(shop: Shop, order: Order) -> None:
     told = _result(order.outcome)
     stored = _result(await shop.customers.look_up(order))
     assert stored == told, f"guarantee 1: the outcome of {order.order_id} changed from {told} to {stored}"
+    # Verification may pass the repetition of an order that it has rejected, so this is always an Enqueue.
     repeated = _result(await shop.customers.submit(order))
     assert repeated == told, f"guarantee 5: {order.order_id} got {told}, and its repetition {repeated}"
 
@@ -92,9 +116,12 @@ async def _check_stock(shop: Shop) -> None:
 
 
 async def _check_payments(shop: Shop) -> None:
-    captures = await _captures(shop)
+    captures, evicted_below = await _captures(shop)
     for order in shop.customers.orders:
         if order.outcome is not None and order.is_approved:
+            if order.order_id not in captures and order.outcome.position < evicted_below:
+                shop.events.add("simulator", "FINDS A PAYMENT EVICTED", order_id=order.order_id)
+                continue
             assert order.order_id in captures, f"guarantee 3: {order.order_id} is approved, but not paid"
             capture = captures.pop(order.order_id)
             found = (capture.amount_cents, capture.confirmation_code, bool(capture.refund_code))
@@ -103,7 +130,8 @@ async def _check_payments(shop: Shop) -> None:
     assert not captures, f"guarantee 3: {list(captures)} are paid, but not approved"
 
 
-async def _captures(shop: Shop) -> dict[str, Capture]:
+async def _captures(shop: Shop) -> tuple[dict[str, Capture], int]:
+    """Also returns the position below which payments may have been evicted."""
     captures: dict[str, Capture] = {}
     async with shop.stub(PaymentServiceStub, PAYMENT) as payment:
         while True:
@@ -112,13 +140,21 @@ async def _captures(shop: Shop) -> dict[str, Capture]:
             assert not page.held_order_ids, f"guarantee 3: the money of {page.held_order_ids} stays held"
             assert not page.is_rebuilding, "payment does not finish rebuilding its journal"
             if not page.captures:
-                return captures
+                return captures, page.evicted_below
             captures |= {capture.order_id: capture for capture in page.captures}
 
 
 async def _check_records(shop: Shop) -> None:
-    missing = [order.order_id for order in shop.customers.orders if order.order_id not in shop.postgres.tables.records]
-    assert not missing, f"PostgreSQL lacks the orders {missing}"
+    records = shop.postgres.tables.records
+    for order in shop.customers.orders:
+        assert order.outcome is not None
+        assert order.order_id in records, f"PostgreSQL lacks the order {order.order_id}"
+        record = order_record_to_proto(records[order.order_id])
+        found = (*_result(record), bool(record.refund.refund_code))
+        told = (*_result(order.outcome), order.is_refunded)
+        assert found == told, f"PostgreSQL has {found} for {order.order_id}, not {told}"
+    refused = [order.order_id for order in shop.customers.refused if order.order_id in records]
+    assert not refused, f"guarantee 4: PostgreSQL has {refused}, which ordered nothing"
 
 
 async def _check_nodes(shop: Shop) -> None:

@@ -85,7 +85,8 @@ async def _expect_halt(shop: Shop, cluster: str) -> None:
     lost_at_s = shop.now_s
     await asyncio.sleep(_NOTICED_S)
     status = await shop.status()
-    sold = [order.order_id for order in shop.customers.orders if order.placed_at_s > lost_at_s and order.outcome]
+    orders = shop.customers.verified_orders
+    sold = [order.order_id for order in orders if order.placed_at_s > lost_at_s and order.outcome]
     assert not sold, f"guarantee 1: the shop completed {sold} without the data of {cluster}"
     assert f"--accept-loss {cluster}" in status, f"status does not say that {NAMES[cluster]} lost data: {status!r}"
 

@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final
 
-from tests.faults.system import faults, operations
+from tests.faults.system import aimed, faults, operations, thresholds
 from tests.faults.system.faults import Fault, HostFault
-from tests.faults.system.guarantees import check_guarantees, until_repaired
+from tests.faults.system.guarantees import RECOVERY_S_MAX, check_guarantees, until_repaired
 from tests.faults.system.lasting import FAILOVER_S_MAX
 from tests.faults.system.run import Scenario
 from tests.faults.system.shop import Shop
@@ -21,13 +21,8 @@ _STORM_S: Final = 12.0
 _FAULT_S_MAX: Final = (0.1, 1.0, 3.0, 7.0)
 _FAILOVERS: Final = 3
 _ORDER_INTERVAL_S: Final = 1.5
-# Small limits bring snapshots, evictions and inquiries into a short run. Each is set in half of the runs.
-_SMALL_LIMITS: Final = {
-    "SNAPSHOT_ENTRIES": "20",
-    "QUEUE_REMEMBERED_MAX": "5",
-    "IN_DOUBT_S": "0.2",
-    "EXECUTOR_IN_FLIGHT_MAX": "2",
-}
+_AIMED_SHARES: Final = (0.0, 0.2, 0.5)
+_AIMED_IN_STORMS: Final = (*aimed.ALL, *[aimed.after_a_step] * 5)
 _CLEAN_FAULTS: Final = (faults.dead, faults.silent, faults.stopped, faults.hung)
 _LIMPING_FAULTS: Final = (faults.slow, faults.erroring, faults.disk_slow, faults.disk_hung)
 _WRITE_FAULTS: Final = (faults.disk_erroring, faults.disk_full, faults.torn_write)
@@ -39,7 +34,7 @@ def plan(seed: int) -> tuple[Scenario, Setup]:
     plot = _PLOTS[seed % len(_PLOTS)]
     rng = random.Random(f"setup {seed}")
     bully = rng.random() < 0.25
-    environment = {name: value for name, value in _SMALL_LIMITS.items() if rng.random() < 0.5}
+    environment = {}
     if not bully and plot is _storm and rng.random() < 0.3:
         environment["LEADERSHIP_ROTATION"] = "every:5"
     setup = Setup(
@@ -51,7 +46,8 @@ def plan(seed: int) -> tuple[Scenario, Setup]:
         latency_us=rng.choice((100, 500) if plot is _failovers else (100, 500, 3_000, 15_000)),
         iteration_us=rng.choice((2, 20, 200)),
     )
-    return partial(_play, plot), setup
+    # A refused customer pauses, which would count as a slow failover.
+    return partial(_play, plot), thresholds.shrink(setup, seed, may_refuse=plot is not _failovers)
 
 
 async def _play(plot: Scenario, shop: Shop) -> None:
@@ -63,6 +59,16 @@ async def _play(plot: Scenario, shop: Shop) -> None:
 
 async def _storm(shop: Shop) -> None:
     await _Storm(shop).blow(_STORM_S)
+
+
+async def _aimed_faults(shop: Shop) -> None:
+    """Each aimed fault meets a working shop, because in a storm its moment often never comes."""
+    plots = [*aimed.ALL, aimed.after_a_step]
+    shop.rng.shuffle(plots)
+    for plot in plots:
+        await plot(shop)
+        async with shop.within(RECOVERY_S_MAX, f"guarantee 1: the shop recovers from a fault {plot.__name__}"):
+            await shop.customers.buy()
 
 
 async def _membership_change(shop: Shop) -> None:
@@ -99,7 +105,7 @@ async def _failovers(shop: Shop) -> None:
         assert stall_s <= FAILOVER_S_MAX, f"no order completed for {stall_s:.1f} s while only one node was faulty"
 
 
-_PLOTS: Final = (_failovers, _membership_change, _lost_majority, _lost_cluster, *[_storm] * 6)
+_PLOTS: Final = (_failovers, _membership_change, _lost_majority, _lost_cluster, *[_storm] * 4, *[_aimed_faults] * 2)
 
 
 def _victim(shop: Shop, clusters: list[str]) -> Host:
@@ -119,10 +125,13 @@ class _Storm:
     async def blow(self, duration_s: float) -> None:
         kinds = self._rng.sample(self._kinds(), self._rng.randint(2, 8))
         interval_s = self._rng.choice((0.7, 2.0))
+        aimed_share = self._rng.choice(_AIMED_SHARES)
         end_s = self._shop.now_s + duration_s
         async with asyncio.TaskGroup() as group:
             while self._shop.now_s < end_s:
                 group.create_task(self._inject(self._rng.choice(kinds)))
+                if self._rng.random() < aimed_share:
+                    group.create_task(self._rng.choice(_AIMED_IN_STORMS)(self._shop))
                 await asyncio.sleep(min(self._rng.expovariate(1 / interval_s), duration_s / 3))
 
     async def _inject(self, kind: Callable[[], Fault]) -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.faults.system import seeds
+from tests.faults.system import seeds, states
 from tests.faults.system.run import simulate
 from tests.faults.system.table import CELLS
 
@@ -28,3 +28,19 @@ def test_a_lasting_fault_does_not_stop_the_shop_and_status_names_it(name: str) -
 @pytest.mark.parametrize("seed", range(5))
 def test_the_guarantees_hold_in_each_plot(seed: int) -> None:
     simulate(*seeds.plan(seed), seed=seed)
+
+
+def test_the_guarantees_hold_under_aimed_faults_with_small_thresholds() -> None:
+    reached: set[str] = set()
+    for seed in (8, 9, 28):
+        reached |= states.reached(simulate(*seeds.plan(seed), seed=seed).events)
+    assert reached >= {
+        "decisions are garbage-collected",
+        "the queue restores a paged snapshot",
+        "the queue evicts orders",
+        "the queue refuses an order",
+        "the queue records a rejection",
+        "the power fails after an acknowledgement",
+        "a reset loses a response",
+        "a deposed leader runs beside its successor",
+    }

@@ -2,20 +2,27 @@
 
 import asyncio
 import os
+import pkgutil
+import re
 import subprocess
 import sys
-from dataclasses import replace
+from dataclasses import fields, replace
+from pathlib import Path
 
 import pytest
 
+from db_node.config import DatabaseConfig
+from order_executor.config import ExecutorConfig
+from order_queue.config import QueueConfig
 from tests.faults.mutants.mutants import MUTANTS
-from tests.faults.system import faults
-from tests.faults.system.campaign import Job
+from tests.faults.system import aimed, faults, states, thresholds
+from tests.faults.system.campaign import Job, run_all
 from tests.faults.system.guarantees import check_guarantees
 from tests.faults.system.lasting import Cell, Injection
 from tests.faults.system.run import Scenario, simulate
 from tests.faults.system.shop import Shop
 from tests.faults.system.table import CELLS
+from tests.faults.system.world.releases import CURRENT
 from tests.faults.system.world.system import Setup
 from utils.domain.order import BRAND_TEST_DECLINED, Reason
 
@@ -29,6 +36,33 @@ def test_the_printed_command_replays_a_seed_to_the_microsecond() -> None:
     replay = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     assert f"with trace {report.trace}:" in replay.stdout
     assert "FAULT" in replay.stdout
+
+
+def test_every_threshold_that_a_seed_may_shrink_exists() -> None:
+    configs = (QueueConfig, ExecutorConfig, DatabaseConfig)
+    variables = {field.metadata.get("variable") for config in configs for field in fields(config)}
+    assert {*thresholds.VARIABLES, *thresholds.CAPACITIES} <= variables
+    for name, values in thresholds.CONSTANTS.items():
+        assert max(values) < pkgutil.resolve_name(name), name
+
+
+def test_a_run_fails_if_its_threshold_does_not_exist() -> None:
+    with pytest.raises(AttributeError, match="RENAMED"):
+        simulate(check_guarantees, Setup(constants={"order_queue.servicer.RENAMED": 1}))
+
+
+def test_the_services_still_log_the_events_that_the_simulator_waits_for() -> None:
+    root = Path(__file__).parents[3]
+    source = "".join(file.read_text() for package in CURRENT.packages for file in (root / package).rglob("*.py"))
+    texts = (*aimed.STEPS, *aimed.RARE_STEPS, *states.LOGGED.values())
+    missing = [text for text in texts if not re.search(rf'log\.\w+\(\s*"{text}"', source)]
+    assert not missing
+
+
+@pytest.mark.slow
+def test_a_campaign_reports_the_states_that_it_never_reached(capsys: pytest.CaptureFixture[str]) -> None:
+    assert run_all([Job(seed=0)], workers=1)
+    assert "NEVER REACHED: the queue refuses an order" in capsys.readouterr().out
 
 
 async def a_blackout(shop: Shop) -> None:

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Final
 
 from bookstore.cli import upgrade
-from tests.faults.system import faults, seeds
+from tests.faults.system import aimed, faults, seeds
 from tests.faults.system.customers import Order
 from tests.faults.system.guarantees import check_guarantees, until_repaired
 from tests.faults.system.run import Scenario
@@ -60,7 +60,9 @@ async def _play(shop: Shop) -> None:
         await switch(shop, nodes, rng.choice((CURRENT, CURRENT, earlier)))
         with contextlib.suppress(ServiceError):
             await erase(shop, await erasable_order(shop))
-        await _crash(shop)
+        fault = _crash if rng.random() < 0.6 else rng.choice(aimed.ALL)
+        await fault(shop)
+        await until_repaired(shop)
     if rng.random() < 0.5:
         await switch(shop, shop.nodes, earlier)
     else:
@@ -78,4 +80,3 @@ async def _crash(shop: Shop) -> None:
         if rng.random() < 0.3:
             node.disk.delete()
         await asyncio.sleep(rng.uniform(0, 2))
-    await until_repaired(shop)

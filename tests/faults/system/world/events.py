@@ -1,5 +1,6 @@
 """What happened in a run: faults, the services' log lines, and the output of commands."""
 
+import asyncio
 import traceback
 import zlib
 from collections.abc import Callable
@@ -25,9 +26,26 @@ class Events:
         self.all: list[Event] = []
         # An alarm fails the run, unless it begins with one of these texts.
         self.expected_alarms: set[str] = set()
+        self._awaited: dict[asyncio.Future[Event], tuple[str, ...]] = {}
 
     def add(self, source: str, text: str, /, **fields: Any) -> None:
-        self.all.append(Event(self._loop.time(), source, text, fields))
+        event = Event(self._loop.time(), source, text, fields)
+        self.all.append(event)
+        for future, texts in self._awaited.items():
+            if text in texts and not future.done():
+                future.set_result(event)
+
+    async def next(self, *texts: str, within_s: float) -> Event | None:
+        """Returns the next event with one of these texts, in the loop's next iteration, or None after `within_s`."""
+        future: asyncio.Future[Event] = self._loop.create_future()
+        self._awaited[future] = texts
+        try:
+            async with asyncio.timeout(within_s):
+                return await future
+        except TimeoutError:
+            return None
+        finally:
+            del self._awaited[future]
 
     def fail(self, why: str) -> None:
         """Ends the run, from any task or callback."""

@@ -1,6 +1,8 @@
 """Everything that the simulator replaces. All other code of the services runs unchanged."""
 
 import asyncio
+import contextlib
+import dataclasses
 import random
 import secrets
 import sqlite3
@@ -15,18 +17,20 @@ import grpc
 import pytest
 
 from order_executor.bully.election import BullyElection
+from order_queue.shop import snapshot_format
 from tests.faults.simulation.loop import ProcessEnded
 from tests.faults.system.world.disk import JournalConnection
 from tests.faults.system.world.grpc_aio import Grpc
 from tests.faults.system.world.loop import current_process
-from tests.faults.system.world.releases import Release
-from tests.faults.system.world.system import PROGRAMS, System
+from tests.faults.system.world.releases import CURRENT, Release
+from tests.faults.system.world.system import PROGRAMS, Setup, System
 from utils import config, portability
 from utils.observe import logging, metrics
 from utils.raft.io import failure, storage
 from utils.raft.io.disk_thread import DiskThread
 from utils.raft.io.node import RaftNode
 from utils.storage.disk_watcher import CHECK_PAUSE_S, DiskWatcher
+from utils.two_phase_commit.decision_log import DecisionLog
 from utils.two_phase_commit.io.journal import IN_MEMORY
 
 _BEGINS_AT_S: Final = 1_800_000_000
@@ -41,7 +45,9 @@ def install(system: System, patch: pytest.MonkeyPatch) -> None:
         _replace_disks(patch, release)
         _replace_processes(system, patch, release)
         _observe_leaders(patch, release)
+        _replace_thresholds(system.setup, patch, release)
         system.postgres.install(patch, release)
+    _observe_unlogged_states(system, patch)
 
 
 def _replace_time_and_chance(system: System, patch: pytest.MonkeyPatch) -> None:
@@ -125,6 +131,45 @@ def _replace_processes(system: System, patch: pytest.MonkeyPatch, release: Relea
         patch.setattr(release.own(program), "configure_logging", _nothing)
     for level in ("debug", "info", "warning", "error", "critical", "exception"):
         patch.setattr(release.own(logging)._Logger, level, system.events.log_method(level), raising=False)
+
+
+def _replace_thresholds(setup: Setup, patch: pytest.MonkeyPatch, release: Release) -> None:
+    """An earlier release may lack a constant. If this checkout does, the run fails."""
+    tolerated = () if release is CURRENT else (ModuleNotFoundError, AttributeError)
+    for full_name, value in setup.constants.items():
+        module, _, name = full_name.rpartition(".")
+        with contextlib.suppress(*tolerated):
+            patch.setattr(release.module(module), name, value)
+    create_node = release.own(RaftNode).__init__
+    limits = dataclasses.replace(create_node.__kwdefaults__["limits"], **setup.raft_limits)
+    _replace_default(patch, create_node, "limits", limits)
+
+
+def _observe_unlogged_states(system: System, patch: pytest.MonkeyPatch) -> None:
+    """Adds the events that states.py needs and the services do not log."""
+    record = DecisionLog.record
+    encode_paged = snapshot_format.CapturedState.encode_paged
+    decode = snapshot_format.decode
+
+    def observed_record(decisions: DecisionLog, command: Any) -> object:
+        evicted_before = decisions.evicted_count
+        result = record(decisions, command)
+        if decisions.evicted_count > evicted_before:
+            system.events.add(current_process().name, "COLLECTS DECISIONS", below=decisions.finished_below)
+        return result
+
+    def observed_encode(state: snapshot_format.CapturedState) -> bytes:
+        system.events.add(current_process().name, "WRITES A PAGED SNAPSHOT")
+        return encode_paged(state)
+
+    def observed_decode(snapshot: bytes) -> object:
+        if snapshot_format.is_paged(snapshot):
+            system.events.add(current_process().name, "READS A PAGED SNAPSHOT")
+        return decode(snapshot)
+
+    patch.setattr(DecisionLog, "record", observed_record)
+    patch.setattr(snapshot_format.CapturedState, "encode_paged", observed_encode)
+    patch.setattr(snapshot_format, "decode", observed_decode)
 
 
 def _observe_leaders(patch: pytest.MonkeyPatch, release: Release) -> None:

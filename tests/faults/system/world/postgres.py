@@ -1,6 +1,7 @@
 """A model of the queue's tables in PostgreSQL. It replaces the methods that contain SQL."""
 
 import asyncio
+import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
@@ -27,6 +28,7 @@ class Tables:
 
     def __init__(self, incarnation: int) -> None:
         self.records: dict[str, OrderRecord] = {}
+        self._recorded_at_ms: dict[str, int] = {}
         self._incarnation = incarnation
         self._marks = Marks()
         self._marks_version = 0
@@ -34,6 +36,7 @@ class Tables:
 
     def write(self, records: Sequence[OrderRecord]) -> None:
         for record in records:
+            self._recorded_at_ms.setdefault(record.order_id, time.time_ns() // 1_000_000)
             stored = self.records.get(record.order_id)
             if stored is None or record.changed_index > max(record.ended_index, stored.changed_index):
                 self.records[record.order_id] = record
@@ -46,6 +49,9 @@ class Tables:
 
     def find(self, wanted: OrderFilter, count: int) -> list[OrderRecord]:
         return [record for record in self._by_position() if wanted.includes(record)][:count]
+
+    def recorded_times(self, order_ids: Sequence[str]) -> dict[str, int]:
+        return {order_id: self._recorded_at_ms[order_id] for order_id in order_ids if order_id in self.records}
 
     def recorded_before(self, _age_s: float) -> int:
         """No run lasts as long as the idempotency window."""
@@ -107,7 +113,8 @@ class Postgres:
         queries = [name for name in vars(Tables) if not name.startswith("_")]
         for name in queries:
             store = next(store for store in (RecordStore, ArchiveStore, MarksStore) if hasattr(store, name))
-            patch.setattr(release.own(store), name, self._query(name, release))
+            # An earlier release lacks the newer queries.
+            patch.setattr(release.own(store), name, self._query(name, release), raising=False)
         patch.setattr(release.own(RecordStore), "_cursor", _refuse_sql)
 
     def _query(self, name: str, release: Release) -> Callable[..., Any]:

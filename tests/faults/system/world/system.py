@@ -45,6 +45,9 @@ class Setup:
     payment_nodes: int = 1
     # Every service gets these variables.
     environment: Mapping[str, str] = field(default_factory=dict)
+    # Other values for the services' constants, by their full names, and for the fields of Raft's `CoreLimits`.
+    constants: Mapping[str, float] = field(default_factory=dict)
+    raft_limits: Mapping[str, float] = field(default_factory=dict)
     # The mean delay of a message.
     latency_us: int = 500
     iteration_us: int = 5

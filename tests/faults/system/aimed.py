@@ -1,0 +1,148 @@
+"""Faults that wait for the moment at which they can do the most harm. A random fault rarely meets such a moment."""
+
+import asyncio
+import contextlib
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from tests.faults.system import faults
+from tests.faults.system.customers import ACKNOWLEDGED
+from tests.faults.system.faults import Fault
+from tests.faults.system.shop import Shop
+from tests.faults.system.world.host import Host
+from tests.faults.system.world.network import LinkFault
+from tests.faults.system.world.system import QUEUE
+
+_REGISTERED: Final = "order registered"
+# A process logs each of these when it has done something that another process does not know yet.
+STEPS: Final = (
+    _REGISTERED,
+    "orders handed out",
+    "answered a prepare",
+    "decided",
+    "carried out a decision",
+    "order completed",
+    "orders recorded",
+)
+# No single order causes these.
+RARE_STEPS: Final = (
+    "compensated",
+    "orders evicted",
+    "asked about attempts in doubt",
+    "this node leads and is ready",
+    "this node has taken a snapshot",
+    "this node has installed a snapshot from the leader",
+)
+# Another fault may prevent the moment.
+_WAIT_S_MAX: Final = 2.0
+_FAULT_S_MAX: Final = (0.05, 1.0, 2.5)
+_POLL_S: Final = 0.05
+_CROWD: Final = 8
+
+
+async def after_a_step(shop: Shop) -> None:
+    """A process fails just before or after it reports a step."""
+    shop.customers.add_visitor(is_varied=True)
+    step = await shop.events.next(shop.rng.choice(STEPS), *RARE_STEPS, within_s=_WAIT_S_MAX)
+    if step is None:
+        return
+    if shop.rng.random() < 0.5:
+        await asyncio.sleep(shop.rng.uniform(0, _round_trip_s(shop)))
+    kinds: list[Callable[[Host], Fault]] = [faults.dead, faults.silent, faults.hung]
+    kinds += [partial(kind, shop) for kind in (faults.isolated, _callers_reset, _cluster_without_power)]
+    shop.events.add("simulator", f"AIMS AT {step.text}")
+    with shop.rng.choice(kinds)(shop.hosts[step.source]):
+        await _a_while(shop)
+
+
+async def after_an_acknowledgement(shop: Shop) -> None:
+    """The queue commits slowly, and loses its power as soon as a customer has been told that an order is stored."""
+    nodes = shop.clusters[QUEUE]
+    with faults.together(map(faults.disk_slow, nodes)):
+        shop.customers.add_hasty_visitor(deadline_s=_WAIT_S_MAX)
+        if await shop.events.next(ACKNOWLEDGED, within_s=_WAIT_S_MAX) is None:
+            return
+    shop.events.add("simulator", "AIMS AT an acknowledgement")
+    with faults.together(map(faults.silent, nodes)):
+        await asyncio.sleep(_POLL_S)
+
+
+async def before_a_response(shop: Shop) -> None:
+    """The queue stores an order, but the connection is reset, and stays down until about the customer's deadline."""
+    deadline_s = shop.rng.uniform(0.4, 1)
+    shop.customers.add_hasty_visitor(deadline_s=deadline_s)
+    if await shop.events.next(_REGISTERED, within_s=deadline_s) is None:
+        return
+    shop.events.add("simulator", "AIMS AT a response")
+    with _orchestrator_reset(shop):
+        await asyncio.sleep(deadline_s * shop.rng.uniform(0.7, 1.5))
+
+
+async def during_a_rush(shop: Shop) -> None:
+    """Orders fill a queue that commits slowly, and resets make the channel deliver them again."""
+    with faults.together(map(faults.disk_slow, shop.clusters[QUEUE])):
+        for _ in range(_CROWD):
+            shop.customers.add_visitor(is_varied=True)
+            await asyncio.sleep(shop.rng.uniform(0, faults.SLOW_DISK_S))
+            if shop.rng.random() < 0.5:
+                with _orchestrator_reset(shop):
+                    # A connection is reset only when it carries a message.
+                    shop.customers.add_visitor(is_varied=True)
+                    await asyncio.sleep(2 * _round_trip_s(shop))
+
+
+async def beside_a_deposed_leader(shop: Shop) -> None:
+    """A leader sleeps through an election in the middle of an order. It resumes with its clients, but without peers."""
+    cluster = shop.rng.choice(shop.replicated)
+    shop.customers.add_visitor(is_varied=True)
+    await shop.events.next(shop.rng.choice(STEPS), within_s=_WAIT_S_MAX / 4)
+    old = shop.leader(cluster)
+    with faults.partition(shop, old, shop.clusters[cluster]):
+        with faults.hung(old):
+            shop.customers.add_visitor(is_varied=True)
+            await _until_replaced(shop, cluster, old)
+            await _a_while(shop)
+        if 0 < old.leading_term < shop.leader(cluster).leading_term:
+            shop.events.add("simulator", "AIMS AT a deposed leader")
+        shop.customers.add_visitor(is_varied=True)
+        # The orchestrator's channel may have moved on, but another orchestrator's need not have.
+        reads = [shop.customers.look_up_at(old)] if cluster == QUEUE else []
+        await asyncio.gather(asyncio.sleep(shop.rng.uniform(0.2, 1)), *reads)
+
+
+ALL: Final = (after_a_step, after_an_acknowledgement, before_a_response, during_a_rush, beside_a_deposed_leader)
+
+
+async def _until_replaced(shop: Shop, cluster: str, old: Host) -> None:
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(_WAIT_S_MAX):
+            while shop.leader(cluster) is old:  # noqa: ASYNC110 the time is virtual
+                await asyncio.sleep(_POLL_S)
+
+
+async def _a_while(shop: Shop) -> None:
+    await asyncio.sleep(shop.rng.uniform(0, shop.rng.choice(_FAULT_S_MAX)))
+
+
+def _round_trip_s(shop: Shop) -> float:
+    return 0.001 + 2 * shop.setup.latency_us / 1e6
+
+
+def _orchestrator_reset(shop: Shop) -> Fault:
+    return faults.together(faults.link(shop, shop.orchestrator, node, LinkFault.DEAD) for node in shop.clusters[QUEUE])
+
+
+def _callers_reset(shop: Shop, node: Host) -> Fault:
+    callers = [host for host in (*shop.nodes, shop.orchestrator) if host not in _cluster_of(shop, node)]
+    pairs = [(caller.name, node.name) for caller in callers]
+    return faults.links(shop, pairs, LinkFault.DEAD, f"links from other services to {node}")
+
+
+def _cluster_without_power(shop: Shop, node: Host) -> Fault:
+    return faults.together(map(faults.silent, _cluster_of(shop, node)))
+
+
+def _cluster_of(shop: Shop, node: Host) -> list[Host]:
+    """A node that has been removed is alone."""
+    return next((nodes for nodes in shop.clusters.values() if node in nodes), [node])

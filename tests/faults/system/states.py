@@ -1,0 +1,41 @@
+"""The important states. A campaign that never reaches one says nothing about its code, and so it reports that."""
+
+from collections.abc import Iterable
+from typing import Final
+
+from tests.faults.system import aimed
+from tests.faults.system.world.events import Event
+
+# Each state, with the text of the event that shows it.
+LOGGED: Final = {
+    "the queue evicts orders": "orders evicted",
+    "a node installs its leader's snapshot": "this node has installed a snapshot from the leader",
+    "a leader replaces uncommitted entries": "the leader replaced entries of this node",
+    "a coordinator abandons an attempt": "attempt abandoned",
+    "a participant asks about an attempt in doubt": "asked about attempts in doubt",
+    "an order is refunded": "refunded",
+    "calls take a detour": "calls take a detour around a faulty link",
+    "the queue refills PostgreSQL": "wrote order records that PostgreSQL lacked",
+}
+_OBSERVED: Final = {
+    "decisions are garbage-collected": "COLLECTS DECISIONS",
+    "the queue writes a paged snapshot": "WRITES A PAGED SNAPSHOT",
+    "the queue restores a paged snapshot": "READS A PAGED SNAPSHOT",
+    "payment evicts payments": "FINDS A PAYMENT EVICTED",
+    "the queue refuses an order": "FINDS THE QUEUE FULL",
+    "the queue records a rejection": "IS REJECTED BY VERIFICATION",
+    "a customer without a key has ordered nothing": "LEAVES WITHOUT AN ORDER",
+    "a customer repeats an unconfirmed order": "REPEATS AN UNCONFIRMED ORDER",
+    "an unconfirmed order is stored": "FINDS AN UNCONFIRMED ORDER STORED",
+    "an unconfirmed order is not stored": "FINDS AN UNCONFIRMED ORDER MISSING",
+    "the power fails after an acknowledgement": "AIMS AT an acknowledgement",
+    "a reset loses a response": "AIMS AT a response",
+    "a deposed leader runs beside its successor": "AIMS AT a deposed leader",
+}
+_AIMED: Final = {f'a fault follows "{step}"': f"AIMS AT {step}" for step in (*aimed.STEPS, *aimed.RARE_STEPS)}
+STATES: Final = LOGGED | _OBSERVED | _AIMED
+
+
+def reached(events: Iterable[Event]) -> set[str]:
+    texts = {event.text for event in events}
+    return {state for state, text in STATES.items() if text in texts}

@@ -1,0 +1,67 @@
+"""Each seed shrinks some thresholds and sizes, as FoundationDB does, so that twenty orders reach rarely used code."""
+
+import random
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Final
+
+from tests.faults.system.world.system import Setup
+
+_SHRUNK_SHARE: Final = 0.6
+# The queue refuses orders at these limits.
+CAPACITIES: Final = {
+    "QUEUE_WAITING_MAX": (1, 2, 3),
+    "QUEUE_UNRECORDED_MAX": (4, 10),
+}
+VARIABLES: Final = {
+    "SNAPSHOT_ENTRIES": (10, 20),
+    "QUEUE_REMEMBERED_MAX": (1, 5),
+    "QUEUE_RECORD_INTERVAL_MS": (5, 100),
+    "QUEUE_AGEING": (2,),
+    "IN_DOUBT_S": (0.05, 0.2),
+    "EXECUTOR_IN_FLIGHT_MAX": (1, 2),
+}
+# These have no variable. Each is named by the module that reads it.
+CONSTANTS: Final = {
+    "db_node.database_machine._PART_KEYS": (1, 2),
+    "db_node.decision_servicer.PAGE": (2, 5),
+    "order_executor.leader_epoch.HELD_FACTOR": (1, 2),
+    "order_executor.leader_epoch.PUBLISH_POSITIONS": (1, 4, 12),
+    "order_queue.shop.completed.record_pages.CACHED_PAGES_MAX": (1, 2),
+    "order_queue.shop.completed.record_pages.PAGE_BYTES": (1, 2_000),
+    "order_queue.shop.machine._FLAT_PAGES_MAX": (0, 0, 2),
+    "order_queue.shop.records.recorder.BATCH_MAX": (1, 3),
+    "order_queue.shop.records.recorder.EVICT_BATCH_MAX": (1, 3),
+    "order_queue.shop.snapshot_format._PENDING_PER_PART": (1, 2),
+    "order_queue.shop.snapshot_format._UNRECORDED_PER_PART": (1, 2),
+    "payment.replicated_payments.PAYMENTS_MAX": (2, 6),
+    "payment.servicer.CAPTURES_MAX": (5,),
+    "utils.raft.io.snapshots.LOG_MEMORY_BYTES_MAX": (4_000,),
+    "utils.two_phase_commit.io.inquiry.ATTEMPTS_MAX": (1, 2),
+}
+RAFT_LIMITS: Final = {
+    "entries_per_message": (2, 8),
+    "messages_in_flight": (2, 4),
+    "committed_per_ready": (1, 4),
+    "bytes_per_chunk": (1_000, 4_000),
+}
+
+
+def shrink(setup: Setup, seed: int, *, may_refuse: bool) -> Setup:
+    variables = _choose(VARIABLES, seed) | (_choose(CAPACITIES, seed) if may_refuse else {})
+    return replace(
+        setup,
+        environment={name: str(value) for name, value in variables.items()} | dict(setup.environment),
+        constants=_choose(CONSTANTS, seed),
+        raft_limits=_choose(RAFT_LIMITS, seed),
+    )
+
+
+def _choose(thresholds: Mapping[str, Sequence[float]], seed: int) -> dict[str, float]:
+    chosen = {}
+    for name, values in thresholds.items():
+        # A new threshold does not change what a seed chooses for the others.
+        rng = random.Random(f"{name} {seed}")
+        if rng.random() < _SHRUNK_SHARE:
+            chosen[name] = rng.choice(values)
+    return chosen
