@@ -109,3 +109,20 @@ async def test_a_decision_that_cannot_be_carried_out_is_asked_for_again(
         await participant.progress.wait()
     assert participant.decided == [commit(attempt())]
     assert servicer.asked.qsize() >= 2
+
+
+async def test_a_presumed_abort_is_ignored_if_the_commit_has_overtaken_it(
+    coordinator: tuple[Coordinator, ClusterChannel],
+) -> None:
+    servicer, channel = coordinator
+    overtaken, other = attempt(order=1), attempt(order=2)
+    servicer.known = dict.fromkeys((overtaken, other), ResolutionKind.ABORTED)
+    servicer.error = NotLeader("an election is going on")
+    participant = InDoubtParticipant(overtaken, other)
+    async with asking(participant, channel):
+        await servicer.asked.get()
+        await participant.decide([commit(overtaken)])
+        participant.progress.clear()
+        servicer.error = None
+        await participant.progress.wait()
+    assert participant.decided == [commit(overtaken), abort(other)]

@@ -61,10 +61,12 @@ class InDoubtInquiry:
         resolutions = [resolution_from_proto(message) for message in response.resolutions]
         record_received(self._name, resolutions)
         self._since.update(dict.fromkeys(due, asyncio.get_running_loop().time()))
+        # A commit may have arrived meanwhile. Once the coordinator has garbage-collected it, it presumes an abort.
+        still_in_doubt = set(await self._participant.in_doubt())
         decisions = [
             Decision(resolution.attempt, resolution.kind is ResolutionKind.COMMITTED, clock=resolution.clock)
             for resolution in resolutions
-            if resolution.kind is not ResolutionKind.UNDECIDED and resolution.attempt in self._since
+            if resolution.kind is not ResolutionKind.UNDECIDED and resolution.attempt in still_in_doubt
         ]
         log.info("asked about attempts in doubt", attempts=len(due), resolved=len(decisions))
         if decisions:
