@@ -25,7 +25,7 @@ STEPS: Final = (
     "order completed",
     "orders recorded",
 )
-# No single order causes these.
+# An ordinary order does not cause these.
 RARE_STEPS: Final = (
     "compensated",
     "orders evicted",
@@ -44,16 +44,12 @@ _CROWD: Final = 8
 async def after_a_step(shop: Shop) -> None:
     """A process fails just before or after it reports a step."""
     shop.customers.add_visitor(is_varied=True)
-    step = await shop.events.next(shop.rng.choice(STEPS), *RARE_STEPS, within_s=_WAIT_S_MAX)
-    if step is None:
-        return
-    if shop.rng.random() < 0.5:
-        await asyncio.sleep(shop.rng.uniform(0, _round_trip_s(shop)))
-    kinds: list[Callable[[Host], Fault]] = [faults.dead, faults.silent, faults.hung]
-    kinds += [partial(kind, shop) for kind in (faults.isolated, _callers_reset, _cluster_without_power)]
-    shop.events.add("simulator", f"AIMS AT {step.text}")
-    with shop.rng.choice(kinds)(shop.hosts[step.source]):
-        await _a_while(shop)
+    await _strike_after(shop, [shop.rng.choice(STEPS)], _WAIT_S_MAX)
+
+
+async def after_a_rare_step(shop: Shop, within_s: float) -> None:
+    """Like `after_a_step`, beside other faults. It waits for only two steps, or the most frequent would always win."""
+    await _strike_after(shop, shop.rng.sample(RARE_STEPS, 2), within_s)
 
 
 async def after_an_acknowledgement(shop: Shop) -> None:
@@ -112,6 +108,19 @@ async def beside_a_deposed_leader(shop: Shop) -> None:
 
 
 ALL: Final = (after_a_step, after_an_acknowledgement, before_a_response, during_a_rush, beside_a_deposed_leader)
+
+
+async def _strike_after(shop: Shop, steps: list[str], within_s: float) -> None:
+    step = await shop.events.next(*steps, within_s=within_s)
+    if step is None:
+        return
+    if shop.rng.random() < 0.5:
+        await asyncio.sleep(shop.rng.uniform(0, _round_trip_s(shop)))
+    kinds: list[Callable[[Host], Fault]] = [faults.dead, faults.silent, faults.hung]
+    kinds += [partial(kind, shop) for kind in (faults.isolated, _callers_reset, _cluster_without_power)]
+    shop.events.add("simulator", f"AIMS AT {step.text}")
+    with shop.rng.choice(kinds)(shop.hosts[step.source]):
+        await _a_while(shop)
 
 
 async def _until_replaced(shop: Shop, cluster: str, old: Host) -> None:

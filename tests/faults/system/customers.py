@@ -34,7 +34,7 @@ _KEYLESS_SHARE: Final = 0.3
 _WAITING_MAX: Final = 6
 # These two are the orchestrator's.
 _DEADLINE_S: Final = 20.0
-_TRY_TIMEOUT_S: Final = 3.0
+_TRY_TIMEOUT_S: Final = 4.0
 # Few faults outlast the whole deadline, so varied orders often have only a part of it left.
 _DEADLINES_S: Final = (0.3, 1.5, 4.0, _DEADLINE_S)
 _POLL_MS: Final = 2_000

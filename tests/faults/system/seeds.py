@@ -128,6 +128,7 @@ class _Storm:
         aimed_share = self._rng.choice(_AIMED_SHARES)
         end_s = self._shop.now_s + duration_s
         async with asyncio.TaskGroup() as group:
+            group.create_task(aimed.after_a_rare_step(self._shop, duration_s))
             while self._shop.now_s < end_s:
                 group.create_task(self._inject(self._rng.choice(kinds)))
                 if self._rng.random() < aimed_share:

@@ -9,7 +9,7 @@ from typing import Final
 from bookstore.cli import upgrade
 from tests.faults.system import aimed, faults, seeds
 from tests.faults.system.customers import Order
-from tests.faults.system.guarantees import check_guarantees, until_repaired
+from tests.faults.system.guarantees import RECOVERY_S_MAX, check_guarantees, until_repaired
 from tests.faults.system.run import Scenario
 from tests.faults.system.shop import Shop
 from tests.faults.system.world.host import Host
@@ -17,7 +17,8 @@ from tests.faults.system.world.releases import CURRENT, Release
 from tests.faults.system.world.system import QUEUE, Setup
 from utils.pb.change_pb2 import ChangeOrderRequest
 from utils.pb.change_pb2_grpc import ChangeServiceStub
-from utils.rpc.errors import ServiceError
+from utils.retries import retry
+from utils.rpc.errors import ResourceExhausted, ServiceError
 
 _STEPS: Final = 5
 
@@ -68,7 +69,9 @@ async def _play(shop: Shop) -> None:
     else:
         await switch(shop, shop.nodes, CURRENT)
         await upgrade.finish(shop.addresses(QUEUE))
-        await erase(shop, await erasable_order(shop))
+        order = await erasable_order(shop)
+        # A full queue refuses changes too.
+        await retry(lambda: erase(shop, order), on=ResourceExhausted, within_s=RECOVERY_S_MAX)
     await check_guarantees(shop)
 
 
