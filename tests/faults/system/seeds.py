@@ -67,8 +67,11 @@ async def _aimed_faults(shop: Shop) -> None:
     shop.rng.shuffle(plots)
     for plot in plots:
         await plot(shop)
-        async with shop.within(RECOVERY_S_MAX, f"guarantee 1: the shop recovers from a fault {plot.__name__}"):
+        async with shop.within(RECOVERY_S_MAX, f"guarantee 1: the shop recovers from {plot.__name__}"):
             await shop.customers.buy()
+    # The final check then sees only what the snapshots and the logs have kept.
+    with faults.together(map(faults.silent, shop.nodes)):
+        pass
 
 
 async def _membership_change(shop: Shop) -> None:
