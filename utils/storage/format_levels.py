@@ -54,7 +54,7 @@ LEVELS: Final[dict[int, dict[Stored, int]]] = {
     },
     # Release 1.1.
     16: {Stored.RAFT_SNAPSHOT: 2, Stored.PAYMENT_JOURNAL: 6, Stored.PAYMENT_COMMANDS: 3},
-    # The queue encrypts texts with its own key (order_queue/shop/texts.py).
+    # Release 1.2. The queue encrypts texts with its own key (order_queue/shop/texts.py).
     17: {},
 }
 FIRST_LEVEL: Final = min(LEVELS)

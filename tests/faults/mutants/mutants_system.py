@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from order_queue.servicer import OrderQueueServicer
+from order_queue.servicer import QueueServicer
 from order_queue.shop.snapshot_format import CapturedState
 from tests.faults.simulation.mutation import mutant
 from utils.pb import order_queue_pb2 as pb
@@ -20,9 +20,9 @@ _AIMED = "tests/faults/system/test_sample.py::test_the_guarantees_hold_under_aim
 @mutant(killer=_AIMED)
 def acknowledges_without_a_commit(patch: pytest.MonkeyPatch) -> None:
     """Mutant: Enqueue acknowledges an order after 0.25 s without a commit, so a power failure loses the order."""
-    enqueue = OrderQueueServicer.Enqueue
+    enqueue = QueueServicer.Enqueue
 
-    async def hasty(self: OrderQueueServicer, request: pb.EnqueueRequest, context: CallContext) -> pb.EnqueueResponse:
+    async def hasty(self: QueueServicer, request: pb.EnqueueRequest, context: CallContext) -> pb.EnqueueResponse:
         call = asyncio.create_task(enqueue(self, request, context))
         await asyncio.wait([call], timeout=0.25 + request.wait_ms / 1_000)
         if call.done():
@@ -31,7 +31,7 @@ def acknowledges_without_a_commit(patch: pytest.MonkeyPatch) -> None:
         record = pb.OrderRecord(order_id=order.order_id, state=pb.OrderRecord.STATE_PENDING, order=order)
         return pb.EnqueueResponse(record=record)
 
-    patch.setattr(OrderQueueServicer, "Enqueue", hasty)
+    patch.setattr(QueueServicer, "Enqueue", hasty)
 
 
 @mutant(killer=_AIMED)
