@@ -42,7 +42,7 @@ def main() -> int:
         print(*cells, sep="\n")
         return 0
     seed = secrets.randbelow(2**40) if arguments.new_base else arguments.seed
-    jobs = [Job(seed, cell) for cell in cells] if arguments.table is not None else []
+    jobs = [Job(seed, cell, arguments.release) for cell in cells] if arguments.table is not None else []
     jobs += [Job(seed + number, release=arguments.release) for number in range(arguments.seeds)]
     if arguments.release:
         # Forked workers share this extraction, and would not remove their own.

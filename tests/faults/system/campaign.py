@@ -23,11 +23,13 @@ class Job(NamedTuple):
 
     @property
     def command(self) -> str:
-        if self.release:
-            return f"{PROGRAM} --seed {self.seed} --release {self.release}"
-        return f"{PROGRAM} --seed {self.seed}" + (f" --cell {self.cell}" if self.cell else "")
+        cell = f" --cell {self.cell}" if self.cell else ""
+        release = f" --release {self.release}" if self.release else ""
+        return f"{PROGRAM} --seed {self.seed}{cell}{release}"
 
     def run(self) -> Report:
+        if self.cell and self.release:
+            return run(*upgrades.half_upgraded(CELLS[self.cell], EARLIER[self.release]), self.seed)
         if self.cell:
             return run(CELLS[self.cell].play, CELLS[self.cell].setup, self.seed)
         if self.release:

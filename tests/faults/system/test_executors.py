@@ -155,3 +155,24 @@ def test_bully_the_next_highest_takes_over_and_the_old_leader_takes_over_again()
         await check_guarantees(shop)
 
     simulate(scenario, Setup(bully=True, executors=4, environment=EARLY_INQUIRIES))
+
+
+def test_the_executors_leader_steps_down_after_a_stall_of_all_disks(monkeypatch: pytest.MonkeyPatch) -> None:
+    trap = HoldingTrap(CrashPoint.ALL_VOTES_IN, history.DATABASE, monkeypatch)
+
+    async def scenario(shop: Shop) -> None:
+        processes = {node: node.process for node in shop.nodes}
+        epoch = shop.leader(EXECUTORS).leading_term
+        async with asyncio.TaskGroup() as tasks:
+            buying = tasks.create_task(shop.customers.buy())
+            # A node notices the stall only if it writes, and the leader is about to write its decision.
+            await trap.catch()
+            with faults.together(map(faults.disk_hung, shop.nodes)):
+                await asyncio.sleep(5)
+            async with shop.within(FAILOVER_S_MAX, "the order completes"):
+                assert (await buying).is_approved
+        assert [node for node in shop.nodes if node.process is not processes[node]] == []
+        assert shop.leader(EXECUTORS).leading_term > epoch
+        await check_guarantees(shop)
+
+    simulate(scenario)

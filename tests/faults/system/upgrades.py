@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import random
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final
@@ -10,6 +11,7 @@ from bookstore.cli import upgrade
 from tests.faults.system import aimed, faults, seeds
 from tests.faults.system.customers import Order
 from tests.faults.system.guarantees import RECOVERY_S_MAX, check_guarantees, until_repaired
+from tests.faults.system.lasting import Cell
 from tests.faults.system.run import Scenario
 from tests.faults.system.shop import Shop
 from tests.faults.system.world.host import Host
@@ -26,6 +28,18 @@ _STEPS: Final = 5
 def plan(seed: int, release: Release) -> tuple[Scenario, Setup]:
     _, setup = seeds.plan(seed)
     return _play, replace(setup, release=release)
+
+
+def half_upgraded(cell: Cell, release: Release) -> tuple[Scenario, Setup]:
+    """Plays a cell of the table while half of the nodes, chosen at random, still run `release`."""
+
+    async def play(shop: Shop) -> None:
+        await until_repaired(shop)
+        rng = random.Random(f"{cell.name} {shop.rng.random()}")
+        await switch(shop, rng.sample(shop.nodes, len(shop.nodes) // 2), CURRENT)
+        await cell.play(shop)
+
+    return play, replace(cell.setup, release=release)
 
 
 async def switch(shop: Shop, nodes: Iterable[Host], release: Release) -> None:

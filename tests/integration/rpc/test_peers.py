@@ -10,7 +10,6 @@ import pytest
 
 from tests.integration.rpc.payment_double import PaymentDouble
 from tests.integration.rpc.serving import Get, serve, stub_of
-from tests.integration.rpc.test_replicas import serve as serve_with_tls
 from tests.support.identities import Identities
 from tests.support.relay import Relay, notice_silence_quickly
 from tests.support.waiting import eventually_async
@@ -96,7 +95,7 @@ async def test_calls_follow_a_name_although_another_node_has_its_old_address(dns
 
 async def test_every_address_of_a_name_is_tried_and_tls_verifies_the_name(dns: mock.AsyncMock, tmp_path: Path) -> None:
     identities = Identities(tmp_path)
-    server = await serve_with_tls(PaymentDouble(), identities.of("payment/payment-service"))
+    server = await serve(PaymentDouble(), credentials=identities.of("payment/payment-service"))
     dns.return_value = [f"localhost@[::1]:{server.port}", f"localhost@127.0.0.1:{server.port}"]
     async with aclosing(Channel(f"localhost:{server.port}", identities.of("operator/operator"))) as channel:
         await eventually_async(lambda: dns.await_count, "the name is resolved in advance")

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.rpc.payment_double import PaymentDouble
+from tests.integration.rpc.serving import serve
 from tests.support.identities import Identities
 from tests.support.relay import Relay, notice_silence_quickly
 from tests.support.waiting import eventually_async
@@ -17,7 +18,6 @@ from utils.pb import payment_pb2, payment_pb2_grpc
 from utils.rpc import errors, names, peer, replicas
 from utils.rpc.replicas import ReplicaChannel
 from utils.rpc.server import RpcServer
-from utils.rpc.transport import Credentials
 
 
 @dataclass
@@ -52,13 +52,6 @@ class Dns:
     async def is_queried_again(self) -> None:
         queries = self.queries
         await eventually_async(lambda: self.queries > queries, "another DNS query")
-
-
-async def serve(double: PaymentDouble, credentials: Credentials | None = None) -> RpcServer:
-    server = RpcServer("127.0.0.1:0", node_id="payment-service", credentials=credentials)
-    payment_pb2_grpc.add_PaymentServiceServicer_to_server(double, server)
-    await server.start()
-    return server
 
 
 async def call(channel: ReplicaChannel, order_id: str = "a") -> None:
@@ -210,7 +203,7 @@ async def test_a_replica_that_leaves_dns_finishes_its_calls_and_is_then_closed(p
 
 async def test_tls_verifies_the_name_although_the_channel_connects_to_an_ip_address(tmp_path: Path) -> None:
     identities = Identities(tmp_path)
-    server = await serve(PaymentDouble(), identities.of("payment/payment-service"))
+    server = await serve(PaymentDouble(), credentials=identities.of("payment/payment-service"))
     caller = identities.of("operator/operator")
     async with aclosing(ReplicaChannel([f"dns:///localhost:{server.port}"], caller)) as channel:
         await call(channel)
