@@ -7,15 +7,17 @@ not. A `Service` is a stack of such blocks. `Tasks` is for an object that outliv
 import asyncio
 import contextlib
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator, Collection, Coroutine
 from functools import cached_property
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 from utils.observe.logging import get_logger
 
 log = get_logger()
 
 _T = TypeVar("_T")
+# This is also the time that a cancelled task has for its clean-up.
+_CANCEL_AGAIN_S: Final = 3.0
 
 
 @contextlib.asynccontextmanager
@@ -25,8 +27,7 @@ async def background(*parts: Coroutine[Any, Any, _T]) -> AsyncIterator[list[asyn
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(part) for part in parts]
             yield tasks
-            for task in tasks:
-                task.cancel()
+            await _cancel(tasks)
     except BaseExceptionGroup as errors:
         first, *others = errors.exceptions
     else:
@@ -113,11 +114,15 @@ class Tasks:
 
     async def close(self) -> None:
         self._is_closed = True
-        for task in self._running:
-            task.cancel()
-        await self.wait()
+        await _cancel(self._running)
 
     def _on_done(self, task: asyncio.Task[object]) -> None:
         self._running.discard(task)
         if not task.cancelled() and (error := task.exception()):
             log.error("a task failed", exc_info=error)
+
+
+async def _cancel(tasks: Collection[asyncio.Task[_T]]) -> None:
+    """Waits until the tasks have ended. A library can swallow a cancellation that coincides with a response."""
+    while running := [task for task in tasks if task.cancel()]:
+        await asyncio.wait(running, timeout=_CANCEL_AGAIN_S)

@@ -88,3 +88,17 @@ async def test_repeat_ends_although_a_library_hides_the_cancellation():
     async with background(repeat("work", step, every_s=0, survives=OSError)) as (task,):
         await entered.wait()
     assert task.cancelled()
+
+
+def test_a_task_that_swallows_its_cancellation_is_cancelled_again():
+    async def swallow():
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.sleep(100)
+        await asyncio.sleep(100)
+
+    async def stop_and_fail():
+        async with background(swallow()):
+            await asyncio.sleep(2)
+        await fail()
+
+    assert seconds_until_it_raises(stop_and_fail(), KeyError) == 2 + 3

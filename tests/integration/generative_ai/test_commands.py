@@ -55,6 +55,7 @@ async def test_the_status_gives_googles_reason(fake: FakeGenerativeAi) -> None:
     system = SystemState(os.getpid(), ready=True, page="", processes=(service,))
     try:
         async with client(fake.url) as ai:
+            server.report_problem(ai.problem)
             with pytest.raises(GenerativeAiError):
                 await ai.ask(RISK, {}, timeout_s=20)
         (warning,) = (await current_warnings(system, fresh=True)).found

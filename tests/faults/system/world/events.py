@@ -60,6 +60,8 @@ class Events:
             self.add(source, text, **fields)
             if level == "exception":
                 self.fail(f"{source} logged an exception: {text}\n{traceback.format_exc()}")
+            if text == "a task failed":
+                self.fail(f"a task of {source} failed: {fields['exc_info']!r}")
             if text.startswith("alarm") and not text.startswith(tuple(self.expected_alarms)):
                 self.fail(f"{source} raised a false {text} {fields}")
 
