@@ -29,7 +29,7 @@ class Shop:
         self.relays: dict[str, Relay] = {}
         self.addresses: dict[Service, list[str]] = {service: [] for service in Service}
         self._runtime.run(self._start())
-        monkeypatch.setattr("utils.rpc.replicas.resolve", self._resolve)
+        monkeypatch.setattr("utils.rpc.names.resolve", self._resolve)
         self._client = VerificationClient(self._runtime, {service: f"dns:///{service}:1" for service in Service})
         self._verification = Verification(self._client, node_id="orchestrator", timeout_s=30)
         self.runs: list[VerificationRun] = []
