@@ -1,23 +1,36 @@
-"""Mutants that the random runs of the whole system must find. See tests/faults/simulation/mutation.py."""
+"""Mutants that the simulator of the whole system must find. See tests/faults/simulation/mutation.py."""
 
 import asyncio
+from collections.abc import Collection
 from dataclasses import replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
+from order_queue.claims import Claims
+from order_queue.queue_machine import QueueCore
+from order_queue.replica import QueueReplica
 from order_queue.servicer import QueueServicer
 from order_queue.shop.snapshot_format import CapturedState
 from tests.faults.simulation.mutation import mutant
 from utils.pb import order_queue_pb2 as pb
+from utils.retries import Backoff
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.detours import Route
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import ServiceError, Unreachable
+from utils.rpc.stream import Stream
+from utils.storage.disk_watcher import DiskWatcher
+from utils.two_phase_commit.io.journal import Journal
+from utils.two_phase_commit.messages import ResolutionKind
 
 _AIMED = "tests/faults/system/test_sample.py::test_the_guarantees_hold_under_aimed_faults_with_small_thresholds"
+_ONE_AIM = "tests/faults/system/test_aimed.py::test_the_shop_recovers_from_a_fault"
+_CELL = "tests/faults/system/test_sample.py::test_a_lasting_fault_does_not_stop_the_shop_and_status_names_it"
 
 
-@mutant(killer=_AIMED)
+@mutant(killer=f"{_ONE_AIM}[after_an_acknowledgement]")
 def acknowledges_without_a_commit(patch: pytest.MonkeyPatch) -> None:
     """Mutant: Enqueue acknowledges an order after 0.25 s without a commit, so a power failure loses the order."""
     enqueue = QueueServicer.Enqueue
@@ -34,7 +47,7 @@ def acknowledges_without_a_commit(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(QueueServicer, "Enqueue", hasty)
 
 
-@mutant(killer=_AIMED)
+@mutant(killer=f"{_ONE_AIM}[before_a_response]")
 def forgets_an_earlier_delivery(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a channel never reports an unknown outcome, so a customer who has "ordered nothing" is charged."""
     call = ClusterChannel.call
@@ -49,7 +62,7 @@ def forgets_an_earlier_delivery(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(ClusterChannel, "call", certain)
 
 
-@mutant(killer=_AIMED)
+@mutant(killer=f"{_ONE_AIM}[before_a_response]")
 def takes_a_reset_for_no_delivery(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a request whose connection broke counts as not delivered, although only its response was lost."""
     patch.setattr(Unreachable, "outcome_unknown", property(lambda _: False, lambda *_: None))
@@ -60,3 +73,102 @@ def pages_a_snapshot_without_evicted_ids(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a paged snapshot omits the ids of evicted orders, so a restarted queue no longer knows them."""
     encode = CapturedState.encode_paged
     patch.setattr(CapturedState, "encode_paged", lambda self: encode(replace(self, evicted=[])))
+
+
+@mutant(killer=f"{_ONE_AIM}[before_a_response]")
+def trusts_an_unanswered_stream(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: the first request on a connection counts as not delivered if its response is lost."""
+    close = Stream.close
+
+    def close_as_unconnected(self: Stream, *why: str) -> None:
+        has_connected = self.has_connected
+        self.has_connected = self._has_response
+        close(self, *why)
+        self.has_connected = has_connected
+
+    patch.setattr(Stream, "close", close_as_unconnected)
+
+
+@mutant(killer=f"{_ONE_AIM}[along_an_order]")
+def keeps_the_claims_of_a_lost_response(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a poll releases no claims of its epoch, so an order whose Dequeue response is lost stays pending."""
+    begin = Claims.begin
+
+    def keeping(self: Claims, executor_id: str, epoch: int, held: Collection[str]) -> int:
+        return begin(self, executor_id, epoch, self.held.union(held) if epoch == self.epoch else held)
+
+    patch.setattr(Claims, "begin", keeping)
+
+
+@mutant(killer=f"{_ONE_AIM}[before_a_vote]")
+def takes_the_watermark_from_the_head(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a small order that a larger one has overtaken counts as completed, and can never be prepared."""
+
+    def head_position(self: QueueCore) -> int | None:
+        return next((record.position for record in self.first_pending(1)), None)
+
+    patch.setattr(QueueCore, "first_pending_position", head_position)
+
+
+@mutant(killer=f"{_CELL}[raft/node/payment.leader/silent]")
+def does_not_sync_the_journal(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a power failure loses payments that the journal has committed."""
+    create = Journal.__init__
+
+    def create_unsynced(self: Journal, *arguments: Any, **options: Any) -> None:
+        create(self, *arguments, **options)
+        self.database.execute("PRAGMA synchronous = NORMAL")
+
+    patch.setattr(Journal, "__init__", create_unsynced)
+
+
+@mutant(killer=f"{_CELL}[raft/link/order_executor.leader-payment.leader/cut]")
+def takes_only_one_detour(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: routes are never compared again after a detour, so the link's second failure stops the shop."""
+    use = Route._use
+
+    def use_and_stop(self: Route, relay: str) -> None:
+        had_detour = bool(self._health.relay)
+        use(self, relay)
+        if had_detour and not relay:
+            raise asyncio.CancelledError
+
+    patch.setattr(Route, "_use", use_and_stop)
+
+
+@mutant(killer="tests/faults/system/test_services.py::test_the_shop_recovers_in_time_from_a_long_outage")
+def backs_off_without_a_limit(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: the recovery from an outage takes about as long as the outage."""
+    patch.setattr(Backoff, "delay_s", lambda self, failures: self.first_s * 2.0 ** (failures - 1))
+
+
+@mutant(killer=f"{_CELL}[raft/disk/payment.leader/full]")
+def calls_a_disk_full_forever(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: `status` reports a full disk after the owner has made room."""
+    write_completed = DiskWatcher.write_completed
+
+    def stay_full(self: DiskWatcher) -> None:
+        was_full = self.is_full
+        write_completed(self)
+        self.is_full = was_full
+
+    patch.setattr(DiskWatcher, "write_completed", stay_full)
+
+
+@mutant(killer=f"{_ONE_AIM}[beside_a_deposed_queue_leader]")
+def ready_leader_skips_the_barrier(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a deposed leader of the queue denies the orders that its successor has acknowledged."""
+    confirm = QueueReplica.confirm_leadership
+
+    async def confirm_unless_ready(self: QueueReplica[Any], context: CallContext | None) -> None:
+        if not self.node.status.ready:
+            await confirm(self, context)
+
+    patch.setattr(QueueReplica, "confirm_leadership", confirm_unless_ready)
+
+
+@mutant(killer=f"{_ONE_AIM}[before_a_vote]")
+def takes_undecided_for_aborted(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a participant in doubt aborts an attempt that the coordinator then commits."""
+    kinds = SimpleNamespace(COMMITTED=ResolutionKind.COMMITTED, UNDECIDED=None)
+    patch.setattr("utils.two_phase_commit.io.inquiry.ResolutionKind", kinds)

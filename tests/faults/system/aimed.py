@@ -12,7 +12,7 @@ from tests.faults.system.faults import Fault
 from tests.faults.system.shop import Shop
 from tests.faults.system.world.host import Host
 from tests.faults.system.world.network import LinkFault
-from tests.faults.system.world.system import QUEUE
+from tests.faults.system.world.system import DATABASE, PAYMENT, QUEUE
 
 _REGISTERED: Final = "order registered"
 # A process logs each of these when it has done something that another process does not know yet.
@@ -67,12 +67,34 @@ async def after_an_acknowledgement(shop: Shop) -> None:
 async def before_a_response(shop: Shop) -> None:
     """The queue stores an order, but the connection is reset, and stays down until about the customer's deadline."""
     deadline_s = shop.rng.uniform(0.4, 1)
+    if shop.rng.random() < 0.5:
+        # The request will be the first on its connection.
+        faults.reset_connections(shop.orchestrator)
+        await asyncio.sleep(_POLL_S)
     shop.customers.add_hasty_visitor(deadline_s=deadline_s)
     if await shop.events.next(_REGISTERED, within_s=deadline_s) is None:
         return
     shop.events.add("simulator", "AIMS AT a response")
     with _orchestrator_reset(shop):
         await asyncio.sleep(deadline_s * shop.rng.uniform(0.7, 1.5))
+
+
+async def along_an_order(shop: Shop) -> None:
+    """At each step of an order, the message that reports it is lost. No failover comes to clean up afterwards."""
+    shop.customers.add_visitor()
+    for text in STEPS:
+        step = await shop.events.next(text, within_s=_WAIT_S_MAX / 4)
+        if step is not None:
+            faults.reset_connections(shop.hosts[step.source])
+
+
+async def before_a_vote(shop: Shop) -> None:
+    """One participant votes late, so the other is in doubt. Meanwhile, larger orders overtake smaller ones."""
+    participant = shop.clusters[shop.rng.choice((DATABASE, PAYMENT))]
+    with faults.together(map(faults.disk_hung, participant)):
+        for copies in (1, 1, 2, 3):
+            shop.customers.add_hasty_visitor(deadline_s=_WAIT_S_MAX, copies=copies)
+            await asyncio.sleep(shop.rng.uniform(0.05, 0.25))
 
 
 async def during_a_rush(shop: Shop) -> None:
@@ -88,9 +110,9 @@ async def during_a_rush(shop: Shop) -> None:
                     await asyncio.sleep(2 * _round_trip_s(shop))
 
 
-async def beside_a_deposed_leader(shop: Shop) -> None:
+async def beside_a_deposed_leader(shop: Shop, cluster: str = "") -> None:
     """A leader sleeps through an election in the middle of an order. It resumes with its clients, but without peers."""
-    cluster = shop.rng.choice(shop.replicated)
+    cluster = cluster or shop.rng.choice(shop.replicated)
     shop.customers.add_visitor(is_varied=True)
     await shop.events.next(shop.rng.choice(STEPS), within_s=_WAIT_S_MAX / 4)
     old = shop.leader(cluster)
@@ -107,7 +129,15 @@ async def beside_a_deposed_leader(shop: Shop) -> None:
         await asyncio.gather(asyncio.sleep(shop.rng.uniform(0.2, 1)), *reads)
 
 
-ALL: Final = (after_a_step, after_an_acknowledgement, before_a_response, during_a_rush, beside_a_deposed_leader)
+ALL: Final = (
+    after_a_step,
+    after_an_acknowledgement,
+    before_a_response,
+    along_an_order,
+    before_a_vote,
+    during_a_rush,
+    beside_a_deposed_leader,
+)
 
 
 async def _strike_after(shop: Shop, steps: list[str], within_s: float) -> None:

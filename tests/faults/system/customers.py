@@ -103,9 +103,9 @@ class Customers:
         if len(self._visits) < _WAITING_MAX:
             self._start_visit(self._buy_anything() if is_varied else self.buy())
 
-    def add_hasty_visitor(self, *, deadline_s: float) -> None:
+    def add_hasty_visitor(self, *, deadline_s: float, copies: int = 1) -> None:
         """Places one order in the background, without a key. The queue responds as soon as it has stored the order."""
-        order = self._new_order({"plenty": 1}, BRAND_TEST_APPROVED)
+        order = self._new_order({"plenty": copies}, BRAND_TEST_APPROVED)
         order.request.wait_ms = 0
         order.has_key = False
         order.deadline_s = deadline_s
@@ -115,6 +115,10 @@ class Customers:
         """Places no more orders, and waits for those in progress."""
         if self._arrivals is not None:
             self._arrivals.cancel()
+        await self.until_served()
+
+    async def until_served(self) -> None:
+        """Waits for the visitors who have arrived so far."""
         if self._visits:
             await asyncio.wait(self._visits)
 

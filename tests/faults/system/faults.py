@@ -1,4 +1,4 @@
-"""The faults. Each is a context manager, and lasts as long as its block."""
+"""The faults. Each one that lasts is a context manager, and ends with its block."""
 
 import asyncio
 import contextlib
@@ -200,6 +200,13 @@ def torn_write(host: Host) -> Iterator[None]:
 
 
 # The network
+
+
+def reset_connections(host: Host) -> None:
+    """A proxy in front of the host restarts. This takes no time, so no leader changes."""
+    if host.process:
+        host.events.add(host.name, "FAULT reset_connections")
+        host.network.reset_connections(host.process)
 
 
 def link(system: System, source: Host, target: Host, kind: LinkFault) -> Fault:

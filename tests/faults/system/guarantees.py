@@ -10,6 +10,7 @@ from shop_rules.convert import order_record_to_proto
 from tests.faults.system.customers import FRAUD, QUEUE_FULL, STOCK, Order
 from tests.faults.system.shop import Shop
 from tests.faults.system.thresholds import CAPACITIES
+from tests.faults.system.world.postgres import POSTGRES
 from tests.faults.system.world.system import PAYMENT
 from utils.db_client.keys import stock_key
 from utils.domain.order import BRAND_TEST_DECLINED
@@ -39,6 +40,11 @@ async def check_guarantees(shop: Shop) -> None:
     # An aborted attempt may hold copies or money until its participant asks for the decision.
     for check in (_check_stock, _check_payments, _check_records):
         await _eventually(shop, check)
+    await until_status_is_clear(shop)
+
+
+async def until_status_is_clear(shop: Shop) -> None:
+    await _eventually(shop, _check_status)
 
 
 async def until_repaired(shop: Shop) -> None:
@@ -155,6 +161,12 @@ async def _check_records(shop: Shop) -> None:
         assert found == told, f"PostgreSQL has {found} for {order.order_id}, not {told}"
     refused = [order.order_id for order in shop.customers.refused if order.order_id in records]
     assert not refused, f"guarantee 4: PostgreSQL has {refused}, which ordered nothing"
+
+
+async def _check_status(shop: Shop) -> None:
+    status = await shop.status()
+    named = [name for name in (*shop.hosts, POSTGRES) if name in status]
+    assert not named, f"status still names {named}, although all faults have ended: {status!r}"
 
 
 async def _check_nodes(shop: Shop) -> None:

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from tests.faults.system.faults import Fault
-from tests.faults.system.guarantees import check_guarantees, until_repaired
+from tests.faults.system.guarantees import check_guarantees, until_repaired, until_status_is_clear
 from tests.faults.system.shop import Shop
 from tests.faults.system.world.system import Setup
 
@@ -37,6 +37,10 @@ class Cell:
     # False if the shop does not use the faulty part.
     must_be_named: bool = True
     stall_s_max: float = STALL_S_MAX
+    # Whether the fault ends and then occurs again.
+    returns: bool = False
+    # The fault lasts this much longer than it is watched.
+    extra_s: float = 0.0
 
     async def play(self, shop: Shop) -> None:
         await until_repaired(shop)
@@ -44,10 +48,17 @@ class Cell:
         shop.customers.start(_ORDER_INTERVAL_S)
         # The fault meets the first order somewhere on its way.
         await asyncio.sleep(shop.rng.uniform(0, 0.03))
+        await self._suffer(shop)
+        if self.returns:
+            await until_status_is_clear(shop)
+            await self._suffer(shop)
+        await check_guarantees(shop)
+
+    async def _suffer(self, shop: Shop) -> None:
         fault, names = self.inject(shop)
         with fault:
             await self._watch(shop, names)
-        await check_guarantees(shop)
+            await asyncio.sleep(self.extra_s)
 
     async def _watch(self, shop: Shop, names: list[str]) -> None:
         began_s = shop.now_s

@@ -66,12 +66,17 @@ async def _aimed_faults(shop: Shop) -> None:
     plots = [*aimed.ALL, aimed.after_a_step]
     shop.rng.shuffle(plots)
     for plot in plots:
-        await plot(shop)
-        async with shop.within(RECOVERY_S_MAX, f"guarantee 1: the shop recovers from {plot.__name__}"):
-            await shop.customers.buy()
+        await recover_from(plot, shop)
     # The final check then sees only what the snapshots and the logs have kept.
     with faults.together(map(faults.silent, shop.nodes)):
         pass
+
+
+async def recover_from(plot: Scenario, shop: Shop) -> None:
+    """The waiting orders must complete now, because the next fault's failover could rescue one that is stuck."""
+    await plot(shop)
+    async with shop.within(RECOVERY_S_MAX, f"guarantee 1: the shop recovers from {plot.__name__}"):
+        await asyncio.gather(shop.customers.until_served(), shop.customers.buy())
 
 
 async def _membership_change(shop: Shop) -> None:

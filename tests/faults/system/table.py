@@ -38,6 +38,8 @@ _SETUPS: Final = {
     "bully": (Setup(bully=True), (EXECUTORS,)),
     "payment-cluster": (Setup(payment_nodes=3), (PAYMENT,)),
 }
+# A delay that grows with the outage then exceeds the limit on the recovery.
+_LONG_OUTAGE_S: Final = 120.0
 
 
 @dataclass(frozen=True)
@@ -112,7 +114,7 @@ def _neighbour_cells(setup: Setup, one: str, other: str) -> Iterator[Cell]:
 
 
 def _busy_link_cells(one: _Role, other: _Role) -> Iterator[Cell]:
-    yield Cell(f"link/{one}-{other}/cut", partial(_link_cut, one, other))
+    yield Cell(f"link/{one}-{other}/cut", partial(_link_cut, one, other), returns=True)
     yield from _one_way_link_cells(one, other)
     yield from _one_way_link_cells(other, one)
 
@@ -132,6 +134,7 @@ def _shared_cells() -> Iterator[Cell]:
     # The queue opens no connection to the orchestrator, but sends responses.
     yield from _one_way_link_cells(_Role(QUEUE), _Role(ORCHESTRATOR), (LinkFault.SLOW, LinkFault.HUNG))
     yield Cell("disk/all/slow", partial(_all_disks_slow, (QUEUE, EXECUTORS, DATABASE, PAYMENT)))
+    yield Cell("node/stores/dead-for-minutes", _stores_dead, must_sell=False, extra_s=_LONG_OUTAGE_S)
     for kind in (LinkFault.DEAD, LinkFault.SILENT):
         yield Cell(f"dns/all/{kind}", partial(_without_dns, kind), must_be_named=False)
         yield Cell(f"dns/payment-paused/{kind}", partial(_pause_without_dns, kind), must_be_named=False)
@@ -178,6 +181,12 @@ def _clusters_cut(one: str, other: str, shop: Shop) -> Injection:
 def _majority_dead(cluster: str, shop: Shop) -> Injection:
     victims = (shop.leader(cluster), shop.followers(cluster)[0])
     return Injection(faults.together(map(faults.dead, victims)), _names(victims))
+
+
+def _stores_dead(shop: Shop) -> Injection:
+    """The remaining nodes keep retrying their peers, the participants and PostgreSQL."""
+    victims = [shop.leader(PAYMENT), *shop.followers(DATABASE), shop.followers(QUEUE)[0]]
+    return Injection(faults.together([*map(faults.dead, victims), faults.postgres_down(shop)]), _names(victims))
 
 
 def _all_disks_slow(clusters: tuple[str, ...], shop: Shop) -> Injection:

@@ -27,6 +27,11 @@ def test_the_shop_sells_and_names_the_fault(case: str) -> None:
         simulate(cell.play, cell.setup, seed=seed)
 
 
+@pytest.mark.slow
+def test_the_shop_recovers_in_time_from_a_long_outage() -> None:
+    simulate(CELLS["raft/node/stores/dead-for-minutes"].play)
+
+
 def test_bully_keeps_one_leader_without_a_link_between_its_two_highest_nodes() -> None:
     async def scenario(shop: Shop) -> None:
         *_, second, highest = shop.clusters[EXECUTORS]

@@ -1,6 +1,7 @@
 """A host's disk. Raft's files are on the simulated file system, which loses unsynced writes in a power failure.
 
 Marker files and payment's SQLite journal do not use Raft's file interface, so they are in a real temporary directory.
+A power failure also undoes the commits that the journal has not asked SQLite to sync.
 """
 
 import copy
@@ -64,6 +65,8 @@ class Disk:
         # A process may exit only if its disk has had a fault.
         self.has_failed = False
         self.journals: list[sqlite3.Connection] = []
+        # The other files as they were before the first unsynced commit, if there is one.
+        self._synced: dict[Path, bytes] | None = None
         self._rng = rng
         self._is_hung = False
         self._blocked: list[Callable[[], None]] = []
@@ -91,9 +94,24 @@ class Disk:
         while self.journals:
             self.journals.pop().close()
 
+    def before_commit(self, *, is_synced: bool) -> None:
+        if is_synced:
+            self._synced = None
+        elif self._synced is None:
+            self._synced = self._other_files()
+
+    def cut_power(self) -> None:
+        self.files.cut_power(self._rng)
+        if self._synced is not None:
+            # Closing a connection writes to its files.
+            self.release()
+            self._write_other_files(self._synced)
+            self._synced = None
+
     def delete(self) -> None:
         """Deletes the data directory. A running process can still write to its open files."""
         self.has_failed = True
+        self._synced = None
         self.files.write_back()
         for name in self.files.contents():
             self.files.replace(name, None)
@@ -116,7 +134,10 @@ class Disk:
         self.delete()
         self.files = copy.deepcopy(image.raft_files)
         self.files.kill()
-        for path, content in image.other_files.items():
+        self._write_other_files(image.other_files)
+
+    def _write_other_files(self, contents: dict[Path, bytes]) -> None:
+        for path, content in contents.items():
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(content)
 
@@ -130,6 +151,7 @@ class JournalConnection(sqlite3.Connection):
     def __init__(self, disk: Disk, path: Path, **options: Any) -> None:
         super().__init__(path, **options)
         self._disk = disk
+        self._syncs_commits = True
         disk.journals.append(self)
 
     def execute(self, sql: str, *parameters: Any) -> sqlite3.Cursor:
@@ -137,7 +159,13 @@ class JournalConnection(sqlite3.Connection):
             raise _sqlite_error(sqlite3.SQLITE_IOERR, "disk I/O error")
         if self._disk.files.is_full and sql.startswith("INSERT"):
             raise _sqlite_error(sqlite3.SQLITE_FULL, "database or disk is full")
-        return super().execute(sql.replace("synchronous = FULL", "synchronous = OFF"), *parameters)
+        if sql.startswith("PRAGMA synchronous ="):
+            # At lower levels, SQLite syncs its write-ahead log only at a checkpoint.
+            self._syncs_commits = sql.endswith(("FULL", "EXTRA"))
+            sql = "PRAGMA synchronous = OFF"
+        if sql == "COMMIT":
+            self._disk.before_commit(is_synced=self._syncs_commits)
+        return super().execute(sql, *parameters)
 
 
 def _sqlite_error(code: int, message: str) -> sqlite3.OperationalError:

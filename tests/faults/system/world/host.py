@@ -1,16 +1,19 @@
 """A simulated machine with one service, and the supervisor that restarts it."""
 
 import asyncio
+import re
 import sqlite3
 import traceback
 from collections.abc import Callable, Coroutine
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
+from order_executor.retry_policy import OPERATION_TIMEOUT_S
 from tests.faults.system.world.disk import Disk
 from tests.faults.system.world.events import Events
 from tests.faults.system.world.loop import HostProcess
 from tests.faults.system.world.network import Network
+from tests.faults.system.world.releases import is_from_earlier_release
 from utils.config import ConfigError
 from utils.raft.io.failure import DISK_FAILED
 from utils.raft.io.log_file import StorageFullError
@@ -23,8 +26,10 @@ _RESTART_US: Final = (300_000, 1_500_000)
 # A supervisor sends SIGKILL this long after SIGTERM.
 _STOP_TIMEOUT_US: Final = 10_000_000
 _DISK_ERRORS: Final = (OSError, ConfigError, StorageFullError, JournalDamagedError, sqlite3.Error)
-# An executor restarts on purpose if its leadership resumes within one term (order_executor/executor.py).
-_DELIBERATE_RESTART: Final = "cannot be led again"
+# An executor exits with this error if it cannot give up an epoch (`_refuse` in order_executor/executor.py).
+_DELIBERATE_RESTART: Final = re.compile(r"epoch (\d+) .* cannot be led again")
+# It retries the handover until its timeout, and timers are not exact.
+_HANDOVER_S_MIN: Final = 0.99 * OPERATION_TIMEOUT_S
 
 
 def address_of(name: str) -> str:
@@ -89,7 +94,7 @@ class Host:
         if self.process:
             self.process.has_vanished = True
         self.network.powered_off.add(self.name)
-        self.disk.files.cut_power(self.network.rng)
+        self.disk.cut_power()
         self.kill()
 
     def pause(self) -> None:
@@ -112,11 +117,28 @@ class Host:
             self.kill()
 
     async def _run(self, process: HostProcess) -> None:
+        main = self.main
         try:
-            await self.main(process.stopping)
+            await main(process.stopping)
         except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 a real process would end too
             self.events.add(self.name, "CRASHES", error=repr(error))
             is_from_disk = self.disk.has_failed and isinstance(error, _DISK_ERRORS)
-            if not is_from_disk and _DELIBERATE_RESTART not in str(error):
+            if not is_from_disk and not self._had_to_restart(main, error):
                 self.events.fail(f"{self.name} crashed: {error!r}\n{traceback.format_exc()}")
         self.kill()
+
+    def _had_to_restart(self, main: Main, error: BaseException) -> bool:
+        """Earlier releases never step down. This one exits only if the epochs were lost, or if no node took over."""
+        refusal = _DELIBERATE_RESTART.search(str(error))
+        if refusal is None:
+            return False
+        if is_from_earlier_release(main):
+            return True
+        latest = {event.text: event for event in self.events.all if event.source == self.name}
+        epoch = int(refusal[1])
+        if epoch < latest["no longer leading"].fields["epoch"]:
+            return True
+        handover = latest.get("stepping down after an interruption")
+        if handover is None or handover.fields["epoch"] != epoch:
+            return False
+        return self._loop.time() - handover.at_s >= _HANDOVER_S_MIN

@@ -121,6 +121,12 @@ class Network:
             connection.close(connection.server)
         return connection
 
+    def reset_connections(self, process: HostProcess) -> None:
+        """The data on its way is lost. Both ends notice immediately, and can connect again."""
+        for connection in self._connections.pop(process, []):
+            connection.client_end.fail("Connection reset by peer")
+            connection.server_end.fail("Connection reset by peer")
+
     def stop_listening(self, process: HostProcess) -> None:
         if self.listeners.get(process.name) is process:
             del self.listeners[process.name]

@@ -22,6 +22,8 @@ from tests.support.released import released_code
 
 _PACKAGES: Final = ("utils", "order_queue", "order_executor", "db_node", "payment")
 
+_PREFIX: Final = "release_"
+
 
 @dataclass(frozen=True, eq=False)
 class Release:
@@ -52,10 +54,14 @@ RELEASE_1_0: Final = Release(
 EARLIER: Final = {release.name: release for release in (RELEASE_1_0, RELEASE_1_1)}
 
 
+def is_from_earlier_release(function: object) -> bool:
+    return function.__module__.startswith(_PREFIX)
+
+
 @functools.cache
 def _extracted(release: Release) -> str:
     """Returns the name of the package that contains the release's packages."""
-    name = f"release_{release.commit}"
+    name = f"{_PREFIX}{release.commit}"
     root = Path(tempfile.mkdtemp(prefix=f"{name}-"))
     atexit.register(shutil.rmtree, root, ignore_errors=True)
     released_code(root, *release.packages, commit=release.commit)
