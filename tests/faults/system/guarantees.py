@@ -23,6 +23,8 @@ from utils.rpc.errors import ServiceError
 RECOVERY_S_MAX: Final = 30.0
 _TIMEOUT_S: Final = 5.0
 _POLL_S: Final = 0.5
+# The warning about a repaired log or journal stays on purpose, until the owner acts.
+_REPAIR_NOTICE: Final = "Check its disk. This warning ends when you"
 
 
 async def check_guarantees(shop: Shop) -> None:
@@ -164,7 +166,8 @@ async def _check_records(shop: Shop) -> None:
 
 
 async def _check_status(shop: Shop) -> None:
-    status = await shop.status()
+    lines = (await shop.status()).splitlines()
+    status = "\n".join(line for line in lines if _REPAIR_NOTICE not in line)
     named = [name for name in (*shop.hosts, POSTGRES) if name in status]
     assert not named, f"status still names {named}, although all faults have ended: {status!r}"
 
