@@ -2,7 +2,7 @@
 
 Most of a lone order's CPU time goes into messages, fsyncs and wake-ups. Calls that start together share all of them,
 through verification, the three Raft logs and two-phase commit. An order therefore waits before verification, and
-before the queue, until its group has a third of the checkouts in progress. Up to three orders never wait.
+before the queue, until its group has half of the checkouts in progress. Up to two orders never wait.
 """
 
 import asyncio
@@ -11,10 +11,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Final, Literal
 
-# With fewer and larger groups, the services would take turns instead of working in parallel.
-GROUPS: Final = 3
+# Each group costs as much CPU time as several orders. With only one, the services would take turns.
+GROUPS: Final = 2
 # The wait has a limit, because the other checkouts may be stuck, for example while the queue elects a leader.
-WAIT_S_MAX: Final = 0.15
+WAIT_S_MAX: Final = 0.3
 
 Stage = Literal["verification", "queue"]
 

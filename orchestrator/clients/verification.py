@@ -57,7 +57,7 @@ SUGGESTIONS_MAX: Final = 5
 # The timeout of the Stop and Forget RPCs. A service that misses these RPCs lets the run expire.
 _NOTICE_TIMEOUT_S: Final = 2.0
 # Forget requests are piggybacked on the next order. If none arrives within this time, they are sent as separate RPCs.
-FORGET_AFTER_S: Final = 0.2
+FORGET_AFTER_S: Final = 0.5
 # Just after a start, a run waits this long for each service's first DNS response.
 _FIRST_LOOKUP_S: Final = 0.5
 

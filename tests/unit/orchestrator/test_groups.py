@@ -33,14 +33,14 @@ def runner() -> Iterator[asyncio.Runner]:
 @pytest.mark.parametrize(
     ("in_progress", "arrivals", "waits_s"),
     [
-        pytest.param(3, [(0, 0), (1, 0.01)], [0, 0], id="three orders never wait"),
-        pytest.param(9, [(0, 0), (1, 0.01), (2, 0.03)], [0.03, 0.02, 0], id="a third leaves together"),
-        pytest.param(9, [(0, 0), (1, 0.01)], [WAIT_S_MAX, WAIT_S_MAX - 0.01], id="the others are stuck"),
-        pytest.param(6, [(0, 0), (0, 0), (1, 0.01)], [0.01, 0.01, 0], id="an order's calls count once"),
-        pytest.param(6, [(0, 0), (1, 0.01), (0, 0.02)], [0.01, 0, 0], id="a late call follows its group"),
-        pytest.param(6, [(0, 0), (1, 0.01), (2, 0.1)], [0.01, 0, WAIT_S_MAX], id="each group has its own timer"),
-        pytest.param(6, [(0, 0, "verification"), (1, 0)], [WAIT_S_MAX] * 2, id="stages do not mix"),
-        pytest.param(6, [(7, 0)], [0], id="an order that is not in progress"),
+        pytest.param(2, [(0, 0), (1, 0.01)], [0, 0], id="two orders never wait"),
+        pytest.param(6, [(0, 0), (1, 0.01), (2, 0.03)], [0.03, 0.02, 0], id="half of them leave together"),
+        pytest.param(6, [(0, 0), (1, 0.01)], [WAIT_S_MAX, WAIT_S_MAX - 0.01], id="the others are stuck"),
+        pytest.param(4, [(0, 0), (0, 0), (1, 0.01)], [0.01, 0.01, 0], id="an order's calls count once"),
+        pytest.param(4, [(0, 0), (1, 0.01), (0, 0.02)], [0.01, 0, 0], id="a late call follows its group"),
+        pytest.param(4, [(0, 0), (1, 0.01), (2, 0.1)], [0.01, 0, WAIT_S_MAX], id="each group has its own timer"),
+        pytest.param(4, [(0, 0, "verification"), (1, 0)], [WAIT_S_MAX] * 2, id="stages do not mix"),
+        pytest.param(4, [(7, 0)], [0], id="an order that is not in progress"),
     ],
 )
 def test_how_long_orders_wait(
@@ -55,8 +55,8 @@ def test_how_long_orders_wait(
 
 def test_an_order_stops_waiting_when_another_checkout_ends(runner: asyncio.Runner) -> None:
     async def arrive() -> float:
-        checkouts = Checkouts(4)
-        asyncio.get_running_loop().call_later(0.01, checkouts.blocks[3].close)
+        checkouts = Checkouts(3)
+        asyncio.get_running_loop().call_later(0.01, checkouts.blocks[2].close)
         return await checkouts.wait(0)
 
     assert runner.run(arrive()) == pytest.approx(0.01, abs=1e-6)
