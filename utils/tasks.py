@@ -93,7 +93,7 @@ class Tasks:
 
     def __init__(self) -> None:
         self._running: set[asyncio.Task[object]] = set()
-        self._is_closed = False
+        self.is_closed = False
 
     def __len__(self) -> int:
         return len(self._running)
@@ -103,7 +103,7 @@ class Tasks:
         task = asyncio.create_task(work)
         self._running.add(task)
         task.add_done_callback(self._on_done)
-        if self._is_closed:
+        if self.is_closed:
             task.cancel()
         return task
 
@@ -113,7 +113,7 @@ class Tasks:
             await asyncio.wait(self._running)
 
     async def close(self) -> None:
-        self._is_closed = True
+        self.is_closed = True
         await _cancel(self._running)
 
     def _on_done(self, task: asyncio.Task[object]) -> None:

@@ -60,7 +60,8 @@ class Messenger:
 
     def send(self, message: Message, epoch: int) -> None:
         calls = self._calls[message.recipient]
-        if len(calls) < CALLS_MAX:
+        # A peer's request can arrive after `close`, when this node no longer has channels to reply on.
+        if not calls.is_closed and len(calls) < CALLS_MAX:
             calls.start(self._tell(message, epoch))
 
     async def close(self) -> None:
