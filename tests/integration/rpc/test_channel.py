@@ -263,7 +263,8 @@ async def test_a_connection_that_dies_while_idle_costs_no_call(
     async with Relay(server.port) as relay, contextlib.aclosing(Channel(relay.address)) as channel:
         await stub_of(channel).GetPayment(Get(order_id="before"), timeout=20)
         relay.move()
-        await eventually_async(lambda: channel.failed_at is not None, "the dead connection is noticed", 10)
+        # Polling could miss `failed_at`, because the next ping reconnects and clears it.
+        await eventually_async(lambda: relay.connections > 1, "the dead connection is replaced without a call", 10)
         assert (await stub_of(channel).GetPayment(Get(order_id="after"), timeout=20)).order_id == "after"
 
 
