@@ -80,15 +80,17 @@ async def run(
         # A cancellation must not reach the server, which would then leave its connections open.
         tasks = Tasks()
         serving = tasks.start(server.serve(sockets=[listening]))
-        try:
+
+        async def stop_serving() -> None:
+            server.should_exit = True
+            await asyncio.shield(serving)
+
+        # A slow step is cancelled again (utils.tasks), and the remaining steps must still run.
+        async with contextlib.AsyncExitStack() as stack:
+            for close in (database.close, stop_serving, customers.close, experiments.close):
+                stack.push_async_callback(close)
             async with background(_watch_while_open(board.pages, watches, leave)):
                 await tasks.wait()
-        finally:
-            await experiments.close()
-            await customers.close()
-            server.should_exit = True
-            await serving
-            await database.close()
 
 
 def _etcd_watches(board: Board, addresses: Addresses) -> Iterator[Watch]:

@@ -98,8 +98,10 @@ class Faults:
     async def end(self) -> None:
         """Ends all faults and waits for their cleanup."""
         self.heal()
-        await self._tasks.wait()
-        await self._hooks.discard()
+        try:
+            await self._tasks.wait()
+        finally:
+            await self._hooks.discard()
 
     async def _run(self, fault: Fault) -> None:
         process = self.processes[fault.process]

@@ -2,11 +2,14 @@
 
 import asyncio
 import contextlib
+import socket
 
+import httpx
 import pytest
 
 from lab import session
 from lab.board import Board
+from lab.faults.injector import Faults
 
 
 async def test_the_lab_polls_only_while_a_page_is_open(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -67,3 +70,28 @@ async def test_the_next_page_is_served_although_a_watch_has_lost_its_cancellatio
         await asyncio.wait_for(starts.acquire(), 10)
     watching.cancel()
     await asyncio.wait([watching])
+
+
+async def test_the_server_stops_although_a_second_cancellation_interrupts_the_clean_up(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Otherwise the lab could still inject faults after the shop has gone live."""
+    closing = asyncio.Event()
+
+    async def close_slowly(_) -> None:
+        closing.set()
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(session.Experiments, "close", close_slowly)
+    with socket.create_server(("127.0.0.1", 0)) as listening:
+        address = f"127.0.0.1:{listening.getsockname()[1]}"
+        addresses = session.Addresses({name: {name: address} for name in session.CLUSTERS}, address, address)
+        running = asyncio.create_task(session.run(Board(), addresses, Faults({}, lambda: None), listening, "token"))
+        async with httpx.AsyncClient(base_url=f"http://{address}", trust_env=False, timeout=30) as page:
+            assert (await page.get("/token/")).status_code == 200
+            running.cancel()
+            await closing.wait()
+            running.cancel()
+            await asyncio.wait([running])
+            with pytest.raises(httpx.TransportError):
+                await page.get("/token/")
