@@ -44,6 +44,9 @@ class RoundRobinChannel(StubChannel):
 
     def next_nodes(self) -> list[Channel]:
         """Returns the nodes that are not skipped. Each call starts one node further."""
+        for node in self._nodes:
+            # A skipped node gets no calls, so only pings show its recovery.
+            node.peer.watch()
         now = asyncio.get_running_loop().time()
         nodes = [node for node in self._nodes if node.failed_at is None and now - node.peer.health.refused_at >= SKIP_S]
         self._turn += 1

@@ -75,7 +75,8 @@ async def test_an_unreachable_node_is_pinged_instead_of_read_until_it_has_recove
     [port] = reserve_ports(1)
     async with contextlib.aclosing(Channel(f"127.0.0.1:{port}")) as node:
         channel = RoundRobinChannel([node], mock.Mock())
-        node.ping()
+        # Another user of the shared connection finds the failure, before this channel has made a call.
+        node.peer.ping()
         await eventually_async(lambda: not channel.next_nodes(), "the node is skipped")
         server = RpcServer(node.address, node_id="db")
         await server.start()
