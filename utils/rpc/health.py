@@ -1,4 +1,4 @@
-"""What a process knows about one peer. The peer's stream writes it. Routing, detours and `status` read it."""
+"""What a process knows about one peer. The peer's stream writes it. Routing, detours and `up`'s warnings read it."""
 
 import math
 from collections.abc import Callable

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import itertools
 import time
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
@@ -65,12 +64,7 @@ async def advise(
                 _about_dates(channel, command),
             ]
         checks.append(_about_failing_steps(addresses.get("order_executor", ()), credentials))
-        results = await asyncio.gather(*checks)
-    # A disk's problem is both in its node's list and in the advice about its cluster.
-    by_text: dict[str, Advice] = {}
-    for advice in itertools.chain(*results):
-        by_text.setdefault(advice.text, advice)
-    return list(by_text.values())
+        return [advice for found in await asyncio.gather(*checks) for advice in found]
 
 
 async def _about_cluster(

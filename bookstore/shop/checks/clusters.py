@@ -10,7 +10,6 @@ from babel.lists import format_list
 from utils.cluster.node_status import ask_each
 from utils.pb import raft_pb2
 from utils.pb.raft_pb2_grpc import RaftAdminServiceStub
-from utils.raft.io.status import describe_disk_fault, describe_disk_problem
 from utils.rpc.channel import StubChannel
 from utils.rpc.errors import PermissionDenied, Unimplemented
 from utils.rpc.transport import Credentials
@@ -171,13 +170,15 @@ def _about_voters(state: ClusterState, command: FormatCommand) -> Iterator[str]:
 
 
 def _faults(state: ClusterState) -> Iterator[str]:
-    """Has the same words as a node's list of problems, which lacks these two up to release 1.1."""
     for node, description in state.nodes.items():
-        status = description.status
-        if problem := describe_disk_problem(status.disk_problem):
-            yield f"{node} {problem}"
-        if fault := describe_disk_fault(status.disk_fault, is_in_doubt=bool(status.doubt)):
-            yield f"{node} {fault}"
+        if description.status.disk_problem:
+            yield f"The disk of {node} {description.status.disk_problem}."
+        if fault := description.status.disk_fault.rstrip("."):
+            if description.status.doubt:
+                yield f"{node} has a disk fault: {fault}."
+            else:
+                end = "This warning ends when you delete the damaged files or, if there are none, restart the node."
+                yield f"{node} has recovered from a disk fault: {fault}. Check its disk. {end}"
 
 
 def own_address(state: ClusterState, node: str) -> str:

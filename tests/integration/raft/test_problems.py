@@ -2,10 +2,13 @@
 
 from pathlib import Path
 
+import pytest
+
 from bookstore.shop.checks.advice import advise
 from bookstore.shop.checks.providers import own_problems
 from tests.support.journal import Journal
 from tests.support.raft_cluster import raft_cluster
+from tests.support.waiting import eventually_async
 
 
 async def test_only_the_faulty_node_lists_a_problem_and_the_advice_has_each_once(tmp_path: Path) -> None:
@@ -15,7 +18,18 @@ async def test_only_the_faulty_node_lists_a_problem_and_the_advice_has_each_once
         faulty.node._kept_damage = {tmp_path: "Its log was damaged."}
         faulty.server.report_problem(lambda: "has another problem.")
         assert await own_problems("node_1", [healthy.address]) == []
-        fault, other = await own_problems("node_2", [faulty.address])
-        assert "disk fault: Its log was damaged." in fault
+        assert await own_problems("node_2", [faulty.address]) == ["node_2 has another problem."]
         texts = [advice.text for advice in await advise({"db_node": cluster.addresses}, checks_links=False)]
-        assert (texts.count(fault), texts.count(other)) == (1, 1)
+        assert texts.count("node_2 has another problem.") == 1
+        (fault,) = (text for text in texts if "disk fault: Its log was damaged." in text)
+        assert fault.startswith("node_2 has ")
+
+
+async def test_a_full_disk_is_reported_once_in_its_released_words(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("utils.raft.io.owner.disk_problem_of", lambda _: "is full")
+    async with raft_cluster(tmp_path, Journal) as cluster:
+        await eventually_async(lambda: cluster.members["node_2"].node.status.disk_problem, "the node reports it")
+        texts = [advice.text for advice in await advise({"db_node": cluster.addresses}, checks_links=False)]
+        assert [text for text in texts if "node_2" in text and "full" in text] == ["The disk of node_2 is full."]

@@ -37,7 +37,7 @@ def cluster(voters: str = "abc", size: int = 3, **nodes: dict[str, Any]) -> clus
             ["different clusters", "a and b (log entries: 0); c (log entries: 9).", "original disks"],
         ),
         (cluster(a=LEADER | {"founding_id": 7}, b=FOLLOWER | {"founding_id": 7}, c=EMPTY), ["c is recovering"]),
-        (cluster(a=LEADER, b=FOLLOWER, c=FOLLOWER | {"disk_problem": "is full"}), ["c has a disk that is full."]),
+        (cluster(a=LEADER, b=FOLLOWER, c=FOLLOWER | {"disk_problem": "is full"}), ["The disk of c is full."]),
         # The followers of a new leader have not yet copied its log.
         (cluster(a=LEADER, b=EMPTY, c=EMPTY), ["only 1 of 3 voters"]),
         (cluster(a=INTACT, b=EMPTY, c=DAMAGED), ["the data of b and c is lost", RECOVER]),

@@ -22,7 +22,7 @@ from utils.raft.io.owner import Owner
 from utils.raft.io.proposals import Proposal, within
 from utils.raft.io.salvage import kept_damage
 from utils.raft.io.servicer import RaftServicer
-from utils.raft.io.status import MemberStatus, RaftStatus, StatusChange, describe_disk_fault, describe_disk_problem
+from utils.raft.io.status import MemberStatus, RaftStatus, StatusChange
 from utils.raft.io.storage import FileStorage, Storage
 from utils.raft.io.suspicion import Suspicion
 from utils.raft.io.transport import GrpcTransport, Transport
@@ -87,10 +87,8 @@ class RaftNode:
         self._reported_founding_id: int | None = None
 
     def add_to(self, server: RpcServer) -> None:
-        """Serves RaftService and RaftAdminService on `server`, and reports the disk's problems there."""
+        """Serves RaftService and RaftAdminService on `server`."""
         add_servicers(server, self._servicer, RaftAdminServicer(self))
-        server.report_problem(lambda: describe_disk_problem(self.status.disk_problem))
-        server.report_problem(lambda: describe_disk_fault(self.disk_fault, is_in_doubt=bool(self.status.doubt)))
 
     async def start(self) -> None:
         """Reads the log and starts the node. With `RaftConfig.join` and an empty disk, it first joins the cluster.

@@ -127,21 +127,5 @@ def disk_problem_of(disk: DiskWatcher) -> str:
     return ""
 
 
-def describe_disk_problem(disk_problem: str) -> str:
-    """Words `RaftStatus.disk_problem` for `RpcServer.report_problem`."""
-    return f"has a disk that {disk_problem}." if disk_problem else ""
-
-
-def describe_disk_fault(disk_fault: str, *, is_in_doubt: bool) -> str:
-    """Words `RaftNode.disk_fault` for `RpcServer.report_problem`."""
-    fault = disk_fault.rstrip(".")
-    if not fault:
-        return ""
-    if is_in_doubt:
-        return f"has a disk fault: {fault}."
-    end = "This warning ends when you delete the damaged files or, if there are none, restart the node."
-    return f"has recovered from a disk fault: {fault}. Check its disk. {end}"
-
-
 async def _wait(event: asyncio.Event) -> None:
     await event.wait()
