@@ -186,6 +186,8 @@ def _measure_process(config: TelemetryConfig) -> None:
     # Prometheus needs an initial zero to detect a counter's first increase.
     for name in ("bookstore.alarms", "bookstore.retries", "bookstore.connections.open"):
         metrics.record(name, 0)
+    for level in ("warning", "error"):
+        metrics.record("bookstore.log.lines", 0, {"level": level})
     # Prometheus repeats a pushed value for five minutes, even if its process is dead. Queries check this time instead.
     valid_s = 2 * config.metrics_interval_ms / 1_000 + _EXPORT_DELAY_S
     metrics.watch("bookstore.report.expiry", lambda: time.time() + valid_s)

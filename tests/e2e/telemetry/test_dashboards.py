@@ -51,6 +51,7 @@ def test_a_new_shop_shows_its_first_six_orders(tmp_path: Path) -> None:
             held = {"orders at db_node": 0, "orders at payment": 0, "copies": 0}
             monitors.expect_panel("Held for undecided orders", held)
             monitors.expect(lambda server: list(server.panel("Replication lag").values()), [0] * 6)
+            monitors.expect(lambda server: server.panel("Warnings and errors in the logs").get("payment error"), 0)
             breakers = {"fraud_detection", "suggestions"}
             monitors.expect(lambda server: set(server.panel("Generative AI circuit breaker")), breakers)
 
