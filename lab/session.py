@@ -26,7 +26,6 @@ CLUSTERS: Final = ("order_queue", "order_executor", "db_node")
 # Once no lab page has been open for this long, the lab ends all faults, stops placing orders and stops recording. The
 # delay allows for a page reload.
 RELOAD_GRACE_S: Final = 3.0
-_CANCEL_AGAIN_S: Final = 0.5
 
 Watch = Callable[[], Coroutine[Any, Any, None]]
 
@@ -114,12 +113,4 @@ async def _watch_while_open(pages: Audience, watches: Sequence[Watch], leave: Ca
                         await pages.some.wait()
             leave()
         finally:
-            await _cancel(watching)
-
-
-async def _cancel(tasks: Tasks) -> None:
-    # A gRPC call can swallow a cancellation that arrives together with its response, so one may not be enough.
-    while tasks:
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(_CANCEL_AGAIN_S):
-                await tasks.close()
+            await watching.close()

@@ -53,7 +53,7 @@ async def test_the_next_page_is_served_although_a_watch_has_lost_its_cancellatio
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(session, "RELOAD_GRACE_S", 0.01)
-    monkeypatch.setattr(session, "_CANCEL_AGAIN_S", 0.01)
+    monkeypatch.setattr("utils.tasks._CANCEL_AGAIN_S", 0.01)
     board, starts, left = Board(), asyncio.Semaphore(0), asyncio.Event()
 
     async def watch() -> None:
@@ -95,3 +95,17 @@ async def test_the_server_stops_although_a_second_cancellation_interrupts_the_cl
             await asyncio.wait([running])
             with pytest.raises(httpx.TransportError):
                 await page.get("/token/")
+
+
+async def test_a_watch_that_ends_just_before_the_clean_up_does_not_block_the_event_loop() -> None:
+    """The supervisor of `up` shares this loop, and would restart no process."""
+    board = Board()
+
+    async def watch() -> None:
+        # The clean-up then runs after this task has ended, but before its done callbacks.
+        watching.cancel()
+
+    with board.pages:
+        watching = asyncio.create_task(session._watch_while_open(board.pages, [watch], lambda: None))
+        await asyncio.wait([watching])
+    assert watching.cancelled()
