@@ -255,6 +255,14 @@ async def test_calls_stop_waiting_for_a_slow_handshake_but_do_not_start_another(
         assert relay.connections == 1
 
 
+async def test_a_ping_finds_that_the_peer_has_stopped(server: RpcServer) -> None:
+    async with contextlib.aclosing(Channel(f"127.0.0.1:{server.port}", pings_when_idle=False)) as channel:
+        await server.stop(0)
+        assert channel.failed_at is None
+        channel.ping()
+        await eventually_async(lambda: channel.failed_at is not None, "the failure is recorded")
+
+
 async def test_a_connection_that_dies_while_idle_costs_no_call(
     server: RpcServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
