@@ -11,6 +11,7 @@ with no_garbage_collection():
     from transaction_verification.payment_rules import date_for_cards
     from transaction_verification.servicer import TransactionVerificationServicer
     from utils.config import from_environment
+    from utils.i18n.countries import load_country_names
     from utils.observe.logging import configure_logging
     from utils.pb.servicers import add_servicers
     from utils.rpc.server import RpcServer
@@ -26,6 +27,7 @@ def _today() -> date:
 async def main(stopping: asyncio.Event) -> None:
     config = from_environment(TransactionVerificationConfig)
     configure_logging(TRANSACTION_VERIFICATION, config.node_id)
+    load_country_names()
     server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
     verification = VerificationPeer(TRANSACTION_VERIFICATION)
     add_servicers(server, verification, TransactionVerificationServicer(verification, _today))

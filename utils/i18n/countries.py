@@ -76,6 +76,15 @@ _PLACEHOLDERS: Final = ("select", "choose", "pleaseselect", "pleasechoose", "pic
 _NOTHING: Final = frozenset({"country", "yourcountry", "none", "null", "undefined"})
 
 
+def load_country_names() -> None:
+    """Loads the tables that `country_code` otherwise loads on first use, which is too slow for an event loop."""
+    _in_storefront_languages()
+    _in_english()
+    _in_other_languages()
+    # pycountry reads the regions of all countries together.
+    _regions(CODES[0])
+
+
 def may_be_country(text: str) -> bool:
     """Returns whether `text` could name a country. Numbers and drop-down placeholders cannot."""
     written = key(text)
@@ -206,16 +215,13 @@ def _in_storefront_languages() -> dict[str, str]:
 
 @cache
 def _in_other_languages() -> dict[str, str]:
-    """Loads about 30,000 translated country names.
-
-    Call this function only if the input is not an English name or a code.
-    """
+    """Loads about 30,000 translated country names, so lookups try this table last."""
     names: set[tuple[str, str]] = set()
     for file in Path(pycountry.LOCALES_DIR).glob("*/LC_MESSAGES/iso3166-1.mo"):
         with file.open("rb") as opened:
             translate = gettext.GNUTranslations(opened).gettext
-        names.update((line(translate(name)).casefold(), code) for code, english in _NAMES.items() for name in english)
-    return _unambiguous(names)
+        names.update((translate(name), code) for code, english in _NAMES.items() for name in english)
+    return _unambiguous((line(name).casefold(), code) for name, code in names)
 
 
 def _english_key(name: str) -> str:

@@ -20,6 +20,10 @@ SERVICES = (TRANSACTION_VERIFICATION, FRAUD_DETECTION)
 # These log fields contain arbitrary digits, so they could match part of a card number by chance.
 NUMBERS_OF_OTHERS = {"timestamp", "order_id", "run", "address", "port"}
 SECRET_CARD = order_pb2.PaymentCard(number="4012 8888 8888 1881", expiration_date="12/99", cvv="739")
+LOG_OPENED_FILES = """
+import sys
+sys.addaudithook(lambda event, arguments: event == "open" and print("opened", arguments[0], file=sys.stderr))
+"""
 
 
 @pytest.fixture
@@ -67,6 +71,30 @@ async def test_an_order_passes_and_leaves_no_card_in_any_log(
         output = str([{name: line[name] for name in line.keys() - NUMBERS_OF_OTHERS} for line in lines])
         for secret in ("4012", "8888", "739", "mari@", "Maasikas"):
             assert secret not in output
+
+
+async def test_no_order_waits_for_the_country_names_to_load(ports: dict[str, int], tmp_path: Path) -> None:
+    """Loading blocks the event loop. On a busy machine, the orchestrator would find the service silent."""
+    (tmp_path / "sitecustomize.py").write_text(LOG_OPENED_FILES)
+    log, port = tmp_path / "log", ports[TRANSACTION_VERIFICATION]
+    caller = Caller({service: f"127.0.0.1:{port}" for service, port in ports.items()})
+    process = await start_process(
+        TRANSACTION_VERIFICATION, log, BIND_HOST="127.0.0.1", PORT=str(port), PYTHONPATH=str(tmp_path)
+    )
+    try:
+        await eventually_async(partial(is_serving, f"127.0.0.1:{port}"), "the service serves")
+        # This country is looked up in every table of names.
+        address = order_pb2.Address(street="1 Main Street", city="Hull", zip="1", country="UK (Yorkshire)")
+        response = await caller.verify(caller.start_message(), billing_address=address)
+    finally:
+        await caller.close()
+        process.kill()
+        await process.wait()
+    assert [reason.code for reason in response.outcome.reasons] == ["zip_invalid"]
+    before_serving, while_serving = log.read_text().split('"event": "serving"')
+    for package in ("/babel/", "/pycountry/"):
+        assert package in before_serving
+        assert package not in while_serving
 
 
 @pytest.mark.parametrize(
