@@ -51,6 +51,7 @@ class Stream:
 
     def __init__(self, address: str, connection: grpc.aio.Channel, health: Health, owner: Tasks) -> None:
         self._address = address
+        self._connection = connection
         self._health = health
         self._exchange = MultiplexServiceStub(connection).Exchange()
         self._loop = asyncio.get_running_loop()
@@ -148,6 +149,10 @@ class Stream:
     def _is_idle(self) -> bool:
         return not self._pending and not self._is_unanswered
 
+    def _is_connecting(self) -> bool:
+        """Also asks gRPC, because a busy event loop sets `has_connected` late."""
+        return not self.has_connected and self._connection.get_state() is grpc.ChannelConnectivity.CONNECTING
+
     def _check_silence(self) -> None:
         self._watch = None
         if self._is_idle():
@@ -158,7 +163,7 @@ class Stream:
             self._silent_since = self._opened_at = now
         # Timers are not exact, and one that fires early must not cost another interval.
         now += PING_INTERVAL_S / 10
-        if not self.has_connected and now - self._opened_at > CONNECT_WAIT_S:
+        if self._is_connecting() and now - self._opened_at > CONNECT_WAIT_S:
             self._fail(f"not connected after {CONNECT_WAIT_S} s")
         elif now - self._silent_since > SILENCE_S_MAX:
             self.fell_silent = True

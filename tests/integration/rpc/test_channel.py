@@ -17,7 +17,7 @@ from tests.support.waiting import eventually_async
 from utils.rpc import errors
 from utils.rpc.channel import Channel
 from utils.rpc.server import RpcServer
-from utils.rpc.stream import LINGER_CALLS_MIN
+from utils.rpc.stream import CONNECT_WAIT_S, LINGER_CALLS_MIN, PING_INTERVAL_S
 
 
 @pytest.fixture
@@ -253,6 +253,20 @@ async def test_calls_stop_waiting_for_a_slow_handshake_but_do_not_start_another(
         relay.accepting.set()
         await eventually_async(is_served, "the handshake completes")
         assert relay.connections == 1
+
+
+async def test_a_caller_that_notices_its_connection_late_does_not_blame_the_peer(
+    channel: Channel, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """gRPC connects on its own threads. On a busy machine, the event loop learns of that much later."""
+
+    async def notice_late(_call: object) -> None:
+        await asyncio.sleep(CONNECT_WAIT_S + PING_INTERVAL_S)
+
+    await channel.peer.connection().channel_ready()
+    monkeypatch.setattr("grpc.aio._call.StreamStreamCall.wait_for_connection", notice_late)
+    monkeypatch.setattr("utils.rpc.stream.SILENCE_S_MAX", 3_600)
+    assert (await stub_of(channel).GetPayment(Get(order_id="a"), timeout=20)).order_id == "a"
 
 
 async def test_a_ping_finds_that_the_peer_has_stopped(server: RpcServer) -> None:
