@@ -66,6 +66,12 @@ _RUNNING = pytest.StashKey[ExitStack]()
 _CHROMIUM = pytest.StashKey[tuple[ExitStack, "Browser"]]()
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    """Gives each xdist worker the same share of the CPU as a bookstore's process. See docs/develop/tests.md."""
+    if os.environ.get("WORKER_SESSIONS") == "1" and hasattr(config, "workerinput"):
+        os.setsid()
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
     """Assigns tests that share a resource to the same xdist worker.
