@@ -18,12 +18,17 @@ _PAUSE_S_FIRST, _PAUSE_S_MAX = 0.001, 0.05
 
 
 def eventually(
-    condition: Callable[[], T | None], what: What, timeout_s: float = TIMEOUT_S, *, pause_s_max: float = _PAUSE_S_MAX
+    condition: Callable[[], T | None],
+    what: What,
+    timeout_s: float = TIMEOUT_S,
+    *,
+    pause_s_min: float = _PAUSE_S_FIRST,
+    pause_s_max: float = _PAUSE_S_MAX,
 ) -> T:
     """Returns the first true result of `condition`. Raises AssertionError, naming `what`, after the timeout."""
     pause_s = _pauses(time.monotonic, what, timeout_s, pause_s_max)
     while not (result := condition()):
-        time.sleep(pause_s())
+        time.sleep(max(pause_s_min, pause_s()))
     return result
 
 

@@ -26,6 +26,9 @@ _CONTROL = "control"
 # A released volume is never bound again, so each machine needs spare ones for replacements and restores.
 _VOLUMES = 20
 _CAPABILITIES = ("SYS_ADMIN", "NET_ADMIN", "SYS_PTRACE", "DAC_READ_SEARCH")
+# A real machine boots on its own CPU. With an equal share of the host's, it would starve the machines that are selling.
+_CPU_SHARES = 1024
+_BOOTING_CPU_SHARES = 256
 
 
 class Cluster:
@@ -63,14 +66,31 @@ class Cluster:
         run("docker", "kill", _container(worker))
 
     def boot(self, worker: str) -> None:
+        """The machine has a small share of the CPU until `share_cpu_equally`."""
+        _set_cpu_shares(worker, _BOOTING_CPU_SHARES)
         run("docker", "start", _container(worker))
 
     def replace(self, worker: str) -> None:
-        """Starts a machine with the name and the address of a dead one, and with empty disks."""
+        """Starts a machine with the name and the address of a dead one, and with empty disks.
+
+        It keeps an equal share of the CPU, because its nodes must copy all their data.
+        """
         run("docker", "rm", "--volumes", _container(worker))
         for disk in ("containerd", "kubelet", "volumes"):
             shutil.rmtree(STATE / worker / disk)
         self._start_worker(worker)
+
+    def share_cpu_equally(self) -> None:
+        for worker in WORKERS:
+            _set_cpu_shares(worker, _CPU_SHARES)
+
+    def keep_logs(self, directory: Path) -> None:
+        """Links the pods' logs into `directory`, because Kubernetes deletes them with their pods."""
+        for log in STATE.glob("w*/log/pods/*/*/*"):
+            kept = directory / log.relative_to(STATE)
+            kept.parent.mkdir(parents=True, exist_ok=True)
+            with suppress(FileNotFoundError):
+                kept.hardlink_to(log)
 
     def cpu_s(self) -> float:
         """Returns the CPU time that the workers have used: their pods, probes, kubelet, containerd and kube-proxy."""
@@ -129,6 +149,10 @@ def is_ready(item: Any) -> bool:
 
 def _container(machine: str) -> str:
     return f"{_NETWORK}-{machine}"
+
+
+def _set_cpu_shares(machine: str, shares: int) -> None:
+    run("docker", "update", f"--cpu-shares={shares}", _container(machine))
 
 
 def _start_machine(name: str, address: str, script: str, *options: str) -> None:

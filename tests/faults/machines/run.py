@@ -158,11 +158,13 @@ class _Run:
         began_s = self.recorder.now_s()
         yield
         self._shop.wait_until_ready()
+        self._cluster.share_cpu_equally()
         try:
             self._healing.wait(what, HEALING_S)
         except TimeoutError as error:
             self._violations.append(Violation(MachineRule.NOT_RECOVERED, str(error)))
         self.recorder.disturbed(Disturbance(what, True, began_s, self.recorder.now_s()))
+        self._cluster.keep_logs(STATE / f"phase-{len(self.recorder.history.disturbances)}")
         gap_s = longest_gap_s(self.recorder.history, began_s, self.recorder.now_s())
         self.say(f"  recovered; longest gap {gap_s:.1f} s; {len(self.recorder.history.purchases)} orders so far")
 

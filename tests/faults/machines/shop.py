@@ -25,6 +25,8 @@ from utils.storage.durable_files import write_file
 # With this lifetime, the certificates are renewed under load, every 7.5 minutes.
 CERTIFICATE_HOURS = 0.25
 READY_TIMEOUT_S = 420
+# Listing the pods takes much CPU time, which the machines need most while pods start.
+_POLL_S = 5.0
 # The run installs this release, and upgrades it to the checkout. Both names are tags of the images.
 RELEASE = "a8c005e"
 _CHECKOUT = "checkout"
@@ -225,7 +227,7 @@ class Shop:
                 and not _is_complete(workload, [it for it in placement.get(name, {}).values() if it != dead_worker])
             ]
 
-        eventually(lambda: not missing(), lambda: f"{', '.join(missing())} ready", READY_TIMEOUT_S, pause_s_max=2.0)
+        eventually(lambda: not missing(), lambda: f"{', '.join(missing())} ready", READY_TIMEOUT_S, pause_s_min=_POLL_S)
 
 
 def _is_complete(workload: Any, machines: list[str]) -> bool:
