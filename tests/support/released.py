@@ -12,11 +12,19 @@ NEW_CODE = Path(__file__).parents[2]
 def released_code(directory: Path, *packages: str, commit: str = OLD_COMMIT) -> Path:
     """Extracts the released version of `packages` into `directory`, and returns the directory.
 
-    Skips the test if the git history is not available.
+    One crash of the first two releases is patched. Skips the test if the git history is not available.
     """
     try:
         archive = subprocess.check_output(["git", "archive", commit, *packages], cwd=NEW_CODE)
     except (OSError, subprocess.CalledProcessError):
         skip_without("git-history", f"needs git and a clone that has commit {commit}")
     subprocess.run(["tar", "-xf", "-"], input=archive, cwd=directory, check=True)
+    _keep_first_certificate(directory / "utils" / "rpc" / "transport.py")
     return directory
+
+
+def _keep_first_certificate(transport: Path) -> None:
+    """Releases 0.1 and 0.2 reload their certificate in each handshake, which can crash them (grpc/grpc#36693)."""
+    if transport.exists():
+        code = transport.read_text()
+        transport.write_text(code.replace("(self._server(), self._server,", "(self._server(), lambda: None,"))

@@ -118,13 +118,6 @@ class MixedCluster:
         return CLEAR_TEXT if self._identities is None else self._identities.of(name)
 
 
-def keep_first_certificate(old_code: Path) -> None:
-    """OLD_COMMIT reloads its certificate for each handshake, which can crash a concurrent one (grpc/grpc#36693)."""
-    transport = old_code / "utils" / "rpc" / "transport.py"
-    before, after = transport.read_text().split("(self._server(), self._server,")
-    transport.write_text(f"{before}(self._server(), lambda: None,{after}")
-
-
 @pytest.fixture
 async def cluster(tmp_path: Path, tls: bool) -> AsyncIterator[MixedCluster]:
     cluster = MixedCluster(tmp_path, tls=tls)
@@ -137,8 +130,6 @@ async def test_a_rolling_upgrade_commits_with_every_leader_and_loses_no_acknowle
     cluster: MixedCluster, commit: str, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     old_code = released_code(tmp_path_factory.mktemp("old_code"), "order_queue", "utils", commit=commit)
-    if commit == OLD_COMMIT:
-        keep_first_certificate(old_code)
     first, second, third = NODE_IDS
     for node_id in NODE_IDS:
         await cluster.start(node_id, old_code)
