@@ -25,7 +25,10 @@ def eventually(
     pause_s_min: float = _PAUSE_S_FIRST,
     pause_s_max: float = _PAUSE_S_MAX,
 ) -> T:
-    """Returns the first true result of `condition`. Raises AssertionError, naming `what`, after the timeout."""
+    """Returns the first true result of `condition`. Raises AssertionError, naming `what`, after the timeout.
+
+    If `pause_s_min` exceeds `pause_s_max`, every pause takes `pause_s_min`.
+    """
     pause_s = _pauses(time.monotonic, what, timeout_s, pause_s_max)
     while not (result := condition()):
         time.sleep(max(pause_s_min, pause_s()))

@@ -21,6 +21,7 @@ DOMAIN = "shop.example.org"
 # The state of the latest run. It must be on the file system of the images, which it links to.
 STATE = CACHE / "state"
 KEYS = STATE / "keys"
+POD_LOGS = STATE / "pods"
 _NETWORK = "bookstore-machines"
 _CONTROL = "control"
 # A released volume is never bound again, so each machine needs spare ones for replacements and restores.
@@ -84,13 +85,11 @@ class Cluster:
         for worker in WORKERS:
             _set_cpu_shares(worker, _CPU_SHARES)
 
-    def keep_logs(self, directory: Path) -> None:
-        """Links the pods' logs into `directory`, because Kubernetes deletes them with their pods."""
-        for log in STATE.glob("w*/log/pods/*/*/*"):
-            kept = directory / log.relative_to(STATE)
-            kept.parent.mkdir(parents=True, exist_ok=True)
-            with suppress(FileNotFoundError):
-                kept.hardlink_to(log)
+    def keep_logs(self) -> None:
+        """Links the pods' current logs into POD_LOGS, because Kubernetes rotates them, and deletes them with a pod."""
+        for pods in STATE.glob("w*/log/pods"):
+            for pod in pods.iterdir():
+                _keep_logs_of(pod)
 
     def cpu_s(self) -> float:
         """Returns the CPU time that the workers have used: their pods, probes, kubelet, containerd and kube-proxy."""
@@ -151,6 +150,16 @@ def _container(machine: str) -> str:
     return f"{_NETWORK}-{machine}"
 
 
+def _keep_logs_of(pod: Path) -> None:
+    kept = POD_LOGS / pod.name
+    kept.mkdir(parents=True, exist_ok=True)
+    with suppress(FileNotFoundError):
+        for log in pod.glob("*/*.log"):
+            # After a rotation, a new file has the same name.
+            with suppress(FileExistsError):
+                (kept / f"{log.parent.name}-{log.stem}-{log.stat().st_ino}.log").hardlink_to(log)
+
+
 def _set_cpu_shares(machine: str, shares: int) -> None:
     run("docker", "update", f"--cpu-shares={shares}", _container(machine))
 
@@ -160,6 +169,8 @@ def _start_machine(name: str, address: str, script: str, *options: str) -> None:
     logs.mkdir(parents=True, exist_ok=True)
     run(
         *("docker", "run", "--detach", "--init", f"--name={_container(name)}", f"--hostname={name}"),
+        # In Docker's own cgroup, the four machines together would get no more CPU time than the run's kubectl.
+        "--cgroup-parent=/",
         *(f"--network={_NETWORK}", f"--ip={address}", f"--dns={CONTROL_ADDRESS}", "--tmpfs=/run:exec"),
         *(f"--volume={NODE_FILES}:/node:ro", f"--volume={KEYS}:/keys:ro", f"--volume={PROGRAMS}:/usr/local/bin:ro"),
         *(f"--volume={logs}:/var/log", *options, NODE_IMAGE, "sh", f"/node/{script}"),

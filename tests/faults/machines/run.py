@@ -164,7 +164,6 @@ class _Run:
         except TimeoutError as error:
             self._violations.append(Violation(MachineRule.NOT_RECOVERED, str(error)))
         self.recorder.disturbed(Disturbance(what, True, began_s, self.recorder.now_s()))
-        self._cluster.keep_logs(STATE / f"phase-{len(self.recorder.history.disturbances)}")
         gap_s = longest_gap_s(self.recorder.history, began_s, self.recorder.now_s())
         self.say(f"  recovered; longest gap {gap_s:.1f} s; {len(self.recorder.history.purchases)} orders so far")
 
@@ -231,12 +230,13 @@ class _Run:
 
     @contextmanager
     def _chores(self, providers: Providers) -> Iterator[None]:
-        """Keeps the run's own certificate current, and lets abandoned payment pages expire."""
+        """Keeps the run's own certificate current, keeps the logs, and lets abandoned payment pages expire."""
         done = threading.Event()
 
         def work() -> None:
             while not done.wait(CHORES_INTERVAL_S):
                 providers.expire_pages()
+                self._cluster.keep_logs()
                 with suppress(RuntimeError):
                     self._shop.renew_certificate()
 

@@ -14,7 +14,7 @@ import yaml
 
 from bookstore.launcher.system import DB_NODES, PAYMENT, QUEUE_NODES
 from tests.deploy.compose.compose import BUILD_TIMEOUT_S, ROOT, Compose
-from tests.faults.machines.cluster import CONTROL_ADDRESS, KEYS, STATE, Cluster, is_ready
+from tests.faults.machines.cluster import CONTROL_ADDRESS, KEYS, POD_LOGS, STATE, Cluster, is_ready
 from tests.faults.machines.programs import CACHE, run, unpack_images
 from tests.support.released import released_code
 from tests.support.waiting import eventually
@@ -172,8 +172,9 @@ class Shop:
         return ()
 
     def alarms(self) -> Iterator[str]:
-        """Yields the alarms in the logs that the machines still have."""
-        for path in STATE.glob("w*/log/pods/*/*/*.log"):
+        """Yields the alarms in the pods' logs, including those of replaced pods."""
+        self._cluster.keep_logs()
+        for path in POD_LOGS.glob("*/*.log"):
             for line in path.read_text(errors="replace").splitlines():
                 if '"event": "alarm: ' in line:
                     yield line[line.index("{") :]
