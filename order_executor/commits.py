@@ -9,6 +9,7 @@ from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.pb.order_queue_pb2 import OrderRecord
 from utils.pb.two_phase_commit_pb2 import ListCommitsResponse
+from utils.rpc.convert import payment_method_from_proto
 from utils.two_phase_commit.convert import attempt_to_proto
 from utils.two_phase_commit.decision_log import PublishFinished
 
@@ -25,7 +26,7 @@ async def list_commits(archive: ArchiveServiceStub, election: Election, after: i
     for record in page.orders:
         decision = election.decisions.decision(record.order_id)
         is_undecided = decision is None and record.state == OrderRecord.STATE_PENDING
-        if is_undecided or (record.HasField("refund") and not record.refund.refund_code):
+        if is_undecided or _awaits_simulated_refund(record):
             response.unsettled.append(record.position)
         if decision.commit if decision is not None else record.state == OrderRecord.STATE_APPROVED:
             response.orders.add(
@@ -38,3 +39,10 @@ async def list_commits(archive: ArchiveServiceStub, election: Election, after: i
                 refund_code=record.refund.refund_code,
             )
     return response
+
+
+def _awaits_simulated_refund(record: OrderRecord) -> bool:
+    """`refund` also describes the full refund of a bill, which is in no journal and may stay unfinished forever."""
+    if not record.HasField("refund") or record.refund.refund_code:
+        return False
+    return payment_method_from_proto(record.order.instrument.method).is_simulated

@@ -12,6 +12,7 @@ none. A lost vote needs no repair unless it led to a commit.
 | This process crashes. | The marker file is still there, so the rebuild starts over. Every step is idempotent. |
 | The leader of a cluster changes. | The log has no FinishRebuild yet, so the next leader starts over. |
 | A vote or a refund from the lost journal takes effect later. | Unsettled orders are read again until they settle. |
+| The refund of a real payment is pending or owed. | The rebuild does not wait, because the journal never has it. |
 """
 
 import asyncio
@@ -84,6 +85,8 @@ class CommitReader:
             page = await self._restore_page(coordinator, page.next)
             unsettled.update(page.unsettled)
             is_partial |= page.is_partial
+        if unsettled:
+            log.info("the rebuild waits for orders that are undecided or are being refunded", orders=len(unsettled))
         # Later orders are not followed, because this journal has had their votes from the start.
         while waiting := sorted(unsettled):
             await asyncio.sleep(_PAUSE_S_MAX)

@@ -20,6 +20,7 @@ from payment import rebuild
 from payment.payments import open_journal
 from payment.rebuild import Rebuild, mark_if_new
 from payment.servicer import PaymentServicer
+from shop_rules.billing.bill_events import Received
 from shop_rules.changes.money import FinishRefund
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
@@ -161,10 +162,23 @@ async def test_a_refund_from_the_lost_journal_keeps_its_code(world: World) -> No
     code = await world.refund(1)
     await world.lose_disk()
     rebuilding = asyncio.create_task(world.rebuild())
-    await eventually_async(lambda: world.listings > 2, "the unfinished refund is read again")
+    with capture_logs() as logs:
+        await eventually_async(lambda: world.listings > 2, "the unfinished refund is read again")
+    assert [entry["orders"] for entry in logs if entry["event"].startswith("the rebuild waits")] == [1]
     world.queue.commit(words.change(words.order_id(1), FinishRefund(code)))
     await rebuilding
     assert [capture.refund_code for capture in await world.captures()] == [code]
+
+
+async def test_the_rebuild_does_not_wait_for_the_refund_of_a_bill(world: World) -> None:
+    await world.sell(1, words.billed(1, PaymentMethod.PREPAYMENT))
+    world.queue.commit(words.on_bill(words.order_id(1), Received(2_999), 1))
+    world.queue.commit(words.request_refund(1))
+    (record,) = (await world.archive.ListOutcomes(ListOrdersRequest(), timeout=5)).orders
+    assert (record.HasField("refund"), record.refund.refund_code) == (True, "")
+    await world.lose_disk()
+    await asyncio.wait_for(world.rebuild(), 5)
+    assert world.listings == 1
 
 
 async def test_the_rebuild_waits_for_lost_order_records_but_restores_the_others(world: World) -> None:
