@@ -72,8 +72,19 @@ class ReceivedMail:
         return self.message.get_body(("html",)).get_content()
 
 
+class _LateSmtp(SMTP):
+    """A session that waits before it greets. aiosmtpd has no hook for the greeting."""
+
+    async def _handle_client(self) -> None:
+        await asyncio.sleep(self.event_handler.greeting_delay_s)
+        await super()._handle_client()
+
+
 class MailServer:
-    """Runs in its own thread. With `login`, it accepts mail only from that user name and password."""
+    """Runs in its own thread. With `login`, it accepts mail only from that user name and password.
+
+    It greets each connection after `greeting_delay_s`, as healthy servers do to deter spammers.
+    """
 
     def __init__(
         self,
@@ -84,9 +95,11 @@ class MailServer:
         certified_host: str = HOST,
         smtputf8: bool = True,
         hang_s: float = 3_600,
+        greeting_delay_s: float = 0,
     ) -> None:
         self._security, self._login, self._certified_host, self._smtputf8 = security, login, certified_host, smtputf8
         self._host, self.hang_s = host, hang_s
+        self.greeting_delay_s = greeting_delay_s
         (self.port,) = reserve_ports(1)
         # Includes the messages that arrived twice.
         self.messages: list[ReceivedMail] = []
@@ -207,7 +220,7 @@ class MailServer:
 
     def _session(self) -> SMTP:
         is_starttls = self._security == "starttls"
-        session = SMTP(
+        session = _LateSmtp(
             self,
             hostname="mail.example",
             enable_SMTPUTF8=self._smtputf8,
