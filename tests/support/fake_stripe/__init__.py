@@ -19,7 +19,7 @@ They name a Checkout Session by its id, its URL, its PaymentIntent or its order.
 `calls` show what happened.
 
 Faults are in `FakeStripe`: `inject`, `inject_randomly`, `hold`, `is_down`, `is_key_revoked`, `forbidden`,
-`page_refusal` and `heal`. The keys of `ENDPOINTS` name the endpoints.
+`page_refusal` and `heal`. The keys of `ENDPOINTS` name the endpoints. `latency_s` makes it healthy but slow.
 
 `python -m tests.support.fake_stripe` runs it, to try a shop by hand.
 """

@@ -9,6 +9,7 @@ import socket
 import socketserver
 import sys
 import threading
+import time
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
@@ -87,10 +88,12 @@ class _KeyUse:
 
 
 class FakeStripe(Account):
-    def __init__(self, *, host: str = "127.0.0.1", port: int = 0, is_live: bool = False) -> None:
+    def __init__(self, *, host: str = "127.0.0.1", port: int = 0, is_live: bool = False, latency_s: float = 0) -> None:
         self._server = _Server(self, host, port)
         super().__init__(f"http://{host}:{self._server.server_address[1]}", is_live=is_live)
         self.key = f"sk_{'live' if is_live else 'test'}_fake"
+        # Every API request waits this long before it takes effect. The hosted page does not wait.
+        self.latency_s = latency_s
         # An outage: every API request loses its connection. The hosted page still works.
         self.is_down = False
         self.is_key_revoked = False
@@ -316,6 +319,7 @@ class _Handler(BaseHTTPRequestHandler):
         if fake.is_down:
             return
         call.fault = fake._draw_fault(endpoint)
+        time.sleep(fake.latency_s)
         if call.fault not in (Fault.TIMEOUT_BEFORE, Fault.DROP_BEFORE):
             for _ in range(2 if call.fault is Fault.DUPLICATE else 1):
                 call.status, body = fake._respond(call, self.headers.get("Authorization", ""), form)
