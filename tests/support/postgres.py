@@ -8,7 +8,7 @@ import signal
 import subprocess
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager, suppress
+from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -17,8 +17,10 @@ import psycopg
 
 from bookstore.launcher.postgres_programs import NoProgramsError, programs
 from tests.support.needs import skip_without
+from tests.support.relay import Relay
 from tests.support.waiting import eventually
 from utils import portability
+from utils.rpc.blocking import BlockingRuntime
 
 START_TIMEOUT_S = 20.0
 # macOS limits a socket path to 103 bytes, and PostgreSQL's socket name takes 14 of those bytes.
@@ -171,6 +173,26 @@ class Standby(PostgresServer):
 
     def promote(self) -> None:
         assert self.sql("SELECT pg_promote()") == [True]
+
+
+class DistantPostgres(Relay):
+    """A relay in front of a PostgresServer. A test may change `round_trip_s` at any time."""
+
+    @property
+    def url(self) -> str:
+        return f"postgresql://bookstore@{self.address}/postgres"
+
+
+@contextmanager
+def distant(server: PostgresServer, round_trip_s: float) -> Iterator[DistantPostgres]:
+    """Puts `server` into another region. The relay has its own thread, so it also serves synchronous tests."""
+    relay = DistantPostgres(server.directory / ".s.PGSQL.5432", round_trip_s)
+    with closing(BlockingRuntime()) as runtime:
+        runtime.run(relay.__aenter__())
+        try:
+            yield relay
+        finally:
+            runtime.run(relay.__aexit__())
 
 
 def running_postgres() -> AbstractContextManager[PostgresServer]:

@@ -1,10 +1,14 @@
-"""A TCP proxy in front of one server, which simulates the silent death of the server's machine."""
+"""A TCP proxy in front of one server, which simulates distance, or the silent death of the server's machine."""
 
 import asyncio
 import contextlib
+from collections.abc import Callable
+from pathlib import Path
 from typing import Self
 
 import pytest
+
+from utils.tasks import Tasks
 
 
 def notice_silence_quickly(monkeypatch: pytest.MonkeyPatch) -> float:
@@ -18,23 +22,29 @@ def notice_silence_quickly(monkeypatch: pytest.MonkeyPatch) -> float:
 class Relay:
     """An async context manager. A dead connection drops its data, and neither side sees the other close it."""
 
-    def __init__(self, port: int) -> None:
-        self._port = port
+    def __init__(self, target: int | Path, round_trip_s: float = 0.0) -> None:
+        """`target` is the server's port on this machine, or its Unix socket."""
+        self._target = target
+        self.round_trip_s = round_trip_s
+        # The length of the longest chain of requests and responses. Concurrent or pipelined ones count once.
+        self.round_trips = 0
         self._moves = 0
         self._is_dead = False
         self._ends: list[asyncio.StreamWriter] = []
+        self._tasks = Tasks()
         self.connections = 0
         # While this is clear, new connections wait, as they do for a server that gets no CPU time.
         self.accepting = asyncio.Event()
         self.accepting.set()
 
     async def __aenter__(self) -> Self:
-        self._server = await asyncio.start_server(self._connected, "127.0.0.1", 0)
+        self._server = await asyncio.start_server(self._accept, "127.0.0.1", 0)
         self.address = f"127.0.0.1:{self._server.sockets[0].getsockname()[1]}"
         return self
 
     async def __aexit__(self, *_: object) -> None:
         self._server.close()
+        await self._tasks.close()
         for end in self._ends:
             end.close()
         await asyncio.gather(*(end.wait_closed() for end in self._ends), return_exceptions=True)
@@ -48,24 +58,63 @@ class Relay:
         self._moves += 1
         self._is_dead = False
 
-    async def _connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        moves = self._moves
+    def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._ends.append(writer)
         self.connections += 1
+        self._tasks.start(self._forward(reader, writer, self._moves))
+
+    async def _forward(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, moves: int) -> None:
         await self.accepting.wait()
+        if self.round_trip_s:
+            # TCP's handshake takes a round trip too.
+            await asyncio.sleep(self.round_trip_s)
         try:
-            upstream_reader, upstream_writer = await asyncio.open_connection("127.0.0.1", self._port)
+            if isinstance(self._target, Path):
+                upstream_reader, upstream_writer = await asyncio.open_unix_connection(self._target)
+            else:
+                upstream_reader, upstream_writer = await asyncio.open_connection("127.0.0.1", self._target)
         except OSError:
             writer.close()
             return
         self._ends.append(upstream_writer)
-        await asyncio.gather(self._pump(reader, upstream_writer, moves), self._pump(upstream_reader, writer, moves))
+        before_request = 0
 
-    async def _pump(self, source: asyncio.StreamReader, sink: asyncio.StreamWriter, moves: int) -> None:
-        with contextlib.suppress(ConnectionError):
-            while data := await source.read(65_536):
+        def note_request() -> None:
+            nonlocal before_request
+            before_request = self.round_trips
+
+        def note_response() -> None:
+            self.round_trips = max(self.round_trips, before_request + 1)
+
+        await asyncio.gather(
+            self._pump(reader, upstream_writer, moves, note_request),
+            self._pump(upstream_reader, writer, moves, note_response),
+        )
+
+    async def _pump(
+        self, source: asyncio.StreamReader, sink: asyncio.StreamWriter, moves: int, on_delivery: Callable[[], None]
+    ) -> None:
+        """Delays each chunk from its own arrival, so that the delay does not limit the throughput."""
+        loop = asyncio.get_running_loop()
+        in_flight: asyncio.Queue[tuple[float, bytes]] = asyncio.Queue()
+
+        async def receive() -> None:
+            with contextlib.suppress(ConnectionError):
+                while data := await source.read(65_536):
+                    in_flight.put_nowait((loop.time() + self.round_trip_s / 2, data))
+            in_flight.put_nowait((loop.time() + self.round_trip_s / 2, b""))
+
+        async def deliver() -> None:
+            while True:
+                due_at, data = await in_flight.get()
+                await asyncio.sleep(due_at - loop.time())
+                if not data:
+                    return
                 if self._is_alive(moves) and not sink.is_closing():
+                    on_delivery()
                     sink.write(data)
+
+        await asyncio.gather(receive(), deliver())
         if self._is_alive(moves):
             sink.close()
 
