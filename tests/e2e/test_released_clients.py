@@ -1,4 +1,4 @@
-"""Programs that run the code of releases 1.0 and 1.1 get the right values from a current shop."""
+"""Programs that run the code of a release since 1.0 get the right values from a current shop."""
 
 import contextlib
 import json
@@ -42,7 +42,7 @@ def without_newer_fields(current: Any, released: Any) -> Any:
     return current
 
 
-@pytest.mark.parametrize("commit", ["3636c48", "a8c005e"], ids=["1.0", "1.1"])
+@pytest.mark.parametrize("commit", ["3636c48", "a8c005e", "73c8774"], ids=["1.0", "1.1", "1.2"])
 def test_a_released_client_and_a_current_one_read_what_either_wrote(
     commit: str, system: RunningSystem, http: httpx.Client, tmp_path: Path
 ) -> None:
@@ -70,7 +70,7 @@ def sell_and_refund(code: Path, system: RunningSystem) -> str:
 
 
 @pytest.mark.not_in_ci
-@pytest.mark.parametrize("commit", ["3636c48", "a8c005e"], ids=["1.0", "1.1"])
+@pytest.mark.parametrize("commit", ["3636c48", "a8c005e", "73c8774"], ids=["1.0", "1.1", "1.2"])
 def test_texts_stay_readable_when_a_shop_is_upgraded_and_goes_back(commit: str, tmp_path: Path) -> None:
     (tmp_path / "old").mkdir()
     old_code = released_code(tmp_path / "old", ".", ":!tests", commit=commit)

@@ -21,7 +21,7 @@ from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(900)]
 
-RELEASES = {"1.0": "3636c48", "1.1": "a8c005e"}
+RELEASES = {"1.0": "3636c48", "1.1": "a8c005e", "1.2": "73c8774"}
 UNFINISHED = "The upgrade is not finished"
 
 
@@ -139,4 +139,15 @@ def test_a_shop_returns_to_release_1_1_until_its_upgrade_is_finished(tmp_path: P
         assert "The upgrade is finished" in owner.run("upgrade", "finish")
     (backup,) = tmp_path.glob("shop-backups/before-upgrade-*.backup")
     with owner.running(owner.old_code, backup):
+        owner.sell()
+
+
+def test_a_shop_of_release_1_2_has_no_upgrade_to_finish_and_can_return(tmp_path: Path) -> None:
+    owner = Owner(tmp_path, "1.2", MUTUAL_TLS="on")
+    with owner.running(owner.old_code):
+        owner.sell()
+    with owner.running(NEW_CODE):
+        owner.sell()
+        assert "nothing to finish" in owner.run("upgrade", "finish")
+    with owner.running(owner.old_code):
         owner.sell()

@@ -45,7 +45,7 @@ async def refusal(shop: Shop) -> str:
     return refused.value.message
 
 
-@pytest.mark.parametrize(("release", "seed"), [("1.0", 0), ("1.0", 1), ("1.1", 2)])
+@pytest.mark.parametrize(("release", "seed"), [("1.0", 0), ("1.0", 1), ("1.1", 2), ("1.2", 3)])
 def test_the_guarantees_hold_through_random_upgrades_and_downgrades(release: str, seed: int) -> None:
     simulate(*upgrades.plan(seed, EARLIER[release]), seed=seed)
 

@@ -39,6 +39,8 @@ class ReleasedLog:
 
     def add_order(self, number: int, *, opens_ledger: bool) -> None:
         choose, order_id = self._random.choice, words.order_id(number)
+        if self._version >= 17 and opens_ledger and self._machine.active_level < self._version:
+            self._append(log_format.activation(self._version))
         order = words.order(number, 2)
         if self._version >= 8 and number % 5:
             order = replace(words.billed(number, choose(_METHODS)), tax_cents=500, tax_percent="20")
@@ -85,8 +87,11 @@ class ReleasedLog:
         if self._version < 6 and isinstance(command, commands.QueueCommand | old.CompleteRefund | old.RequestRefund):
             data = bytes([self._version]) + data[1:]
         if data[0] <= self._version:
-            self.entries.append(data)
-            self._machine.apply(len(self.entries), data)
+            self._append(data)
+
+    def _append(self, data: bytes) -> None:
+        self.entries.append(data)
+        self._machine.apply(len(self.entries), data)
 
     def _evict(self) -> None:
         self._archive |= {record.order_id: record for record in self._machine.first_unrecorded(10**6)}

@@ -47,11 +47,12 @@ class Release:
 
 
 CURRENT: Final = Release("current")
+RELEASE_1_2: Final = Release("1.2", "73c8774")
 RELEASE_1_1: Final = Release("1.1", "a8c005e")
 RELEASE_1_0: Final = Release(
     "1.0", "3636c48", _PACKAGES, {"order_queue.shop.": "order_queue.", "shop_rules.record.": "utils.domain."}
 )
-EARLIER: Final = {release.name: release for release in (RELEASE_1_0, RELEASE_1_1)}
+EARLIER: Final = {release.name: release for release in (RELEASE_1_0, RELEASE_1_1, RELEASE_1_2)}
 
 
 def is_from_earlier_release(function: object) -> bool:
