@@ -18,7 +18,6 @@ with no_garbage_collection():
     from utils.pb.servicers import add_servicers
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
-    from utils.tasks import background
     from utils.verification.events import FRAUD_DETECTION
     from utils.verification.peer import VerificationPeer
 
@@ -37,13 +36,11 @@ async def main(stopping: asyncio.Event) -> None:
     async with AsyncExitStack() as stack:
         if ai is not None:
             stack.push_async_callback(ai.close)
+            await ai.load()
         stack.push_async_callback(verification.close)
         await server.start()
         stack.push_async_callback(server.stop)
         await server.set_serving(True)
-        if ai is not None:
-            # Orders do not wait for the AI client.
-            await stack.enter_async_context(background(ai.load()))
         await stopping.wait()
 
 

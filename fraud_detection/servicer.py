@@ -3,7 +3,6 @@
 import asyncio
 import re
 from collections.abc import Callable
-from typing import Final
 
 from fraud_detection.config import FraudDetectionConfig
 from fraud_detection.detector import Detector
@@ -12,6 +11,7 @@ from fraud_detection.second_opinion import RISK, features, signal_of
 from utils.domain.money import AMOUNT_CENTS_MAX, CURRENCY_CODE
 from utils.domain.order import TEXT_LENGTH_MAX, PaymentMethod
 from utils.generative_ai.client import GenerativeAi
+from utils.generative_ai.config import AI_SHARE
 from utils.generative_ai.errors import GenerativeAiError
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
@@ -25,10 +25,6 @@ from utils.verification.run_state import RunOutcome
 from utils.verification.wire import outcome_to_proto
 
 log = get_logger()
-
-# The AI model may use this fraction of the time until the order's deadline. The remaining time is kept for book
-# suggestions.
-AI_SHARE: Final = 0.5
 
 
 class FraudDetectionServicer(pb_grpc.FraudDetectionServiceServicer):
@@ -67,6 +63,7 @@ class FraudDetectionServicer(pb_grpc.FraudDetectionServiceServicer):
             checked = self._detector.check_payment(facts, assessment, self._now_s(), order_id)
             # The model is asked last, so that the shop does not pay for orders with typos or for certain rejections.
             if self._ai is not None and not checked.payment_reasons:
+                self._verification.announce_model(request.start)
                 checked = await self._with_second_opinion(facts, checked, deadline)
             assessment = checked
             if reasons := assessment.payment_reasons:

@@ -31,7 +31,8 @@ log = get_logger()
 ORDERS_MAX: Final = 64
 # After one verification service fails, the others have this long to return their own rejection reasons.
 COLLECT_S: Final = 0.3
-# Suggestions are optional. A verified order waits only this long for them.
+# Suggestions are optional. Unless a generative model chooses them, a verified order waits only this long. The request
+# says so, and the service fits its work and its fallback into that time.
 SUGGESTIONS_S: Final = 0.5
 # Any other error of a service, such as InvalidArgument, indicates a bug.
 _OUTAGES: Final = (Unavailable, DeadlineExceeded, ResourceExhausted)
@@ -90,6 +91,7 @@ class Verification:
 
     def _call_services(self, order: PricedCheckout, run: VerificationRun) -> dict[Service, Future[Finding]]:
         """Gives each service's call to a worker, and waits for as long as the order needs their findings."""
+        deadline = time.monotonic() + run.timeout_s
         try:
             # Each worker gets a copy of the request's context, which holds its trace.
             calls = {
@@ -100,8 +102,10 @@ class Verification:
             if cause := _first_failure([calls[service] for service in REQUIRED], run.timeout_s):
                 self._client.stop(run, cause)
                 wait(calls.values(), timeout=COLLECT_S)
+            elif calls[Service.FRAUD_DETECTION].result().outcome.uses_model:
+                wait(calls.values(), timeout=deadline - time.monotonic())
             else:
-                wait(calls.values(), timeout=SUGGESTIONS_S)
+                wait(calls.values(), timeout=run.suggestions_wait_s)
         finally:
             # A running thread cannot be cancelled, but its RPC can. So a hung service keeps no worker after the run.
             run.cancel_calls()
@@ -126,7 +130,13 @@ class Verification:
             raise ComponentUnavailable(_NO_TIME)
         clock = VectorClock(tracing.clock_entry()).tick(self._node_id)
         recording.happened("received", order_id=order.order_id)
-        return VerificationRun(order_id=order.order_id, run=secrets.token_hex(8), clock=clock, timeout_s=timeout_s)
+        return VerificationRun(
+            order_id=order.order_id,
+            run=secrets.token_hex(8),
+            clock=clock,
+            timeout_s=timeout_s,
+            suggestions_wait_s=SUGGESTIONS_S,
+        )
 
 
 def _first_failure(calls: Sequence[Future[Finding]], timeout_s: float) -> str | None:

@@ -98,6 +98,7 @@ async def main(stopping: asyncio.Event) -> None:
     async with AsyncExitStack() as stack:
         if ai is not None:
             stack.push_async_callback(ai.close)
+            await ai.load()
         for part in (encoder, database, covers, writer, store, recommender, verification):
             stack.push_async_callback(part.close)
         stack.push_async_callback(server.stop)
@@ -108,8 +109,6 @@ async def main(stopping: asyncio.Event) -> None:
         await writer.open()
         server.stay_ready()
         await stack.enter_async_context(background(indexer.run(), vectoriser.run(), stock.run(), load_encoder()))
-        if ai is not None:
-            await stack.enter_async_context(background(ai.load()))
         await stopping.wait()
 
 

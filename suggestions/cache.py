@@ -44,18 +44,25 @@ class ReadThroughCache(Generic[_K, _V]):
         self._tasks = Tasks()
         self.clear()
 
-    async def get(self, key: _K) -> _V:
+    async def get(self, key: _K, *, deadline: float = math.inf) -> _V:
         """Returns the cached value, or loads it if it is missing or has expired.
 
-        If the load fails, returns the expired value, or raises the load's error if there is none.
+        If the load fails, returns the expired value, or raises the load's error if there is none. At `deadline`, in
+        event loop time, that error is TimeoutError, and the load continues for later callers.
         """
         value = self._entries.get(key)
         if value is not None:
             return value
         if key not in self._loads:
             self._loads[key] = self._tasks.start(self._reload(key, self._entries, self._loads))
-        # Shield the load, so that cancelling this caller does not cancel it for the others.
-        loaded = await asyncio.shield(self._loads[key])
+        try:
+            async with asyncio.timeout_at(deadline if deadline < math.inf else None):
+                # Shield the load, so that cancelling this caller does not cancel it for the others.
+                loaded = await asyncio.shield(self._loads[key])
+        except TimeoutError:
+            if (expired := self._entries.get(key, allow_expired=True)) is None:
+                raise
+            return expired
         if isinstance(loaded, Exception):
             raise loaded
         return loaded

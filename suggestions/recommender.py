@@ -1,6 +1,12 @@
 """Suggests books for a basket and a customer by vector similarity, or by subject if PostgreSQL is unavailable.
 
-If a generative model is configured, it reranks these candidates.
+If a generative model is configured, it reranks these candidates. All work fits within the caller's deadline:
+
+| peer | the caller gets | who is told |
+|---|---|---|
+| PostgreSQL is too slow for the deadline | expired results, or books by subject | nobody; the query fills the cache |
+| PostgreSQL fails or hangs | the same, and soon without a wait | the log, and the health check |
+| the model is too slow, or fails | the candidates, and soon without a wait | the log, and `status` |
 """
 
 import asyncio
@@ -19,6 +25,7 @@ from suggestions.listings import Listing, Listings
 from suggestions.postgres import StoreUnavailableError
 from suggestions.ranking import arranged
 from utils.domain.order import Book
+from utils.generative_ai.config import AI_SHARE
 from utils.generative_ai.errors import GenerativeAiError
 from utils.observe.logging import get_logger
 from utils.storage.postgres import Outage
@@ -35,16 +42,16 @@ NEAR_CACHED_MAX: Final = 25_600
 NEAR_AGE_S_MAX: Final = 60.0
 # Cached purchase histories expire quickly, so that a customer's latest order soon affects suggestions.
 BOUGHT_AGE_S_MAX: Final = 10.0
-# The timeout for each of an order's PostgreSQL queries.
-QUERY_TIMEOUT_S: Final = 0.3
+# PostgreSQL counts as unavailable if a query takes this long. A caller waits only until its own deadline.
+QUERY_TIMEOUT_S: Final = 3.0
 # After a failure, PostgreSQL is not queried for this long, so that other orders do not wait for a timeout.
 RETRY_INTERVAL_S: Final = 1.0
 # The number of books that the generative model chooses from.
 CANDIDATES: Final = 20
 # The model's choices are cached for a long time, because each call costs money.
 CHOICE_AGE_S_MAX: Final = 3_600.0
-# The fraction of an order's remaining time that the model may use.
-AI_SHARE: Final = 0.5
+# All waiting ends this long before the caller's deadline, which leaves time for the fallback and the response.
+RESERVE_S: Final = 0.2
 
 Source = Literal["ai", "vectors", "static"]
 
@@ -123,23 +130,24 @@ class Recommender:
         """
         if limit == 0:
             return Suggestions((), "static")
-        taste = Taste(frozenset(keys), await self._bought_by(customer_hash))
+        loop = asyncio.get_running_loop()
+        wait_until = deadline - RESERVE_S
+        store_share = 1 if self._chooser is None else 1 - AI_SHARE
+        store_deadline = loop.time() + (wait_until - loop.time()) * store_share
+        taste = Taste(frozenset(keys), await self._bought_by(customer_hash, store_deadline))
         if self._chooser is None:
-            return Suggestions.of(*await self._candidates(taste, limit))
+            return Suggestions.of(*await self._candidates(taste, limit, store_deadline))
         choices, sold_out = self._choices, self._sold_out()
         chosen = choices.get((taste, limit))
         if chosen is None or any(listing.key in sold_out for listing in chosen):
-            near, source = await self._candidates(taste, max(limit, CANDIDATES))
+            near, source = await self._candidates(taste, max(limit, CANDIDATES), store_deadline)
             if not near:
                 return Suggestions((), source)
             # Each order makes its own model call. If calls were shared, stopping one order could cancel another's call.
-            loop = asyncio.get_running_loop()
             by_book = {listing.book: listing for listing in near}
             titles = sorted(listing.title for listing in self._listings.of(taste.basket))
             try:
-                books = await self._chooser.choose(
-                    titles, list(by_book), limit, timeout_s=(deadline - loop.time()) * AI_SHARE
-                )
+                books = await self._chooser.choose(titles, list(by_book), limit, timeout_s=wait_until - loop.time())
             except GenerativeAiError:
                 return Suggestions.of(near[:limit], source)
             chosen = [by_book[book] for book in books]
@@ -149,18 +157,18 @@ class Recommender:
             choices.put((taste, limit), chosen, loop.time() + age_s_max)
         return Suggestions.of(chosen, "ai")
 
-    async def recommend(self, keys: Collection[str], limit: int) -> Suggestions:
+    async def recommend(self, keys: Collection[str], limit: int, *, deadline: float = math.inf) -> Suggestions:
         """Returns books for a basket before checkout, without calling the generative model. Never fails."""
-        return Suggestions.of(*await self._candidates(Taste(frozenset(keys)), limit))
+        return Suggestions.of(*await self._candidates(Taste(frozenset(keys)), limit, deadline - RESERVE_S))
 
-    async def _bought_by(self, customer_hash: str) -> frozenset[str]:
+    async def _bought_by(self, customer_hash: str, deadline: float) -> frozenset[str]:
         """Returns the customer's past purchases, or an empty set if there is no hash or PostgreSQL is unavailable."""
         try:
-            return await self._bought.get(customer_hash) if customer_hash else frozenset()
-        except StoreUnavailableError:
+            return await self._bought.get(customer_hash, deadline=deadline) if customer_hash else frozenset()
+        except (StoreUnavailableError, TimeoutError):
             return frozenset()
 
-    async def _candidates(self, taste: Taste, limit: int) -> tuple[list[Listing], Source]:
+    async def _candidates(self, taste: Taste, limit: int, deadline: float) -> tuple[list[Listing], Source]:
         keys = taste.keys
         owned = self._listings.of(keys)
         has_placeholder = any(listing.book in placeholders() for listing in self._listings.of(taste.basket))
@@ -173,8 +181,8 @@ class Recommender:
         books: list[Listing] = []
         for count, cache in self._near.items():
             try:
-                near = await cache.get(taste)
-            except StoreUnavailableError:
+                near = await cache.get(taste, deadline=deadline)
+            except (StoreUnavailableError, TimeoutError):
                 break
             books = best_of(near)
             if len(books) >= limit or len(near) < count:

@@ -16,6 +16,7 @@ from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument, Unavailable
 from utils.verification.events import Event
 from utils.verification.peer import Check, VerificationPeer
+from utils.verification.runs import LocalRun
 from utils.verification.wire import outcome_to_proto
 
 log = get_logger()
@@ -40,15 +41,19 @@ class SuggestionsServicer(pb_grpc.SuggestionsServiceServicer):
         if not _CUSTOMER_HASH.fullmatch(request.customer_hash):
             raise InvalidArgument("customer_hash must have 32 hexadecimal digits")
         suggestions: Suggestions | None = None
-        deadline = asyncio.get_running_loop().time() + request.start.deadline_ms / 1_000
 
-        async def suggest() -> None:
+        async def suggest(run: LocalRun) -> None:
             nonlocal suggestions
+            # A prompt costs money, so it waits for a valid form. Without a model, the news of C arrives with that of E.
+            await run.wait_for(Event.C)
             suggestions = await self._recommender.suggest(
-                request.titles, request.limit, customer_hash=request.customer_hash, deadline=deadline
+                request.titles,
+                request.limit,
+                customer_hash=request.customer_hash,
+                deadline=_deadline(run, request.wait_ms),
             )
 
-        outcome = await self._verification.perform(request.start, [Check(Event.F, work=suggest)])
+        outcome = await self._verification.perform(request.start, [Check(Event.F, prepare=suggest)])
         response = pb.SuggestBooksResponse(outcome=outcome_to_proto(outcome))
         if suggestions is not None and not outcome.stopped:
             response.books.extend(map(book_to_proto, suggestions.books))
@@ -68,7 +73,8 @@ class DiscoveryServicer(pb_grpc.DiscoveryServiceServicer):
         self, request: pb.RecommendBooksRequest, context: CallContext
     ) -> pb.RecommendBooksResponse:
         _check_request(request.titles, request.limit)
-        suggestions = await self._recommender.recommend(request.titles, request.limit)
+        deadline = asyncio.get_running_loop().time() + context.time_remaining()
+        suggestions = await self._recommender.recommend(request.titles, request.limit, deadline=deadline)
         return pb.RecommendBooksResponse(books=map(book_to_proto, suggestions.books), source=suggestions.source)
 
     async def SearchBooks(self, request: pb.SearchBooksRequest, context: CallContext) -> pb.SearchBooksResponse:
@@ -81,6 +87,14 @@ class DiscoveryServicer(pb_grpc.DiscoveryServiceServicer):
         except StoreUnavailableError as error:
             raise Unavailable("search is temporarily unavailable") from error
         return pb.SearchBooksResponse(books=map(book_to_proto, found.books), ranking=found.ranking)
+
+
+def _deadline(run: LocalRun, wait_ms: int) -> float:
+    """Returns when the orchestrator stops waiting for event F, in event loop time."""
+    assert run.deadline is not None
+    if run.uses_model or not wait_ms:
+        return run.deadline
+    return min(run.deadline, asyncio.get_running_loop().time() + wait_ms / 1_000)
 
 
 def _check_request(titles: Sequence[str], limit: int) -> None:

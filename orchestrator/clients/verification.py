@@ -5,6 +5,7 @@
 | a required replica is down or silent | fails within 2 s | use another replica of that service |
 | the required replicas cannot reach each other, or one hangs | fails at its deadline | use another pair |
 | the suggestions replica is down, silent or slow | has no suggestions | use another suggestions replica |
+| its model or PostgreSQL is slow | has the fallback's suggestions | use the same replica |
 | a name has never resolved | treats that service as down | use the first replica that appears |
 """
 
@@ -86,6 +87,8 @@ class VerificationRun(msgspec.Struct, frozen=True):
     replicas: dict[Service, Channel | None] = msgspec.field(default_factory=dict)
     # Done once the order needs no further response.
     ended: Future[None] = msgspec.field(default_factory=Future)
+    # See `SuggestBooksRequest.wait_ms`.
+    suggestions_wait_s: float = 0.0
 
     def cancel_calls(self) -> None:
         """Cancels the RPCs that have no response yet, including any that a thread is about to start."""
@@ -104,6 +107,8 @@ class ServiceResult(msgspec.Struct, frozen=True):
     events: tuple[HistoryEvent, ...] = ()
     # The service's response to each Forget request that was piggybacked on this run.
     within_final: tuple[bool, ...] = ()
+    # See `VerificationPeer.announce_model`.
+    uses_model: bool = False
 
 
 class Finding(msgspec.Struct, frozen=True):
@@ -213,7 +218,7 @@ class VerificationClient:
         over = self._pop_unsent(service, channel)
         within_final: tuple[bool, ...] = ()
         try:
-            finding = await calls[service](channel, order, self._start(run, over), run.timeout_s)
+            finding = await calls[service](channel, order, self._start(run, over), run)
             within_final = finding.outcome.within_final
             return finding
         finally:
@@ -290,7 +295,7 @@ class VerificationClient:
             return None
 
     async def _verify_transaction(
-        self, channel: Channel, order: PricedCheckout, start: RunStart, timeout_s: float
+        self, channel: Channel, order: PricedCheckout, start: RunStart, run: VerificationRun
     ) -> Finding:
         delivery = order.request.delivery
         stub = transaction_verification_pb2_grpc.TransactionVerificationServiceStub(channel)
@@ -303,13 +308,13 @@ class VerificationClient:
                 shipping_address=order_pb2.Address(**asdict(delivery.address)) if delivery.billing_address else None,
                 collect=delivery.collect,
             ),
-            timeout=timeout_s,
+            timeout=run.timeout_s,
         )
         instrument = convert.instrument_from_proto(response.instrument) if response.HasField("instrument") else None
         return Finding(_outcome(Service.TRANSACTION_VERIFICATION, response.outcome), instrument=instrument)
 
     async def _detect_fraud(
-        self, channel: Channel, order: PricedCheckout, start: RunStart, timeout_s: float
+        self, channel: Channel, order: PricedCheckout, start: RunStart, run: VerificationRun
     ) -> Finding:
         response = await fraud_detection_pb2_grpc.FraudDetectionServiceStub(channel).DetectFraud(
             fraud_detection_pb2.DetectFraudRequest(
@@ -319,7 +324,7 @@ class VerificationClient:
                 currency=order.currency,
                 device_language=order.request.device_language,
             ),
-            timeout=timeout_s,
+            timeout=run.timeout_s,
         )
         return Finding(
             _outcome(Service.FRAUD_DETECTION, response.outcome),
@@ -328,7 +333,7 @@ class VerificationClient:
         )
 
     async def _suggest_books(
-        self, channel: Channel, order: PricedCheckout, start: RunStart, timeout_s: float
+        self, channel: Channel, order: PricedCheckout, start: RunStart, run: VerificationRun
     ) -> Finding:
         response = await suggestions_pb2_grpc.SuggestionsServiceStub(channel).SuggestBooks(
             suggestions_pb2.SuggestBooksRequest(
@@ -336,8 +341,9 @@ class VerificationClient:
                 titles=[item.title for item in order.items],
                 customer_hash=order.customer_hash,
                 limit=SUGGESTIONS_MAX,
+                wait_ms=round(run.suggestions_wait_s * 1_000),
             ),
-            timeout=timeout_s,
+            timeout=run.timeout_s,
         )
         books = tuple(convert.book_from_proto(book) for book in response.books)
         return Finding(_outcome(Service.SUGGESTIONS, response.outcome), books=books)
@@ -361,8 +367,7 @@ class VerificationClient:
         return RunStart(
             run_id=_run_id(run),
             clock=convert.clock_to_proto(run.clock.entries),
-            # The service gets 90% of the RPC timeout, so that it can still respond if it runs out of time.
-            deadline_ms=max(1, int(run.timeout_s * 900)),
+            deadline_ms=max(1, int(run.timeout_s * 1_000 * wire.DEADLINE_SHARE)),
             # The services require an address for each peer. If none is known, they get the name that did not resolve.
             peers={
                 str(name): channel.address if channel else self._addresses[name][0].removeprefix(DNS_PREFIX)
@@ -411,4 +416,5 @@ def _outcome(service: Service, message: verification_pb2.RunOutcome) -> ServiceR
         stopped=message.stopped,
         events=events,
         within_final=tuple(message.within_final),
+        uses_model=message.uses_model,
     )

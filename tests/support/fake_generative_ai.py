@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import json
 from collections.abc import Awaitable, Callable
+from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any, Self
 
@@ -44,6 +45,15 @@ class Received:
         first, *document, last = self.message.split("\n")
         assert first == last
         return json.loads("\n".join(document))
+
+    @property
+    def is_for_books(self) -> bool:
+        """Whether this is the prompt of the suggestions service."""
+        return "candidates" in self.data
+
+
+# The request to which the current task replies.
+_request: ContextVar[Received] = ContextVar("request")
 
 
 def response(body: bytes, status: str = "200 OK") -> bytes:
@@ -101,6 +111,30 @@ def in_turn(*replies: Reply) -> Reply:
 
     async def reply(writer: asyncio.StreamWriter) -> None:
         await next(remaining)(writer)
+
+    return reply
+
+
+def like_a_model(latency_s: float, *, risk: int = 50) -> Reply:
+    """Responds to both of the shop's prompts after `latency_s`: with `risk`, or with the books of `choice`."""
+
+    async def reply(writer: asyncio.StreamWriter) -> None:
+        await asyncio.sleep(latency_s)
+        request = _request.get()
+        output = {"book_ids": choice(request)} if request.is_for_books else {"risk": risk, "concern": "resale"}
+        await says(json.dumps(output))(writer)
+
+    return reply
+
+
+def choice(request: Received) -> list[str]:
+    """Returns the ids of the last candidates, in reverse order. No fallback would suggest those."""
+    return [book["book_id"] for book in reversed(request.data["candidates"])][: request.data["choose"]]
+
+
+def by_prompt(*, fraud: Reply, books: Reply) -> Reply:
+    async def reply(writer: asyncio.StreamWriter) -> None:
+        await (books if _request.get().is_for_books else fraud)(writer)
 
     return reply
 
@@ -186,6 +220,7 @@ class FakeGenerativeAi:
             headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
             body = json.loads(await reader.readexactly(int(headers["content-length"])))
             request = Received(head.split()[1], headers, body)
+            _request.set(request)
             self.received.append(request)
             self.arrived.set()
             # Serve one request per connection, even if the client asks for keep-alive.

@@ -10,9 +10,11 @@ Every caller needs such a fallback. Never put a card, name, contact or address i
 """
 
 import asyncio
+import contextlib
 import secrets
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from utils.generative_ai.config import GenerativeAiConfig
@@ -21,14 +23,15 @@ from utils.generative_ai.prompt import Prompt, ResponseT, document, parse
 from utils.observe import metrics
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
+from utils.tasks import Tasks
 
 if TYPE_CHECKING:
     from utils.generative_ai.google_model import GoogleModel
 
 log = get_logger()
 
-# The circuit breaker: after FAILURES_MAX consecutive failures, calls are skipped for COOLDOWN_S seconds. Each further
-# failure starts a new cooldown.
+# The circuit breaker: after FAILURES_MAX consecutive failures, calls are skipped for COOLDOWN_S seconds. One trial
+# call follows each cooldown, and closes the breaker if it succeeds.
 FAILURES_MAX: Final = 5
 COOLDOWN_S: Final = 30.0
 # If less time than this is available, the call is skipped, because no response could arrive in time.
@@ -49,7 +52,9 @@ class GenerativeAi:
         self._model: GoogleModel | None = None
         self._in_flight = 0
         self._failures = 0
+        self._latest_failure: Failure | None = None
         self._open_until = 0.0
+        self._trials = Tasks()
         self._why_unused = ""
         metrics.watch("bookstore.circuit_breaker.open", lambda: time.monotonic() < self._open_until)
 
@@ -99,6 +104,7 @@ class GenerativeAi:
         return f"works without generative AI, because {self._why_unused}. `bookstore ai check` tries it again."
 
     async def close(self) -> None:
+        await self._trials.close()
         if self._model is not None:
             await self._model.close()
 
@@ -113,12 +119,31 @@ class GenerativeAi:
             raise GenerativeAiError(Failure.BUSY)
         if time.monotonic() < self._open_until:
             raise GenerativeAiError(Failure.CIRCUIT_OPEN)
+        call = partial(self._call, self._model, prompt, data, timeout_s, valid)
+        if self._failures >= FAILURES_MAX:
+            self._open_until = time.monotonic() + COOLDOWN_S
+            if self._latest_failure is Failure.TIMEOUT:
+                # In a quiet shop, every order comes after a cooldown, and would wait for the whole timeout again.
+                self._trials.start(_ignoring_failure(call))
+                raise GenerativeAiError(Failure.CIRCUIT_OPEN)
+        return await call()
+
+    async def _call(
+        self,
+        model: "GoogleModel",
+        prompt: Prompt[ResponseT],
+        data: object,
+        timeout_s: float,
+        valid: Callable[[ResponseT], bool],
+    ) -> ResponseT:
+        """Sends the prompt, and records the outcome for the circuit breaker and for `problem`."""
         self._in_flight += 1
         try:
-            text = await self._generate(self._model, prompt, data, timeout_s)
+            text = await self._generate(model, prompt, data, timeout_s)
             response = parse(prompt, text, valid)
         except GenerativeAiError as error:
             self._why_unused = f"its latest prompt failed ({error})"
+            self._latest_failure = error.failure
             self._failures += 1
             if self._failures >= FAILURES_MAX:
                 self._open_until = time.monotonic() + COOLDOWN_S
@@ -126,6 +151,7 @@ class GenerativeAi:
         finally:
             self._in_flight -= 1
         self._failures = 0
+        self._open_until = 0.0
         self._why_unused = ""
         return response
 
@@ -135,13 +161,18 @@ class GenerativeAi:
             async with asyncio.timeout(timeout_s):
                 return await model.generate(prompt.system_instruction(marker), document(data, marker), prompt.schema())
         except TimeoutError:
-            raise GenerativeAiError(Failure.TIMEOUT, f"{timeout_s:.2f} s") from None
+            raise GenerativeAiError(Failure.TIMEOUT, f"no response within {timeout_s:.2f} s") from None
+
+
+async def _ignoring_failure(call: Callable[[], Awaitable[object]]) -> None:
+    with contextlib.suppress(GenerativeAiError):
+        await call()
 
 
 def open_generative_ai(config: GenerativeAiConfig) -> GenerativeAi | None:
     """Returns a client, or None if no API key is set.
 
-    The caller must then call the client's `load` method, which is slow and should run in the background.
+    Call the client's `load` method before the service starts, so that its first order uses the model too.
     """
     if not config.google_api_key:
         log.info("generative AI is off: GOOGLE_API_KEY is not set")

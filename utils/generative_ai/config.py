@@ -1,8 +1,12 @@
 """Settings for generative AI, inherited by the config of each service that uses it."""
 
 from dataclasses import dataclass
+from typing import Final
 
 from utils.config import variable
+
+# The model's share of the time until an order's deadline. The rest is for the work before and after the prompt.
+AI_SHARE: Final = 0.75
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -13,8 +17,7 @@ class GenerativeAiConfig:
     google_api_base_url: str = variable("GOOGLE_API_BASE_URL", default="")
     # The default is Google's alias for its newest small, fast model.
     google_model: str = variable("GOOGLE_MODEL", default="gemini-flash-lite-latest")
-    # The longest time that an order waits for the model. The wait is also capped at half the time left until the
-    # order's deadline.
-    ai_timeout_s: float = variable("AI_TIMEOUT_S", default=1.5, minimum=0.05, maximum=30)
+    # The longest time that an order waits for the model. If you raise it, raise VERIFICATION_TIMEOUT_S in proportion.
+    ai_timeout_s: float = variable("AI_TIMEOUT_S", default=3.0, minimum=0.05, maximum=30)
     # At most this many calls to the model run concurrently. Further orders proceed without the model.
-    ai_calls_max: int = variable("AI_CALLS_MAX", default=8, minimum=1, maximum=256)
+    ai_calls_max: int = variable("AI_CALLS_MAX", default=64, minimum=1, maximum=256)

@@ -45,7 +45,7 @@ class SuggestionsServiceServicer:
     """Missing associated documentation comment in .proto file."""
 
     def SuggestBooks(self, request, context):
-        """Returns when event F has happened. Falls back to a static list if PostgreSQL is unavailable.
+        """Returns when event F has happened. Falls back to a static list if PostgreSQL is unavailable or too slow.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -20,7 +20,7 @@ from utils.rpc.channel import Channel
 from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, ServiceError, Unavailable
 from utils.tasks import Tasks
 from utils.verification import wire
-from utils.verification.events import OWNER, PREREQUISITE, Event
+from utils.verification.events import OWNER, PREREQUISITE, SUGGESTIONS, Event
 from utils.verification.runs import LocalRun
 
 log = get_logger()
@@ -48,6 +48,11 @@ class Notifier:
         address = run.peers.get(_WAITING.get(event, ""))
         if address is not None:
             self._sender(address).submit(run)
+
+    def notify_model(self, run: LocalRun) -> None:
+        """Notifies the suggestions service that the run uses a generative model."""
+        run.uses_model = True
+        self._sender(run.peers[SUGGESTIONS]).submit(run)
 
     def notify_stop(self, run: LocalRun) -> None:
         """Notifies both peers that the run has failed at this service."""

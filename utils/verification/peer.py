@@ -47,11 +47,15 @@ class Check:
 
     `reasons` is for a stateless check, whose result is known in advance. Any reason makes the event fail. These reasons
     are reported even if the event is never reached, so that a customer sees all mistakes in the form together.
+
+    `prepare` is for work that cannot reject the order, and need not wait for the prerequisite event. It gets the run,
+    so that it can wait for an earlier event. Stopping the run cancels it too.
     """
 
     event: Event
     reasons: Sequence[Reason] = ()
     work: Callable[[], Awaitable[object]] | None = None
+    prepare: Callable[[LocalRun], Awaitable[object]] | None = None
 
 
 class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
@@ -80,7 +84,14 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         with self.runs.begin(wire.run_id(start.run_id), wire.clock(start.clock), start.deadline_ms / 1_000) as run:
             run.peers = peers
             reasons = await self._perform(run, checks)
-        outcome = RunOutcome(run.clock, run.own_events, reasons, len(run.own_events) < len(checks), within_final)
+        outcome = RunOutcome(
+            clock=run.clock,
+            events=run.own_events,
+            reasons=reasons,
+            stopped=len(run.own_events) < len(checks),
+            within_final=within_final,
+            uses_model=run.uses_model,
+        )
         log.info(
             "verification ended",
             **run.run_id._asdict(),
@@ -91,6 +102,15 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
             stop_cause=run.stop_cause,
         )
         return outcome
+
+    def announce_model(self, start: pb.RunStart) -> None:
+        """Fraud detection calls this before it asks a generative model.
+
+        The suggestions service gets the clock now, so that it can send its own prompt concurrently. The orchestrator,
+        which has no API key, learns from the outcome that it must wait for that prompt.
+        """
+        if (run := self.runs.get_or_create(wire.run_id(start.run_id))) is not None:
+            self._notifier.notify_model(run)
 
     async def close(self) -> None:
         """Stops all runs and drops undelivered notifications."""
@@ -139,6 +159,7 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         cause = wire.cause(notification.stop_cause) if notification.stop_cause else None
         if (run := self.runs.get_or_create(run_id)) is not None:
             run.merge_notification(notification.sender, events, clock)
+            run.uses_model |= notification.uses_model
             if cause is not None:
                 self._stop(run_id, cause)
 
@@ -172,6 +193,8 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         """Returns when all events have happened, or the run is stopped. Returns the reasons of an event that failed."""
         for check in checks:
             with tracing.span(f"event {check.event}"):
+                if check.prepare is not None and not run.stopped.is_set():
+                    await run.until_stopped(check.prepare(run))
                 await run.prerequisite(check.event)
                 if run.stopped.is_set():
                     break

@@ -35,6 +35,8 @@ class RunOutcome:
     stopped: bool
     # For each earlier run whose final clock came with this run: whether this service's clock was within it.
     within_final: tuple[bool, ...] = ()
+    # See `VerificationPeer.announce_model`.
+    uses_model: bool = False
 
 
 class RunState:

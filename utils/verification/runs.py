@@ -59,6 +59,8 @@ class LocalRun(RunState):
         self.stopped = asyncio.Event()
         # True if this service stopped the run itself, as opposed to a peer or the orchestrator.
         self.has_failed = False
+        # See `VerificationPeer.announce_model`.
+        self.uses_model = False
         self.evicted = False
         self._changed = asyncio.Event()
         self._work_scope: asyncio.Timeout | None = None
@@ -76,7 +78,11 @@ class LocalRun(RunState):
 
     async def prerequisite(self, event: Event) -> None:
         """Waits until the prerequisite of `event` has happened or the run is stopped."""
-        while not (self.knows(PREREQUISITE[event]) or self.stopped.is_set()):
+        await self.wait_for(PREREQUISITE[event])
+
+    async def wait_for(self, event: Event | None) -> None:
+        """Waits until the clock shows that `event` has happened, or the run is stopped."""
+        while not (self.knows(event) or self.stopped.is_set()):
             self._changed.clear()
             await self._changed.wait()
 

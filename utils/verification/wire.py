@@ -22,6 +22,8 @@ from utils.verification.runs import LocalRun, RunId
 
 NOTIFICATIONS_MAX = 256
 OVER_MAX = 256
+# A run's deadline is this share of the RPC's timeout, so that a service that runs out of time can still respond.
+DEADLINE_SHARE: Final = 0.9
 _RUN = re.compile(r"[0-9a-f]{16}")
 _NAME = re.compile(r"[a-z][a-z0-9_-]{0,63}")
 _CAUSE = re.compile(r"[a-z][a-z0-9_]{0,63}")
@@ -87,6 +89,7 @@ def notification(run: LocalRun) -> verification_pb2.Notification:
         events=[_EVENTS_TO_PROTO[event] for event in run.own_events],
         clock=clock_to_proto(run.clock.entries),
         stop_cause=(run.stop_cause or "") if run.has_failed else "",
+        uses_model=run.uses_model,
     )
 
 
@@ -98,4 +101,5 @@ def outcome_to_proto(outcome: RunOutcome) -> verification_pb2.RunOutcome:
         stopped=outcome.stopped,
         event_clocks=[clock_to_proto(clock.entries) for clock in outcome.events.values()],
         within_final=outcome.within_final,
+        uses_model=outcome.uses_model,
     )
