@@ -1,6 +1,6 @@
 # Alerts that need an operator. Each rule queries Prometheus (A) and compares the result with a threshold (B).
 # The first two rules define the YAML anchors that the others use.
-# $labels is escaped as $$labels, or Grafana would expand it as an environment variable.
+# Annotations use .Labels, because provisioning may take a dollar sign for an environment variable.
 # By default, Grafana alerts if a query has no data, which is normal for a shop without certificates.
 # docs/operate/observability.md explains the parts that the queries share.
 apiVersion: 1
@@ -17,7 +17,7 @@ groups:
         <<: &rule {condition: B, noDataState: OK}
         for: 1m
         annotations:
-          summary: Orders are blocked. Check which nodes of {{ $$labels.job }} are running (`make status`), and read their logs.
+          summary: Orders are blocked. Check which nodes of {{ .Labels.job }} are running (`make status`), and read their logs.
         data:
           - <<: &query {refId: A, relativeTimeRange: {from: 600, to: 0}, datasourceUid: prometheus}
             model:
@@ -35,7 +35,7 @@ groups:
         <<: *rule
         for: 5m
         annotations:
-          summary: Another failure may stop {{ $$labels.job }}. `bookstore cluster status` names the cause and the remedy.
+          summary: Another failure may stop {{ .Labels.job }}. `bookstore cluster status` names the cause and the remedy.
         data:
           - <<: *query
             model:
@@ -52,7 +52,7 @@ groups:
         <<: *rule
         for: 0s
         annotations:
-          summary: Check the disk of {{ $$labels.instance }}. `bookstore cluster status` says what was damaged.
+          summary: Check the disk of {{ .Labels.instance }}. `bookstore cluster status` says what was damaged.
         data:
           - <<: *query
             model:
@@ -97,7 +97,7 @@ groups:
         <<: *rule
         for: 5m
         annotations:
-          summary: Free disk space on {{ $$labels.instance }}. A node with a full disk cannot take part in its cluster.
+          summary: Free disk space on {{ .Labels.instance }}. A node with a full disk cannot take part in its cluster.
         data:
           - <<: *query
             model:
@@ -112,7 +112,7 @@ groups:
         <<: *rule
         for: 5m
         annotations:
-          summary: The certificate of {{ $$labels.instance }} was not renewed. Check that the `authority` service is running.
+          summary: The certificate of {{ .Labels.instance }} was not renewed. Check that the `authority` service is running.
         data:
           - <<: *query
             model:

@@ -52,8 +52,8 @@ def test_alerts_follow_the_schema_of_grafana() -> None:
             query["model"]["datasource"] = {"type": query["datasourceUid"], "uid": query["datasourceUid"]}
         parsed = json.loads(JSONEncoder().encode(Rule.from_json(rule)))
         assert list(lost(rule, parsed)) == []
-        # Grafana expands environment variables in annotations, so a literal dollar sign must be written as $$.
-        assert "$" not in str(rule["annotations"]).replace("$$", "")
+        # Provisioning may expand $labels as an environment variable, and users report that $$labels stays as it is.
+        assert "$" not in str(rule["annotations"])
 
 
 @pytest.mark.parametrize("file", [*DASHBOARDS, GRAFANA / "alerts.yaml"], ids=lambda path: path.stem)
