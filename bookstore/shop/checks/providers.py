@@ -18,7 +18,7 @@ from utils.rpc.convert import payment_method_to_proto
 from utils.rpc.errors import DeadlineExceeded, ServiceError, Unimplemented, Unreachable
 from utils.rpc.transport import Credentials
 
-# The first request to Stripe, and the first check of the mail server, each end within 5 s.
+# The first request to Stripe ends within 5 s. A check of the mail server may outlast the wait, which is no problem.
 _MAIL_WAIT_MS: Final = 5_500
 _TIMEOUT_S: Final = 6.5
 _OWN_TIMEOUT_S: Final = 2.0

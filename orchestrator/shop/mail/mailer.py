@@ -48,6 +48,9 @@ class Mailer:
         self._settings = settings
         self._smtp = SmtpClient(composer.server)
         self._connections = asyncio.Semaphore(SENDERS)
+        # Acknowledgements use one connection at most. Behind many of them, a message from the outbox would outlast
+        # its lease, and be sent twice.
+        self._acknowledging = asyncio.Lock()
         self._monitor = Monitor(outbox, self._smtp, self._sender_address)
 
     def loops(self) -> list[Coroutine[Any, Any, None]]:
@@ -63,7 +66,8 @@ class Mailer:
         try:
             async with asyncio.timeout(ACKNOWLEDGE_WITHIN_S):
                 while await self._monitor.is_usable.wait():
-                    state, _ = await self._send(build, about)
+                    async with self._acknowledging:
+                        state, _ = await self._send(build, about)
                     if state is not MailState.WAITING:
                         return
                     await asyncio.sleep(RETRY_S)

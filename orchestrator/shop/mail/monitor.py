@@ -1,4 +1,12 @@
-"""Checks the mail server without sending a message, and keeps the queue's leader informed."""
+"""Checks the mail server without sending a message, and keeps the queue's leader informed.
+
+| the server | the owner |
+|---|---|
+| is slow, but finishes within SEND_TIMEOUT_S | is not warned, because healthy servers greet late to deter spammers |
+| stays silent for that long | is warned then |
+| refuses the connection, the login or the sender | is warned immediately |
+| recovers | sees the warning go after the next check |
+"""
 
 import asyncio
 from collections.abc import Callable
@@ -16,8 +24,6 @@ log = get_logger()
 BACKOFF: Final = Backoff(first_s=0.25, longest_s=15.0, jitter=0)
 # A working server is checked this often, so that a revoked password is noticed before the next order.
 CHECK_INTERVAL_S: Final = 900.0
-# The owner hears of a silent server after this time. The check goes on, because some servers greet late on purpose.
-SLOW_S: Final = 5.0
 
 
 class Monitor:
@@ -81,7 +87,6 @@ class Monitor:
         self._has_turn.clear()
 
     async def _check(self, sender: str) -> None:
-        slow = asyncio.get_running_loop().call_later(SLOW_S, self._note_silence)
         try:
             await self._smtp.check(sender)
         except ServerUnusableError as error:
@@ -92,8 +97,6 @@ class Monitor:
             self.note_failure(ServerUnusableError(f"the check of the mail server failed ({type(error).__name__})"))
         else:
             self._note_success()
-        finally:
-            slow.cancel()
 
     def _note_success(self) -> None:
         # A sender's login may have failed during the check.
@@ -104,11 +107,6 @@ class Monitor:
         self._problem, self._check_at = "", _now() + CHECK_INTERVAL_S
         self.is_usable.set()
         self._has_news.set()
-
-    def _note_silence(self) -> None:
-        if not self._problem and not self.is_usable.is_set():
-            self._problem = ServerUnusableError("the mail server does not respond").problem
-            self._has_news.set()
 
 
 def _now() -> float:

@@ -68,6 +68,10 @@ class MailStatus:
         self._drop_outdated()
         return account not in self._failed_logins
 
+    def is_checking(self) -> bool:
+        self._drop_outdated()
+        return any(mailer.has_turn for mailer in self._mailers.values())
+
     def note_refusal(self, job: Job, recipient: str, problem: str, *, blames_shop: bool) -> None:
         """`problem` is empty if the refusal says nothing about the shop's account."""
         earlier = self._refusals.pop(job, None)

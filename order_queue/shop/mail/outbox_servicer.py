@@ -94,7 +94,11 @@ class OutboxServicer(outbox_pb2_grpc.OutboxServiceServicer):
         while True:
             self._replica.leading_term()
             status = self._status.summary(self._machine.work.is_next_mail)
-            if status.is_known or remaining_s(deadline) <= 0:
+            if status.is_known:
+                return status
+            if remaining_s(deadline) <= 0:
+                # The first check of a slow server outlasts the caller, who must not conclude that no orchestrator runs.
+                status.is_known = self._status.is_checking()
                 return status
             await self._wakeups.wait(_STATUS, remaining_s(deadline))
 

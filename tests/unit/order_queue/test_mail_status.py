@@ -1,6 +1,7 @@
 """The queue's leader with real mailers and a simulated mail server, in virtual time."""
 
 import asyncio
+from collections import Counter
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager, suppress
 from typing import Any
@@ -10,6 +11,7 @@ import psycopg
 import pytest
 from msgspec.structs import replace
 
+from bookstore.shop.checks.providers import mail_problems
 from orchestrator.shop.mail import mailer, no_server
 from orchestrator.shop.mail.message import Composer, Message
 from orchestrator.shop.mail.outbox import Outbox
@@ -92,8 +94,11 @@ class Queue(Harness):
             raise Unimplemented("there is no such method")
         return await self.outbox.ReportMailer(request, Context(timeout))
 
+    async def GetMailStatus(self, request: pb.GetMailStatusRequest, timeout: float) -> pb.GetMailStatusResponse:
+        return await self.outbox.GetMailStatus(request, Context(timeout))
+
     async def status(self, wait_s: int = 0) -> pb.GetMailStatusResponse:
-        return await self.outbox.GetMailStatus(pb.GetMailStatusRequest(wait_ms=wait_s * 1_000), Context())
+        return await self.GetMailStatus(pb.GetMailStatusRequest(wait_ms=wait_s * 1_000), timeout=wait_s + 1)
 
     async def problem_after(self, seconds: float) -> str:
         await asyncio.sleep(seconds)
@@ -203,27 +208,54 @@ async def test_a_corrected_url_replaces_the_problem_while_an_old_orchestrator_st
 
 
 @pytest.mark.parametrize(
-    ("fault", "cause"), [({"is_down": True}, "nothing listens"), ({"greeting_s": DAY_S}, "respond")]
+    ("fault", "cause", "within_s"), [({"is_down": True}, "nothing listens", 1), ({"greeting_s": DAY_S}, "respond", 46)]
 )
 async def test_a_dead_server_is_reported_without_any_message_until_it_recovers(
-    server: Server, fault: dict[str, object], cause: str
+    server: Server, fault: dict[str, object], cause: str, within_s: int
 ) -> None:
     queue = Queue()
     vars(server).update(fault)
     async with running(*orchestrators(queue, 3)):
         assert not (await queue.status()).is_known
-        assert cause in (await queue.status(wait_s=6)).problem
+        assert cause in (await queue.status(wait_s=within_s)).problem
         assert cause in await queue.problem_after(120)
         vars(server).update(vars(Server()))
         assert await queue.problem_after(65) == ""
 
 
-async def test_a_server_that_greets_late_still_gets_the_mail(server: Server) -> None:
-    queue, server.greeting_s = Queue(), 20
+@pytest.mark.parametrize("count", [1, 3])
+@pytest.mark.parametrize("greeting_s", [5, 20, 40])
+async def test_a_server_that_greets_late_gets_the_mail_without_a_warning(
+    server: Server, greeting_s: int, count: int
+) -> None:
+    queue, server.greeting_s = Queue(), greeting_s
     queue.sell(1)
-    async with running(*orchestrators(queue)):
-        assert await queue.problem_after(45) == ""
+    sent_by = now() + 2 * greeting_s + 5
+    async with running(*orchestrators(queue, count)):
+        while now() < sent_by:
+            assert await mail_problems(queue, is_live=True) == []
+            await asyncio.sleep(0.5)
     assert queue.states(1) == {MailState.SENT}
+
+
+async def test_an_orchestrator_that_stops_during_its_first_check_is_reported(server: Server) -> None:
+    queue, server.greeting_s = Queue(), 20
+    async with running(*orchestrators(queue)):
+        await asyncio.sleep(1)
+    await asyncio.sleep(2)
+    (problem,) = await mail_problems(queue, is_live=True)
+    assert "has not reported" in problem
+
+
+async def test_a_message_does_not_outlast_its_lease_behind_acknowledgements(server: Server) -> None:
+    queue, server.greeting_s = Queue(), 20
+    sender = mailer.Mailer(Outbox(queue, ""), Composer(parse_smtp_url("smtp://mail.example"), SEALER), lambda: SHOP)
+    statement = Statement("Eve", "", "eve@example.org")
+    async with running(*sender.loops(), *(sender.acknowledge("001-041", statement, 0) for _ in range(9))):
+        await asyncio.sleep(21)
+        queue.sell(1)
+        await asyncio.sleep(200)
+    assert Counter(server.recipients) == {"1": 1, OWNER: 1, statement.email: 9}
 
 
 @pytest.mark.parametrize(
