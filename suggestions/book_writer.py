@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Any, Final
 
 import msgspec
+import psycopg
 from pgvector import Vector
 
 from shop_rules.catalogue import CatalogueBook
@@ -12,6 +13,7 @@ from suggestions.book_rows import BookRow, digest_of, row_of, text_of
 from suggestions.encoder import ENGLISH, Model
 from suggestions.postgres import Postgres, TableMissingError, execute_with_vectors
 from utils.domain.spelling import without_accents
+from utils.storage.postgres import Connection
 from utils.storage.schema import migrate
 
 COMPONENT: Final = "books"
@@ -85,7 +87,15 @@ class BookWriter(Postgres):
         super().__init__(database_url, connections_max=3, session=_SESSION)
 
     async def create_tables(self) -> None:
-        await self.run(lambda connection: migrate(connection, COMPONENT, STEPS), WRITE_TIMEOUT_S)
+        async def create(connection: Connection) -> None:
+            try:
+                await migrate(connection, COMPONENT, STEPS)
+            except psycopg.errors.UndefinedObject as error:
+                # This error also closes the connection, whose search_path may be older than the extension.
+                advice = "the shop's role needs pgvector, and USAGE on pgvector's schema"
+                raise psycopg.OperationalError(f"{error.diag.message_primary}: {advice}") from error
+
+        await self.run(create, WRITE_TIMEOUT_S)
 
     async def epoch(self) -> str | None:
         """Returns a value that changes whenever PostgreSQL may have lost books, or None if the tables are missing."""

@@ -84,6 +84,7 @@ class CrossCheck:
         self._is_starting = True
         self._postgres_heard_in: int | None = None
         self._postgres_reads = Tasks()
+        self._postgres_error = ""
         # Payment may have lost an order since it was last asked, and then captured a newer one.
         self.captured_ids: list[str] = []
         metrics.watch_all("bookstore.stores.lost", self._figures)
@@ -155,6 +156,8 @@ class CrossCheck:
             except (ServiceError, *STORE_ERRORS) as error:
                 log.warning("the shop's marks were not stored; the next round tries again", error=str(error))
         verdict = pb.Verdict(is_open=is_open, findings=findings, unreachable=unreachable)
+        if POSTGRES in unreachable:
+            verdict.postgres_error = self._postgres_error
         self._publish(verdict, term)
         if POSTGRES in heard:
             self._postgres_heard_in = term
@@ -259,9 +262,14 @@ class CrossCheck:
         """Raises TimeoutError if it is unreachable. A slow read continues, and no other round waits for it."""
 
         async def read(postgres: MarksStore) -> pb.Marks | None:
-            with contextlib.suppress(*STORE_ERRORS):
-                return await postgres.marks(self.node.status.term)
-            return None
+            try:
+                marks = await postgres.marks(self.node.status.term)
+            except STORE_ERRORS as error:
+                # The following lines may quote a row.
+                self._postgres_error = str(error).partition("\n")[0]
+                return None
+            self._postgres_error = ""
+            return marks
 
         if self.postgres is not None and not self._postgres_reads:
             reading = self._postgres_reads.start(read(self.postgres))

@@ -9,6 +9,9 @@
 | The server comes back at another address. | Each attempt resolves the host name again. |
 | The server becomes read-only. | `Connection.require_writable` raises, and the caller connects again. |
 | The client's machine dies silently. | The server ends the session after `silence_s`, which releases its locks. |
+| A pooler refuses the session's options. | The error says to connect directly. |
+| A pooler drops them. | The log says the same. No statement is prepared, because clients may share a session. |
+| pgvector is in a schema of its own. | That schema is added to the session's search_path. |
 """
 
 import asyncio
@@ -22,6 +25,10 @@ from typing import Any, Final
 import psycopg
 from psycopg.conninfo import conninfo_to_dict
 
+from utils.observe.logging import get_logger
+
+log = get_logger()
+
 # The timeout for one address. It applies unless the URL has a connect_timeout.
 CONNECT_TIMEOUT_S: Final = 4
 # The "connection attempt delay" of Happy Eyeballs (RFC 8305).
@@ -34,6 +41,21 @@ _INVALID_URL: Final = (
     "DATABASE_URL is not valid: write postgresql://user:password@host:port,host:port/database?parameter=value "
     "with libpq's parameters, and percent-encode any @ / ? % or space in the password"
 )
+_POOLER: Final = (
+    "a connection pooler such as PgBouncer does not pass on the shop's session options: "
+    "put the host and port of PostgreSQL itself into DATABASE_URL"
+)
+# This is one statement, so that it takes one round trip. pgvector's schema comes last, so no table is created in it.
+_BEGIN_SESSION: Final = """
+SELECT
+    extract(epoch FROM pg_postmaster_start_time())::text,
+    (SELECT source = 'client' FROM pg_settings WHERE name = 'tcp_keepalives_count'),
+    (
+        SELECT set_config('search_path', current_setting('search_path') || ', ' || quote_ident(nspname), false)
+        FROM pg_extension JOIN pg_namespace ON pg_namespace.oid = extnamespace
+        WHERE extname = 'vector' AND nspname <> ALL (current_schemas(true))
+    )
+"""
 
 
 class Connection(psycopg.AsyncConnection[Any]):
@@ -89,7 +111,8 @@ async def connect(database_url: str, application: str, *, options: str = "", sil
         try:
             opened.append(await _connect_to(hosts[index]))
         except Exception as error:  # noqa: BLE001 the next host may work, whatever is wrong with this one
-            causes[index] = f"{_name(hosts[index])}: {error}"
+            cause = _POOLER if "unsupported startup parameter" in str(error) else error
+            causes[index] = f"{_name(hosts[index])}: {cause}"
 
     try:
         async with asyncio.TaskGroup() as group:
@@ -115,13 +138,16 @@ async def _connect_to(parameters: dict[str, Any]) -> Connection:
     connection = await Connection.connect(autocommit=True, **parameters)
     try:
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
-            cursor = await connection.execute("SELECT extract(epoch FROM pg_postmaster_start_time())::text")
-            ((connection.server,),) = await cursor.fetchall()
+            cursor = await connection.execute(_BEGIN_SESSION)
+            ((connection.server, has_options, _),) = await cursor.fetchall()
     except BaseException as error:
         await connection.close()
         if isinstance(error, TimeoutError):
             raise psycopg.OperationalError("the server does not respond") from None
         raise
+    if not has_options:
+        log.warning(_POOLER, host=_name(parameters))
+        connection.prepare_threshold = None
     return connection
 
 

@@ -97,12 +97,13 @@ async def _about_problems(nodes: Sequence[str], credentials: Credentials | None)
 
 async def _about_witnesses(channel: StubChannel, command: FormatCommand) -> list[Advice]:
     verdict = await witnesses.ask(CrossCheckServiceStub(channel))
+    cause = f' The queue gets the error "{verdict.postgres_error}".' if verdict.postgres_error else ""
     if waiting := witnesses.why_waiting(verdict):
-        return [Advice(waiting)]
+        return [Advice(waiting + cause)]
     if verdict.is_open and POSTGRES in verdict.unreachable:
         text = (
-            "The order queue's leader cannot reach PostgreSQL, so new orders are missing from lists and backups. If "
-            f"PostgreSQL runs, check the network, or try `{command('cluster', 'transfer', 'order_queue')}`."
+            "The order queue's leader cannot reach PostgreSQL, so new orders are missing from lists and backups."
+            f"{cause} If only the leader's network is at fault, try `{command('cluster', 'transfer', 'order_queue')}`."
         )
         return [Advice(text)]
     return [Advice(text, needs_owner=True) for text in witnesses.losses(verdict, command)]

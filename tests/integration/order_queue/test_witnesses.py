@@ -10,6 +10,7 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
+from bookstore.shop.checks import advice, witnesses
 from db_node.database_machine import DatabaseMachine, Decide, OrderedCopies, Prepare, RaiseEpoch, Seed, encode
 from db_node.witness import DatabaseWitness
 from order_executor.consensus_election import ConsensusElection
@@ -279,11 +280,22 @@ async def test_empty_stores_wait_for_every_witness_and_a_finding_outlasts_its_wi
     for store in (QUEUE, DATABASE, EXECUTORS):
         stores.lose(store)
     with postgresql_down():
-        assert (await stores.verdict()) == pb.Verdict(unreachable=["postgres"])
+        assert (await stores.verdict()) == pb.Verdict(unreachable=["postgres"], postgres_error="down")
     assert await stores.lost() == [QUEUE, DATABASE]
     with postgresql_down():
         assert await stores.lost() == [QUEUE, DATABASE]
     assert not stores.has_books
+
+
+@pytest.mark.parametrize("is_new", [True, False])
+async def test_the_advice_quotes_the_error_of_postgresql(stores: Stores, is_new: bool) -> None:
+    await stores.sell(1)
+    if is_new:
+        for store in (QUEUE, DATABASE, EXECUTORS):
+            stores.lose(store)
+    with postgresql_down(), mock.patch.object(witnesses, "ask", return_value=await stores.verdict()):
+        (found,) = await advice._about_witnesses(mock.Mock(), lambda *words: " ".join(words))
+    assert 'The queue gets the error "down".' in found.text
 
 
 @pytest.fixture

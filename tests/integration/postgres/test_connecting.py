@@ -146,3 +146,22 @@ async def test_the_owner_of_a_database_needs_an_administrator_only_for_pgvector(
         dumped = bytearray()
         await tables.dump(connection, "covers", covers, dumped.extend)
         assert dumped.startswith(b"c0ffee\t")
+
+
+async def test_pgvector_may_be_in_a_schema_of_its_own(managed: PostgresServer, url: str) -> None:
+    managed.sql("CREATE DATABASE hosted OWNER owner")
+    as_administrator = f"{managed.dsn} dbname=hosted"
+    await value(as_administrator, "SELECT 1; CREATE SCHEMA extensions; CREATE EXTENSION vector SCHEMA extensions")
+    url = url.replace("/shop?", "/hosted?")
+    writer, store, book = BookWriter(url), BookStore(url), load_catalogue()[0]
+    async with contextlib.AsyncExitStack() as stack:
+        for client in (writer, store):
+            stack.push_async_callback(client.close)
+        with pytest.raises(StoreUnavailableError, match="USAGE on pgvector's schema"):
+            await writer.create_tables()
+        await value(as_administrator, "SELECT 1; GRANT USAGE ON SCHEMA extensions TO owner")
+        await writer.create_tables()
+        await writer.write_books([book])
+        await writer.save_vectors({book.book_id: "text"}, [[1.0] * 384])
+        assert len(await store.nearest_to_vector([1.0] * 384, 1, distance_max=1, timeout_s=30)) == 1
+    assert await value(url, "SELECT schemaname FROM pg_tables WHERE tablename = 'books'") == "public"

@@ -1,0 +1,69 @@
+"""The order records behind a real PgBouncer in transaction mode."""
+
+import contextlib
+import shutil
+import subprocess
+from collections.abc import Iterator
+
+import psycopg
+import pytest
+from structlog.testing import capture_logs
+
+from order_queue.witnesses.marks_store import MarksStore
+from tests.support.needs import needs
+from tests.support.postgres import running_postgres
+from tests.support.waiting import eventually
+from utils import portability
+from utils.storage.postgres import connect
+
+pytestmark = [
+    pytest.mark.not_in_ci,
+    needs("pgbouncer", is_there=bool(shutil.which("pgbouncer")), otherwise="PgBouncer is not installed"),
+]
+
+# With one server connection, every client meets the prepared statements of the others.
+CONFIG = """
+[databases]
+postgres = {dsn}
+[pgbouncer]
+unix_socket_dir = {directory}
+listen_port = 6432
+auth_type = any
+pool_mode = transaction
+default_pool_size = 1
+ignore_startup_parameters = {ignored}
+"""
+
+
+@contextlib.contextmanager
+def pgbouncer(ignored: str) -> Iterator[str]:
+    """Yields the connection string."""
+    with running_postgres() as server:
+        config = server.directory / "pgbouncer.ini"
+        config.write_text(CONFIG.format(dsn=server.dsn, directory=server.directory, ignored=ignored))
+        log = server.directory / "pgbouncer.log"
+        command = (*portability.not_as_root(), "pgbouncer", config)
+        with log.open("w") as output, subprocess.Popen(command, stderr=output) as process:
+            try:
+                eventually(lambda: "process up" in log.read_text(), "PgBouncer is ready")
+                yield f"{server.dsn} port=6432"
+            finally:
+                process.kill()
+
+
+async def test_a_pooler_that_refuses_the_options_is_named() -> None:
+    with pgbouncer(ignored="") as dsn, pytest.raises(psycopg.OperationalError, match=r"PgBouncer.* PostgreSQL itself"):
+        await connect(dsn, "test")
+
+
+async def test_clients_that_share_a_session_work_and_are_warned() -> None:
+    with pgbouncer(ignored="options") as dsn, capture_logs() as lines:
+        writer, reader = MarksStore(dsn), MarksStore(dsn)
+        async with contextlib.AsyncExitStack() as stack:
+            for store in (writer, reader):
+                stack.push_async_callback(store.close)
+            await writer.marks(term=1)
+            for index in range(20):
+                await writer.write_marks("shop", 1, index, index)
+                assert (await reader.marks(term=1)).queue_index == index
+    assert "a connection pooler" in lines[0]["event"]
