@@ -182,6 +182,7 @@ def open_generative_ai(config: GenerativeAiConfig) -> GenerativeAi | None:
 
 def _open_model(config: GenerativeAiConfig) -> "GoogleModel":
     # Imported lazily, because importing google-genai takes seconds.
-    from utils.generative_ai.google_model import GoogleModel  # noqa: PLC0415
+    from utils.generative_ai.google_model import GoogleModel, warm_up  # noqa: PLC0415
 
+    asyncio.run(warm_up(config))
     return GoogleModel(config)

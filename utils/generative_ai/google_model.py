@@ -59,7 +59,7 @@ def _reason(error: errors.APIError) -> str:
 class GoogleModel:
     """Use an instance from one event loop only."""
 
-    def __init__(self, config: GenerativeAiConfig) -> None:
+    def __init__(self, config: GenerativeAiConfig, transport: httpx2.AsyncBaseTransport | None = None) -> None:
         self._name = config.google_model
         self._key = config.google_api_key
         self._http = httpx2.AsyncClient(
@@ -67,6 +67,7 @@ class GoogleModel:
             headers={"Accept-Encoding": "identity"},
             limits=httpx2.Limits(max_connections=config.ai_calls_max),
             event_hooks={"response": [_bound]},
+            transport=transport,
         )
         self._client = genai.Client(
             api_key=config.google_api_key,
@@ -115,3 +116,13 @@ class GoogleModel:
     async def close(self) -> None:
         await self._client.aio.aclose()
         await self._http.aclose()
+
+
+async def warm_up(config: GenerativeAiConfig) -> None:
+    """Runs a prompt in memory. google-genai builds its validators on first use, which would delay the first order."""
+    body = {"candidates": [{"content": {"parts": [{"text": "{}"}]}}]}
+    model = GoogleModel(config, httpx2.MockTransport(lambda _: httpx2.Response(200, json=body)))
+    try:
+        await model.generate("instruction", "message", {"type": "object"})
+    finally:
+        await model.close()

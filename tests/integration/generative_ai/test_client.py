@@ -212,6 +212,20 @@ async def test_repeated_failures_open_the_circuit_breaker(fake: FakeGenerativeAi
     assert len(fake.received) == 8
 
 
+async def test_nobody_waits_for_the_trial_of_a_model_that_was_too_slow(fake: FakeGenerativeAi) -> None:
+    fake.reply = hangs
+    async with client(fake.url, failures_max=1) as ai:
+        assert await failure(ai, 0.05) is Failure.TIMEOUT
+        assert "no response within 0.05 s" in ai.problem()
+        fake.reply = says('{"value": 1}')
+        ai._open_until = 0.0
+        assert [await failure(ai) for _ in range(3)] == [Failure.CIRCUIT_OPEN] * 3
+        assert len(ai._trials) == 1
+        await ai._trials.wait()
+        assert ai.problem() == ""
+        assert await ai.ask(NUMBER, {}, timeout_s=20) == Number(1)
+
+
 async def test_no_request_is_sent_if_the_timeout_is_too_short(fake: FakeGenerativeAi) -> None:
     async with client(fake.url) as ai:
         for timeout_s in (0.0, -1.0):
@@ -220,7 +234,7 @@ async def test_no_request_is_sent_if_the_timeout_is_too_short(fake: FakeGenerati
 
 
 async def test_calls_fail_with_loading_until_a_load_succeeds(monkeypatch: pytest.MonkeyPatch) -> None:
-    def broken(_: GenerativeAiConfig) -> None:
+    def broken(*_: object) -> None:
         raise ValueError(f"{KEY} is no key")
 
     monkeypatch.setattr(google_model, "GoogleModel", broken)

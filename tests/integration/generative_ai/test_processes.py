@@ -21,7 +21,6 @@ from tests.integration.verification.services import Caller
 from tests.support.fake_generative_ai import FakeGenerativeAi, refuses
 from tests.support.waiting import eventually_async
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc
-from utils.rpc.errors import DeadlineExceeded, Unavailable
 from utils.verification.events import FRAUD_DETECTION, SERVICES, SUGGESTIONS
 
 # Importing google-genai takes seconds with a cold disk cache.
@@ -54,24 +53,15 @@ async def test_both_services_call_the_model_and_fall_back_if_it_fails(fake: Fake
     shop = Shop({service: f"127.0.0.1:{port}" for service, port in ports.items()})
     try:
         for service in set(SERVICES) - {SUGGESTIONS}:
-            await eventually_async(partial(is_serving, shop.addresses[service]), f"{service} serves")
+            await eventually_async(partial(is_serving, shop.addresses[service]), f"{service} serves", LOADED_WITHIN_S)
         # The suggestions service is unhealthy without PostgreSQL but still serves requests, so accept any status.
-        async with asyncio.timeout(20), grpc.aio.insecure_channel(shop.addresses[SUGGESTIONS]) as channel:
+        async with asyncio.timeout(LOADED_WITHIN_S), grpc.aio.insecure_channel(shop.addresses[SUGGESTIONS]) as channel:
             await health_pb2_grpc.HealthStub(channel).Check(health_pb2.HealthCheckRequest(), wait_for_ready=True)
-        prompts: set[str] = set()
-        async with asyncio.timeout(LOADED_WITHIN_S):
-            while prompts != {"fraud", "suggestions"}:
-                responses = await shop.all_three(shop.start_message())
-                if errors := [response for response in responses if isinstance(response, Exception)]:
-                    # On a busy machine, a service can miss the deadline while it imports google-genai. A peer that
-                    # waits for its event then reports it as unavailable.
-                    assert all(isinstance(error, DeadlineExceeded | Unavailable) for error in errors), errors
-                    continue
-                verified, detected, suggested = responses
-                assert [len(part.outcome.events) for part in (verified, detected, suggested)] == [3, 2, 1]
-                assert "second_opinion" not in {signal.code for signal in detected.signals}
-                assert (suggested.source, len(suggested.books)) == ("static", 3)
-                prompts = {"suggestions" if "basket" in request.data else "fraud" for request in fake.received}
+        verified, detected, suggested = await shop.all_three(shop.start_message())
+        assert [len(part.outcome.events) for part in (verified, detected, suggested)] == [3, 2, 1]
+        assert "second_opinion" not in {signal.code for signal in detected.signals}
+        assert (suggested.source, len(suggested.books)) == ("static", 3)
+        assert sorted(request.is_for_books for request in fake.received) == [False, True], "the first order asks"
         for service in (FRAUD_DETECTION, SUGGESTIONS):
             (warning,) = await eventually_async(partial(own_problems, service, [shop.addresses[service]]), "a warning")
             assert warning.startswith(f"{service} works without generative AI, because its latest prompt failed")
