@@ -12,7 +12,15 @@ ORDER_ID_KEY_LENGTH_MIN = 16
 
 
 @dataclass(frozen=True, kw_only=True)
-class OrchestratorConfig:
+class VerificationConfig:
+    """The part of the orchestrator's settings that `bookstore ai check` reads too."""
+
+    # The timeout for one attempt to verify an order.
+    verification_timeout_s: float = variable("VERIFICATION_TIMEOUT_S", default=5.0, minimum=0.1, maximum=60)
+
+
+@dataclass(frozen=True, kw_only=True)
+class OrchestratorConfig(VerificationConfig):
     order_id_key: str = variable("ORDER_ID_KEY", secret=True)  # The key from which order ids are derived.
     # The keys that encrypt customers' names and addresses, separated by whitespace. New data is encrypted with the
     # first key. If this setting is empty, ORDER_ID_KEY is used.
@@ -56,8 +64,6 @@ class OrchestratorConfig:
     body_timeout_s: float = variable("BODY_TIMEOUT_S", default=5.0, minimum=0.1, maximum=6)
     # The connection is closed if the client stops reading the response for this long.
     response_timeout_s: float = variable("ANSWER_TIMEOUT_S", default=30.0, minimum=1, maximum=600)
-    # The timeout for one attempt to verify an order.
-    verification_timeout_s: float = variable("VERIFICATION_TIMEOUT_S", default=5.0, minimum=0.1, maximum=60)
     # How long POST /checkout waits until the order is approved or rejected, before it responds with 504.
     checkout_wait_s: float = variable("CHECKOUT_WAIT_S", default=25.0, minimum=0.1, maximum=120)
 

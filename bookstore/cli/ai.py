@@ -3,7 +3,7 @@
     python -m bookstore ai check
 
 It uses the shop's stored GOOGLE_API_KEY, or that variable. The prompts describe a made-up order of sample books.
-It needs no running shop, and changes none.
+It passes only if orders would use the model. It needs no running shop, but a running one must have the same settings.
 """
 
 import argparse
@@ -15,20 +15,29 @@ import time
 from pathlib import Path
 from typing import Final
 
+import psutil
 import structlog
 
 from bookstore.cli import hints
 from bookstore.cli.nodes import Commands, add_described, exit_on
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
+from bookstore.launcher.state import read_state
+from bookstore.launcher.system import ORCHESTRATOR
 from fraud_detection.rules import Suspect, Thresholds, assess
 from fraud_detection.second_opinion import RISK, features
+from orchestrator.clients.verification import SUGGESTIONS_MAX
+from orchestrator.config import VerificationConfig
+from orchestrator.status.order_lookup import CheckoutLimits
 from shop_rules.catalogue import load_catalogue
 from suggestions.chooser import Chooser
+from suggestions.recommender import CANDIDATES, RESERVE_S
 from utils.config import ConfigError, from_environment
 from utils.domain.order import Address, Book, Customer, OrderItem
 from utils.generative_ai.client import GenerativeAi
-from utils.generative_ai.config import GenerativeAiConfig
+from utils.generative_ai.config import AI_SHARE, GenerativeAiConfig
 from utils.generative_ai.errors import GenerativeAiError
+from utils.verification.events import FRAUD_DETECTION, SUGGESTIONS
+from utils.verification.wire import DEADLINE_SHARE
 
 _KEY: Final = OWNER_SECRETS["GOOGLE_API_KEY"]
 # This is longer than an order waits, so that a slow model's latency is still measured.
@@ -44,6 +53,7 @@ def add_parser(commands: Commands) -> None:
 def run(data_directory: Path, _: argparse.Namespace) -> None:
     with exit_on(ConfigError):
         config = from_environment(GenerativeAiConfig, _KEY.added_to(os.environ, data_directory))
+        verification = from_environment(VerificationConfig)
     if not config.google_api_key:
         store = hints.command(data_directory, "secrets", "set", _KEY.name)
         sys.exit(f"Run `{store}`, and paste a key from Google AI Studio.")
@@ -53,14 +63,42 @@ def run(data_directory: Path, _: argparse.Namespace) -> None:
         slowest_s = asyncio.run(_check(config))
     except GenerativeAiError as error:
         sys.exit(f"FAILED: {error}. {error.explanation}".rstrip())
-    if slowest_s > config.ai_timeout_s:
-        sys.exit(f"FAILED: an order waits only {config.ai_timeout_s} s. Raise AI_TIMEOUT_S, or change GOOGLE_MODEL.")
+    _require_in_time(slowest_s, config, verification)
+    _require_settings(data_directory, FRAUD_DETECTION, config)
+    _require_settings(data_directory, SUGGESTIONS, config)
+    _require_settings(data_directory, ORCHESTRATOR, verification)
     print(f"{config.google_model} responded to both prompts in time.")
+
+
+def _require_in_time(latency_s: float, config: GenerativeAiConfig, verification: VerificationConfig) -> None:
+    run_s = min(verification.verification_timeout_s, CheckoutLimits.accept_s) * DEADLINE_SHARE
+    limits_s = {
+        "AI_TIMEOUT_S": config.ai_timeout_s,
+        "VERIFICATION_TIMEOUT_S": max(0, run_s - RESERVE_S) * AI_SHARE,
+    }
+    if too_low := " and ".join(name for name, limit_s in limits_s.items() if latency_s > limit_s):
+        wait_s = round(min(limits_s.values()), 2)
+        sys.exit(f"FAILED: an order waits only {wait_s} s. Raise {too_low}, or change GOOGLE_MODEL.")
+
+
+def _require_settings(data_directory: Path, service: str, checked: GenerativeAiConfig | VerificationConfig) -> None:
+    """A variable of this terminal does not reach a shop that is already running."""
+    system = read_state(data_directory)
+    if system is None or not system.processes or (pid := system.process(service).pid) is None:
+        return
+    with exit_on(ConfigError, psutil.Error):
+        running = from_environment(type(checked), psutil.Process(pid).environ())
+    for field in dataclasses.fields(checked):
+        if getattr(running, field.name) != getattr(checked, field.name):
+            sys.exit(
+                f"FAILED: the running shop does not have this terminal's {field.metadata['variable']}. "
+                "Start the shop and run this check with the same variables."
+            )
 
 
 async def _check(config: GenerativeAiConfig) -> float:
     """Returns the longer latency. Raises GenerativeAiError."""
-    bought, *candidates = (Book(book.book_id, book.title, book.author) for book in load_catalogue()[:21])
+    bought, *candidates = (Book(book.book_id, book.title, book.author) for book in load_catalogue()[: CANDIDATES + 1])
     order = Suspect(
         customer=Customer("Test Customer", "test.customer@example.org"),
         billing_address=Address("", "", "", "", "DE"),
@@ -77,7 +115,7 @@ async def _check(config: GenerativeAiConfig) -> float:
         fraud_s = time.monotonic() - began_s
         print(f"Fraud detection: {fraud_s:.2f} s. An ordinary order has risk {opinion.risk} of 100.", flush=True)
         began_s = time.monotonic()
-        (chosen,) = await Chooser(ai).choose([bought.title], candidates, 1, timeout_s=_TIMEOUT_S)
+        chosen, *_ = await Chooser(ai).choose([bought.title], candidates, SUGGESTIONS_MAX, timeout_s=_TIMEOUT_S)
         suggestions_s = time.monotonic() - began_s
         print(f'Suggestions: {suggestions_s:.2f} s. A reader of "{bought.title}" gets "{chosen.title}".', flush=True)
     finally:

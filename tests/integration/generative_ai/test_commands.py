@@ -10,19 +10,21 @@ from pathlib import Path
 import pytest
 
 from bookstore.cli.warnings import current_warnings
-from bookstore.launcher.state import ProcessState, SystemState
+from bookstore.launcher.state import ProcessState, SystemState, lock, write_state
 from fraud_detection.second_opinion import RISK
 from shop_rules.catalogue import load_catalogue
 from tests.integration.generative_ai.real_client import KEY, client
-from tests.support.fake_generative_ai import FakeGenerativeAi, in_turn, refuses_the_key, says
+from tests.support.fake_generative_ai import FakeGenerativeAi, in_turn, like_a_model, refuses_the_key, says
 from utils.generative_ai.errors import GenerativeAiError
 from utils.rpc.server import RpcServer
+
+PATIENT = {"AI_TIMEOUT_S": "30", "VERIFICATION_TIMEOUT_S": "60"}
 
 
 async def check(fake: FakeGenerativeAi, shop: Path, **variables: str) -> tuple[int | None, str]:
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, "-m", "bookstore", "--data-dir", shop, "ai", "check"),
-        env=os.environ | {"GOOGLE_API_BASE_URL": fake.url, "GOOGLE_API_KEY": KEY, "AI_TIMEOUT_S": "30"} | variables,
+        env=os.environ | {"GOOGLE_API_BASE_URL": fake.url, "GOOGLE_API_KEY": KEY} | PATIENT | variables,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.STDOUT,
     )
@@ -45,6 +47,26 @@ async def test_the_check_prints_googles_explanation_without_the_key(fake: FakeGe
     assert await check(fake, tmp_path) == (1, f"FAILED: {reason}. API key not valid: [the key].\n")
     status, output = await check(fake, tmp_path, GOOGLE_API_KEY="")
     assert (status, "secrets set GOOGLE_API_KEY" in output, len(fake.received)) == (1, True, 1)
+
+
+@pytest.mark.parametrize(("variable", "wait_s"), [("AI_TIMEOUT_S", 0.4), ("VERIFICATION_TIMEOUT_S", 0.12)])
+async def test_the_check_fails_if_an_order_would_not_wait_for_the_model(
+    fake: FakeGenerativeAi, tmp_path: Path, variable: str, wait_s: float
+) -> None:
+    fake.reply = like_a_model(0.4)
+    status, output = await check(fake, tmp_path, **{variable: "0.4"})
+    assert status == 1
+    assert output.endswith(f"FAILED: an order waits only {wait_s} s. Raise {variable}, or change GOOGLE_MODEL.\n")
+
+
+async def test_the_check_fails_if_the_running_shop_lacks_the_key(fake: FakeGenerativeAi, tmp_path: Path) -> None:
+    fake.reply = like_a_model(0)
+    service = ProcessState("fraud_detection", 1, os.getpid(), healthy=True, restarts=0)
+    with lock(tmp_path):
+        write_state(tmp_path, SystemState(os.getpid(), ready=True, page="", processes=(service,)))
+        status, output = await check(fake, tmp_path)
+    assert status == 1
+    assert "FAILED: the running shop does not have this terminal's GOOGLE_API_KEY." in output
 
 
 async def test_the_status_gives_googles_reason(fake: FakeGenerativeAi) -> None:
