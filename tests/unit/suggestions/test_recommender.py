@@ -101,6 +101,33 @@ async def test_concurrent_orders_share_one_query_even_if_one_is_cancelled() -> N
     assert len(store.queries) == 1
 
 
+def soon() -> float:
+    return asyncio.get_running_loop().time() + module.RESERVE_S + 0.01
+
+
+async def test_a_query_that_misses_the_deadline_is_no_outage_and_serves_the_next_order() -> None:
+    store = FakeStore()
+    store.may_respond.clear()
+    recommender = of(store)
+    late = await recommender.suggest(["Dune"], 3, customer_hash=CUSTOMER, deadline=soon())
+    assert (late.source, len(late.books)) == ("static", 3)
+    assert await recommender.recommend(["Dune"], 3, deadline=soon()) == late
+    store.may_respond.set()
+    assert await recommender.suggest(["Dune"], 3, customer_hash=CUSTOMER) == Suggestions(NEAREST, "vectors")
+    assert (len(store.customers), len(store.queries)) == (1, 1)
+
+
+async def test_an_expired_result_is_served_at_the_deadline(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(module, "NEAR_AGE_S_MAX", 0.0)
+    store = FakeStore()
+    recommender = of(store)
+    await recommender.suggest(["Dune"], 3)
+    store.may_respond.clear()
+    assert await recommender.suggest(["Dune"], 3, deadline=soon()) == Suggestions(NEAREST, "vectors")
+    assert len(store.queries) == 2
+    await recommender.close()
+
+
 async def test_an_outage_gives_static_suggestions_and_pauses_queries(monkeypatch: pytest.MonkeyPatch) -> None:
     store = FakeStore()
     store.unavailable = True
