@@ -3,6 +3,7 @@
 import io
 import secrets
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -155,8 +156,14 @@ def stripe(account: FakeStripe) -> Iterator[FakeStripe]:
 @pytest.fixture(scope="module")
 def shop(tmp_path_factory: pytest.TempPathFactory, account: FakeStripe) -> Iterator[LiveShop]:
     environment = {"BILL_READ_INTERVAL_S": "0.2", "PROVIDER_EVENTS_INTERVAL_S": "0.5", **WITHOUT_MODEL}
+    with live_shop(tmp_path_factory.mktemp("live"), environment | account.environment) as live:
+        yield live
+
+
+@contextmanager
+def live_shop(data_directory: Path, environment: dict[str, str]) -> Iterator[LiveShop]:
     with (
-        RunningSystem(tmp_path_factory.mktemp("live"), environment | account.environment) as system,
+        RunningSystem(data_directory, environment) as system,
         httpx.Client(base_url=system.orchestrator_url, timeout=120, trust_env=False) as http,
         Shop(
             database_nodes=[system.address(node) for node in system.state.nodes("db_node")],
