@@ -1,7 +1,9 @@
 """The interface of the providers that collect bills, and the provider for money that the owner handles."""
 
+import asyncio
 import enum
-from typing import Final, Protocol
+from collections.abc import Awaitable
+from typing import Final, Protocol, TypeVar
 
 import msgspec
 
@@ -11,6 +13,8 @@ from utils.domain.order import QueuedOrder
 from utils.rpc.errors import Unavailable
 
 SET_KEY: Final = "Run `bookstore secrets set STRIPE_SECRET_KEY` with the secret key from Stripe's dashboard."
+
+_T = TypeVar("_T")
 
 
 class FailureCause(enum.StrEnum):
@@ -31,6 +35,15 @@ class Unusable(Unavailable):
 def unreachable(what: str) -> Unusable:
     remedy = "The shop keeps trying. If this lasts, check the server's internet connection and status.stripe.com."
     return Unusable(FailureCause.UNREACHABLE, f"{what.rstrip('.')}. {remedy}")
+
+
+async def in_time(call: Awaitable[_T], deadline: float | None) -> _T:
+    """Raises Unusable at `deadline`, which is in event loop time."""
+    try:
+        async with asyncio.timeout_at(deadline):
+            return await call
+    except TimeoutError:
+        raise unreachable("Stripe did not respond in time") from None
 
 
 class BilledOrder(msgspec.Struct, frozen=True):
@@ -84,8 +97,12 @@ class Provider(Protocol):
     async def read_refund(self, billed: BilledOrder, refund: BillRefund) -> Report | None:
         """Never creates a refund."""
 
-    async def events(self, since_ms: int, after: str = "") -> EventPage:
-        """Lists what has happened at the provider. An event may be listed more than once."""
+    async def events(self, since_ms: int, after: str = "", *, deadline: float | None = None) -> EventPage:
+        """Lists what has happened at the provider. An event may be listed more than once.
+
+        The page ends early at `deadline`, in event loop time, or if a request fails. Its cursor then continues with the
+        first unread event. Unavailable means that no event could be read.
+        """
 
     async def ledger(self, after: str = "") -> LedgerPage:
         """Lists all payments, and all refunds that have not failed. A provider without records lists none."""
@@ -116,7 +133,7 @@ class ManualProvider(Provider):
     async def read_refund(self, billed: BilledOrder, refund: BillRefund) -> None:
         return None
 
-    async def events(self, since_ms: int, after: str = "") -> EventPage:
+    async def events(self, since_ms: int, after: str = "", *, deadline: float | None = None) -> EventPage:
         return EventPage()
 
     async def check(self, amount_cents: int, currency: str, *, fresh: bool = False, with_page: bool = False) -> None:

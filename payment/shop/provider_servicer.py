@@ -4,12 +4,11 @@ Nothing here uses the journal or its thread, so a slow or broken provider cannot
 """
 
 import asyncio
-from collections.abc import Awaitable
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
-from payment.shop.provider import SET_KEY, BilledOrder, FailureCause, ManualProvider, Provider, Unusable, unreachable
+from payment.shop.provider import SET_KEY, BilledOrder, FailureCause, ManualProvider, Provider, Unusable, in_time
 from shop_rules.billing.bill_events import Report
 from shop_rules.billing.bill_steps import Step, StepKind
 from shop_rules.convert import event_to_proto, order_record_from_proto
@@ -23,10 +22,8 @@ from utils.rpc.mirror import struct_from_proto
 
 log = get_logger()
 
-# The service promises a response within 15 s, however many requests to the provider a step needs.
-CALL_TIMEOUT_S: Final = 12.0
-
-_T = TypeVar("_T")
+# The provider gets this share of the caller's time, so that the result or the cause of a failure still arrives.
+_PROVIDER_SHARE: Final = 0.9
 
 
 class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
@@ -40,7 +37,8 @@ class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
         if record.order is None or record.bill is None:
             raise InvalidArgument(f"order {record.order_id} has no bill")
         billed = BilledOrder(record.order, record.number, record.bill)
-        event = await _in_time(_perform(self._provider(record.order.instrument.method), billed, step))
+        provider = self._provider(record.order.instrument.method)
+        event = await in_time(_perform(provider, billed, step), _deadline(context))
         return pb.PerformStepResponse(event=None if event is None else event_to_proto(event))
 
     async def ListProviderEvents(
@@ -48,7 +46,7 @@ class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
     ) -> pb.ListProviderEventsResponse:
         response = pb.ListProviderEventsResponse()
         if self._stripe is not None:
-            page = await _in_time(self._stripe.events(request.since_ms, request.after))
+            page = await self._stripe.events(request.since_ms, request.after, deadline=_deadline(context))
             response.next = page.next
             for order_id, event in page.entries:
                 response.entries.add(order_id=order_id, event=event_to_proto(event))
@@ -57,12 +55,15 @@ class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
     async def ListLedger(self, request: pb.ListLedgerRequest, context: CallContext) -> pb.ListLedgerResponse:
         if self._stripe is None:
             raise FailedPrecondition("STRIPE_SECRET_KEY is not set")
-        return pb.ListLedgerResponse(**msgspec.to_builtins(await _in_time(self._stripe.ledger(request.after))))
+        page = await in_time(self._stripe.ledger(request.after), _deadline(context))
+        return pb.ListLedgerResponse(**msgspec.to_builtins(page))
 
     async def CheckProvider(self, request: pb.CheckProviderRequest, context: CallContext) -> pb.CheckProviderResponse:
         provider = self._provider(payment_method_from_proto(request.method))
         check = provider.check(request.amount_cents, request.currency, fresh=request.fresh, with_page=request.with_page)
-        await _in_time(check)
+        # The storefront waits for less than one request to Stripe, and would hide cards after Unusable. It gets
+        # DeadlineExceeded instead, while the shared probe goes on.
+        await in_time(check, _deadline(context) if request.with_page else None)
         return pb.CheckProviderResponse()
 
     def _provider(self, method: PaymentMethod) -> Provider:
@@ -94,9 +95,5 @@ async def _perform(provider: Provider, billed: BilledOrder, step: Step) -> Repor
     raise InvalidArgument(f"the provider cannot perform the step {step.kind} for order {billed.order.order_id}")
 
 
-async def _in_time(call: Awaitable[_T]) -> _T:
-    try:
-        async with asyncio.timeout(CALL_TIMEOUT_S):
-            return await call
-    except TimeoutError:
-        raise unreachable(f"Stripe did not respond within {CALL_TIMEOUT_S:g} s") from None
+def _deadline(context: CallContext) -> float:
+    return asyncio.get_running_loop().time() + _PROVIDER_SHARE * context.time_remaining()

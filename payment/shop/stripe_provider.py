@@ -17,6 +17,7 @@ from payment.shop.provider import (
     LedgerPage,
     Provider,
     Unusable,
+    in_time,
     owed,
     unreachable,
 )
@@ -30,7 +31,6 @@ from payment.shop.stripe_objects import (
     Page,
     PaymentIntent,
     Session,
-    StripeDispute,
     StripeEvent,
     StripeRefund,
 )
@@ -44,8 +44,6 @@ from utils.rpc.errors import FailedPrecondition, Unavailable
 log = get_logger()
 
 PAGE_SIZE: Final = 100
-# A page of events ends early once it has needed this many extra requests.
-LOOKUPS_MAX: Final = 8
 
 _T = TypeVar("_T")
 
@@ -157,31 +155,40 @@ class StripeProvider(Provider):
         found = await self._get(billed, self._refunds.retrieve_async(refund.provider_id), StripeRefund)
         return None if found.state is refund.state and not found.obstacle else found.report(refund.refund_id)
 
-    async def events(self, since_ms: int, after: str = "") -> EventPage:
+    async def events(self, since_ms: int, after: str = "", *, deadline: float | None = None) -> EventPage:
+        page = await in_time(self._list_events(since_ms, after), deadline)
+        entries: list[tuple[str, Report]] = []
+        order_ids: dict[str, str] = {}
+        has_more = page.has_more
+        last_read = ""
+        for event in page.data:
+            try:
+                entry = await in_time(self._entry(event, order_ids), deadline)
+            except Unavailable:
+                if not last_read:
+                    raise
+                # The next page begins with this event, and reports the failure if it lasts.
+                has_more = True
+                break
+            if entry is not None:
+                entries.append(entry)
+            last_read = event.id
+        # The oldest event comes first, so that a payment precedes its refund.
+        return EventPage(tuple(reversed(entries)), last_read if has_more else "")
+
+    async def _list_events(self, since_ms: int, after: str) -> Page[StripeEvent]:
         # If Stripe's clock is behind ours, its events look older than they are.
         since_s = max(0, int(since_ms / 1_000 + min(0, self._api.clock_offset_s)))
         parameters = EventListParams(types=list(EVENT_SUBJECTS), created={"gte": since_s}, limit=PAGE_SIZE)
         if after:
             parameters["starting_after"] = after
         try:
-            page = await self._api.call(self._events.list_async(parameters), Page[StripeEvent])
+            return await self._api.call(self._events.list_async(parameters), Page[StripeEvent])
         except (UnknownId, Refused):
             if not after:
                 raise
             # The cursor has expired, or the key now belongs to another account.
-            return await self.events(since_ms)
-        entries: list[tuple[str, Report]] = []
-        order_ids: dict[str, str] = {}
-        cursor = page.data[-1].id if page.has_more and page.data else ""
-        for event in page.data:
-            subject = event.subject() if event.livemode is self._is_live else None
-            if subject is not None and (entry := await self._entry(subject, event.at_s, order_ids)) is not None:
-                entries.append(entry)
-            if len(order_ids) >= LOOKUPS_MAX:
-                cursor = event.id
-                break
-        # The oldest event comes first, so that a payment precedes its refund.
-        return EventPage(tuple(reversed(entries)), cursor)
+            return await self._list_events(since_ms, "")
 
     async def ledger(self, after: str = "") -> LedgerPage:
         lines, cursor = await ledger_page(self._api, after, PAGE_SIZE)
@@ -210,10 +217,10 @@ class StripeProvider(Provider):
             raise pages_refused(error) from None
         health.page_refusal = None
 
-    async def _entry(
-        self, subject: Session | StripeRefund | StripeDispute, at_s: int, order_ids: dict[str, str]
-    ) -> tuple[str, Report] | None:
+    async def _entry(self, event: StripeEvent, order_ids: dict[str, str]) -> tuple[str, Report] | None:
         """Returns None for another program's object. `order_ids` caches the order of each payment that was read."""
+        if event.livemode is not self._is_live or (subject := event.subject()) is None:
+            return None
         if isinstance(subject, Session):
             if subject.payment_status != "paid" or not subject.our_id("order_id") or not subject.tag("currency"):
                 return None
@@ -229,7 +236,8 @@ class StripeProvider(Provider):
                 order_ids[payment_id] = payment.our_id("order_id")
         if not order_ids[payment_id]:
             return None
-        return order_ids[payment_id], subject.event("") if isinstance(subject, StripeRefund) else subject.event(at_s)
+        report = subject.event("") if isinstance(subject, StripeRefund) else subject.event(event.at_s)
+        return order_ids[payment_id], report
 
     async def _create_refund(self, billed: BilledOrder, refund: BillRefund, units: int, *, key: str) -> Report:
         metadata = {"order_id": billed.order.order_id, "refund_id": refund.refund_id}

@@ -406,7 +406,7 @@ class ProviderServiceServicer:
     """
 
     def PerformStep(self, request, context):
-        """Responds within 15 s. It is safe to perform a step again, also concurrently.
+        """Responds before the call's deadline. It is safe to perform a step again, also concurrently.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -414,7 +414,7 @@ class ProviderServiceServicer:
 
     def ListProviderEvents(self, request, context):
         """Lists what has happened without the shop's doing: late payments, failed refunds, dashboard refunds and disputes.
-        The list is empty if no provider is configured.
+        The list is empty if no provider is configured. A page has the events that could be read before the call's deadline.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

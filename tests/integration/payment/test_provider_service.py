@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from bookstore.launcher.owner_secrets import STRIPE_SECRET_KEY
 from payment.config import StripeConfig
-from payment.shop import provider_servicer, sandbox_check
+from payment.shop import sandbox_check
 from payment.shop.provider import ManualProvider
 from payment.shop.provider_servicer import ProviderServicer
 from shop_rules.billing.bill_events import BillEvent, Expired, Opened
@@ -21,6 +21,7 @@ from shop_rules.record.bill import Bill, BillRefund, RefundState
 from shop_rules.record.order_record import OrderRecord, OrderState
 from tests.integration.payment.payment_process import payment_process
 from tests.support.fake_stripe import FakeStripe
+from tests.support.order_queue import Context
 from tests.unit.two_phase_commit_participant.builders import attempt, commit, order_id, transaction
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
 from utils.pb import billing_pb2 as pb
@@ -42,7 +43,7 @@ def step_request(method: PaymentMethod, kind: StepKind, refund_id: str = "") -> 
 
 
 async def perform(method: PaymentMethod, kind: StepKind, refund_id: str = "") -> BillEvent | None:
-    response = await ProviderServicer(None).PerformStep(step_request(method, kind, refund_id), None)
+    response = await ProviderServicer(None).PerformStep(step_request(method, kind, refund_id), Context())
     return event_from_proto(response.event)
 
 
@@ -66,11 +67,10 @@ async def test_without_a_key_stripe_is_unavailable_and_has_no_events() -> None:
     assert await servicer.ListProviderEvents(pb.ListProviderEventsRequest(), None) == pb.ListProviderEventsResponse()
 
 
-async def test_a_step_that_takes_too_long_is_unavailable(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(provider_servicer, "CALL_TIMEOUT_S", 0.01)
+async def test_a_step_that_outlasts_the_callers_deadline_is_unavailable(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ManualProvider, "close", lambda *_: asyncio.Event().wait())
     with pytest.raises(Unavailable, match="did not respond"):
-        await perform(PaymentMethod.PREPAYMENT, StepKind.CLOSE)
+        await ProviderServicer(None).PerformStep(step_request(PaymentMethod.PREPAYMENT, StepKind.CLOSE), Context(0.01))
 
 
 def test_the_sdk_is_not_imported_without_need() -> None:

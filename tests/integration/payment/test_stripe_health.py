@@ -12,10 +12,12 @@ from payment.shop.stripe_health import Forbidden, StripeHealth
 from payment.shop.stripe_provider import StripeProvider
 from shop_rules.billing.bill_events import NotOpened, Opened
 from tests.integration.payment.stripe_account import DAY_S, new_order, provider, stripe
+from tests.support.order_queue import Context
 from utils.domain.order import PaymentMethod
 from utils.pb import billing_pb2 as pb
 from utils.rpc.convert import payment_method_to_proto
-from utils.rpc.errors import Unavailable, from_status, to_status
+from utils.rpc.dispatch import run_unary
+from utils.rpc.errors import DeadlineExceeded, Unavailable, from_status, to_status
 
 __all__ = ["provider", "stripe"]
 
@@ -35,11 +37,18 @@ async def problem(provider: StripeProvider | ProviderServicer, currency: str = "
     servicer = provider if isinstance(provider, ProviderServicer) else ProviderServicer(provider)
     request = pb.CheckProviderRequest(method=payment_method_to_proto(PaymentMethod.STRIPE), currency=currency, **fields)
     try:
-        await servicer.CheckProvider(request, None)
+        await servicer.CheckProvider(request, Context())
     except Unavailable as error:
         received = from_status(to_status(error))
         return received.metadata["cause"], received.message
     return "", ""
+
+
+async def test_a_caller_who_cannot_wait_for_the_probe_is_not_told_that_stripe_fails(provider, stripe) -> None:
+    request = pb.CheckProviderRequest(method=payment_method_to_proto(PaymentMethod.STRIPE))
+    with stripe.hold("events.list"), pytest.raises(DeadlineExceeded):
+        await run_unary("CheckProvider", ProviderServicer(provider).CheckProvider, request, 0.5)
+    assert (await problem(provider), len(stripe.calls)) == (("", ""), 1)
 
 
 @pytest.mark.parametrize("default", ["always", "live"])

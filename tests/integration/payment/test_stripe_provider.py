@@ -4,6 +4,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Iterator
+from functools import partial
 from unittest import mock
 
 import pytest
@@ -14,14 +15,19 @@ from structlog.testing import capture_logs
 from payment.config import StripeConfig
 from payment.shop import stripe_health, stripe_objects, stripe_provider
 from payment.shop.provider import BilledOrder
+from payment.shop.provider_servicer import ProviderServicer
 from payment.shop.stripe_provider import StripeProvider
 from shop_rules.billing.bill_events import Expired, NotOpened, Received, Refund, RefundReported, Report
 from shop_rules.billing.bill_rules import apply
+from shop_rules.convert import event_from_proto
 from shop_rules.record.bill import BillRefund, RefundState
 from shop_rules.record.disputes import Case, Disputed, DisputeState
 from tests.integration.payment.stripe_account import DAY_S, HOUR_S, MINUTE_S, RETURN_URL, new_order, provider
 from tests.support.fake_stripe import FakeStripe, Fault
-from utils.rpc.errors import Unavailable
+from utils.pb.billing_pb2 import ListProviderEventsRequest
+from utils.retries import retry
+from utils.rpc.dispatch import run_unary
+from utils.rpc.errors import ServiceError, Unavailable
 
 __all__ = ["provider"]
 
@@ -408,18 +414,48 @@ async def test_events_name_their_order_and_come_oldest_first(provider, stripe) -
     assert len(stripe.calls_to("payment_intents.retrieve")) == 1
 
 
-@pytest.mark.parametrize(("limit", "count"), [("PAGE_SIZE", 2), ("LOOKUPS_MAX", 3)])
-async def test_events_come_in_bounded_pages_without_a_gap(provider, stripe, monkeypatch, limit, count) -> None:
+async def test_events_come_in_bounded_pages_without_a_gap(provider, stripe, monkeypatch) -> None:
     orders = [await paid(provider, stripe) for _ in range(3)]
     for billed in orders:
         stripe.dispute(billed.bill.url)
     everything = await provider.events(0)
-    monkeypatch.setattr(stripe_provider, limit, 2)
+    monkeypatch.setattr(stripe_provider, "PAGE_SIZE", 2)
     pages = [await provider.events(0)]
     while pages[0].next:
         pages.insert(0, await provider.events(0, pages[0].next))
-    assert len(pages[-1].entries) == count
+    assert len(pages[-1].entries) == 2
     assert tuple(entry for page in pages for entry in page.entries) == everything.entries
+
+
+async def test_a_slow_stripes_events_all_arrive_although_they_need_more_than_one_deadline(provider, stripe) -> None:
+    for _ in range(8):
+        stripe.refund_in_dashboard((await paid(provider, stripe)).bill.url)
+    stripe.dispute((await paid(provider, stripe)).bill.url)
+    everything = await provider.events(0)
+    # The list and its nine lookups need ten requests, and a call has time for fewer than eight.
+    stripe.latency_s = 0.15
+    request = ListProviderEventsRequest()
+    call = partial(run_unary, "events", ProviderServicer(provider).ListProviderEvents, request, 8 * stripe.latency_s)
+    entries: list[tuple[str, Report]] = []
+    while True:
+        page = await retry(call, on=ServiceError, within_s=30)
+        entries[:0] = [(entry.order_id, event_from_proto(entry.event)) for entry in page.entries]
+        if not page.next:
+            break
+        request.after = page.next
+    assert tuple(entries) == everything.entries
+
+
+async def test_a_failed_lookup_keeps_the_events_before_it_and_skips_none(provider, stripe) -> None:
+    stripe.dispute((await paid(provider, stripe)).bill.url)
+    await paid(provider, stripe)
+    everything = await provider.events(0)
+    stripe.inject(Fault.RATE_LIMIT, "payment_intents.retrieve", times=2)
+    newest = await provider.events(0)
+    with pytest.raises(Unavailable, match="429"):
+        await provider.events(0, newest.next)
+    rest = await provider.events(0, newest.next)
+    assert (rest.entries + newest.entries, rest.next) == (everything.entries, "")
 
 
 async def test_events_start_over_if_stripe_no_longer_knows_the_cursor(provider, stripe) -> None:
