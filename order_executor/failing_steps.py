@@ -20,6 +20,8 @@ class _Failure(NamedTuple):
 class FailingSteps:
     def __init__(self) -> None:
         self._by_order: dict[str, dict[str, _Failure]] = {}
+        # The warning about the payment provider's events, which belong to no single order, or "".
+        self.unread_events = ""
 
     def __contains__(self, order_id: str) -> bool:
         return order_id in self._by_order
@@ -45,14 +47,15 @@ class FailingSteps:
         self._by_order.clear()
 
     def report(self) -> list[str]:
-        """Returns one sentence for each step, with the order that has waited longest."""
+        """Returns one sentence for each step, with the order that has waited longest, and `unread_events`."""
         latest = asyncio.get_running_loop().time() - REPORTED_AFTER_S
         by_step: dict[str, list[_Failure]] = defaultdict(list)
         for steps in self._by_order.values():
             for step, failure in steps.items():
                 if failure.since <= latest:
                     by_step[step].append(failure)
-        return [_sentence(step, failures) for step, failures in by_step.items()]
+        sentences = [_sentence(step, failures) for step, failures in by_step.items()]
+        return [*sentences, self.unread_events] if self.unread_events else sentences
 
 
 def _sentence(step: str, failures: list[_Failure]) -> str:

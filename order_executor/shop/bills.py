@@ -7,6 +7,8 @@ shows that it is done. Steps are idempotent and late events are harmless, so a d
 |---|---|
 | The payment service, the provider or a participant is slow or down. | The queue repeats the step, with a backoff. |
 | The queue is slow or down. | The report is retried. The provider still has the money, or the refund. |
+| The provider's events need more than one call. | Each call returns what it has read, and the next one continues. |
+| The events stay unread, for any cause. | The page is retried. Today and `status` warn, and an alarm is raised. |
 | The queue's leader is too old to know disputes. | The mark stays, so the events are listed again. |
 | The database has lost the sale, and responds without an event. | The bill gets a notice, and the step is done. |
 | This leader crashes. | The next leader gets every step again, and reads events from the queue's mark on. |
@@ -22,6 +24,7 @@ from msgspec.structs import replace
 
 from order_executor.failing_steps import FailingSteps
 from order_executor.retry_policy import OPERATION_TIMEOUT_S, REFUND_POLL_WAIT_S, until_answered
+from order_executor.shop.unread_events import UnreadEvents
 from shop_rules.billing.bill_events import BillEvent, NotOpened, Restocked
 from shop_rules.billing.bill_steps import Step, StepKind
 from shop_rules.billing.lost_sales import skipped_restock
@@ -67,6 +70,7 @@ class Bills:
         self._queue = queue
         self._provider = provider
         self._failing = failing or FailingSteps()
+        self._unread = UnreadEvents(self._failing)
         self._participants = participants
         self._events_interval_s = events_interval_s
 
@@ -159,13 +163,19 @@ class Bills:
     async def _follow_events(self) -> None:
         read_to_ms = await self._mark_events_read(0)
 
-        async def read_on() -> None:
+        async def read_on() -> float:
             nonlocal read_to_ms
+            loop = asyncio.get_running_loop()
+            next_at = loop.time() + self._events_interval_s
             began_at_ms = _now_ms()
             since_ms = max(min(read_to_ms, began_at_ms) - _EVENTS_OVERLAP_MS, began_at_ms - _EVENTS_KEPT_MS)
+            with self._unread.listing(had_events=read_to_ms > 0):
+                moves_mark = await self._report_events(since_ms)
             # A shop without events writes nothing, so older nodes can still read the log of a demonstration shop.
-            if await self._report_events(since_ms):
+            if moves_mark:
                 read_to_ms = await self._mark_events_read(began_at_ms)
+            # A listing that was held up lacks the events since its first page, so its duration counts as pause.
+            return max(0.0, next_at - loop.time())
 
         await repeat("follow the provider's events", read_on, every_s=self._events_interval_s)
 
@@ -183,6 +193,7 @@ class Bills:
         early: list[pb.ReportBillRequest] = []
         while True:
             page = await self._page_of_events(request)
+            self._unread.page_arrived(has_events=bool(page.entries or page.next))
             for entry in page.entries:
                 report = pb.ReportBillRequest(order_id=entry.order_id, event=entry.event)
                 found = True
@@ -206,6 +217,7 @@ class Bills:
         """Retries this page alone. Starting over after each failure might never reach the oldest events."""
 
         def report(error: ServiceError, tries: int) -> None:
+            self._unread.page_failed(error)
             log.info("the provider's events could not be read", error=str(error), tries=tries)
 
         read = partial(self._provider.ListProviderEvents, request, timeout=_PROVIDER_TIMEOUT_S)

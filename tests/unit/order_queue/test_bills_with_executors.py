@@ -14,6 +14,7 @@ from bookstore.shop.sales.order_timeline import timeline
 from db_node.database_machine import DatabaseMachine
 from db_node.replicated_participant import ReplicatedParticipant
 from db_node.witness import IDENTITY_KEY
+from order_executor.failing_steps import FailingSteps
 from order_executor.shop.bills import Bills
 from shop_rules.billing import bill_events as events
 from shop_rules.billing.bill_steps import next_step
@@ -25,7 +26,9 @@ from tests.unit.order_queue.billing import FIRST, OPENED, PAID, Peer, Queue
 from utils.clocks.history import DATABASE, PAYMENT
 from utils.domain.movements import MovementKind
 from utils.domain.order import PaymentMethod
+from utils.observe.counters import counters
 from utils.pb import billing_pb2 as pb
+from utils.rpc.errors import Unreachable
 
 
 @pytest.fixture(autouse=True)
@@ -34,11 +37,13 @@ def _orders_are_new(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @asynccontextmanager
-async def executing(queue: Queue, provider: Peer, **participants: Peer) -> AsyncIterator[None]:
+async def executing(
+    queue: Queue, provider: Peer, failing: FailingSteps | None = None, **participants: Peer
+) -> AsyncIterator[None]:
     """Runs the loop during the block, and for ten more virtual minutes."""
     client = stub_of(queue.bills, "PollBills", "ReportBill", "MarkEventsRead")
     task = asyncio.create_task(
-        Bills(client, provider, {PAYMENT: provider, **participants}, events_interval_s=3_600).run(1)
+        Bills(client, provider, {PAYMENT: provider, **participants}, events_interval_s=3_600, failing=failing).run(1)
     )
     yield
     await asyncio.sleep(600)
@@ -127,6 +132,44 @@ async def test_reading_events_resumes_after_a_failure_and_after_a_change_of_lead
             pass
     assert [after for _, after in provider.listed] == ["", "1", "1", "1", "", "1"]
     assert round((provider.listed[-1][0] - provider.listed[0][0]) / 86_400_000) == 30
+
+
+async def test_the_owner_is_warned_while_events_stay_unread_and_newer_ones_follow_without_a_pause() -> None:
+    provider, failing = Peer(failures=10**6), FailingSteps()
+    provider.pages = [pb.ListProviderEventsResponse(next="1"), pb.ListProviderEventsResponse()]
+    alarms = counters().get("executor.alarms", 0)
+    async with executing(Queue(), provider, failing):
+        await asyncio.sleep(50)
+        assert failing.report() == []
+        await asyncio.sleep(20)
+        (warning,) = failing.report()
+        assert warning.endswith("Check Stripe's dashboard before you ship a card order. The last attempt failed: down")
+        await asyncio.sleep(3_600)
+        provider.failures = 0
+        await asyncio.sleep(3_600)
+        assert (failing.report(), counters()["executor.alarms"]) == ([], alarms + 1)
+        assert [after for _, after in provider.listed].count("") == 2
+
+
+@pytest.mark.parametrize(("read_to_ms", "warnings"), [(0, 0), (1, 1)])
+async def test_an_outage_of_payment_warns_of_unread_events_only_if_the_shop_has_had_any(
+    read_to_ms: int, warnings: int
+) -> None:
+    queue, failing = Queue(), FailingSteps()
+    queue.machine.events_read_to_ms = read_to_ms
+    provider = mock.Mock(ListProviderEvents=mock.AsyncMock(side_effect=Unreachable("refused")))
+    async with executing(queue, provider, failing):
+        await asyncio.sleep(70)
+        assert len(failing.report()) == warnings
+
+
+async def test_the_owner_is_warned_if_the_queue_does_not_take_an_event() -> None:
+    queue, failing = Queue(), FailingSteps()
+    queue.commit(replace(words.enqueue(1), order=words.billed(1)))
+    async with executing(queue, listing((FIRST, PAID)), failing):
+        await asyncio.sleep(70)
+        (warning,) = failing.report()
+        assert warning.startswith("Stripe's latest events are still unread")
 
 
 def listing(*entries: tuple[str, events.BillEvent]) -> Peer:
