@@ -10,6 +10,7 @@ from typing import Any
 import httpx
 import pytest
 
+from bookstore.launcher.system import SettingsByProcess
 from bookstore.shop import settings
 from bookstore.shop.books import catalogue, levels, stock as counting
 from bookstore.shop.connection import Shop
@@ -161,9 +162,11 @@ def shop(tmp_path_factory: pytest.TempPathFactory, account: FakeStripe) -> Itera
 
 
 @contextmanager
-def live_shop(data_directory: Path, environment: dict[str, str]) -> Iterator[LiveShop]:
+def live_shop(
+    data_directory: Path, environment: dict[str, str], own_settings: SettingsByProcess | None = None
+) -> Iterator[LiveShop]:
     with (
-        RunningSystem(data_directory, environment) as system,
+        RunningSystem(data_directory, environment, own_settings) as system,
         httpx.Client(base_url=system.orchestrator_url, timeout=120, trust_env=False) as http,
         Shop(
             database_nodes=[system.address(node) for node in system.state.nodes("db_node")],
