@@ -22,7 +22,8 @@ from orchestrator.web.visitors import Visitors
 from utils.storage.sealing import Sealer
 
 # The web server gives up after 10 s, and these pages have only the eight threads of their lane.
-_LIMITS: Final = CheckoutLimits(wait_s=3.0, waiting_max=4)
+# A cancellation waits for two requests to Stripe.
+_LIMITS: Final = CheckoutLimits(wait_s=5.0, waiting_max=4)
 
 
 def customer_area(

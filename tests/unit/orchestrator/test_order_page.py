@@ -19,7 +19,7 @@ from shop_rules.changes.money import RecordBooking, RefundAll
 from shop_rules.changes.personal_data import Erase
 from shop_rules.record.bill import Closing, DisputeState, RefundState
 from shop_rules.record.disputes import Case
-from shop_rules.record.order_record import Sent
+from shop_rules.record.order_record import OrderRecord, Sent
 from shop_rules.settings.schema import Prepayment, Tax
 from shop_rules.text.display import display_date
 from tests.support.order_queue import NO_BOUNDS
@@ -363,6 +363,17 @@ def test_a_payment_that_wins_the_race_is_not_cancelled() -> None:
     response = customer.client.post(f"{customer.path}/cancel")
     assert (response.status_code, "can no longer be cancelled" in response.text) == (409, True)
     assert "Your order is paid" in customer.reads()
+
+
+def test_a_cancellation_waits_for_both_requests_to_a_slow_stripe() -> None:
+    customer = Customer().orders("stripe")
+
+    def after_waiting(record: OrderRecord, wait_s: float) -> OrderRecord:
+        # Stripe refuses to expire the page, and then reports its payment.
+        return customer.pays().record if wait_s > 2 * 1.5 else record
+
+    with mock.patch.object(customer.queue, "_after_waiting", after_waiting):
+        assert "can no longer be cancelled" in customer.client.post(f"{customer.path}/cancel").text
 
 
 def test_a_cancellation_can_be_repeated_after_an_outage() -> None:
