@@ -48,6 +48,8 @@ class ArchiveKeeper:
         self._wakeups = wakeups
         self._store = store
         self._lock = asyncio.Lock()
+        # Checks are numbered from 1. `_last_passed` is the latest that ended without an error.
+        self._checks_begun = self._last_passed = 0
         # The term and PostgreSQL's incarnation in which all orders were last compared.
         self._compared: tuple[int, str] | None = None
         # PostgreSQL must have `_expected` orders that were completed up to the log index `_expected_at`.
@@ -78,27 +80,13 @@ class ArchiveKeeper:
 
     async def check(self, *, thorough: bool = False) -> None:
         """Writes the orders that PostgreSQL may have lost, and updates `missing`."""
+        begun_before = self._checks_begun
         async with self._lock:
-            now = (self._node.status.term, await self._store.incarnation())
-            if self._written_to - {self._store.server}:
-                self._compared = None
-            self._written_to.clear()
-            if thorough or now != self._compared:
-                await self._store.prepare_last_backup()
-                await self._compare_all()
-            elif not self.missing:
-                return
-            lost = max(0, self._expected - await self._store.count_completed(self._expected_at))
-            accepted = (await self._store.last_backup()).accepted_loss
-            if lost < accepted:
-                # Orders were restored after all. The surplus would hide a later loss.
-                await self._store.set_accepted_loss(lost)
-            outdated = await self._find_outdated()
-            missing = max(0, lost - accepted) + len(outdated)
-            if missing > self.missing or set(outdated) - set(self.outdated_ids):
-                alarm = "alarm: PostgreSQL has lost order records; restore them from a backup"
-                log.error(alarm, orders=missing, outdated_ids=outdated)
-            self._compared, self.missing, self.outdated_ids = now, missing, outdated
+            # Concurrent callers share a check, provided that it began after their calls.
+            if thorough or self._last_passed <= begun_before:
+                self._checks_begun += 1
+                await self._check(thorough=thorough)
+                self._last_passed = self._checks_begun
 
     async def check_once_per_term(self) -> None:
         """Makes sure that a new leader knows which changes are lost, and which of those losses are accepted."""
@@ -156,6 +144,28 @@ class ArchiveKeeper:
     async def set_backup_problem(self, problem: str) -> None:
         await self.check()
         await self._store.set_backup_problem(problem)
+
+    async def _check(self, *, thorough: bool) -> None:
+        now = (self._node.status.term, await self._store.incarnation())
+        if self._written_to - {self._store.server}:
+            self._compared = None
+        self._written_to.clear()
+        if thorough or now != self._compared:
+            await self._store.prepare_last_backup()
+            await self._compare_all()
+        elif not self.missing:
+            return
+        lost = max(0, self._expected - await self._store.count_completed(self._expected_at))
+        accepted = (await self._store.last_backup()).accepted_loss
+        if lost < accepted:
+            # Orders were restored after all. The surplus would hide a later loss.
+            await self._store.set_accepted_loss(lost)
+        outdated = await self._find_outdated()
+        missing = max(0, lost - accepted) + len(outdated)
+        if missing > self.missing or set(outdated) - set(self.outdated_ids):
+            alarm = "alarm: PostgreSQL has lost order records; restore them from a backup"
+            log.error(alarm, orders=missing, outdated_ids=outdated)
+        self._compared, self.missing, self.outdated_ids = now, missing, outdated
 
     async def _find_outdated(self) -> list[str]:
         """Returns the evicted orders whose latest change is lost. They cannot be changed until that is accepted."""

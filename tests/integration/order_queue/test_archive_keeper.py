@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator
+from unittest import mock
 
 import pytest
 from structlog.testing import capture_logs
@@ -45,6 +46,13 @@ async def test_after_a_lost_disk_the_queue_writes_what_it_has_and_counts_the_res
     assert [entry["orders"] for entry in logs if entry["event"].startswith("alarm")] == [2]
     queue.sql("INSERT INTO order_records TABLE saved.records ON CONFLICT DO NOTHING; DROP SCHEMA saved CASCADE")
     assert (await queue.status()).missing == 0
+
+
+async def test_concurrent_callers_share_a_check_that_began_after_their_calls(queue: Queue) -> None:
+    with mock.patch.object(queue.store, "incarnation", wraps=queue.store.incarnation) as incarnation:
+        await asyncio.gather(*(queue.keeper.check() for _ in range(10)))
+    # The first check was already running when the other nine callers arrived.
+    assert incarnation.call_count == 2
 
 
 async def test_an_accepted_loss_stays_accepted_and_hides_no_later_loss(queue: Queue) -> None:
