@@ -9,10 +9,9 @@ from suggestions import queries
 from suggestions.book_rows import plain_sku, plain_title
 from suggestions.encoder import ENGLISH, Model
 from suggestions.listings import Listing
-from suggestions.postgres import Postgres, TableMissingError, execute_with_vectors
+from suggestions.postgres import Postgres, TableMissingError
 from utils.domain.order import Book
 from utils.domain.spelling import without_accents
-from utils.storage.postgres import Connection
 
 # Recommendations use only this many of a customer's latest orders, because older orders barely improve them.
 _ORDERS_MAX: Final = 50
@@ -45,16 +44,12 @@ class BookStore(Postgres):
         """Returns the nearest books, up to a cosine distance of `distance_max`."""
         parameters = {
             "model": self._model,
-            "vector": Vector(list(vector)),
+            # As text, the vector needs no adapter, whose registration would take longer than a search may.
+            "vector": Vector(list(vector)).to_text(),
             "limit": limit,
             "distance_max": distance_max,
         }
-
-        async def search(connection: Connection) -> tuple[Book, ...]:
-            cursor = await execute_with_vectors(connection, queries.NEAREST_TO_VECTOR, parameters)
-            return tuple(Book(*row) for row in await cursor.fetchall())
-
-        return await self.run(search, timeout_s)
+        return await self._books(queries.NEAREST_TO_VECTOR, parameters, timeout_s)
 
     async def exactly(self, text: str, isbn: str = "", *, timeout_s: float) -> tuple[Listing, ...]:
         """Returns exact matches: first by SKU, then by ISBN, then by title."""

@@ -141,7 +141,7 @@ class BookWriter(Postgres):
         try:
             rows = await self.fetch(_COVERS, {"digests": list(digests)}, WRITE_TIMEOUT_S)
         except TableMissingError:
-            # The table is created when a cover is first stored or requested.
+            # The table is created only when CoverStore connects.
             return digests
         return digests - {digest for (digest,) in rows}
 

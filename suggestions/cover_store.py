@@ -1,11 +1,10 @@
 """Stores cover images in PostgreSQL by their digest. An image is never changed or deleted."""
 
-from typing import Any, Final
+import asyncio
+from typing import Final
 
-from psycopg.rows import TupleRow
-
-from suggestions.postgres import Postgres, StoreUnavailableError
-from utils.storage.postgres import Connection
+from suggestions.postgres import Postgres
+from utils.storage.postgres import SILENCE_S, Connection
 from utils.storage.schema import migrate
 
 COMPONENT: Final = "covers"
@@ -22,7 +21,7 @@ CREATE TABLE IF NOT EXISTS covers (
 ALTER TABLE covers ALTER COLUMN image SET STORAGE EXTERNAL;
 """,
 )
-_INSERT: Final = "INSERT INTO covers (digest, image) VALUES (%(digest)s, %(image)s) ON CONFLICT DO NOTHING RETURNING 1"
+_INSERT: Final = "INSERT INTO covers (digest, image) VALUES (%(digest)s, %(image)s) ON CONFLICT DO NOTHING"
 _SELECT: Final = "SELECT image FROM covers WHERE digest = %(digest)s"
 
 
@@ -30,29 +29,20 @@ class CoverStore(Postgres):
     """Has its own connections, so that covers never delay a search. Every query can raise StoreUnavailableError."""
 
     def __init__(self, database_url: str) -> None:
-        super().__init__(database_url, connections_max=2, session="-c statement_timeout=5s")
-        self._is_migrated = False
+        super().__init__(database_url, connections_max=2, session="-c statement_timeout=5s", set_up=_create_table)
 
     async def put(self, digest: str, image: bytes, *, timeout_s: float) -> bool:
         """Returns False if the image was already stored."""
-        return bool(await self.fetch(_INSERT, {"digest": digest, "image": image}, timeout_s))
+        parameters = {"digest": digest, "image": image}
+        cursor = await self.run(lambda connection: connection.execute(_INSERT, parameters), timeout_s)
+        return cursor.rowcount > 0
 
     async def get(self, digest: str, *, timeout_s: float) -> bytes | None:
-        rows = await self.fetch(_SELECT, {"digest": digest}, timeout_s)
+        rows = await self.fetch(_SELECT, {"digest": digest}, timeout_s, binary=True)
         return bytes(rows[0][0]) if rows else None
 
-    async def fetch(self, query: str, parameters: dict[str, Any], timeout_s: float) -> list[TupleRow]:
-        """Also creates the table if necessary, and transfers the rows in binary form."""
 
-        async def run(connection: Connection) -> list[TupleRow]:
-            if not self._is_migrated:
-                await migrate(connection, COMPONENT, STEPS)
-                self._is_migrated = True
-            return await (await connection.execute(query, parameters, binary=True)).fetchall()
-
-        try:
-            return await self.run(run, timeout_s)
-        except StoreUnavailableError:
-            # PostgreSQL may recover with an empty disk or from an old backup, so check the schema again.
-            self._is_migrated = False
-            raise
+async def _create_table(connection: Connection) -> None:
+    """Runs on each new connection, because PostgreSQL may recover with an empty disk or from an old backup."""
+    async with asyncio.timeout(SILENCE_S):
+        await migrate(connection, COMPONENT, STEPS)

@@ -1,5 +1,6 @@
 """PostgreSQL as a witness. Every method may raise one of STORE_ERRORS."""
 
+import asyncio
 from typing import Final
 
 from order_queue.shop.records.archive_store import ArchiveStore
@@ -41,8 +42,11 @@ class MarksStore(ArchiveStore):
             rows = await self._query(f"{_ORDERS} ORDER BY 3 DESC LIMIT 1", timeout_s=_SCAN_TIMEOUT_S)
             self._scanned_in = now
             self._last_changed = [KnownOrder(**row) for row in rows]
-        newest = [KnownOrder(**row) for row in await self._query(f"{_ORDERS} ORDER BY position DESC LIMIT 1")]
-        rows = await self._query("SELECT identity, queue_index, database_index FROM shop_marks")
+        newest_rows, rows = await asyncio.gather(
+            self._read(f"{_ORDERS} ORDER BY position DESC LIMIT 1"),
+            self._read("SELECT identity, queue_index, database_index FROM shop_marks"),
+        )
+        newest = [KnownOrder(**row) for row in newest_rows]
         marks = Marks(orders=[*newest, *self._last_changed], **(rows[0] if rows else {}))
         marks.queue_index = max([marks.queue_index, *(order.changed_index for order in marks.orders)])
         return marks

@@ -82,7 +82,7 @@ class LostChange(msgspec.Struct, frozen=True):
 class ArchiveStore(RecordStore):
     async def incarnation(self) -> str:
         """Returns a value that changes with every restart or failover, or if the table is replaced or truncated."""
-        (row,) = await self._query(INCARNATION)
+        (row,) = await self._read(INCARNATION)
         return str(row["incarnation"])
 
     async def changed_indexes(self, order_ids: Sequence[str]) -> dict[str, int]:
@@ -100,17 +100,14 @@ class ArchiveStore(RecordStore):
 
     async def lost_changes(self, known: Mapping[str, int]) -> list[LostChange]:
         """Returns the changes that stored orders lack, among `known` (log index by order id) and earlier findings."""
-        parameters = (list(known), list(known.values()))
-        async with self._cursor() as cursor:
-            await cursor.execute(_ADD_LOST_CHANGES, parameters)
-            rows = await (await cursor.execute(_STILL_LOST)).fetchall()
-        return msgspec.convert(rows, list[LostChange])
+        await self._query(_ADD_LOST_CHANGES, (list(known), list(known.values())))
+        return msgspec.convert(await self._read(_STILL_LOST), list[LostChange])
 
     async def accept_lost_changes(self, order_ids: Sequence[str]) -> None:
         await self._query("UPDATE lost_changes SET is_accepted = true WHERE order_id = ANY(%s)", (list(order_ids),))
 
     async def last_backup(self) -> LastBackup:
-        rows = await self._query("SELECT * FROM last_backup")
+        rows = await self._read("SELECT * FROM last_backup")
         return msgspec.convert(rows[0] if rows else {}, LastBackup)
 
     async def record_backup(self, up_to_index: int, location: str = "") -> None:

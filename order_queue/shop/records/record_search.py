@@ -8,12 +8,11 @@ cannot easily express are evaluated when a row is written, and stored in `COLUMN
 # Queries are put together from the constants of this file. Values are always passed as parameters.
 # ruff: noqa: S608
 
-from collections.abc import Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from datetime import UTC, date, datetime, timedelta
 from typing import Any, Final
 
 import msgspec
-import psycopg
 from psycopg.types.json import Jsonb
 
 from shop_rules.accounts.ledger import entries_of, is_simulated
@@ -26,7 +25,8 @@ from shop_rules.record.order_record import OrderRecord
 from utils.domain.money import CURRENCY_CODE
 
 _Row = dict[str, Any]
-_Cursor = psycopg.AsyncCursor[_Row]
+# Runs a query with its values, and returns the rows.
+_Read = Callable[[str, _Row], Awaitable[list[_Row]]]
 
 # A new rule for one of these columns needs a migration that sets `derived_index` to NULL.
 COLUMNS: Final = (
@@ -159,7 +159,7 @@ def columns(record: OrderRecord) -> _Row:
     }
 
 
-async def find(cursor: _Cursor, wanted: OrderFilter, count: int, *, is_derived: bool) -> list[_Row]:
+async def find(read: _Read, wanted: OrderFilter, count: int, *, is_derived: bool) -> list[_Row]:
     """Returns the first `count` rows and their ties. Unless `is_derived`, the conditions on `COLUMNS` are left out."""
     conditions = _sorted_conditions(wanted, is_derived=is_derived)
     end_ms = wanted.placed_before_ms or TIME_MS_MAX
@@ -168,7 +168,7 @@ async def find(cursor: _Cursor, wanted: OrderFilter, count: int, *, is_derived: 
     entries_end = min(wanted.entries_before_ms, TIME_MS_MAX)
     values |= {"entries_start": min(wanted.entries_from_ms, entries_end), "entries_end": entries_end}
     if wanted.placed_from_ms or wanted.placed_before_ms:
-        values |= await _positions(cursor, values["start"].date(), _time(end_ms - 1).date() + timedelta(1))
+        values |= await _positions(read, values["start"].date(), _time(end_ms - 1).date() + timedelta(1))
         conditions.append("position BETWEEN %(lowest)s AND %(highest)s")
     alternatives: list[str] = ["customer_hash = %(customer_hash)s" if wanted.customer_hash else "true"]
     if wanted.customer_hash and wanted.or_with_address:
@@ -178,33 +178,29 @@ async def find(cursor: _Cursor, wanted: OrderFilter, count: int, *, is_derived: 
     order: str = "ORDER BY position DESC" if wanted.newest_first else "ORDER BY position"
     rows: list[_Row] = []
     for alternative in alternatives:
-        rows += await _first(cursor, " AND ".join([alternative, *conditions]), order, unsorted, values)
+        rows += await _first(read, " AND ".join([alternative, *conditions]), order, unsorted, values)
     rows.sort(key=lambda row: row["position"], reverse=wanted.newest_first)
     return rows[:count] + [row for row in rows[count:] if row["position"] == rows[count - 1]["position"]]
 
 
-async def sum_entries(cursor: _Cursor, boundaries_ms: Sequence[int], excluding: Sequence[str]) -> list[_Row]:
-    """Returns rows with the fields of EntrySum. The cursor must be in a transaction."""
-    # PostgreSQL assumes 100 entries for each order, so in a large table it would start worker processes for one month.
-    await cursor.execute("SET LOCAL max_parallel_workers_per_gather = 0")
+def entry_sums_query(boundaries_ms: Sequence[int], excluding: Sequence[str]) -> tuple[str, _Row]:
+    """Returns a query and its values. Its rows have the fields of EntrySum."""
     boundaries = [min(boundary, TIME_MS_MAX) for boundary in boundaries_ms]
     values = {"boundaries": boundaries, "start": boundaries[0], "end": boundaries[-1], "currency": CURRENCY_CODE}
-    return await _rows(cursor, _ENTRY_SUMS, values | {"excluding": _joined(excluding)})
+    return _ENTRY_SUMS, values | {"excluding": _joined(excluding)}
 
 
-async def sum_committed(
-    cursor: _Cursor, book_keys: Collection[str], after: str, count: int, excluding: Sequence[str]
-) -> list[_Row]:
-    """Returns the sums of the first `count` books whose key is above `after`. No keys means all books."""
+def committed_query(book_keys: Collection[str], after: str, count: int, excluding: Sequence[str]) -> tuple[str, _Row]:
+    """Returns a query and its values, which sum the first `count` books above the key `after`. No keys means all."""
     query = _COMMITTED.format(
         has_book=f"{_BOOK_KEYS} ?| %(keys)s" if 0 < len(book_keys) <= _INDEXED_KEYS_MAX else "true",
         is_wanted="key = ANY(%(keys)s)" if book_keys else "true",
     )
     values = {"keys": list(book_keys), "after": after, "count": count, "excluding": _joined(excluding)}
-    return await _rows(cursor, query, values)
+    return query, values
 
 
-async def _positions(cursor: _Cursor, first: date, end: date) -> _Row:
+async def _positions(read: _Read, first: date, end: date) -> _Row:
     """Returns bounds for the positions of the orders from `first` until before `end`, which are days in UTC.
 
     Clocks differ, so a later position can have an earlier time, and every day of the range must be looked at. Whole
@@ -216,7 +212,7 @@ async def _positions(cursor: _Cursor, first: date, end: date) -> _Row:
     found: list[int] = []
     for step, start, stop in ((_DAY, first, blocks_start), (_BLOCK, blocks_start, blocks_end), (_DAY, blocks_end, end)):
         if start < stop:
-            (row,) = await _rows(cursor, _POSITIONS.format(step=step), {"first": start, "end": stop})
+            (row,) = await read(_POSITIONS.format(step=step), {"first": start, "end": stop})
             found += filter(None, row.values())
     return {"lowest": min(found, default=0), "highest": max(found, default=0)}
 
@@ -266,11 +262,11 @@ def _trigram_query(title: str) -> str:
     return " & ".join(title[start : start + 3] for start in range(len(title) - 2)) or f"{title}:*"
 
 
-async def _first(cursor: _Cursor, where: str, order: str, unsorted: dict[str, str], values: _Row) -> list[_Row]:
+async def _first(read: _Read, where: str, order: str, unsorted: dict[str, str], values: _Row) -> list[_Row]:
     # Two orders can have the same position if the queue has lost its data and restarted its positions at 1.
     page = f"{order} FETCH FIRST %(count)s ROWS WITH TIES"
     if not unsorted:
-        return await _rows(cursor, f"SELECT * FROM order_records WHERE {where} {page}", values)
+        return await read(f"SELECT * FROM order_records WHERE {where} {page}", values)
     # A GIN or GiST index returns all matches, unsorted. That is slow for a bestseller, but a bestseller fills the
     # page from the nearest orders. PostgreSQL's statistics cannot tell the two cases apart.
     matches = " AND ".join(unsorted)
@@ -280,16 +276,11 @@ async def _first(cursor: _Cursor, where: str, order: str, unsorted: dict[str, st
     indexed = f"{select} AND {is_candidate} OFFSET 0"
     for candidates in (nearby, indexed):
         query = f"SELECT position FROM ({candidates}) AS candidates WHERE {matches} {order} LIMIT %(count)s"
-        positions = [row["position"] for row in await _rows(cursor, query, values)]
+        positions = [row["position"] for row in await read(query, values)]
         if len(positions) == values["count"]:
             break
     query = f"SELECT * FROM order_records WHERE position = ANY(%(positions)s) AND {where} AND {matches}"
-    return await _rows(cursor, query, values | {"positions": positions})
-
-
-async def _rows(cursor: _Cursor, query: str, values: _Row) -> list[_Row]:
-    # A prepared statement would get one plan for all values, but the best plan depends on how rare a value is.
-    return await (await cursor.execute(query.encode(), values, prepare=False)).fetchall()
+    return await read(query, values | {"positions": positions})
 
 
 def _joined(order_ids: Sequence[str]) -> str:

@@ -1,9 +1,9 @@
 """The PostgreSQL table of completed orders. The table serves reports, and lookups of evicted orders."""
 
 import asyncio
-import contextlib
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any, Final
 
 import msgspec
@@ -21,9 +21,9 @@ from shop_rules.orders.order_lists import TO_ERASE_AGAIN
 from shop_rules.record.entries import EntrySum
 from shop_rules.record.order_record import OrderRecord
 from utils.domain.order import QueuedOrder
-from utils.observe import metrics
 from utils.observe.logging import get_logger
 from utils.storage import postgres
+from utils.storage.postgres_pool import Pool
 from utils.storage.schema import migrate
 from utils.tasks import Tasks
 
@@ -123,6 +123,14 @@ WHERE ended_index <= %s AND order_id <> ALL(%s) GROUP BY 1, 2
 
 INCARNATION: Final = "SELECT concat(pg_postmaster_start_time(), pg_relation_filenode('order_records')) AS incarnation"
 
+# PostgreSQL overestimates the rows in a JSON column. It would spend more time compiling than summing, and in a large
+# table it would start worker processes for one month.
+_BEGIN_SUM: Final = (
+    "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY",
+    "SET LOCAL jit = off",
+    "SET LOCAL max_parallel_workers_per_gather = 0",
+)
+
 
 class CommittedSums(msgspec.Struct, frozen=True):
     """The copies that the recorded orders hold, by book key. See shop_rules/orders/copies.py."""
@@ -143,68 +151,61 @@ class EntrySums(msgspec.Struct, frozen=True):
 class RecordStore:
     """Writes, reads and searches the completed orders in PostgreSQL.
 
-    It connects on first use, and reconnects after any failure. Calls are serialized on one connection.
-    Every method may raise one of STORE_ERRORS.
+    It connects on first use, and reconnects after any failure. It has one connection, so writes keep their order.
+    Concurrent reads share a round trip. Every method may raise one of STORE_ERRORS.
     """
 
     def __init__(self, dsn: str, before_write: Callable[[], Awaitable[None]] | None = None) -> None:
         """`before_write` may forbid a write of orders, by raising one of STORE_ERRORS."""
-        self._dsn = dsn
         self._before_write = before_write
-        self._connection: postgres.Connection | None = None
-        # Identifies the server of the latest connection.
-        self.server = ""
-        self._lock = asyncio.Lock()
+        connect = partial(postgres.connect, dsn, "order_queue", options=_SESSION)
+        self._pool = Pool(connect, connections_max=1, set_up=_set_up)
         self._deriving = Tasks()
+
+    @property
+    def server(self) -> str:
+        """Identifies the server of the latest connection."""
+        return self._pool.server
 
     async def write(self, records: Sequence[OrderRecord]) -> None:
         """Writes all records in one transaction. The write is idempotent."""
         if self._before_write is not None:
             await self._before_write()
-        async with self._cursor() as cursor, cursor.connection.transaction():
-            for start in range(0, len(records), _WRITE_BATCH):
-                rows = [_row(record) for record in records[start : start + _WRITE_BATCH]]
-                await cursor.executemany(_INSERT, rows)
-                # psycopg yields to the event loop only if it has to wait for PostgreSQL.
-                await asyncio.sleep(0)
+        await self._pool.run(partial(_write, records), TIMEOUT_S)
 
     async def read(self, order_id: str) -> OrderRecord | None:
-        rows = await self._query("SELECT * FROM order_records WHERE order_id = %s", (order_id,))
+        rows = await self._read("SELECT * FROM order_records WHERE order_id = %s", (order_id,))
         return _record(rows[0]) if rows else None
 
     async def page(self, after_position: int, count: int) -> list[OrderRecord]:
         """Returns the next `count` records by position, and any that tie with the last one."""
         query = "SELECT * FROM order_records WHERE position > %s ORDER BY position FETCH FIRST (%s) ROWS WITH TIES"
-        return [_record(row) for row in await self._query(query, (after_position, count))]
+        return [_record(row) for row in await self._read(query, (after_position, count))]
 
     async def find(self, wanted: OrderFilter, count: int) -> list[OrderRecord]:
         """Returns the first `count` matching records by position, and any that tie with the last one.
 
         While the rows of an earlier version are being derived, the result also has records that do not match.
         """
-        is_derived = await self._is_derived()
-        async with self._cursor() as cursor:
-            rows = await search.find(cursor, wanted, count, is_derived=is_derived)
+        rows = await search.find(self._read, wanted, count, is_derived=await self._is_derived())
         return [_record(row) for row in rows]
 
     async def entry_sums(self, boundaries_ms: Sequence[int], excluding: Sequence[str]) -> EntrySums | None:
         """Sums each period, without the orders in `excluding`. Returns None while some rows are not derived."""
-        async with self._derived_snapshot() as cursor:
-            if cursor is None:
-                return None
-            rows = await search.sum_entries(cursor, boundaries_ms, excluding)
-            incarnation = await _incarnation(cursor)
+        summed = await self._sum(*search.entry_sums_query(boundaries_ms, excluding))
+        if summed is None:
+            return None
+        rows, incarnation = summed
         return EntrySums(sums=msgspec.convert(rows, list[EntrySum]), incarnation=incarnation)
 
     async def committed(
         self, book_keys: Collection[str], after: str, count: int, excluding: Sequence[str]
     ) -> CommittedSums | None:
         """Sums the first `count` books after the key `after`. Returns None while some rows are not derived."""
-        async with self._derived_snapshot() as cursor:
-            if cursor is None:
-                return None
-            rows = await search.sum_committed(cursor, book_keys, after, count, excluding)
-            incarnation = await _incarnation(cursor)
+        summed = await self._sum(*search.committed_query(book_keys, after, count, excluding))
+        if summed is None:
+            return None
+        rows, incarnation = summed
         return CommittedSums(
             committed={row["book_key"]: row["committed"] for row in rows},
             changing={row["book_key"]: row["changing"] for row in rows},
@@ -231,7 +232,7 @@ class RecordStore:
     async def recorded_times(self, order_ids: Sequence[str]) -> dict[str, int]:
         """Returns when each order was first written, in Unix milliseconds. Unknown orders are left out."""
         query = "SELECT order_id, recorded_at FROM order_records WHERE order_id = ANY(%s)"
-        rows = await self._query(query, (list(order_ids),))
+        rows = await self._read(query, (list(order_ids),))
         return {row["order_id"]: round(row["recorded_at"].timestamp() * 1_000) for row in rows}
 
     async def outcomes(self, up_to_index: int, excluding: Sequence[str]) -> dict[tuple[str, str], int]:
@@ -241,28 +242,38 @@ class RecordStore:
 
     async def close(self) -> None:
         await self._deriving.close()
-        await self._disconnect()
+        await self._pool.close()
 
-    @contextlib.asynccontextmanager
-    async def _derived_snapshot(self) -> AsyncIterator[psycopg.AsyncCursor[dict[str, Any]] | None]:
-        """Yields a cursor on a read-only snapshot, or None if some rows of that snapshot are not derived."""
+    async def _sum(self, query: str, values: dict[str, Any]) -> tuple[list[dict[str, Any]], str] | None:
+        """Returns the query's rows and the table's incarnation, or None if some rows are not derived."""
+
+        async def read(connection: postgres.Connection) -> tuple[list[dict[str, Any]], str] | None:
+            # A restore or an earlier version can write a row at any time, so the check and the sum share a snapshot.
+            # psycopg's `transaction` would add round trips to the pipeline.
+            async with connection.pipeline():
+                for statement in _BEGIN_SUM:
+                    await connection.execute(statement)
+                underived = await connection.execute(_UNDERIVED, (1,), prepare=False)
+                sums = await connection.execute(query, values, prepare=False)
+                tables = await connection.execute(INCARNATION)
+                await connection.execute("COMMIT")
+            if await underived.fetchall():
+                return None
+            (table,) = await tables.fetchall()
+            return await sums.fetchall(), table["incarnation"]
+
         if not await self._is_derived():
-            with contextlib.suppress(TimeoutError):
+            try:
                 async with asyncio.timeout(TIMEOUT_S / 2):
                     await self._deriving.wait()
-        async with self._cursor() as cursor, cursor.connection.transaction():
-            # A restore or an earlier version can write a row at any time, so the check and the sum share a snapshot.
-            await cursor.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
-            # PostgreSQL overestimates the rows in a JSON column, and would spend more time compiling than summing.
-            await cursor.execute("SET LOCAL jit = off")
-            await cursor.execute(_UNDERIVED, (1,), prepare=False)
-            underived = await cursor.fetchall()
-            yield None if underived else cursor
+            except TimeoutError:
+                return None
+        return await self._pool.run(read, TIMEOUT_S)
 
     async def _is_derived(self) -> bool:
         """Returns whether all rows have current search columns. If not, the rest is derived in the background."""
         if not self._deriving:
-            if await self._derive_batch():
+            if not await self._read(_UNDERIVED, (1,)) or await self._pool.run(_derive_batch, TIMEOUT_S):
                 return True
             if not self._deriving:
                 self._deriving.start(self._derive_all())
@@ -270,64 +281,44 @@ class RecordStore:
 
     async def _derive_all(self) -> None:
         try:
-            while not await self._derive_batch():
+            while not await self._pool.run(_derive_batch, TIMEOUT_S):
                 pass
         except STORE_ERRORS as error:
             log.warning("cannot prepare old orders for searches; the next search continues", error=str(error))
 
-    async def _derive_batch(self) -> bool:
-        """Fills the search columns of rows that an earlier version wrote. Returns True if no such row is left."""
-        async with self._cursor() as cursor:
-            rows = await (await cursor.execute(_UNDERIVED, (_DERIVE_BATCH,), prepare=False)).fetchall()
-            if rows:
-                await cursor.executemany(_DERIVE, [row | search.columns(_record(row)) for row in rows])
-        return len(rows) < _DERIVE_BATCH
-
-    async def _disconnect(self) -> None:
-        connection, self._connection = self._connection, None
-        if connection is not None:
-            await connection.close()
+    async def _read(self, query: str, parameters: Any = None) -> list[dict[str, Any]]:
+        """Returns the rows of one statement that changes nothing."""
+        # A prepared statement would get one plan for all values, but the best plan depends on how rare a value is.
+        return await self._pool.fetch(query, parameters, TIMEOUT_S, prepare=False)
 
     async def _query(self, query: Any, parameters: Any = None, timeout_s: float | None = None) -> list[dict[str, Any]]:
-        """Returns the rows, if any. A query with parameters must be a single statement."""
-        async with self._cursor(timeout_s) as cursor:
-            await cursor.execute(query, parameters)
-            return await cursor.fetchall() if cursor.description else []
-
-    @contextlib.asynccontextmanager
-    async def _cursor(self, timeout_s: float | None = None) -> AsyncIterator[psycopg.AsyncCursor[dict[str, Any]]]:
-        timeout_s = timeout_s or TIMEOUT_S
-        # If a call times out while waiting for the lock, it must not close the connection that another call is using.
-        async with asyncio.timeout(timeout_s) as timeout, self._lock:
-            try:
-                if self._connection is None:
-                    self._connection = await postgres.connect(self._dsn, "order_queue", options=_SESSION)
-                    self.server = self._connection.server
-                    timeout.reschedule(asyncio.get_running_loop().time() + _MIGRATION_TIMEOUT_S)
-                    await migrate(self._connection, COMPONENT, STEPS)
-                    timeout.reschedule(asyncio.get_running_loop().time() + timeout_s)
-                async with self._connection.cursor(row_factory=dict_row) as cursor:
-                    with metrics.timed("db.client.operation.duration", {"db.system.name": "postgresql"}):
-                        yield cursor
-                self._connection.require_writable()
-            except BaseException:
-                await self._disconnect()
-                raise
-            finally:
-                _raise_if_cancelled()
+        """Runs a query on its own, and returns any rows. A query with parameters must be a single statement."""
+        cursor = await self._pool.run(lambda connection: connection.execute(query, parameters), timeout_s or TIMEOUT_S)
+        return await cursor.fetchall() if cursor.description else []
 
 
-def _raise_if_cancelled() -> None:
-    """psycopg can lose a cancellation that coincides with a result, or raise an error of its own instead."""
-    task = asyncio.current_task()
-    if task is not None and task.cancelling():
-        raise asyncio.CancelledError
+async def _set_up(connection: postgres.Connection) -> None:
+    async with asyncio.timeout(_MIGRATION_TIMEOUT_S):
+        await migrate(connection, COMPONENT, STEPS)
+    connection.row_factory = dict_row
 
 
-async def _incarnation(cursor: psycopg.AsyncCursor[dict[str, Any]]) -> str:
-    await cursor.execute(INCARNATION)
-    (table,) = await cursor.fetchall()
-    return str(table["incarnation"])
+async def _write(records: Sequence[OrderRecord], connection: postgres.Connection) -> None:
+    async with connection.transaction(), connection.cursor() as cursor:
+        for start in range(0, len(records), _WRITE_BATCH):
+            rows = [_row(record) for record in records[start : start + _WRITE_BATCH]]
+            await cursor.executemany(_INSERT, rows)
+            # psycopg yields to the event loop only if it has to wait for PostgreSQL.
+            await asyncio.sleep(0)
+
+
+async def _derive_batch(connection: postgres.Connection) -> bool:
+    """Fills the search columns of rows that an earlier version wrote. Returns True if no such row is left."""
+    cursor = await connection.execute(_UNDERIVED, (_DERIVE_BATCH,), prepare=False)
+    rows = await cursor.fetchall()
+    if rows:
+        await cursor.executemany(_DERIVE, [row | search.columns(_record(row)) for row in rows])
+    return len(rows) < _DERIVE_BATCH
 
 
 def _row(record: OrderRecord) -> dict[str, Any]:

@@ -22,7 +22,6 @@ from tests.support.postgres import Standby, running_postgres, running_standby
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
 from tests.unit.order_queue.words import BOUNDS, order_id
-from utils.rpc.errors import Unavailable
 
 
 @pytest.fixture
@@ -44,12 +43,10 @@ async def sell_with_address(queue: Queue, *numbers: int) -> None:
     await queue.record()
 
 
-async def fail_over(queue: Queue, standby: Standby) -> None:
+def fail_over(queue: Queue, standby: Standby) -> None:
     queue.postgres.kill()
     standby.promote()
     queue.postgres = standby
-    with pytest.raises(Unavailable):
-        await queue.status()
 
 
 async def test_the_queue_writes_again_the_orders_and_changes_that_it_has(replicated: tuple[Queue, Standby]) -> None:
@@ -64,7 +61,7 @@ async def test_the_queue_writes_again_the_orders_and_changes_that_it_has(replica
     rows = "SELECT to_jsonb(order_records) - 'recorded_at' FROM order_records ORDER BY order_id"
     before = queue.sql(rows)
     assert not any(row in before for row in standby.sql(rows))
-    await fail_over(queue, standby)
+    fail_over(queue, standby)
     status = await queue.status()
     assert queue.sql(rows) == before
     # The backup's mark is lost, which only makes the queue keep its orders until the next backup.
@@ -84,7 +81,7 @@ async def test_lost_changes_of_evicted_orders_are_reported_until_restored_or_acc
     await queue.sell(4)
     in_backup = queue.machine.record(order_id(2))
     await queue.evict_all()
-    await fail_over(queue, standby)
+    fail_over(queue, standby)
     with capture_logs() as logs:
         status = await queue.status()
     assert (status.missing, status.outdated_ids) == (3, [order_id(1), order_id(2)])

@@ -1,7 +1,6 @@
 """Order records in a real PostgreSQL."""
 
 import asyncio
-import contextlib
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from typing import Any
@@ -21,7 +20,7 @@ from shop_rules.changes.fulfilment import Ship, Unship
 from shop_rules.changes.money import FinishRefund, RefundAll
 from shop_rules.changes.personal_data import Erase, EraseAll
 from shop_rules.record.order_record import OrderRecord
-from tests.support.postgres import PostgresServer
+from tests.support.postgres import PostgresServer, distant
 from tests.unit.order_queue import words
 from utils.clocks.history import unpack
 from utils.domain.order import PaymentMethod
@@ -201,7 +200,7 @@ async def test_recorded_before_returns_the_last_index_that_is_old_enough(store: 
     assert await store.recorded_before(3_600) == 0
 
 
-async def test_readers_share_a_connection_in_turn(store: RecordStore) -> None:
+async def test_concurrent_readers_get_their_own_orders(store: RecordStore) -> None:
     records = completed(*range(1, 30))
     await store.write(records)
     assert await asyncio.gather(*(store.read(record.order_id) for record in records)) == records
@@ -255,14 +254,20 @@ async def test_a_call_times_out_when_postgresql_hangs(
     assert len(rows(postgres)) == 2
 
 
-async def test_a_reader_that_times_out_does_not_close_the_connection_of_another(
-    store: RecordStore, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async with store._cursor() as cursor:
-        monkeypatch.setattr(record_store, "TIMEOUT_S", 0.05)
-        with pytest.raises(TimeoutError):
-            await store.read(words.order_id(1))
-        assert await (await cursor.execute("SELECT 1")).fetchone() is not None
+async def test_the_lists_and_sums_of_a_page_take_few_round_trips(postgres: PostgresServer) -> None:
+    records = completed(1, 2)
+    with distant(postgres, 0) as relay:
+        store = RecordStore(relay.url)
+        await store.write(records)
+        relay.round_trip_s = 0.08
+        relay.round_trips = 0
+        lists = (store.find(OrderFilter(), 9) for _ in range(7))
+        sums, *found = await asyncio.gather(store.entry_sums([0, 2**42], []), *lists)
+        await store.close()
+    # They take three. On a busy machine, a pipeline's first response can arrive before its last request is sent.
+    assert relay.round_trips < 8
+    assert found == [records] * 7
+    assert [one.amount_cents for one in sums.sums] == [1_749, 1_749]
 
 
 async def test_a_statement_is_stored_and_becomes_erasable_once_its_withdrawal_is_closed(store: RecordStore) -> None:
@@ -334,33 +339,13 @@ async def test_a_timeout_at_the_start_of_a_batch_is_an_ordinary_failure(
 
     async def enter_too_late(pipeline: psycopg.AsyncPipeline) -> None:
         await enter(pipeline)
-        deadline.reschedule(0)
         await asyncio.Event().wait()
 
     with monkeypatch.context() as patch:
         patch.setattr(psycopg.AsyncPipeline, "__aenter__", enter_too_late)
+        patch.setattr(record_store, "TIMEOUT_S", 0.2)
+        patch.setattr("utils.storage.postgres_pool.SILENCE_S", 0)
         with pytest.raises(TimeoutError):
-            async with asyncio.timeout(None) as deadline:
-                await store.write(records)
+            await store.write(records)
     await store.write(records)
     assert await store.read(records[1].order_id) == records[1]
-
-
-@pytest.mark.parametrize("error", [None, psycopg.OperationalError("gone")], ids=["lost", "replaced"])
-async def test_a_cancellation_that_the_driver_hides_still_ends_the_task(
-    postgres: PostgresServer, error: Exception | None
-) -> None:
-    store = RecordStore(postgres.dsn)
-
-    async def query() -> None:
-        async with store._cursor():
-            task.cancel()
-            with contextlib.suppress(asyncio.CancelledError):
-                await asyncio.Event().wait()
-            if error is not None:
-                raise error
-
-    task = asyncio.create_task(query())
-    await asyncio.wait([task])
-    await store.close()
-    assert task.cancelled()

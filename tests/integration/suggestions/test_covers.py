@@ -201,6 +201,14 @@ def test_a_book_keeps_its_cover_while_postgres_is_down(services: Services) -> No
     assert services.colour("Eden") == RED
 
 
+def test_the_first_cover_after_a_restart_of_postgres_is_served(services: Services) -> None:
+    catalogue.add_book(services.shop, "Golem", price="9", copies="1")
+    covers.set_cover(services.shop, "Golem", image(RED))
+    services.postgres.stop()
+    services.postgres.start()
+    assert services.colour("Golem") == RED
+
+
 def test_a_frozen_postgres_is_reported_before_the_orchestrator_gives_up(services: Services) -> None:
     services.postgres.pause()
     try:

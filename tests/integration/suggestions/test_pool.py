@@ -7,7 +7,6 @@ from collections.abc import AsyncIterator
 import psycopg
 import pytest
 
-from suggestions import postgres as pool_module
 from suggestions.postgres import Postgres, StoreUnavailableError
 from tests.support.postgres import PostgresServer, running_postgres
 from tests.support.waiting import eventually_async
@@ -43,7 +42,7 @@ async def test_the_pool_recovers_after_hundreds_of_failed_queries(postgres: Post
 
 @pytest.mark.parametrize("fault", ["hangs", "becomes read-only"])
 async def test_the_pool_moves_to_the_next_host(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(pool_module, "SILENCE_S", 0.3)
+    monkeypatch.setattr("utils.storage.postgres_pool.SILENCE_S", 0.3)
     monkeypatch.setattr("utils.storage.postgres.HEAD_START_S", 60)
     with running_postgres() as postgres, running_postgres() as second:
         async with pool_of(f"{postgres.dsn} host={postgres.directory},{second.directory}") as pool:

@@ -18,7 +18,7 @@ from utils.rpc.errors import FailedPrecondition
 
 def replica_of(queue: MemoryQueue) -> Replica:
     archive = RecordStore("")
-    archive._query = mock.AsyncMock(side_effect=ConnectionRefusedError)
+    archive._query = archive._read = mock.AsyncMock(side_effect=ConnectionRefusedError)
     return Replica(*queue.shared, archive=archive, awaits_postgres=lambda: True)
 
 

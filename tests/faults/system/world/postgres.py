@@ -115,15 +115,19 @@ class Postgres:
             store = next(store for store in (RecordStore, ArchiveStore, MarksStore) if hasattr(store, name))
             # An earlier release lacks the newer queries.
             patch.setattr(release.own(store), name, self._query(name, release), raising=False)
-        patch.setattr(release.own(RecordStore), "_cursor", _refuse_sql)
+        for name in ("_query", "_read", "_cursor"):
+            patch.setattr(release.own(RecordStore), name, _refuse_sql, raising=False)
+        # The model sets this attribute, which would otherwise be read from the pool.
+        patch.setattr(release.own(RecordStore), "server", "", raising=False)
 
     def _query(self, name: str, release: Release) -> Callable[..., Any]:
         async def query(store: RecordStore, *arguments: Any) -> Any:
             if name == "write" and store._before_write is not None:
                 await store._before_write()
-            async with asyncio.timeout(TIMEOUT_S), store._lock:
+            connection = vars(store).setdefault("_lock", asyncio.Lock())
+            async with asyncio.timeout(TIMEOUT_S), connection:
                 await self._travel()
-                store.server = self.tables.incarnation()
+                vars(store)["server"] = self.tables.incarnation()
                 result = getattr(self.tables, name)(*_converted(arguments, CURRENT))
                 await self._travel()
             return _converted(result, release)

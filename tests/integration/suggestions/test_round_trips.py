@@ -1,0 +1,43 @@
+"""The stores need few round trips, so they also work with a PostgreSQL in another region."""
+
+import asyncio
+from collections.abc import AsyncIterator, Iterator
+
+import pytest
+
+from suggestions.book_store import BookStore
+from suggestions.encoder import DIMENSIONS
+from tests.integration.suggestions.service_process import store_vectors
+from tests.support.postgres import DistantPostgres, PostgresServer, distant
+
+TIMEOUT_S = 30
+VECTOR = [1.0] * DIMENSIONS
+
+
+@pytest.fixture
+def relay(postgres: PostgresServer) -> Iterator[DistantPostgres]:
+    with distant(postgres, 0.08) as opened:
+        yield opened
+
+
+@pytest.fixture
+async def store(postgres: PostgresServer, relay: DistantPostgres) -> AsyncIterator[BookStore]:
+    await store_vectors(postgres, {"Dune": VECTOR, "Emma": VECTOR})
+    opened = BookStore(relay.url)
+    await opened.exactly("dune", timeout_s=TIMEOUT_S)
+    relay.round_trips = 0
+    yield opened
+    await opened.close()
+
+
+async def test_a_burst_of_orders_shares_its_round_trips(store: BookStore, relay: DistantPostgres) -> None:
+    found = await asyncio.gather(*(store.nearest_to_taste(["Dune"], [], 1, timeout_s=TIMEOUT_S) for _ in range(80)))
+    assert [listing.title for (listing,) in found] == ["Emma"] * 80
+    # The second connection opens meanwhile, and its round trips are counted too.
+    assert relay.round_trips < 10
+
+
+async def test_the_first_search_by_meaning_takes_one_round_trip(store: BookStore, relay: DistantPostgres) -> None:
+    books = await store.nearest_to_vector(VECTOR, 2, distance_max=0.1, timeout_s=TIMEOUT_S)
+    assert [book.title for book in books] == ["Dune", "Emma"]
+    assert relay.round_trips == 1
