@@ -36,6 +36,8 @@ _SHOP: Final = _any_of(
 _NO_PASSWORDS: Final = _any_of(
     r"^5\.7\.30 ", r"(basic authentication|SmtpClientAuthentication) is (not supported|disabled)"
 )
+# Postfix's limits for each client.
+_RATE_LIMIT: Final = _any_of(r"too (much mail|many (connections|recipients|AUTH commands|new TLS sessions)) from")
 _BUSY_RECIPIENT: Final = _any_of(r"^[45]\.2\.2 ", r"gr[ae]y-?list|mailbox (is )?full|over quota|receiving mail")
 # The class 5.7 is about security and policy, so a "mailbox" or "user" in such a reply may be the shop's.
 _DOUBT: Final = _any_of(
@@ -55,6 +57,10 @@ _RECIPIENT: Final = _any_of(
 def refuses_passwords(text: str) -> bool:
     """Whether the server has switched off logins with a password, so that no password would work."""
     return bool(_NO_PASSWORDS.search(text))
+
+
+def is_rate_limit(text: str) -> bool:
+    return bool(_RATE_LIMIT.search(text))
 
 
 def blame(code: int, text: str) -> Blame:

@@ -11,7 +11,7 @@ from typing import Final
 import aiosmtplib
 
 from orchestrator.shop.mail.message import Message
-from orchestrator.shop.mail.replies import STATUS, Blame, blame, refuses_passwords
+from orchestrator.shop.mail.replies import STATUS, Blame, blame, is_rate_limit, refuses_passwords
 from orchestrator.shop.mail.smtp_url import Security, SmtpServer
 
 # A whole attempt must end before the queue hands the message out again, which it does after 60 s.
@@ -22,6 +22,9 @@ _QUIT_TIMEOUT_S: Final = 1.0
 # Servers often offer CRAM-MD5 although it cannot work with their hashed passwords.
 _MECHANISMS: Final = ("plain", "login", "cram-md5")
 _UNKNOWN_MECHANISM: Final = 504
+# OpenSSL's X509_V_ERR codes. The first group includes self-signed certificates.
+_UNKNOWN_ISSUER: Final = (18, 19, 20, 21)
+_WRONG_NAME: Final = (62, 64)
 
 _SET_URL: Final = "run `bookstore secrets set SMTP_URL`."
 _IF_IT_LASTS: Final = f"The shop keeps trying. If the server's name or port is wrong, {_SET_URL}"
@@ -98,6 +101,9 @@ class SmtpClient:
         except (aiosmtplib.SMTPRecipientRefused, aiosmtplib.SMTPDataError) as error:
             raise _refusal(error) from None
         except (aiosmtplib.SMTPException, OSError) as error:
+            if isinstance(error, aiosmtplib.SMTPSenderRefused) and is_rate_limit(error.message):
+                # An unusable server is checked before each retry, and the checks would use up a low limit forever.
+                raise _refusal(error) from None
             raise failure(*_explained(error)) from None
 
     @asynccontextmanager
@@ -142,6 +148,10 @@ class SmtpClient:
                     self.pause_logins(LOGIN_PAUSE_S)
                     raise
                 return
+        if self._server.security is Security.NONE and smtp.supports_extension("starttls"):
+            cause = "the mail server offers no login without TLS"
+            remedy = f"Remove tls=off, or the login if the server needs none. To do so, {_SET_URL}"
+            raise ServerUnusableError(cause, remedy)
         raise ServerUnusableError("the mail server offers no login with a password", _OTHER_ACCOUNT)
 
 
@@ -155,6 +165,8 @@ async def _start_message(smtp: aiosmtplib.SMTP, sender: str, *, needs_utf8: bool
 def _refusal(error: aiosmtplib.SMTPResponseException) -> Exception:
     if refuses_passwords(error.message):
         return ServerUnusableError(*_explained(error))
+    if is_rate_limit(error.message):
+        return SendError(*_explained(error), Blame.SHOP)
     blames, reply = blame(error.code, error.message), _reply(error)
     # After the content, a bad address may also be the one in From or Reply-To.
     if blames is Blame.RECIPIENT and isinstance(error, aiosmtplib.SMTPRecipientRefused):
@@ -173,6 +185,9 @@ def _reply(error: aiosmtplib.SMTPResponseException) -> str:
 def _explained_reply(error: aiosmtplib.SMTPResponseException) -> tuple[str, str]:
     if refuses_passwords(error.message):
         return f"your mail provider has switched off logins with a password ({_reply(error)})", _OTHER_ACCOUNT
+    if is_rate_limit(error.message):
+        cause = f"the mail server limits how much the shop may send ({_reply(error)})"
+        return cause, "The shop keeps trying. If this happens often, ask your mail provider to raise the limit."
     match error:
         case aiosmtplib.SMTPAuthenticationError() if error.code < 500:
             cause = f"the mail server cannot check the login now ({_reply(error)})"
@@ -180,10 +195,24 @@ def _explained_reply(error: aiosmtplib.SMTPResponseException) -> tuple[str, str]
         case aiosmtplib.SMTPAuthenticationError():
             cause = f"the mail server refused the user name or password in SMTP_URL ({_reply(error)})"
             return cause, f"The shop tries again every five minutes. To correct them, {_SET_URL}"
+        case aiosmtplib.SMTPSenderRefused() if error.code < 500:
+            cause = f"the mail server accepts no messages from the shop for now ({_reply(error)})"
+            return cause, "The shop keeps trying. If this lasts, give your mail provider this code and your address."
         case aiosmtplib.SMTPSenderRefused():
             cause = f"the mail server refused the shop's address as the sender, or wants a login ({_reply(error)})"
             return cause, f"Check that your account may send from the address in the settings. To change it, {_SET_URL}"
     return f"the mail server refused the connection ({_reply(error)})", _IF_IT_LASTS
+
+
+def _certificate_remedy(error: ssl.SSLCertVerificationError) -> str:
+    if error.verify_code in _UNKNOWN_ISSUER:
+        return (
+            f"If the server runs on the shop's own machine, add ?tls=off to its URL: {_SET_URL} "
+            "Otherwise it needs a certificate from a public authority, or from one that SSL_CERT_FILE lists."
+        )
+    if error.verify_code in _WRONG_NAME:
+        return f"Ask your mail provider for the server's name. If yours differs, {_SET_URL}"
+    return "Check the date on the shop's machine. If it is right, ask your mail provider to replace the certificate."
 
 
 def _explained(error: BaseException) -> tuple[str, str]:
@@ -193,7 +222,7 @@ def _explained(error: BaseException) -> tuple[str, str]:
             return _explained_reply(error)
         case ssl.SSLCertVerificationError():
             cause = f"the mail server's certificate is not trusted ({error.verify_message.rstrip('.')})"
-            return cause, f"Ask your mail provider for the server's name. If yours differs, {_SET_URL}"
+            return cause, _certificate_remedy(error)
         case ssl.SSLError():
             cause = "the TLS handshake with the mail server failed"
             return cause, f"Port 465 needs smtps://, and port 587 needs smtp://. To correct this, {_SET_URL}"

@@ -86,8 +86,9 @@ async def test_a_server_with_a_bad_certificate_never_gets_the_password(
     with MailServer(security, LOGIN, certified_host="other.example" if is_ca_known else HOST) as server:
         if is_ca_known:
             monkeypatch.setenv("SSL_CERT_FILE", str(server.ca_file))
-        with pytest.raises(ServerUnusableError, match="certificate is not trusted"):
+        with pytest.raises(ServerUnusableError, match="certificate is not trusted") as raised:
             await send(server)
+    assert ("the server's name" if is_ca_known else "SSL_CERT_FILE") in raised.value.problem
     assert server.login_attempts == 0
 
 
@@ -150,6 +151,21 @@ async def test_only_a_permanent_refusal_of_the_recipient_is_final(address: str, 
             await send(server, ANN if address == SHOP else address)
     assert raised.type is error
     assert "@" not in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("refused", "reply", "cause"),
+    [
+        (ANN, "450 4.7.1 Error: too many recipients from 192.0.2.1", "limits how much"),
+        (SHOP, "452 4.3.1 Insufficient system storage", "for now"),
+    ],
+)
+async def test_a_temporary_refusal_does_not_advise_another_account(refused: str, reply: str, cause: str) -> None:
+    with MailServer() as server:
+        server.refusals[refused] = reply
+        with pytest.raises(SendError, match=cause) as raised:
+            await send(server)
+    assert "SMTP_URL" not in raised.value.problem
 
 
 @pytest.mark.parametrize("fault", MailFault)

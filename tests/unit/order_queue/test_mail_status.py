@@ -279,6 +279,23 @@ async def test_refused_messages_wait_and_alarm_the_owner_only_if_the_account_is_
     assert queue.states(1) == {MailState.SENT}
 
 
+async def test_checks_do_not_use_up_a_limit_of_one_message_a_minute(server: Server) -> None:
+    attempts: Counter[float] = Counter()
+
+    async def limited(sender: str, **_: object) -> None:
+        minute = now() // 60
+        attempts[minute] += 1
+        if attempts[minute] > 1:
+            raise aiosmtplib.SMTPSenderRefused(450, "4.7.1 Error: too much mail from 192.0.2.1", sender)
+
+    queue, server.mail = Queue(), limited
+    queue.sell(1)
+    async with running(*orchestrators(queue)):
+        assert "raise the limit" in await queue.problem_after(5)
+        assert await queue.problem_after(200) == ""
+    assert queue.states(1) == {MailState.SENT}
+
+
 async def test_a_customer_who_gets_mail_shows_that_earlier_refusals_are_not_about_the_account(server: Server) -> None:
     queue, server.refusals = Queue(), dict.fromkeys("13", (550, "Mailbox unavailable"))
     async with running(*orchestrators(queue)):
