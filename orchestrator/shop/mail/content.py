@@ -42,6 +42,7 @@ class Content(Confidential, frozen=True):
     subject: str
     text: str
     html: str
+    has_logo: bool = False
 
 
 def render(
@@ -118,17 +119,19 @@ def render_acknowledgement(
 
 def _rendered(template: str, values: Mapping[str, object], settings: ShopSettings) -> Content:
     locale = english_locale(settings.locale) if values["is_for_owner"] else settings.locale
+    # Spam filters count an image in a short message, and the owner's already has a stranger's address in Reply-To.
+    logo = None if values["is_for_owner"] else Logo.of(settings, f"cid:{logo_id(settings)}")
     values = {
         **values,
         "shop": settings,
-        "logo": Logo.of(settings, f"cid:{logo_id(settings)}"),
+        "logo": logo,
         "date": lambda at_ms: display_date(at_ms, zone_of(settings), locale),
         "date_time": lambda at_ms: display_time(at_ms, zone_of(settings), locale),
     }
     text: Any = _environment("text").get_template(f"{template}.jinja").make_module(values)
     html = _environment("html").get_template(f"{template}.jinja").make_module(values)
     body = re.sub(r"\n{3,}", "\n\n", str(text)).strip() + "\n"
-    return Content(subject=text.subject, text=body, html=str(html))
+    return Content(subject=text.subject, text=body, html=str(html), has_logo=logo is not None)
 
 
 def logo_id(settings: ShopSettings) -> str:

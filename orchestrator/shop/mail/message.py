@@ -99,7 +99,8 @@ class Composer:
         sender = self.sender(settings)
         headers = {
             "From": f"{_phrase(settings.name)} <{sender}>",
-            "To": recipient,
+            # Spam filters count an address without angle brackets.
+            "To": f"<{recipient}>",
             "Subject": content.subject if content.subject.isascii() else _encoded("Subject", content.subject),
             "Date": format_datetime(datetime.now(UTC)),
             "Message-ID": identifier,
@@ -143,7 +144,7 @@ def _personal_data(record: OrderRecord, mail: Mail, sealer: Sealer) -> tuple[Del
 def _set_body(message: EmailMessage, content: Content, settings: ShopSettings) -> None:
     message.set_content(content.text, cte="quoted-printable")
     message.add_alternative(content.html, subtype="html", cte="quoted-printable")
-    if settings.logo:
+    if content.has_logo:
         # The logo travels with the message, because mail programs block remote images.
         _text, html = message.iter_parts()
         assert isinstance(html, EmailMessage)

@@ -239,7 +239,7 @@ def test_a_contact_that_is_not_exactly_one_address_gets_nothing(contact: str) ->
 def test_an_unusual_address_is_written_as_it_is(contact: str, address: str) -> None:
     mail = mail_about(with_contact(contact), MailKind.RECEIPT)
     assert mail.recipients == (address,)
-    assert f"\r\nTo: {address}\r\n".encode() in mail.raw
+    assert f"\r\nTo: <{address}>\r\n".encode() in mail.raw
 
 
 @pytest.mark.parametrize("kind", [MailKind.INSTRUCTIONS, MailKind.NEW_ORDER])
@@ -273,6 +273,12 @@ def test_the_logo_is_attached_inline(size: tuple[int, int], shown: tuple[int, in
     images = re.findall(r'<img src="cid:([^"]*)" alt="" width="(\d+)" height="(\d+)"', mail.html)
     assert images == [(image["Content-ID"].strip("<>"), *map(str, shown))]
     assert "<img" not in mail_about(record_of(CARD), MailKind.RECEIPT).html
+
+
+def test_the_owners_email_has_no_logo() -> None:
+    mail = mail_about(record_of(CARD), MailKind.NEW_ORDER, replace(SHOP, logo=logo()))
+    assert "<img" not in mail.html
+    assert b"image/png" not in mail.raw
 
 
 @pytest.mark.parametrize("name", ["Moor, Fell & Co.", 'The "Moor" <Books>', "森の本屋", "=?utf-8?q?x?="])
