@@ -52,6 +52,11 @@ def _problem(folder: Path, major: int) -> str:
         return "is not supported"
     if not os.access(folder / "initdb", os.X_OK):
         return "lacks initdb"
+    return pgvector_problem(folder)
+
+
+def pgvector_problem(folder: Path) -> str:
+    """Returns the rest of a sentence about the installation, or "" if its pgvector is suitable."""
     pgvector = _pgvector_version(folder)
     if pgvector is None:
         return "lacks pgvector"

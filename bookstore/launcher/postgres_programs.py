@@ -8,6 +8,7 @@ same packages are installed again, which needs no network while they are in ratt
 import asyncio
 import contextlib
 import fcntl
+import itertools
 import logging
 import os
 import shutil
@@ -19,7 +20,7 @@ from typing import IO, Final
 import httpx
 from platformdirs import user_cache_path
 
-from bookstore.launcher.postgres_installed import MAJOR_MIN, installations, major_of
+from bookstore.launcher.postgres_installed import MAJOR_MIN, installations, major_of, pgvector_problem
 
 _log = logging.getLogger(__name__)
 
@@ -28,11 +29,10 @@ CHANNEL: Final = "conda-forge"
 _MAJOR: Final = 18
 PACKAGES: Final = (f"postgresql {_MAJOR}.*", "pgvector")
 VARIABLE: Final = "POSTGRES_BIN"
-# This timeout allows for a 40 MB download over a slow connection.
+# This limits a request whose progress is not watched. PostgreSQL's download has no limit while bytes arrive.
 FETCH_TIMEOUT_S: Final = 600.0
-# A firewall may drop packets instead of refusing them, so the registry's first response has a shorter timeout.
+# A firewall may drop packets instead of refusing them, so the registry may be silent only for this long.
 RESPONSE_TIMEOUT_S: Final = 30.0
-QUICK_FETCH_TIMEOUT_S: Final = 30.0
 QUICK_RESPONSE_TIMEOUT_S: Final = 3.0
 _LOCK_POLL_S: Final = 0.1
 _IS_VIRTUAL: Final = sys.prefix != sys.base_prefix
@@ -50,7 +50,8 @@ class NoProgramsError(PostgresError):
 def programs(major: int | None = None, *, is_quick: bool = False) -> Path:
     """Returns the folder with `postgres` and `initdb`. The first call fetches them. Raises PostgresError.
 
-    `major` is the version that existing data needs. `is_quick` gives up early, for callers that can do without.
+    `major` is the version that existing data needs. `is_quick` waits only briefly for the registry's first response,
+    for callers that can do without.
     """
     if chosen := os.environ.get(VARIABLE):
         return _checked(Path(chosen), major)
@@ -77,6 +78,9 @@ def _checked(chosen: Path, major: int | None) -> Path:
             raise PostgresError(f"{VARIABLE} is {chosen}, and there is no program {name}")
     if major and major_of(chosen) != major:
         raise PostgresError(f"This shop's data needs PostgreSQL {major}, which is not in {VARIABLE} ({chosen}).")
+    # initdb would tie the shop to this version. Without pg_config, the extensions could be anywhere.
+    if not major and (chosen / "pg_config").exists() and (problem := pgvector_problem(chosen)):
+        raise PostgresError(f"The PostgreSQL in {VARIABLE} ({chosen}) {problem}. Install that, or unset {VARIABLE}.")
     return chosen
 
 
@@ -86,11 +90,7 @@ def _downloaded(*, is_quick: bool) -> Path:
     if not complete.exists():
         _require_response(QUICK_RESPONSE_TIMEOUT_S if is_quick else RESPONSE_TIMEOUT_S)
     if not _is_usable(complete):
-        timeout_s = QUICK_FETCH_TIMEOUT_S if is_quick else FETCH_TIMEOUT_S
-        try:
-            asyncio.run(asyncio.wait_for(_install(complete), timeout_s))
-        except TimeoutError:
-            raise TimeoutError(f"the download timed out after {timeout_s:g} s") from None
+        asyncio.run(_install(complete))
     return _HOME / "bin"
 
 
@@ -129,6 +129,8 @@ def _require_response(timeout_s: float) -> None:
 async def _install(complete: Path) -> None:
     import rattler  # noqa: PLC0415
 
+    from bookstore.launcher import conda_download  # noqa: PLC0415
+
     _HOME.parent.mkdir(parents=True, exist_ok=True)
     with _HOME.with_suffix(".lock").open("ab") as lock:
         await _acquire(lock)
@@ -142,18 +144,20 @@ async def _install(complete: Path) -> None:
             packages = [rattler.PrefixRecord.from_path(path) for path in _HOME.glob("conda-meta/*.json")]
         else:
             _log.warning("Fetching PostgreSQL from %s (40 MB)...", CHANNEL)
-            packages = await rattler.solve([CHANNEL], PACKAGES, virtual_packages=rattler.VirtualPackage.detect())
+            packages = await conda_download.solve(CHANNEL, PACKAGES, RESPONSE_TIMEOUT_S)
         shutil.rmtree(_HOME, ignore_errors=True)
-        await rattler.install(packages, target_prefix=_HOME, show_progress=False)
+        await conda_download.install(packages, _HOME, RESPONSE_TIMEOUT_S)
         complete.touch()  # noqa: ASYNC240
 
 
 async def _acquire(lock: IO[bytes]) -> None:
-    """Polls, because a blocking call would outlast the timeout."""
-    while True:
+    """Polls, because a blocking call would ignore Ctrl-C. The holder gives up if its download stalls."""
+    for attempt in itertools.count():
         with contextlib.suppress(BlockingIOError):
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             return
+        if attempt == 0:
+            _log.warning("Waiting for another process that is installing PostgreSQL...")
         await asyncio.sleep(_LOCK_POLL_S)
 
 

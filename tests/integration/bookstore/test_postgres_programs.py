@@ -45,11 +45,6 @@ def test_the_download_from_an_unresponsive_registry_times_out(monkeypatch: pytes
         monkeypatch.setattr(postgres_programs, "CHANNEL", f"http://{HOST}:{silent.getsockname()[1]}/conda-forge")
         with pytest.raises(PostgresError, match="conda-forge: it does not respond"):
             programs(is_quick=True)
-        # The registry may also fall silent after its first response.
-        monkeypatch.setattr(postgres_programs, "_require_response", lambda _: None)
-        monkeypatch.setattr(postgres_programs, "FETCH_TIMEOUT_S", 0.2)
-        with pytest.raises(PostgresError, match=r"the download timed out after 0\.2 s"):
-            programs()
 
 
 @needs_conda_forge

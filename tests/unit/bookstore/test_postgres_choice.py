@@ -116,6 +116,13 @@ def test_a_wrong_postgres_bin_is_no_reason_to_do_without(monkeypatch: pytest.Mon
         prepare_or_postpone(tmp_path, 1)
 
 
+def test_a_postgres_bin_without_pgvector_leaves_no_data(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setenv("POSTGRES_BIN", str(install(tmp_path, 15, pgvector="")))
+    with pytest.raises(PostgresError, match=r"lacks pgvector\. Install that, or unset POSTGRES_BIN"):
+        prepare_or_postpone(tmp_path / "shop", 1)
+    assert not (tmp_path / "shop").exists()
+
+
 async def test_up_is_ready_without_postgresql_and_says_why(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     said: asyncio.Queue[object] = asyncio.Queue()
     monkeypatch.setattr(up, "_say", said.put_nowait)
