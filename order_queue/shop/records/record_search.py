@@ -279,6 +279,8 @@ async def _first(read: _Read, where: str, order: str, unsorted: dict[str, str], 
         positions = [row["position"] for row in await read(query, values)]
         if len(positions) == values["count"]:
             break
+    if not positions:
+        return []
     query = f"SELECT * FROM order_records WHERE position = ANY(%(positions)s) AND {where} AND {matches}"
     return await read(query, values | {"positions": positions})
 

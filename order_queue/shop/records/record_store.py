@@ -187,7 +187,12 @@ class RecordStore:
 
         While the rows of an earlier version are being derived, the result also has records that do not match.
         """
-        rows = await search.find(self._read, wanted, count, is_derived=await self._is_derived())
+        # Nearly always all rows are derived, so the search shares a round trip with that check.
+        underived, rows = await asyncio.gather(
+            self._read(_UNDERIVED, (1,)), search.find(self._read, wanted, count, is_derived=True)
+        )
+        if underived:
+            rows = await search.find(self._read, wanted, count, is_derived=await self._derive())
         return [_record(row) for row in rows]
 
     async def entry_sums(self, boundaries_ms: Sequence[int], excluding: Sequence[str]) -> EntrySums | None:
@@ -262,7 +267,9 @@ class RecordStore:
             (table,) = await tables.fetchall()
             return await sums.fetchall(), table["incarnation"]
 
-        if not await self._is_derived():
+        if (summed := await self._pool.run(read, TIMEOUT_S)) is not None:
+            return summed
+        if not await self._derive():
             try:
                 async with asyncio.timeout(TIMEOUT_S / 2):
                     await self._deriving.wait()
@@ -270,10 +277,10 @@ class RecordStore:
                 return None
         return await self._pool.run(read, TIMEOUT_S)
 
-    async def _is_derived(self) -> bool:
-        """Returns whether all rows have current search columns. If not, the rest is derived in the background."""
+    async def _derive(self) -> bool:
+        """Derives a batch of rows, and returns True if none is left. The rest is derived in the background."""
         if not self._deriving:
-            if not await self._read(_UNDERIVED, (1,)) or await self._pool.run(_derive_batch, TIMEOUT_S):
+            if await self._pool.run(_derive_batch, TIMEOUT_S):
                 return True
             if not self._deriving:
                 self._deriving.start(self._derive_all())

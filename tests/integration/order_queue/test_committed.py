@@ -212,7 +212,7 @@ async def test_until_all_rows_are_derived_sums_are_refused_and_lists_are_complet
 
     await fill(queue)
     postgres.sql("UPDATE order_records SET committed_copies = NULL, copies_index = NULL")
-    monkeypatch.setattr(queue.store, "_is_derived", derive_nothing)
+    monkeypatch.setattr(queue.store, "_derive", derive_nothing)
     with pytest.raises(Unavailable, match="still being prepared"):
         await queue.sums()
     page = await queue.service.ListOrders(pb.ListOrdersRequest(book_key="Dune", has_committed_copies=True), Context())

@@ -264,7 +264,7 @@ async def test_the_lists_and_sums_of_a_page_take_few_round_trips(postgres: Postg
         lists = (store.find(OrderFilter(), 9) for _ in range(7))
         sums, *found = await asyncio.gather(store.entry_sums([0, 2**42], []), *lists)
         await store.close()
-    # They take three. On a busy machine, a pipeline's first response can arrive before its last request is sent.
+    # They take two. On a busy machine, a pipeline's first response can arrive before its last request is sent.
     assert relay.round_trips < 8
     assert found == [records] * 7
     assert [one.amount_cents for one in sums.sums] == [1_749, 1_749]
