@@ -4,6 +4,7 @@ Never edit a released migration step; add a new one. If the schema is newer than
 treat PostgreSQL as unavailable. Customers can still place orders in that case.
 """
 
+import contextlib
 from collections.abc import Sequence
 from typing import Any, Final
 
@@ -30,16 +31,25 @@ async def migrate(connection: psycopg.AsyncConnection[Any], component: str, step
     The first step must be idempotent, because an old database may have the tables but no recorded version. Raises
     psycopg.Error, or psycopg.NotSupportedError if the schema is newer than the last step.
     """
-    async with connection.transaction(), connection.cursor(row_factory=tuple_row) as cursor:
+    # Every new connection checks its schema, so the usual case takes one round trip and no lock. Without autocommit,
+    # this query would begin a transaction that nobody commits.
+    with contextlib.suppress(psycopg.errors.UndefinedTable):
+        if connection.autocommit and await _version(connection, component) == len(steps):
+            return
+    async with connection.transaction(), connection.cursor() as cursor:
         await cursor.execute("SELECT pg_advisory_xact_lock(%s)", (_LOCK,))
         await cursor.execute(_VERSIONS)
-        query = "SELECT coalesce(max(version), 0) FROM schema_versions WHERE component = %s"
-        row = await (await cursor.execute(query, (component,))).fetchone()
-        assert row is not None
-        version: int = row[0]
+        version = await _version(connection, component)
         if version > len(steps):
             where = "table schema_versions in PostgreSQL"
             raise psycopg.NotSupportedError(str(FormatTooNewError(component, version, len(steps), where)))
         for number, step in enumerate(steps[version:], version + 1):
             await cursor.execute(step)
             await cursor.execute("INSERT INTO schema_versions VALUES (%s, %s)", (component, number))
+
+
+async def _version(connection: psycopg.AsyncConnection[Any], component: str) -> int:
+    async with connection.cursor(row_factory=tuple_row) as cursor:
+        await cursor.execute("SELECT coalesce(max(version), 0) FROM schema_versions WHERE component = %s", (component,))
+        ((version,),) = await cursor.fetchall()
+    return int(version)

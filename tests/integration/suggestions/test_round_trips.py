@@ -6,9 +6,12 @@ from collections.abc import AsyncIterator, Iterator
 import pytest
 
 from suggestions.book_store import BookStore
+from suggestions.cover_store import COMPONENT, STEPS
 from suggestions.encoder import DIMENSIONS
 from tests.integration.suggestions.service_process import store_vectors
 from tests.support.postgres import DistantPostgres, PostgresServer, distant
+from utils.storage.postgres import connect
+from utils.storage.schema import migrate
 
 TIMEOUT_S = 30
 VECTOR = [1.0] * DIMENSIONS
@@ -41,3 +44,11 @@ async def test_the_first_search_by_meaning_takes_one_round_trip(store: BookStore
     books = await store.nearest_to_vector(VECTOR, 2, distance_max=0.1, timeout_s=TIMEOUT_S)
     assert [book.title for book in books] == ["Dune", "Emma"]
     assert relay.round_trips == 1
+
+
+async def test_a_current_schema_is_checked_in_one_round_trip(relay: DistantPostgres) -> None:
+    async with await connect(relay.url, "test") as connection:
+        await migrate(connection, COMPONENT, STEPS)
+        relay.round_trips = 0
+        await migrate(connection, COMPONENT, STEPS)
+        assert relay.round_trips == 1
