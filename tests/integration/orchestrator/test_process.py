@@ -59,6 +59,15 @@ def test_the_log_has_the_request_its_threads_and_the_response(http: httpx.Client
     assert logged["response sent"]["status"] == 200
 
 
+def test_suggestions_get_the_basket_and_the_customer_hash_of_the_stored_order(
+    http: httpx.Client, cluster: Cluster
+) -> None:
+    http.post("/checkout", json=body())
+    [suggest], [enqueue] = cluster.requests["SuggestBooks"], cluster.requests["Enqueue"]
+    assert list(suggest.titles) == [item["name"] for item in body()["items"]]
+    assert suggest.customer_hash == enqueue.order.customer_hash != ""
+
+
 def test_card_data_reaches_only_the_services_that_check_it(
     http: httpx.Client, cluster: Cluster, orchestrator: Orchestrator
 ) -> None:

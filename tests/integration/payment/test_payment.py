@@ -1,6 +1,7 @@
 """The payment service as a real process, including SIGKILL and restart."""
 
 import asyncio
+import itertools
 from pathlib import Path
 from uuid import UUID
 
@@ -13,6 +14,7 @@ from tests.integration.payment.payment_process import (
     payment_process,
 )
 from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit, compensation, order_id, transaction
+from utils.domain.order import BRAND_TEST_APPROVED, BRAND_TEST_DECLINED, PaymentInstrument, PaymentMethod
 from utils.pb import payment_pb2 as pb
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound
 from utils.two_phase_commit.messages import Acknowledgement, ResolutionKind, VoteKind
@@ -112,6 +114,21 @@ async def test_its_responses_follow_the_protocol(tmp_path: Path) -> None:
             await process.prepare()
         assert await process.stop() == 0
         assert '"alarm: a decision contradicts this participant\'s record"' in await process.log()
+
+
+async def test_by_default_it_declines_a_few_payments_and_knows_the_test_cards(tmp_path: Path) -> None:
+    rates = {
+        PaymentInstrument(PaymentMethod.CARD, "visa", "1881"): pytest.approx(0.95, abs=0.02),
+        PaymentInstrument(PaymentMethod.BANK_TRANSFER, "", "3000"): pytest.approx(0.90, abs=0.02),
+        PaymentInstrument(PaymentMethod.CARD, BRAND_TEST_APPROVED, "1111"): 1,
+        PaymentInstrument(PaymentMethod.CARD, BRAND_TEST_DECLINED, "0002"): 0,
+    }
+    orders = itertools.count(1)
+    async with payment_process(tmp_path, PAYMENT_CARD_SUCCESS_RATE="") as process:
+        for instrument, rate in rates.items():
+            payments = [transaction(attempt(order=next(orders)), instrument=instrument) for _ in range(400)]
+            votes = await process.prepare(*payments)
+            assert sum(vote.kind is VoteKind.COMMIT for vote in votes) / len(votes) == rate, instrument
 
 
 async def test_a_refund_survives_kill_9(tmp_path: Path) -> None:

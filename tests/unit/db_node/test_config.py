@@ -1,11 +1,13 @@
 """Tests how a database node reads its settings from the environment."""
 
 from pathlib import Path
+from unittest import mock
 
 import pytest
 from platformdirs import user_data_path
 
 from db_node.config import DatabaseConfig
+from db_node.node import DatabaseNode
 from utils.config import ConfigError, from_environment
 
 ENVIRONMENT = {
@@ -60,6 +62,15 @@ def test_the_hinted_primary_has_a_shorter_election_timeout() -> None:
     assert slow.consensus.election_timeout_ms == 600
     patient = from_environment(DatabaseConfig, ENVIRONMENT | {"DB_ROLE": "primary", "ELECTION_TIMEOUT_MS": "3500"})
     assert patient.consensus.election_timeout_ms == 3_000
+
+
+async def test_the_node_gives_the_shorter_timeout_to_raft(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    # A gRPC server that is never run keeps its port, and prints an error when Python exits.
+    for part in ("RpcServer", "Links", "Replica"):
+        monkeypatch.setattr(f"db_node.node.{part}", mock.Mock())
+    settings = {"DB_ROLE": "primary", "ELECTION_TIMEOUT_MS": "3500", "DATA_DIR": str(tmp_path)}
+    node = DatabaseNode(from_environment(DatabaseConfig, ENVIRONMENT | settings), books=())
+    assert node.consensus._config.election_timeout_ms == 3_000
 
 
 @pytest.mark.parametrize(

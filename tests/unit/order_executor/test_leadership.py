@@ -1,6 +1,7 @@
 """Tests how the executors' leader handles many concurrent orders, and a slow or unavailable queue or participant."""
 
 import asyncio
+from collections import Counter
 from collections.abc import Sequence
 from functools import partial
 
@@ -12,6 +13,8 @@ from order_executor.queue_client import OrderQueueClient
 from tests.support.waiting import eventually_async
 from tests.unit.order_executor.setup import Setup
 from tests.unit.order_executor.world import Message, World, order_id, queued_order
+from utils.retries import Backoff
+from utils.rpc.errors import DeadlineExceeded
 from utils.two_phase_commit.messages import Transaction
 
 
@@ -103,6 +106,27 @@ async def test_an_unavailable_participant_delays_orders_but_never_rejects_them()
         world.payment.is_down = False
         await setup.all_complete()
     assert world.queue.results[order_id(1)].approved
+
+
+async def test_the_leader_tries_a_prepare_three_times_and_a_decision_until_it_arrives(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(leader_epoch, "BACKOFF", Backoff(longest_s=0.001))
+    world = World()
+    world.queue.put(queued_order(1))
+    setup = Setup(world)
+    tries: Counter[tuple[str, int]] = Counter()
+
+    async def fail(method: str, messages: Sequence[Message]) -> None:
+        tries.update((method, message.attempt.number) for message in messages)
+        is_lost = messages[0].attempt.number == 1 if method == "prepare" else tries["decide", 2] < 5
+        if is_lost:
+            raise DeadlineExceeded("payment took too long")
+
+    world.payment.on_arrival = fail
+    async with setup.running():
+        await setup.all_complete()
+    assert (tries["prepare", 1], tries["prepare", 2], tries["decide", 2]) == (3, 1, 5)
 
 
 async def test_a_stuck_order_does_not_block_other_orders() -> None:
