@@ -17,6 +17,7 @@ import pytest
 from frontend import server as module
 from frontend.proxy import FORM_BYTES_MAX
 from frontend.server import PAGE, PageServer, talks_to
+from tests.support.needs import needs_ipv6
 from tests.support.plain_socket import answered
 from tests.support.waiting import TIMEOUT_S
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
@@ -141,6 +142,7 @@ def test_unchanged_file_is_not_sent_again(http: httpx.Client) -> None:
     assert http.get("/style.css", headers={"If-None-Match": '"other"'}).status_code == 200
 
 
+@needs_ipv6
 def test_page_is_served_at_an_ipv6_address() -> None:
     with served(18_081, "::1") as server:
         assert httpx.get(f"http://[::1]:{server.port}/healthz", trust_env=False).json() == {"status": "ok"}

@@ -2,10 +2,13 @@
 
 import pytest
 
+from tests.support.needs import needs_ipv6
 from utils.rpc.server import RpcServer
 
 
-@pytest.mark.parametrize("address", ["127.0.0.1:0", "::1:0", "[::1]:0"])
+@pytest.mark.parametrize(
+    "address", ["127.0.0.1:0", pytest.param("::1:0", marks=needs_ipv6), pytest.param("[::1]:0", marks=needs_ipv6)]
+)
 async def test_a_server_listens_on_every_kind_of_address(address: str) -> None:
     server = RpcServer(address, node_id="payment-service")
     await server.start()
