@@ -28,6 +28,7 @@ from benchmarks.figures import IDLE_S, LABELS, Meter
 from benchmarks.processes import Usage, growth
 from benchmarks.shops import running_ours
 from benchmarks.turns import WaitingShop
+from tests.support.environment import isolate
 
 ROOT: Final = Path(__file__).parents[1]
 CHECKOUT: Final = "this checkout"
@@ -147,4 +148,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     main()

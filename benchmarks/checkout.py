@@ -25,6 +25,7 @@ from benchmarks.shops import running_plain_shop
 from benchmarks.steps import step_times_ms
 from bookstore.launcher.system import ORCHESTRATOR
 from bookstore.testing.shop_client import CLUSTERS
+from tests.support.environment import isolate
 
 CLUSTER_SIZES = (1, 3, 5)
 CLIENTS = (1, 8, 32)
@@ -158,4 +159,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     main()

@@ -17,6 +17,7 @@ from typing import Final
 
 from benchmarks.against import ROOT, code_of, ratio_with_interval
 from bookstore.testing.running import RunningSystem
+from tests.support.environment import isolate
 
 _COMMANDS: Final = ("--help", "orders list")
 
@@ -49,4 +50,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     main()

@@ -30,6 +30,7 @@ from benchmarks.shops import (
     running_temporal_shop,
 )
 from benchmarks.turns import WaitingShop
+from tests.support.environment import isolate
 
 OURS: Final = "ours"
 TURN_S: Final = 2.0
@@ -244,4 +245,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     main()

@@ -18,6 +18,7 @@ from fraud_detection.config import FraudDetectionConfig
 from fraud_detection.detector import Detector
 from fraud_detection.fingerprint import Fingerprints
 from shop_rules.catalogue import load_catalogue
+from tests.support.environment import isolate
 
 USUAL_SEED: Final = 48_611
 PRECISION_MIN: Final = 0.95
@@ -95,4 +96,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     main()

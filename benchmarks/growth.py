@@ -26,6 +26,7 @@ from benchmarks.processes import cpu_ms, running, wait_until
 from bookstore.launcher import postgres
 from bookstore.launcher.system import HOST, ORCHESTRATOR, POSTGRES, VERIFICATION_SERVICES, free_ports, processes
 from bookstore.testing.running import RunningSystem
+from tests.support.environment import isolate
 
 CLIENTS = (8, 32, 128)
 CELLS = (1, 2)
@@ -125,4 +126,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     main()

@@ -20,6 +20,7 @@ import httpx
 from benchmarks.drive import drive, running_bookstore
 from bookstore.launcher.system import ORCHESTRATOR
 from bookstore.testing.running import RunningSystem
+from tests.support.environment import isolate
 
 CLIENTS: Final = 32
 WARM_UP_S: Final = 5.0
@@ -70,4 +71,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     main()

@@ -45,6 +45,7 @@ from shop_rules.record.bill import REVIEW, Bill, Closing, Notice
 from shop_rules.record.mail import Mail, MailKind
 from shop_rules.record.order_record import OrderRecord, OrderState, Sent
 from shop_rules.settings.schema import ShopSettings
+from tests.support.environment import isolate
 from utils.domain.delivery import Delivery
 from utils.domain.order import (
     Address,
@@ -305,4 +306,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     main()

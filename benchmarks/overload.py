@@ -31,6 +31,7 @@ from benchmarks.plot import Point, line_chart
 from benchmarks.shops import Shop, our_shop
 from benchmarks.turns import WARM_UP_S
 from bookstore.launcher.system import HOST
+from tests.support.environment import isolate
 from utils.portability import allow_open_files
 
 # A load is a multiple of the calm rate.
@@ -214,4 +215,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     main()

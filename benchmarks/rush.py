@@ -25,6 +25,7 @@ from benchmarks.shops import our_shop
 from benchmarks.turns import WARM_UP_S
 from bookstore.launcher.system import HOST
 from bookstore.testing.shop_client import order_body, set_stock
+from tests.support.environment import isolate
 from utils.portability import allow_open_files
 
 BUYERS: Final = 1_000
@@ -144,4 +145,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     main()

@@ -19,6 +19,7 @@ from benchmarks.costs import cpu_total_ms, settle
 from benchmarks.drive import drive, running_bookstore
 from bookstore.launcher.system import ORCHESTRATOR
 from bookstore.testing.running import RunningSystem
+from tests.support.environment import isolate
 from tests.support.otlp import OtlpReceiver
 
 CLIENTS: Final = 32
@@ -77,4 +78,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     main()

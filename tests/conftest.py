@@ -22,9 +22,6 @@ if TYPE_CHECKING:
 
 # Some tests open more connections than macOS's default limit of 256 open files.
 allow_open_files(4_096)
-# Tests read the default log of the processes that they start, whatever the developer's shell prefers.
-os.environ.pop("LOG_FORMAT", None)
-os.environ.pop("LOG_LEVEL", None)
 
 # Makes the simulated payment gateway deterministic: it authorises every card and declines every bank transfer.
 FIXED_PAYMENT_OUTCOMES = {"PAYMENT_CARD_SUCCESS_RATE": "1", "PAYMENT_BANK_SUCCESS_RATE": "0"}

@@ -21,6 +21,7 @@ from benchmarks.drive import drive, running_bookstore
 from bookstore.launcher.memory import memory_by_process
 from bookstore.launcher.system import ORCHESTRATOR
 from bookstore.testing.running import RunningSystem
+from tests.support.environment import isolate
 
 SIZES: Final = (2_000, 20_000, 200_000)
 IDLE_S: Final = 20.0
@@ -116,4 +117,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     main()

@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 
 from benchmarks.instructions import callgrind
 from benchmarks.instructions.load import IDLE_S, ORDERS
+from tests.support.environment import isolate
 from utils.imports import no_garbage_collection
 
 
@@ -67,4 +68,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     main()

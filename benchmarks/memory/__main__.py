@@ -16,6 +16,7 @@ from pathlib import Path
 
 from benchmarks.processes import running_postgres
 from bookstore.launcher.system import HOST, free_ports
+from tests.support.environment import isolate
 
 
 def play(scenario: str, data: Path, port: int, items: int, **settings: str) -> None:
@@ -58,4 +59,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate("QUEUE_*", "IDEMPOTENCY_WINDOW_S")
     main()

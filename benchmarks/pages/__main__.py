@@ -22,6 +22,7 @@ from benchmarks.costs import settle
 from benchmarks.drive import running_bookstore
 from benchmarks.pages.load import Load, load
 from tests.support.chromium import CHROMIUM, launched_chromium
+from tests.support.environment import isolate
 
 PAGES: Final = {"home page": "/", "filtered list": "/?subject=love&stock=1&sort=price"}
 SCREENS: Final = {"phone": (390, 844), "desktop": (1280, 800)}
@@ -90,4 +91,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     main()

@@ -28,6 +28,7 @@ from benchmarks.raft.cluster import OurCluster, PySyncObjCluster
 from benchmarks.raft.etcd import EtcdCluster
 from benchmarks.raft.phases import Runner
 from benchmarks.raft.rates import Cluster, compare
+from tests.support.environment import isolate
 
 _RIVALS: dict[str, type[Cluster]] = {"pysyncobj": PySyncObjCluster, "etcd": EtcdCluster}
 
@@ -63,4 +64,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     main()

@@ -20,6 +20,7 @@ from benchmarks.suggestions.cases import MEANING, Cases, english, multilingual
 from benchmarks.suggestions.metrics import paired_difference, precision, quality, recall_at_5, reciprocal_rank
 from benchmarks.suggestions.rankings import Rankings, rankings_of
 from suggestions.encoder import ENGLISH, MULTILINGUAL
+from tests.support.environment import isolate
 from utils.observe.logging import configure_logging
 
 BASKETS: Final = "baskets"
@@ -118,4 +119,5 @@ async def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     asyncio.run(main())

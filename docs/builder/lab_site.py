@@ -15,6 +15,7 @@ from lab.experiments import NEEDS, SCENARIOS
 from lab.player import PAGE
 from tests.browser.lab.saved import save
 from tests.support.chromium import CHROMIUM, launched_chromium, new_page
+from tests.support.environment import isolate
 from tests.support.waiting import eventually
 
 # A busy machine can make an experiment start again several times.
@@ -115,4 +116,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     main()

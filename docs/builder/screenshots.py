@@ -19,6 +19,7 @@ from tests.browser.shop.bookseller import Bookseller
 from tests.browser.shop.visit import number_on_order_page, open_shop, order, shown_total
 from tests.support.chromium import follow, launched_chromium
 from tests.support.command import output_of
+from tests.support.environment import isolate
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
 from tests.support.shop import ONE_NODE, WITHOUT_MODEL
@@ -187,4 +188,5 @@ def _save(page: Page, file: Path, height: int, *, width: int = WIDTH) -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     main()

@@ -56,6 +56,8 @@ def launched_chromium(*arguments: str) -> Iterator[Browser]:
         options = ["--no-sandbox", "--disable-dev-shm-usage", *arguments]
         # The tabs of one context and host share a renderer, which SharedContext keeps running.
         options.append("--process-per-site")
+        # The user's proxy does not know the host names that tests map to loopback.
+        options.append("--no-proxy-server")
         browser = playwright.chromium.launch(executable_path=CHROMIUM, args=options, timeout=TIMEOUT_MS)
         yield browser
         browser.close()

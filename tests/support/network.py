@@ -217,7 +217,8 @@ class Network:
     def settings_of(self, name: str) -> dict[str, str]:
         """Returns the environment variables that make gRPC in process `name` use its proxy."""
         self._proxies[name].is_bypassed = True
-        proxy = {"grpc_proxy": f"http://{self.proxy_of(name)}", "no_grpc_proxy": "", "no_proxy": ""}
+        # gRPC reads `no_proxy`, which exempts loopback, only if `no_grpc_proxy` is unset.
+        proxy = {"grpc_proxy": f"http://{self.proxy_of(name)}", "no_grpc_proxy": ""}
         return {**inside.SETTINGS, **proxy}
 
     def cut(self, senders: Collection[str], receivers: Collection[str]) -> None:

@@ -22,6 +22,7 @@ from bookstore.testing.shop_client import order_body
 from tests.browser.shop.customer import Customer
 from tests.browser.shop.visit import expect_approved, open_shop
 from tests.support.chromium import hook, launched_chromium
+from tests.support.environment import isolate
 
 # Each mutant is (script, original text, mutated text).
 MUTANTS: Final = {
@@ -124,4 +125,5 @@ def _time(browser: Browser, system: RunningSystem) -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     sys.exit(main())

@@ -15,6 +15,7 @@ from typing import Any, Self
 import httpx
 
 from tests.faults.chaos.run import FIXED_PAYMENT_OUTCOMES
+from tests.support.environment import overrides_for
 from tests.support.waiting import eventually
 from utils.identity.files import TlsFiles
 from utils.rpc.transport import CLEAR_TEXT, MutualTls, use_credentials
@@ -53,7 +54,9 @@ class Compose:
         backups = tempfile.TemporaryDirectory(prefix="bookstore-backups-")
         # A test that only builds images never calls `remove_everything`.
         self._remove_backups = weakref.finalize(self, backups.cleanup)
-        self._settings = {"BACKUP_DIR": backups.name}
+        # Compose reads the user's `.env` unless it is given another file.
+        hidden = {} if "--env-file" in options else overrides_for(ROOT / ".env")
+        self._settings = hidden | {"BACKUP_DIR": backups.name}
 
     def __enter__(self) -> Self:
         try:

@@ -22,6 +22,7 @@ from tests.faults.chaos.machines import Machines
 from tests.faults.chaos.processes import Processes
 from tests.faults.chaos.run import FIXED_PAYMENT_OUTCOMES, GAP_S_MAX, Plan, new_seed, run
 from tests.faults.chaos.schedule import DEPENDENCIES, PROVIDERS
+from tests.support.environment import isolate
 from utils import portability
 
 OUTAGE_S = 300.0
@@ -104,4 +105,5 @@ def _machines(directory: Path, *, in_containers: bool) -> Iterator[Machines]:
 
 
 if __name__ == "__main__":
+    isolate()
     sys.exit(main())

@@ -13,6 +13,7 @@ import tempfile
 from pathlib import Path
 
 from tests.faults.linearizability import queue, register
+from tests.support.environment import isolate
 
 
 async def main() -> None:
@@ -30,4 +31,5 @@ async def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     asyncio.run(main())

@@ -12,6 +12,7 @@ from tests.faults.machines import programs
 from tests.faults.machines.cluster import KEYS, STATE
 from tests.faults.machines.run import run
 from tests.faults.machines.shop import build_images
+from tests.support.environment import isolate
 
 
 def main() -> int:
@@ -43,4 +44,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    isolate()
     sys.exit(main())

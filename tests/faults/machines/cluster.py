@@ -38,6 +38,8 @@ class Cluster:
     def __init__(self, forwards: Mapping[int, str]) -> None:
         self._forwards = forwards
         self.environment = {"KUBECONFIG": str(KEYS / "kubeconfig"), "PATH": f"{PROGRAMS}:{os.environ['PATH']}"}
+        # The user's proxy cannot reach Docker's network.
+        self.environment["no_proxy"] = "*"
 
     def __enter__(self) -> Self:
         self.remove()

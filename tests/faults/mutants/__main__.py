@@ -5,6 +5,7 @@ import sys
 
 from tests.faults.mutants.mutants import MUTANTS
 from tests.faults.simulation.mutation import run_mutants
+from tests.support.environment import isolate
 
 
 def main() -> int:
@@ -15,4 +16,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    isolate()
     sys.exit(main())

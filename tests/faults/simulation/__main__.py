@@ -18,6 +18,7 @@ from tests.faults.simulation import campaign, mutation
 from tests.faults.simulation.mutants import MUTANTS
 from tests.faults.simulation.scripts import SCRIPTS, run_script
 from tests.faults.simulation.simulation import Simulation
+from tests.support.environment import isolate
 
 
 def main() -> int:
@@ -78,4 +79,5 @@ def _run_all(first_seed: int, seeds: int) -> int:
 
 
 if __name__ == "__main__":
+    isolate()
     sys.exit(main())

@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 
 from tests.deploy.compose.compose import ROOT, Compose
 from tests.faults.soak.run import say, soak
+from tests.support.environment import isolate
 
 
 def main() -> int:
@@ -31,4 +32,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    isolate()
     sys.exit(main())

@@ -18,6 +18,7 @@ import traceback
 from tests.faults.system.campaign import PROGRAM, Job, run_all
 from tests.faults.system.table import CELLS
 from tests.faults.system.world.releases import EARLIER
+from tests.support.environment import isolate
 
 
 def main() -> int:
@@ -68,4 +69,5 @@ def _replay(job: Job) -> bool:
 
 
 if __name__ == "__main__":
+    isolate()
     sys.exit(main())

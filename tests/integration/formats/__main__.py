@@ -6,6 +6,7 @@ import tempfile
 from pathlib import Path
 
 from tests.integration.formats.written import GOLDEN, written, written_rows
+from tests.support.environment import isolate
 from tests.support.postgres import PostgresServer
 
 
@@ -28,4 +29,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    isolate()
     sys.exit(main())
