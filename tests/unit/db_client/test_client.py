@@ -23,14 +23,16 @@ async def read_times(client: DatabaseClient, times: int) -> None:
         assert (await client.read("price:a", timeout_s=60)).value == 7
 
 
-@pytest.fixture
-def _skips_last(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.fixture(autouse=True)
+def _long_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
     """Makes the counts of reads independent of the machine's speed."""
     monkeypatch.setattr(round_robin, "SKIP_S", 600)
-    monkeypatch.setattr(round_robin, "TRY_TIMEOUT_S", 3)
+    monkeypatch.setattr(round_robin, "TRY_TIMEOUT_S", 600)
+    monkeypatch.setattr(db_client, "STALE_TRY_TIMEOUT_S", 600)
+    monkeypatch.setattr("utils.rpc.stream.CONNECT_WAIT_S", 600)
+    monkeypatch.setattr("utils.rpc.stream.SILENCE_S_MAX", 600)
 
 
-@pytest.mark.usefixtures("_skips_last")
 async def test_reads_go_to_the_nodes_in_turn_and_skip_one_that_is_down() -> None:
     nodes, [port] = [Node(), Node(), Node()], reserve_ports(1)
     async with serving(*nodes, down=[f"127.0.0.1:{port}"]) as client:
@@ -40,20 +42,19 @@ async def test_reads_go_to_the_nodes_in_turn_and_skip_one_that_is_down() -> None
     assert [node.reads - had for node, had in zip(nodes, before, strict=True)] == [2, 2, 2]
 
 
-@pytest.mark.usefixtures("_skips_last")
 @pytest.mark.parametrize("fault", ["refuses", "hangs"])
-async def test_only_one_read_goes_to_a_node_that_refuses_or_hangs(fault: str) -> None:
+async def test_only_one_read_goes_to_a_node_that_refuses_or_hangs(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
     faulty, *others = Node(), Node(), Node()
     if fault == "refuses":
         faulty.errors = [NotLeader("partitioned")] * 9
     else:
         faulty.gate.clear()
+        monkeypatch.setattr(round_robin, "TRY_TIMEOUT_S", 3)
     async with serving(faulty, *others) as client:
         await read_times(client, 9)
     assert (faulty.reads, sum(node.reads for node in others)) == (1, 9)
 
 
-@pytest.mark.usefixtures("_skips_last")
 async def test_a_read_is_retried_while_no_node_serves_it_but_not_after_a_definite_error() -> None:
     nodes = [Node(), Node()]
     for node in nodes:
@@ -112,13 +113,14 @@ async def test_unavailable_nodes_are_skipped() -> None:
     server = RpcServer("127.0.0.1:0", node_id="db-node3")
     database_pb2_grpc.add_DatabaseServiceServicer_to_server(Node(), server)
     await server.start()
-    client = DatabaseClient([*nobody, f"127.0.0.1:{server.port}"])
-    for _ in range(3):
-        assert (await client.read_all_stale("price:", timeout_s=60)).stale_ms == 5
-    await server.stop(grace_s=0)
-    with pytest.raises(Unavailable):
-        await client.read_all_stale("price:", timeout_s=5)
-    await client.close()
+    async with contextlib.aclosing(DatabaseClient([*nobody, f"127.0.0.1:{server.port}"])) as client:
+        try:
+            for _ in range(3):
+                assert (await client.read_all_stale("price:", timeout_s=60)).stale_ms == 5
+        finally:
+            await server.stop(grace_s=0)
+        with pytest.raises(Unavailable):
+            await client.read_all_stale("price:", timeout_s=60)
 
 
 async def test_a_write_is_retried_with_the_same_request_id() -> None:
