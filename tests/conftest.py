@@ -11,6 +11,7 @@ import pytest
 from hypothesis import settings
 
 from bookstore.testing.running import RunningSystem
+from tests.e2e.customer import Customer
 from tests.e2e.shop_http import shop_http
 from tests.support import cheap_apps
 from tests.support.shop import WITHOUT_MODEL
@@ -168,3 +169,16 @@ def http(system: RunningSystem) -> Iterator[httpx.Client]:
     """A client of the REST API. On teardown it checks the vector clocks of all accepted orders."""
     with shop_http(system) as client:
         yield client
+
+
+@pytest.fixture
+def shop_or_url(system: RunningSystem) -> RunningSystem | str:
+    """`--base-url` replaces this fixture with its URL (tests/support/base_url.py)."""
+    return system
+
+
+@pytest.fixture
+def customer(shop_or_url: RunningSystem | str) -> Iterator[Customer]:
+    """For tests that also run against the user's shop. Like `http`, it checks the clocks of all accepted orders."""
+    with shop_http(shop_or_url) as client:
+        yield Customer(client, system=None if isinstance(shop_or_url, str) else shop_or_url)

@@ -8,9 +8,7 @@ from typing import Any
 import httpx
 
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.support.shiviz import LoggedEvent, parse
-from tests.support.shop import missed_suggestions
 from tests.support.waiting import eventually
 from utils.verification.events import CAUSAL_ORDER, OWNER, SERVICES, SUGGESTIONS, Event, events_of
 
@@ -18,7 +16,7 @@ TIMEOUT_S = 60.0
 
 
 @contextmanager
-def shop_http(system: RunningSystem) -> Iterator[httpx.Client]:
+def shop_http(shop_or_url: RunningSystem | str) -> Iterator[httpx.Client]:
     """Yields a client of the orchestrator.
 
     A request raises AssertionError if the order's vector clock lacks an event. Leaving the block raises AssertionError
@@ -30,26 +28,13 @@ def shop_http(system: RunningSystem) -> Iterator[httpx.Client]:
         if (body := checked(response)) is not None:
             accepted.add(body["orderId"])
 
-    client = httpx.Client(base_url=system.orchestrator_url, timeout=TIMEOUT_S, trust_env=False)
+    url = shop_or_url if isinstance(shop_or_url, str) else shop_or_url.orchestrator_url
+    client = httpx.Client(base_url=url, timeout=TIMEOUT_S, trust_env=False)
     with client as http:
         http.event_hooks = {"response": [check]}
         yield http
         for order_id in accepted:
             assert_each_happened_before_the_next(exported(http, order_id))
-
-
-def order_with_suggestions(system: RunningSystem, http: httpx.Client, title: str) -> dict[str, Any]:
-    """Returns an approved order that has suggestions. Orders again only if `missed_suggestions` is true."""
-
-    def place() -> dict[str, Any] | None:
-        order: dict[str, Any] = http.post("/checkout", json=order_body((title, 1))).json()
-        assert order.get("status") == "Order Approved", order
-        if missed_suggestions(system, order["orderId"]):
-            return None
-        assert order["suggestedBooks"], order
-        return order
-
-    return eventually(place, "the suggestions meet their deadline")
 
 
 def exported(http: httpx.Client, order_id: str) -> list[LoggedEvent]:

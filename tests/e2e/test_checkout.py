@@ -1,10 +1,11 @@
-"""End-to-end checkout: an order is approved, or rejected with a reason for the customer."""
+"""End-to-end checkout: what an order stores and costs inside the shop. test_smoke.py has the customer's view."""
 
 import functools
 import json
 import operator
+import subprocess
+import sys
 from collections import Counter
-from typing import Any
 
 import httpx
 import psycopg
@@ -14,29 +15,19 @@ from benchmarks.costs import calls_served
 from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import POSTGRES
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import expiration, order_body
-from tests.e2e.shop_http import order_with_suggestions
+from bookstore.testing.shop_client import order_body
 from tests.support.shop import captures, settled_log_lengths
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.system
 
 
-def stock_of(http: httpx.Client, title: str) -> int:
-    response = http.get(f"/api/database/stock/{title}")
-    assert response.status_code == 200
-    stock: int = response.json()["stock"]
-    return stock
-
-
-def test_order_is_approved_and_stock_payment_and_record_agree(system: RunningSystem, http: httpx.Client) -> None:
-    before = stock_of(http, "Book B")
+def test_order_is_approved_and_payment_and_record_agree(system: RunningSystem, http: httpx.Client) -> None:
     response = http.post("/checkout", json=order_body(("Book B", 2), shippingMethod="Express"))
     assert response.status_code == 200
     result = response.json()
     assert result["status"] == "Order Approved"
     assert result["confirmationCode"]
-    assert stock_of(http, "Book B") == before - 2
     price = next(book["priceCents"] for book in http.get("/books").json()["books"] if book["title"] == "Book B")
     assert captures(system)[result["orderId"]] == 2 * price + 499
 
@@ -53,11 +44,6 @@ def test_order_is_approved_and_stock_payment_and_record_agree(system: RunningSys
     eventually(recorded, "the order's record is in PostgreSQL")
 
 
-def test_books_are_suggested_with_an_order(system: RunningSystem, http: httpx.Client) -> None:
-    suggested = order_with_suggestions(system, http, "Book B")["suggestedBooks"]
-    assert all({"bookId", "title", "author"} <= book.keys() for book in suggested)
-
-
 def test_checkout_accepts_text_plain_and_the_terms_accepted_alias(http: httpx.Client) -> None:
     body = order_body(("Book A", 1), ("Book B", 2))
     body["termsAccepted"] = body.pop("termsAndConditionsAccepted")
@@ -69,61 +55,12 @@ def test_checkout_accepts_text_plain_and_the_terms_accepted_alias(http: httpx.Cl
     assert response.json()["status"] == "Order Approved"
 
 
-@pytest.mark.parametrize(
-    ("changes", "code"),
-    [
-        ({"items": []}, "items_missing"),
-        ({"items": [{"name": "No Such Book", "quantity": 1}]}, "book_unknown"),
-        ({"user": {"name": "", "contact": "ada@example.com"}}, "name_missing"),
-        ({"user": {"name": "Ada", "contact": ""}}, "contact_missing"),
-        ({"user": {"name": "Ada", "contact": "ada@suspicious.ru"}}, "fraud"),
-        ({"termsAndConditionsAccepted": False}, "terms_not_accepted"),
-        ({"creditCard": {"number": "4111111111111112", "expirationDate": expiration(1), "cvv": "123"}}, "card_number"),
-        ({"creditCard": {"number": "4111111111111111", "expirationDate": "01/20", "cvv": "123"}}, "card_expired"),
-        ({"creditCard": {"number": "4111111111111111", "expirationDate": expiration(1), "cvv": "12"}}, "cvv"),
-    ],
-    ids=lambda value: value if isinstance(value, str) else "",
-)
-def test_verification_rejects_with_its_reason(http: httpx.Client, changes: dict[str, Any], code: str) -> None:
-    body = order_body(("Book A", 1), **changes)
-    response = http.post("/checkout", json=body)
-    assert response.status_code == 200, response.text
-    assert response.json()["status"] == "Order Rejected"
-    assert response.json()["suggestedBooks"] == []
-    codes = [reason["code"] for reason in response.json()["reasons"]]
-    assert any(code in found for found in codes), codes
-    refused = http.post("/v2/checkout", json=body)
-    assert refused.status_code == 400
-    assert refused.json()["error"]["code"] == "order_rejected"
-
-
-def test_a_rejection_lists_every_reason(http: httpx.Client) -> None:
-    body = order_body(("Book A", 1), user={"name": "", "contact": ""}, termsAndConditionsAccepted=False)
-    codes = {reason["code"] for reason in http.post("/checkout", json=body).json()["reasons"]}
-    assert {"name_missing", "contact_missing", "terms_not_accepted"} <= codes
-
-
-def test_order_beyond_the_stock_is_rejected_and_takes_nothing(system: RunningSystem, http: httpx.Client) -> None:
-    before = stock_of(http, "Book E")
-    result = http.post("/checkout", json=order_body(("Book E", before + 1), ("Book D", 1))).json()
-    assert result["status"] == "Order Rejected"
-    assert [reason["code"] for reason in result["reasons"]] == ["out_of_stock"]
-    assert stock_of(http, "Book E") == before
-    assert result["orderId"] not in captures(system)
-
-
-def test_asynchronous_order_can_be_queried_as_soon_as_it_is_accepted(http: httpx.Client) -> None:
-    accepted = http.post("/v2/checkout", json=order_body(("1984", 1)), headers={"Prefer": "respond-async"})
-    assert accepted.status_code == 202
-    assert accepted.json()["status"] == "PENDING"
-    location = accepted.headers["Location"]
-
-    def is_approved() -> bool:
-        response = http.get(location)
-        assert response.status_code == 200
-        return bool(response.json()["status"] == "Order Approved")
-
-    eventually(is_approved, "the order is approved")
+def test_pytest_with_a_base_url_orders_from_that_shop(system: RunningSystem, pytestconfig: pytest.Config) -> None:
+    before = len(captures(system))
+    command = [sys.executable, "-m", "pytest", "--base-url", system.orchestrator_url, "-k", "same_key or last_copy"]
+    output = subprocess.check_output(command, cwd=pytestconfig.rootpath, text=True)
+    assert " 1 passed" in output
+    assert len(captures(system)) == before + 1
 
 
 def test_a_lone_order_needs_no_more_calls_and_log_entries(system: RunningSystem, http: httpx.Client) -> None:

@@ -22,6 +22,7 @@ from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import CLUSTERS, expiration, order_body, runtime, set_stock
 from shop_rules.catalogue import load_catalogue
 from tests.conftest import FIXED_PAYMENT_OUTCOMES
+from tests.e2e.customer import Customer
 from tests.e2e.customers_log import CustomersLog
 from tests.e2e.secrets.marks import card, report, search_all
 from tests.e2e.secrets.shopper import CVV
@@ -211,18 +212,24 @@ def test_4_a_server_fault_is_reported_as_such_with_a_way_to_retry(system: Runnin
     assert completed["status"] == "Order Approved"
 
 
-def test_5_the_same_key_gives_the_same_order(system: RunningSystem, http: httpx.Client) -> None:
-    before = stock(system)["1984"]
-    headers = {"Idempotency-Key": str(uuid.uuid4())}
+def test_5_the_same_key_gives_the_same_order(customer: Customer) -> None:
+    book = customer.books()[0]
+    before = customer.stock(book)
 
-    def ordered(copies: int) -> httpx.Response:
-        return http.post("/checkout", json=order_body(("1984", copies)), headers=headers)
+    def ordered(copies: int, key: str) -> httpx.Response:
+        body = order_body((book["title"], copies))
+        return customer.http.post("/checkout", json=body, headers={"Idempotency-Key": key})
 
-    with ThreadPoolExecutor(4) as pool:
-        results = [result.json() for result in pool.map(ordered, [1] * 4)]
-    assert len({(result["orderId"], result["confirmationCode"]) for result in results}) == 1
-    assert stock(system)["1984"] == before - 1
-    assert ordered(2).status_code == 422
+    def place_four_times() -> dict[str, Any]:
+        key = str(uuid.uuid4())
+        with ThreadPoolExecutor(4) as pool:
+            results = list(pool.map(lambda _: ordered(1, key).json(), range(4)))
+        assert len({(result["orderId"], result.get("confirmationCode")) for result in results}) == 1
+        assert ordered(2, key).status_code == 422
+        return results[0]
+
+    assert customer.approved(place_four_times)["confirmationCode"]
+    assert customer.stock(book) == before - 1
 
 
 def _order_by_card(http: httpx.Client) -> bytes:

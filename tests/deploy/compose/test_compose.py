@@ -1,6 +1,8 @@
 """The Compose deployment approves orders, and loses none when containers are stopped or killed."""
 
 import json
+import subprocess
+import sys
 from collections import Counter
 from datetime import UTC, datetime
 from pathlib import Path
@@ -8,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from benchmarks.drive import TITLES
-from tests.deploy.compose.compose import BUILD_TIMEOUT_S, Compose, docker, docker_logs, is_ready
+from tests.deploy.compose.compose import BUILD_TIMEOUT_S, ORCHESTRATOR_URL, ROOT, Compose, docker, docker_logs, is_ready
 from tests.deploy.compose.customers import CLIENTS, DB_NODES, PLENTY, bookstore, checkout, customers, stock
 from tests.support.waiting import eventually
 
@@ -26,8 +28,8 @@ print(max(abs(a - b) for left, right in zip(ours, theirs, strict=True) for a, b 
 """
 
 
-def test_an_order_is_approved(compose: Compose) -> None:
-    assert checkout("Book A")["status"] == "Order Approved"
+def test_the_smoke_tests_pass(compose: Compose) -> None:
+    subprocess.run([sys.executable, "-m", "pytest", "--base-url", ORCHESTRATOR_URL], cwd=ROOT, check=True)
 
 
 def test_a_second_build_recreates_no_container(compose: Compose) -> None:

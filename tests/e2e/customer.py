@@ -1,0 +1,79 @@
+"""A customer who needs only the REST API, and assumes nothing about the shop's stock or its bank's success rates."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+import httpx
+import pytest
+
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import order_body
+from tests.support.shop import bank_transfer_body, missed_suggestions
+from tests.support.waiting import eventually
+
+Json = dict[str, Any]
+_DECLINED_CARD = "4000000000000002"
+# Even a bank that declines every other payment fails this often only once in a million runs.
+_TRIES = 20
+
+
+@dataclass(frozen=True)
+class Customer:
+    http: httpx.Client
+    # None with `--base-url`.
+    system: RunningSystem | None
+
+    def books(self) -> list[Json]:
+        """Returns the best-stocked books first, so that repeated runs sell none out."""
+        books = self.http.get("/books?limit=200").raise_for_status().json()["books"]
+        return sorted(books, key=lambda book: book["stock"], reverse=True)
+
+    def title(self) -> str:
+        return self.books()[0]["title"]
+
+    def stock(self, book: Json) -> int:
+        return self.http.get(f"/api/database/stock/{book['bookId']}").raise_for_status().json()["stock"]
+
+    def order(self, body: Json) -> Json:
+        response = self.http.post("/checkout", json=body)
+        assert response.status_code == 200, response.text
+        return response.json()
+
+    def unless_declined(self, place: Callable[[], Json]) -> Json:
+        """Returns the first order that the simulated bank does not decline. The tests' own bank declines no card."""
+        for _ in range(1 if self.system else _TRIES):
+            if "payment_declined" not in codes_of(order := place()):
+                return order
+        pytest.fail("The bank declined every payment. Check the shop's PAYMENT_CARD_SUCCESS_RATE.")
+
+    def approved(self, place: Callable[[], Json]) -> Json:
+        order = self.unless_declined(place)
+        assert order["status"] == "Order Approved", order
+        return order
+
+    def declined(self, title: str) -> Json:
+        """Tries the test card, and then a transfer, because PAYMENT_CARD_SUCCESS_RATE overrides the test cards."""
+        by_card = order_body((title, 1))
+        by_card["creditCard"]["number"] = _DECLINED_CARD
+        for body in (by_card, bank_transfer_body((title, 1))):
+            if (order := self.order(body))["status"] != "Order Approved":
+                return order
+        assert self.system is None, "the tests' own bank declines every transfer"
+        pytest.skip("the bank approved the card that it should decline, as it may with PAYMENT_CARD_SUCCESS_RATE")
+
+    def order_with_suggestions(self) -> Json:
+        """Orders again if suggestions miss their short deadline. The tests' own shop must have logged the miss."""
+
+        def place() -> Json | None:
+            order = self.approved(lambda: self.order(order_body((self.title(), 1))))
+            if order["suggestedBooks"]:
+                return order
+            assert self.system is None or missed_suggestions(self.system, order["orderId"]), order
+            return None
+
+        return eventually(place, "an order comes with suggestions", pause_s_min=1)
+
+
+def codes_of(order: Json) -> list[str]:
+    return [reason["code"] for reason in order["reasons"]]
