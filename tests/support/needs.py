@@ -4,7 +4,6 @@ If the MUST_RUN variable lists a prerequisite, its tests fail instead, so that C
 """
 
 import os
-import socket
 from typing import NoReturn
 
 import pytest
@@ -22,14 +21,3 @@ def skip_without(what: str, reason: str) -> NoReturn:
     if what in _MUST_RUN:
         pytest.fail(reason)
     pytest.skip(reason)
-
-
-def _has_ipv6() -> bool:
-    try:
-        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
-    except OSError:
-        return False
-    return True
-
-
-needs_ipv6 = needs("ipv6", is_there=_has_ipv6(), otherwise="this machine has no IPv6 loopback address")

@@ -1,4 +1,4 @@
-"""Skips the tests that macOS cannot run."""
+"""Skips the tests that this operating system or its network cannot run."""
 
 import socket
 
@@ -15,12 +15,13 @@ def needs_linux(what: str) -> pytest.MarkDecorator:
 
 def _is_local(address: str) -> bool:
     try:
-        socket.create_server((address, 0)).close()
+        socket.create_server((address, 0), family=socket.AF_INET6 if ":" in address else socket.AF_INET).close()
     except OSError:
         return False
     return True
 
 
+needs_ipv6 = needs("ipv6", is_there=_is_local("::1"), otherwise="this machine has no IPv6 loopback address")
 needs_loopback_aliases = needs(
     "loopback-aliases",
     is_there=all(_is_local(f"127.0.0.{number}") for number in (2, 3, 4)),

@@ -17,8 +17,8 @@ import pytest
 from frontend import server as module
 from frontend.proxy import FORM_BYTES_MAX
 from frontend.server import PAGE, PageServer, talks_to
-from tests.support.needs import needs_ipv6
 from tests.support.plain_socket import answered
+from tests.support.platforms import needs_ipv6
 from tests.support.waiting import TIMEOUT_S
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 from tests.unit.frontend.serving import served

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.needs import needs_ipv6
+from tests.support.platforms import needs_ipv6
 from utils.rpc.server import RpcServer
 
 
