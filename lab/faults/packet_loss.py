@@ -1,6 +1,6 @@
 """Simulates a bad network by making the kernel drop packets of a supervised process.
 
-Linux lets an unprivileged process filter a socket's incoming packets (SO_ATTACH_FILTER in socket(7)). The supervisor
+Linux can filter a socket's incoming packets (SO_ATTACH_FILTER), though newer kernels need CAP_NET_ADMIN. The supervisor
 attaches filters to duplicates of its children's sockets (pidfd_getfd(2)), so the children need no special code. TCP
 retransmits lost packets, so data in flight arrives after the fault ends.
 """
@@ -19,7 +19,7 @@ from typing import Final, Self
 from utils import portability
 
 _PIDFD_GETFD: Final = 438
-_SO_ATTACH_FILTER, _SO_DETACH_FILTER = 26, 27
+_SO_DETACH_FILTER: Final = 27
 # These classic BPF opcodes (linux/filter.h) load a word, jump if greater, and return.
 _LOAD, _SKIP_IF_GREATER, _RETURN = 0x20, 0x25, 0x06
 _RANDOM_NUMBER: Final = 0xFFFFF000 + 56
@@ -77,10 +77,7 @@ class PacketLoss:
 
 def drop_incoming(end: socket.socket, share: float) -> None:
     """Drops a `share` of the packets that reach the socket, before TCP can acknowledge them. Only Linux can."""
-    instructions = _filter(share)
-    program = ctypes.create_string_buffer(instructions)
-    description = struct.pack("HP", len(instructions) // 8, ctypes.addressof(program))
-    end.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, description)
+    portability.attach_filter(end, _filter(share))
 
 
 def _filter(share: float) -> bytes:

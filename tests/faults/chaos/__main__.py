@@ -57,8 +57,10 @@ def parse(options: Sequence[str] | None = None) -> tuple[Plan, argparse.Namespac
     if arguments.outages is not None:
         possible = (*DEPENDENCIES, *(PROVIDERS if arguments.live else ()))
         names = tuple(arguments.outages) or possible
-        if arguments.containers or portability.why_no_packet_loss():
+        if arguments.containers:
             parser.error("--outages needs local processes on Linux")
+        if reason := portability.why_no_packet_loss():
+            parser.error(f"--outages is unavailable: {reason}")
         if not set(names) <= set(possible):
             parser.error(f"an outage of {' or '.join(PROVIDERS)} needs --live")
         cycles = arguments.cycles or len(names)
