@@ -365,7 +365,11 @@ function explain(error) {
 
 // Keeps the box in view while the basket above it shrinks and recommendations appear.
 function keepInSight(box) {
-  const reveal = () => box.scrollIntoView({ block: "nearest" });
+  const reveal = () => {
+    box.scrollIntoView({ block: "nearest" });
+    // A long list of books does not fit, and the heading matters most.
+    box.firstElementChild.scrollIntoView({ block: "nearest" });
+  };
   reveal();
   const observer = new ResizeObserver(reveal);
   observer.observe(document.body);

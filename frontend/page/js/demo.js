@@ -1,9 +1,10 @@
 // The test data and the simulated payment methods of a shop that is not live. None of it is in a live shop's HTML.
 
 import { setValue } from "./addresses.js";
+import { radios } from "./choices.js";
 import { _ } from "./i18n.js";
-import { $, element } from "./messages.js";
-import { expiryAhead, withoutSeparators, withSlash } from "./text.js";
+import { $, button, element } from "./messages.js";
+import { expiryAhead, groupedCardNumber, withoutSeparators, withSlash } from "./text.js";
 
 const CUSTOMER = {
   name: "Ada Lovelace",
@@ -14,13 +15,20 @@ const CUSTOMER = {
   state: "Tartu County",
   country: "EE",
 };
+const APPROVED_CARD = "4111 1111 1111 1111";
+// The cards are in transaction_verification/payment_rules.py, and the domains in fraud_detection/domains.py.
+const TEST_DATA = [
+  { label: _("Approved"), card: APPROVED_CARD, contact: CUSTOMER.contact },
+  { label: _("Declined card"), card: "4000 0000 0000 0002", contact: CUSTOMER.contact },
+  { label: _("Suspected fraud"), card: APPROVED_CARD, contact: "ada@fraud.test" },
+];
 
 export function addDemoFields() {
   for (const [id, value] of Object.entries(CUSTOMER)) {
     setValue($(id), value);
   }
   const card = element("div", "",
-    field("card-number", _("Card number"), "/creditCard/number", { inputmode: "numeric", autocomplete: "cc-number", value: "4111111111111111" }),
+    field("card-number", _("Card number"), "/creditCard/number", { inputmode: "numeric", autocomplete: "cc-number", value: APPROVED_CARD }),
     element("div", "field-row",
       field("card-expiry", _("Expires (MM/YY)"), "/creditCard/expirationDate", { inputmode: "numeric", autocomplete: "cc-exp", placeholder: _("MM/YY"), value: expiryAhead(new Date()) }),
       field("card-cvv", _("Security code (CVV)"), "/creditCard/cvv", { inputmode: "numeric", autocomplete: "cc-csc", value: "123" }),
@@ -30,9 +38,50 @@ export function addDemoFields() {
     field("iban", _("IBAN"), "/bankAccount/iban", { autocomplete: "off", spellcheck: "false", autocapitalize: "characters", value: "EE38 2200 2210 2014 5685" }),
   );
   $("payment-methods").after(Object.assign(card, { id: "card-fields" }), Object.assign(bank, { id: "bank-fields", hidden: true }));
-  $("folds").append(element("p", "hint", _("This is a demo shop: the form has test data, and nothing is really charged.")));
+  $("folds").append(testDataButtons());
+  keepGrouped($("card-number"));
   // A phone's numeric keypad has no slash.
   $("card-expiry").addEventListener("change", ({ target }) => (target.value = withSlash(target.value)));
+}
+
+function testDataButtons() {
+  const legend = element("legend", "hint", _("This is a demo shop, and nothing is charged. Try an order with test data:"));
+  const buttons = TEST_DATA.map((data) => button(data.label, () => fillIn(data)));
+  return Object.assign(element("fieldset", "", legend, ...buttons), { id: "test-data" });
+}
+
+function fillIn({ card, contact }) {
+  radios("payment-method").forEach((radio) => (radio.checked = radio.value === "card"));
+  $("card-number").value = card;
+  $("contact").value = contact;
+  // The form updates its summaries, its errors and its draft on this event.
+  $("contact").dispatchEvent(new Event("input", { bubbles: true }));
+}
+
+function keepGrouped(input) {
+  const moveCaret = (position) => input.setSelectionRange(position, position);
+  // A deleted space would come back, so Backspace and Delete skip it and remove the next digit.
+  input.addEventListener("beforeinput", ({ inputType }) => {
+    const { value, selectionStart: caret, selectionEnd } = input;
+    if (caret !== selectionEnd) {
+      return;
+    }
+    if (inputType === "deleteContentBackward" && value[caret - 1] === " ") {
+      moveCaret(caret - 1);
+    } else if (inputType === "deleteContentForward" && value[caret] === " ") {
+      moveCaret(caret + 1);
+    }
+  });
+  const regroup = ({ isComposing }) => {
+    // Setting the value would interrupt an input method.
+    if (!isComposing) {
+      const beforeCaret = groupedCardNumber(input.value.slice(0, input.selectionStart));
+      input.value = groupedCardNumber(input.value);
+      moveCaret(beforeCaret.length);
+    }
+  };
+  input.addEventListener("input", regroup);
+  input.addEventListener("compositionend", regroup);
 }
 
 function field(id, label, pointer, attributes) {
@@ -46,6 +95,10 @@ function field(id, label, pointer, attributes) {
 export function showDemoPayment(method) {
   $("card-fields").hidden = method !== "card";
   $("bank-fields").hidden = method === "card";
+  TEST_DATA.forEach(({ card, contact }, position) => {
+    const isFilledIn = method === "card" && $("card-number").value === card && $("contact").value === contact;
+    $("test-data").elements[position].setAttribute("aria-pressed", isFilledIn);
+  });
 }
 
 // Returns the card or the bank account of a checkout request.

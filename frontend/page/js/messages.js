@@ -49,18 +49,13 @@ export function link(content, href, className = "") {
 export function orderLine(orderId, name = orderId) {
   const own = link(element("code", "", name), `#order=${orderId}`);
   own.title = _("Keep this link: it shows your order in any browser.");
-  return paragraphAround(_("Order %(number)s", { number: SLOT }), own);
+  const [before, after] = _("Order %(number)s", { number: SLOT }).split(SLOT);
+  return element("p", "", before, own, after);
 }
 
-// A real shop's customers know an order by its number, which it has once it has passed verification.
+// Customers know an order by its number, which it has once it has passed verification.
 export function rejectedLine({ orderId, orderNumber }) {
-  return orderLine(orderId, settings.live ? orderNumber : orderId);
-}
-
-// Returns a paragraph with `node` in the place of SLOT.
-function paragraphAround(text, node) {
-  const [before, after] = text.split(SLOT);
-  return element("p", "", before, node, after);
+  return orderLine(orderId, orderNumber);
 }
 
 // Only the browser that placed an order knows the path of its page.
@@ -88,9 +83,9 @@ export function approvedParts(order, state) {
   }
   return [
     element("strong", "", _("Order completed successfully!")),
-    orderLine(state.orderId),
-    state.orderNumber && paragraphAround(_("Order number %(number)s", { number: SLOT }), element("code", "", state.orderNumber)),
-    state.confirmationCode && paragraphAround(_("Confirmation code %(code)s", { code: SLOT }), element("code", "", state.confirmationCode)),
+    orderLine(state.orderId, state.orderNumber),
+    // Only the browser that placed an order knows its books.
+    order.lines && element("ul", "bought", ...order.lines.map(({ quantity, title }) => element("li", "", `${quantity} × `, element("bdi", "", title)))),
     state.amountCents !== undefined && element("p", "", _("%(amount)s paid. Thank you!", { amount: money(state.amountCents, state.currency, state.currencyDecimals) })),
     orderPageLink(order),
   ];

@@ -83,5 +83,13 @@ export function withSlash(text) {
 }
 
 export function withoutSeparators(text) {
-  return text.replace(/[\s-]/g, "");
+  return text.replace(/[\s.-]/g, "");
+}
+
+// Groups a number as its card prints it: 4-6-5 for American Express, and otherwise in fours. A mistyped character stays,
+// so that verification can report it.
+export function groupedCardNumber(text) {
+  const number = withoutSeparators(text);
+  const groups = /^3[47]/.test(number) ? [number.slice(0, 4), number.slice(4, 10), number.slice(10)] : number.split(/(.{4})/u);
+  return groups.filter(Boolean).join(" ");
 }

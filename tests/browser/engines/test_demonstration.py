@@ -1,6 +1,7 @@
 """Uses the demonstration and the lab in Firefox and WebKit, with fakes behind their pages."""
 
 import pytest
+from selenium.webdriver import Keys
 
 from tests.browser.engines.phone import Phone
 from tests.browser.lab_page.conftest import trace
@@ -14,13 +15,20 @@ __all__ = ["lab", "trace"]
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.timeout(600)]
 
 
-def test_the_demonstration_scrolls_to_its_result(phone: Phone, request: pytest.FixtureRequest) -> None:
+def test_the_demonstration_groups_a_card_and_scrolls_to_its_result(
+    phone: Phone, request: pytest.FixtureRequest
+) -> None:
     shop = FakeOrchestrator()
     shop.start()
     request.addfinalizer(shop.stop)
     shop.may_complete.set()
     with served(shop.port) as server:
         phone.driver.get(f"http://127.0.0.1:{server.port}/")
+        phone.tap("[data-summary=payment]")
+        # The page moves the caret while a key is handled, which engines may treat differently.
+        number = phone.find("#card-number")
+        number.send_keys(Keys.END, Keys.BACKSPACE * 8, "23456789", Keys.LEFT * 4, Keys.BACKSPACE, "0", Keys.DELETE, "0")
+        assert number.get_property("value") == "4111 1111 2340 0789"
         phone.tap("#terms")
         phone.tap("#submit-button")
         phone.reads("[data-cy=suggested-books]", "Dune")

@@ -21,7 +21,7 @@ from playwright.sync_api import Browser, Error, Locator, Page, Route, expect
 from bookstore.launcher.system import ORCHESTRATOR
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import RPC_TIMEOUT_S, runtime
-from tests.browser.shop.visit import shown_total, wait_for_scripts
+from tests.browser.shop.visit import linked_order_id, shown_total, wait_for_scripts
 from tests.support.chromium import TIMEOUT_MS, hook
 from tests.support.shop import captures, stock
 from tests.support.waiting import eventually
@@ -38,7 +38,6 @@ TITLES: Final = (
     "1984",
 )
 TABS_MAX: Final = 3
-_ORDER_ID: Final = re.compile(r"\b[0-9a-f]{32}\b")
 _COMPLETED: Final = "Order completed successfully!"
 
 
@@ -151,9 +150,8 @@ class Customer:
         """Records the orders that the tab shows as completed."""
         self._wait_until_idle(tab)
         for box in _order_messages(tab).all():
-            text = box.inner_text()
-            if _COMPLETED in text and (found := _ORDER_ID.search(text)):
-                self._confirmed.add(found[0])
+            if _COMPLETED in box.inner_text():
+                self._confirmed.add(linked_order_id(box))
 
     def _tab(self) -> Page:
         return self._random.choice(self._tabs)

@@ -81,12 +81,14 @@ def test_lost_response_is_recovered_and_the_order_link_works_in_another_browser(
     order_id = expect_approved(page)
     assert len(posted.orders) == 1
     assert in_thread(lambda: captures(system)).keys() - before == {order_id}
-    link = hook(page, "alert-success").get_by_role("link", name=order_id).get_attribute("href")
+    number = hook(page, "alert-success").locator("code").inner_text()
+    link = hook(page, "alert-success").get_by_role("link", name=number).get_attribute("href")
     other = new_page(browser)
     other.goto(f"{system.page_url}/{link}")
     panel = other.locator("#earlier-orders")
     expect(panel).to_contain_text("Order completed successfully!")
-    expect(panel).to_contain_text(order_id)
+    expect(panel).to_contain_text(number)
+    expect(panel).not_to_contain_text("Gatsby")
     expect(other.locator("#basket-count")).to_have_text("3")
     other.context.close()
 

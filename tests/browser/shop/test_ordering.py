@@ -41,7 +41,7 @@ def test_order_is_approved_with_confirmation_and_books_to_read_next(
     code = in_thread(lambda: captures(system))[order_id]
     expect(success).to_contain_text(f"{total} paid")
     assert total == f"€{code / 100:.2f}"
-    expect(success).to_contain_text(re.compile(r"Confirmation code \S{6,}"))
+    expect(success.locator("code")).to_have_text(re.compile(r"^\d{3,}-\d{3}$"))
     suggested = hook(page, "suggested-books")
     expect(suggested).to_contain_text("Recommended for you")
     for book in suggested.locator("li").all():

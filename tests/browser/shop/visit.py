@@ -4,7 +4,7 @@ import json
 import re
 from typing import Any, Protocol
 
-from playwright.sync_api import Browser, Page, Request, expect
+from playwright.sync_api import Browser, Locator, Page, Request, expect
 
 from tests.support.chromium import hook, new_page, press
 
@@ -63,7 +63,14 @@ def expect_approved(page: Page) -> str:
     success = hook(page, "alert-success")
     expect(success).to_contain_text("Order completed successfully!")
     expect(hook(page, "alert-error")).to_have_count(0)
-    return success.locator("code").first.inner_text()
+    return linked_order_id(success)
+
+
+def linked_order_id(message: Locator) -> str:
+    """A message about a completed order shows its number, and has the id only in the link."""
+    link = message.locator("a:has(code)").get_attribute("href")
+    assert link
+    return link.removeprefix("#order=")
 
 
 def number_on_order_page(page: Page) -> str:

@@ -179,6 +179,16 @@ def test_a_phone_scrolls_to_the_result_also_after_a_reload(page: Page, shop: Fak
     expect(result).to_be_in_viewport(ratio=1)
 
 
+def test_a_confirmation_that_is_taller_than_the_screen_shows_its_heading(page: Page, shop: FakeOrchestrator) -> None:
+    page.set_viewport_size({"width": 390, "height": 664})
+    page.locator("#book-list .add-button").evaluate_all("(buttons) => buttons.forEach((button) => button.click())")
+    shop.may_complete.set()
+    press(page)
+    expect(hook(page, "suggested-books")).to_be_visible()
+    expect(hook(page, "alert-success")).not_to_be_in_viewport(ratio=1)
+    expect(page.get_by_text("Order completed successfully!")).to_be_in_viewport(ratio=1)
+
+
 def test_buttons_are_visible_in_forced_colours_mode(page: Page) -> None:
     page.emulate_media(forced_colors="active")
     expect(hook(page, "submit-button")).to_have_css("border-style", "solid")

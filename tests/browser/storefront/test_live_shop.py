@@ -27,7 +27,7 @@ from utils.domain.order import PaymentMethod
 
 pytestmark = needs_chromium
 
-DEMONSTRATION = re.compile(r"Bookstore|Lovelace|4111|IBAN|cc-number|demo|simulat|€", re.IGNORECASE)
+DEMONSTRATION = re.compile(r"Bookstore|Lovelace|4111|IBAN|cc-number|demo|test.data|simulat|€", re.IGNORECASE)
 WATCH_BUTTON = """
 window.totalsWhileEnabled = new Set();
 new MutationObserver(() => {

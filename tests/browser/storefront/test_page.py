@@ -14,6 +14,8 @@ from tests.unit.frontend.fake_orchestrator import APPROVED, ORDER_ID, ORDER_PATH
 
 pytestmark = needs_chromium
 
+BOUGHT = ["1 × Pride and Prejudice", "2 × The Great Gatsby"]
+
 
 def test_terms_are_for_the_customer_to_accept(tab: Page, url: str, shop: FakeOrchestrator) -> None:
     page = load(tab, url)
@@ -43,8 +45,7 @@ def test_defaults_and_one_click_make_an_approved_order(page: Page, shop: FakeOrc
     expect(button).to_have_class(re.compile(r"\bloading\b"))
     shop.may_complete.set()
     expect(success).to_contain_text("Order completed successfully!")
-    expect(success).to_contain_text("PAY-7K2Q-9XMD")
-    expect(success).to_contain_text("€30.97")
+    assert success.locator("p, li").all_inner_texts() == ["Order 001-041", *BOUGHT, "€30.97 paid. Thank you!"]
     expect(success.get_by_role("link", name="View your order")).to_have_attribute("href", ORDER_PATH)
     expect(button).to_be_enabled()
     expect(button).not_to_have_class(re.compile(r"\bloading\b"))
@@ -301,6 +302,7 @@ def test_order_is_followed_after_the_page_is_loaded_again(page: Page, shop: Fake
     # The confirmation survives a reload.
     page.reload()
     expect(hook(page, "alert-success")).to_contain_text("Order completed successfully!")
+    expect(hook(page, "alert-success").get_by_role("listitem")).to_have_text(BOUGHT)
     assert len(shop.posted) == 1
 
 

@@ -37,6 +37,7 @@ PENDING = {"orderId": ORDER_ID, "status": "PENDING", "suggestedBooks": [], "reas
 APPROVED = {
     **PENDING,
     "status": "Order Approved",
+    "orderNumber": "001-041",
     "confirmationCode": "PAY-7K2Q-9XMD",
     "amountCents": 3097,
     "suggestedBooks": [
