@@ -120,14 +120,14 @@ def _back_up(data_directory: Path, arguments: argparse.Namespace) -> None:
         Schedule(job, arguments.every, arguments.when or "always").run()
 
 
-def before_upgrade(data_directory: Path, file: Path | None, encrypt_to: str | None) -> None:
+def before_upgrade(shop: Shop, data_directory: Path, file: Path | None, encrypt_to: str | None) -> None:
     """Writes a backup, by default under a name that no schedule removes. Raises ShopError, ConfigError or OSError."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     file = file or _backup_folder(data_directory) / f"before-upgrade-{datetime.now(UTC):%Y%m%dT%H%M%SZ}.backup"
     if file.is_dir() or not file.parent.is_dir():
         raise InvalidInputError(f"{file} is not a file in an existing directory")
     arguments = argparse.Namespace(file=file, encrypt_to=encrypt_to, every=None, keep=None)
-    _back_up_once(file.absolute(), arguments, _source(data_directory, arguments), is_watched=True)
+    _write(file.absolute(), arguments, _source(data_directory, arguments), shop, may_remove_old=True)
 
 
 def _backup_folder(data_directory: Path) -> Path:

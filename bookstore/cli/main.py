@@ -56,6 +56,8 @@ def main(words: Sequence[str] | None = None) -> None:
     if getattr(arguments, "uses_shop", True) and not is_chosen:
         print(f"The bookstore in {data_directory}:", file=sys.stderr)
     try:
+        # A command must make all its RPCs on one event loop: one `asyncio.run`, or one `Shop`. gRPC may complete a
+        # cancelled call after its loop has closed, and the next loop would then print "Event loop is closed".
         arguments.run(data_directory, arguments)
         sys.stdout.flush()
     except KeyboardInterrupt:

@@ -43,12 +43,17 @@ def _status(data_directory: Path, _: argparse.Namespace) -> None:
         sys.exit(f"No bookstore runs: `{hints.command(data_directory, 'up')}` starts one.")
     if not system.processes:
         sys.exit("The bookstore is starting.")
+    with exit_on(ConfigError):
+        asyncio.run(_show_status(data_directory, system))
+
+
+async def _show_status(data_directory: Path, system: state.SystemState) -> None:
     # A launcher that recorded no code is older than this command.
     has_code_changed = system.code is None or system.code.has_changed()
     # The table is useful even without the certificate, whose error is reported below.
     with contextlib.suppress(ConfigError):
         call_as(system.tls_dir)
-    versions = asyncio.run(version_by_process(system, has_code_changed=has_code_changed))
+    versions = await version_by_process(system, has_code_changed=has_code_changed)
     print_table(process_table(system, memory_by_process(system), versions))
     for process in system.processes:
         if process.problem:
@@ -61,9 +66,8 @@ def _status(data_directory: Path, _: argparse.Namespace) -> None:
             "Warning: The code has changed since the shop started, so pages and orders may fail. "
             f"Restart the shop: run `{down}`, and then `{up}`."
         )
-    with exit_on(ConfigError):
-        call_as(system.tls_dir)
-    asyncio.run(_warn(data_directory, system))
+    call_as(system.tls_dir)
+    await _warn(data_directory, system)
 
 
 async def _warn(data_directory: Path, system: state.SystemState) -> None:

@@ -7,7 +7,6 @@ this command takes. Every node must be up and upgraded.
 """
 
 import argparse
-import asyncio
 import contextlib
 from collections.abc import Sequence
 from pathlib import Path
@@ -15,6 +14,7 @@ from typing import Final
 
 from bookstore.cli import backup
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, exit_on
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError
 from utils.cluster.upgrades import active_level
 from utils.config import ConfigError
@@ -22,7 +22,7 @@ from utils.identity.permissions import ORDER_QUEUE
 from utils.pb.upgrade_pb2 import CheckMembersRequest, FinishUpgradeRequest
 from utils.pb.upgrade_pb2_grpc import UpgradeServiceStub
 from utils.rpc.cluster import ClusterChannel
-from utils.rpc.errors import FailedPrecondition, ServiceError
+from utils.rpc.errors import FailedPrecondition
 from utils.storage.format_levels import NEWEST_LEVEL
 
 _TIMEOUT_S: Final = 20.0
@@ -38,17 +38,18 @@ def add_parser(commands: Commands) -> None:
 
 
 def _run(data_directory: Path, arguments: argparse.Namespace) -> None:
-    with exit_on(ServiceError, ShopError, ConfigError, OSError, prefix="The upgrade was not finished: "):
+    with exit_on(ShopError, ConfigError, OSError, prefix="The upgrade was not finished: "):
         if arguments.nodes and not arguments.no_backup:
             raise InvalidInputError("--nodes names only the queue, which is not enough for a backup: add --no-backup")
         queue = addressed_nodes(data_directory, arguments, ORDER_QUEUE)
-        if not asyncio.run(needs_finishing(queue)):
-            print("There is nothing to finish: the shop already writes the formats of this release.")
-            return
-        if not arguments.no_backup:
-            backup.before_upgrade(data_directory, arguments.backup, arguments.encrypt_to)
-    with exit_on(ServiceError, prefix="The upgrade may not be finished, so run the command again: "):
-        asyncio.run(finish(queue))
+        with Shop(queue_nodes=queue) as shop:
+            if not shop.run(needs_finishing, queue):
+                print("There is nothing to finish: the shop already writes the formats of this release.")
+                return
+            if not arguments.no_backup:
+                backup.before_upgrade(shop, data_directory, arguments.backup, arguments.encrypt_to)
+            with exit_on(ShopError, prefix="The upgrade may not be finished, so run the command again: "):
+                shop.run(finish, queue)
     print("The upgrade is finished. The shop now writes the formats of this release.")
 
 
