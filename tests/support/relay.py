@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import socket
 from collections.abc import Callable
 from pathlib import Path
 from typing import Self
@@ -52,6 +53,13 @@ class Relay:
     def die(self) -> None:
         """Kills all connections, including those that are opened before the next `move`."""
         self._is_dead = True
+
+    def disconnect(self) -> None:
+        """Closes all connections before it returns, as the kernel does for a killed process."""
+        for end in self._ends:
+            if not end.is_closing():
+                with contextlib.suppress(OSError):
+                    end.get_extra_info("socket").shutdown(socket.SHUT_RDWR)
 
     def move(self) -> None:
         """Kills the existing connections but serves new ones, like a peer that returns at another IP address."""

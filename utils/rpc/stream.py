@@ -184,7 +184,9 @@ class Stream:
             async with background(self._write()):
                 await self._read()
         except grpc.aio.AioRpcError as error:
-            self._fail(error.details() or "no reason given")
+            why = error.details() or "no reason given"
+            # If a write is the first to notice a dead peer, gRPC replaces the reason with this text.
+            self._fail("the connection was lost" if why == "Internal error from Core" else why)
         except Exception as error:  # noqa: BLE001 gRPC raises many error types, and the callers get each
             self._fail(str(error))
         finally:
@@ -201,8 +203,8 @@ class Stream:
             self._may_write.clear()
             try:
                 await self._exchange.write(batch)
-            except asyncio.InvalidStateError:
-                # gRPC raises this error once the stream has closed. `_read` reports why the stream closed.
+            except (asyncio.InvalidStateError, grpc.aio.AioRpcError):
+                # The stream closed before or during the write. `_read` reports why.
                 return
             if lingers:
                 timer = self._loop.call_later(self._lingering.linger_s, self._may_write.set)

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import time
 from collections.abc import AsyncIterator
 from typing import Any
 
@@ -9,6 +10,7 @@ import grpc
 import pytest
 from google.rpc import status_pb2
 from grpc_health.v1 import health_pb2
+from structlog.testing import capture_logs
 
 from tests.integration.rpc.payment_double import PaymentDouble
 from tests.integration.rpc.serving import Get, serve, stub_of
@@ -330,3 +332,20 @@ async def test_a_channel_lingers_only_while_several_recent_calls_are_in_flight(
         assert (await stub.GetPayment(Get(order_id="next"), timeout=30)).order_id == "next"
     await channel.close()
     await asyncio.gather(*slow, return_exceptions=True)
+
+
+async def test_a_peer_that_dies_during_a_write_fails_the_call_and_logs_no_error(server: RpcServer) -> None:
+    # gRPC's threads decide whether the write or the read notices first. It is the write in most attempts.
+    for _ in range(10):
+        async with Relay(server.port) as relay, contextlib.aclosing(Channel(relay.address)) as channel:
+            await stub_of(channel).GetPayment(Get(), timeout=30)
+            with capture_logs() as lines:
+                call = asyncio.ensure_future(stub_of(channel).GetPayment(Get(), timeout=30))
+                await asyncio.sleep(0)
+                relay.disconnect()
+                time.sleep(0.02)  # noqa: ASYNC251 - the busy event loop is part of the fault
+                with pytest.raises(errors.Unreachable) as caught:
+                    await call
+            assert not [line for line in lines if line["log_level"] == "error"]
+            assert "Internal error" not in caught.value.message
+            assert caught.value.outcome_unknown
