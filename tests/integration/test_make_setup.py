@@ -156,3 +156,48 @@ def test_without_a_supported_python_the_user_is_told_what_to_install(tmp_path: P
     outcome = install(tmp_path, "OLDEST_PYTHON=3.98", "NEWEST_PYTHON=3.99")
     assert outcome.returncode
     assert "Install Python 3.98 to 3.99," in outcome.stderr
+
+
+def install_with_faulty_uv(project: Path, mirror: str, sync: str) -> None:
+    """Runs the shell commands in `sync` instead of `uv pip sync`."""
+    uv = project / "faulty-uv"
+    uv.write_text(f'#!/bin/sh\nuv="{UV}"\ncase "$*" in *--require-hashes*) {sync};; *) exec "$uv" "$@";; esac\n')
+    uv.chmod(0o755)
+    assert install(project, "--always-make", f"UV={uv}", UV_DEFAULT_INDEX=mirror).returncode
+
+
+def test_half_a_package_is_installed_again(tmp_path: Path, mirror: str) -> None:
+    install_with_faulty_uv(tmp_path, mirror, '"$uv" "$@"; rm .venv/lib/*/site-packages/leaflet.py; kill -KILL $PPID')
+    outcome = install(tmp_path, UV_DEFAULT_INDEX=mirror)
+    assert is_installed(tmp_path), outcome.stderr
+    assert "Installing" not in install(tmp_path).stdout
+
+
+def test_failed_downloads_remove_no_installed_package(tmp_path: Path, mirror: str) -> None:
+    install(tmp_path, UV_DEFAULT_INDEX=mirror)
+    # Some shells compare only whole seconds.
+    os.utime(next(tmp_path.glob(".venv/lib/*/site-packages")), (0, 0))
+    for _ in range(2):
+        install_with_faulty_uv(tmp_path, mirror, "exit 2")
+    assert is_installed(tmp_path)
+
+
+def test_half_of_uv_is_installed_again(tmp_path: Path, mirror: str) -> None:
+    wheel_path = tmp_path / "uv-1-py3-none-any.whl"
+    with zipfile.ZipFile(wheel_path, "w") as wheel:
+        wheel.writestr("uv.py", f"import os, sys\ndef main(): os.execv({UV!r}, sys.argv)")
+        wheel.writestr("uv-1.dist-info/METADATA", "Metadata-Version: 2.1\nName: uv\nVersion: 1\n")
+        wheel.writestr("uv-1.dist-info/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n")
+        wheel.writestr("uv-1.dist-info/entry_points.txt", "[console_scripts]\nuv = uv:main\n")
+        wheel.writestr("uv-1.dist-info/RECORD", "")
+    (tmp_path / "docker").mkdir()
+    digest = hashlib.sha256(wheel_path.read_bytes()).hexdigest()
+    (tmp_path / "docker/uv.txt").write_text(f"--no-index\n--find-links {tmp_path}\nuv==1 --hash=sha256:{digest}\n")
+    # This is what Ctrl-C leaves: pip works and has nothing to do, but the program is incomplete.
+    (tmp_path / ".venv-uv/pyvenv.cfg").touch()
+    (tmp_path / ".venv-uv/bin/python").write_text("#!/bin/sh\n")
+    (tmp_path / ".venv-uv/bin/python").chmod(0o755)
+    (tmp_path / ".venv-uv/bin/uv").unlink()
+    (tmp_path / ".venv-uv/bin/uv").write_bytes(b"\x7fELF")
+    outcome = install(tmp_path, UV_DEFAULT_INDEX=mirror)
+    assert is_installed(tmp_path), outcome.stderr
