@@ -33,6 +33,11 @@ from utils.observe.telemetry import start_telemetry
 with hidden("rich"):
     import structlog
 
+# Commands and scripts do not call `configure_logging`. If they have imported rich, structlog's default tracebacks show
+# local variables, which may hold keys and customers' data.
+if not structlog.is_configured():
+    structlog.dev.ConsoleRenderer.get_active().exception_formatter = structlog.dev.plain_traceback
+
 _MASKED = frozenset({"card", "card_number", "number", "cvv", "iban", "bank_account", "password", "api_key", "secret"})
 _ROUTINE_LEVELS = ("debug", "info")
 # `json.dumps` would build an encoder for each line.

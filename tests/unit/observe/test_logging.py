@@ -131,3 +131,23 @@ def test_the_text_format_covers_libraries_masks_secrets_and_survives_odd_values(
 def test_an_unknown_format_is_refused() -> None:
     with pytest.raises(ConfigError, match="LOG_FORMAT must be one of json, text, not 'pretty'"):
         from_environment(LogConfig, {"LOG_FORMAT": "pretty"})
+
+
+@pytest.mark.parametrize("setup", ["", "logging.configure_logging('a service', 'a node')"], ids=["command", "service"])
+def test_a_traceback_shows_no_local_variables(setup: str, tmp_path: Path) -> None:
+    program = tmp_path / "program.py"
+    program.write_text(f"""
+import rich, sys
+from utils.observe import logging
+{setup}
+def pay(key):
+    raise ValueError("it failed")
+try:
+    pay(sys.argv[1])
+except ValueError:
+    logging.get_logger().exception("a task failed")
+""")
+    run = f"import runpy; runpy.run_path({str(program)!r})"
+    output = subprocess.check_output([sys.executable, "-c", run, "sk_hidden"], stderr=subprocess.STDOUT, text=True)
+    assert "sk_hidden" not in output
+    assert "ValueError: it failed" in output
