@@ -49,7 +49,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
         amount_cents = sandbox_check.amount_to_pay(arguments.amount, arguments.currency)
     # The command prints each failure itself, so the service's log lines would only repeat it.
     structlog.configure(logger_factory=structlog.ReturnLoggerFactory())
-    with exit_on(sandbox_check.CheckFailedError, ServiceError, prefix="FAILED: "):
+    with exit_on(sandbox_check.CheckFailedError, ServiceError, ConfigError, prefix="FAILED: "):
         asyncio.run(sandbox_check.run(config, amount_cents, arguments.currency, lambda line: print(line, flush=True)))
     print("All checks passed.")
 

@@ -111,11 +111,11 @@ def _require_response(timeout_s: float) -> None:
     # Any other failure is left to rattler, which may know other proxies and certificates.
     try:
         client = httpx.Client(timeout=FETCH_TIMEOUT_S)
-    except (ImportError, OSError, ValueError, httpx.InvalidURL):
+    except (OSError, ValueError, httpx.InvalidURL):
         return
 
     def ask() -> None:
-        with client, contextlib.suppress(httpx.HTTPError):
+        with client, contextlib.suppress(Exception):
             client.head(url)
 
     # httpx's own timeout would apply to each of the host's addresses, and not to the lookup of its name.

@@ -8,12 +8,14 @@ from contextlib import suppress
 from email.utils import parsedate_to_datetime
 from typing import Any, Final, TypeVar
 
+import httpx2
 import msgspec
 import stripe
 
 from payment.config import StripeConfig
 from payment.shop.provider import SET_KEY, FailureCause, Unusable, unreachable
 from payment.shop.stripe_health import Forbidden, StripeHealth
+from utils.config import ConfigError
 from utils.observe.logging import get_logger
 from utils.rpc.errors import Unavailable
 
@@ -42,7 +44,14 @@ class StripeApi:
         # Telemetry would write a file in the home directory. The SDK's log would show keys and customers' data.
         stripe.enable_telemetry = False
         logging.getLogger("stripe").disabled = True
-        self._http = stripe.HTTPXClient(timeout=timeout_s)
+        try:
+            self._http = stripe.HTTPXClient(timeout=timeout_s)
+        except (ValueError, httpx2.InvalidURL):
+            # The error's own message can quote the proxy's login.
+            raise ConfigError(
+                "Stripe's client cannot use the proxy settings: all_proxy, https_proxy and http_proxy must be URLs "
+                "that start with http://, https:// or socks5://, and no_proxy must list hosts"
+            ) from None
         # The SDK does not retry, because the queue hands out a failed step again.
         address = (config.api_base or stripe.DEFAULT_API_BASE).rstrip("/")
         self.v1 = stripe.StripeClient(config.key, base_addresses={"api": address}, http_client=self._http).v1

@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator
 from typing import Any, Final
 
 import httpx2
+import socksio
 from google import genai
 from google.genai import errors, types
 
@@ -103,7 +104,8 @@ class GoogleModel:
             raise GenerativeAiError(Failure.HTTP, _reason(error), explanation) from None
         except httpx2.TimeoutException:
             raise GenerativeAiError(Failure.TIMEOUT) from None
-        except httpx2.HTTPError as error:
+        except (httpx2.HTTPError, socksio.SOCKSError) as error:
+            # httpx2 does not wrap the error for a SOCKS proxy that closes the connection.
             raise GenerativeAiError(Failure.CONNECTION, type(error).__name__) from None
         except (ValueError, TypeError, KeyError, AttributeError, RecursionError) as error:
             # google-genai raises these errors if the body is not the JSON that it expects.

@@ -1,6 +1,7 @@
 """Runs google-genai against a server that fails in many ways. Each call must return promptly with the right Failure."""
 
 import asyncio
+import gc
 from collections import Counter
 from typing import Annotated, Any
 
@@ -24,6 +25,7 @@ from tests.support.fake_generative_ai import (
     says,
     sends,
 )
+from tests.support.socks_proxy import socks_proxy
 from utils.generative_ai import google_model
 from utils.generative_ai.client import GenerativeAi, open_generative_ai
 from utils.generative_ai.config import GenerativeAiConfig
@@ -259,3 +261,20 @@ async def test_a_response_in_several_parts_is_joined(fake: FakeGenerativeAi) -> 
     fake.reply = responds(body)
     async with client(fake.url) as ai:
         assert await ai.ask(NUMBER, {}, timeout_s=20) == Number(3)
+
+
+async def test_the_model_is_reached_through_a_socks_proxy(fake: FakeGenerativeAi) -> None:
+    fake.reply = says('{"value": 7}')
+    with socks_proxy(fake.url) as connections:
+        async with client(fake.url) as ai:
+            assert await ai.ask(NUMBER, {}, timeout_s=20) == Number(7)
+    assert connections
+
+
+# After a failed handshake, httpcore leaves its socket to the garbage collector.
+@pytest.mark.filterwarnings("ignore::ResourceWarning")
+async def test_a_socks_proxy_that_closes_the_connection_is_a_connection_failure(fake: FakeGenerativeAi) -> None:
+    with socks_proxy(None):
+        async with client(fake.url) as ai:
+            assert await failure(ai) is Failure.CONNECTION
+    gc.collect()

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 from structlog.testing import capture_logs
 
+from payment.config import StripeConfig
 from payment.shop import stripe_health
 from payment.shop.provider import FailureCause, Unusable
 from payment.shop.provider_servicer import ProviderServicer
@@ -13,6 +14,8 @@ from payment.shop.stripe_provider import StripeProvider
 from shop_rules.billing.bill_events import NotOpened, Opened
 from tests.integration.payment.stripe_account import DAY_S, new_order, provider, stripe
 from tests.support.order_queue import Context
+from tests.support.socks_proxy import all_proxy, socks_proxy
+from utils.config import ConfigError
 from utils.domain.order import PaymentMethod
 from utils.pb import billing_pb2 as pb
 from utils.rpc.convert import payment_method_to_proto
@@ -159,3 +162,19 @@ async def test_a_key_that_may_read_but_not_open_pages_stays_refused(provider, st
 async def test_a_refused_amount_does_not_stop_other_orders(provider, stripe) -> None:
     assert isinstance(await provider.open(new_order(100, "CZK")), NotOpened)
     assert (await problem(provider), len(stripe.calls_to("sessions.create"))) == (("", ""), 1)
+
+
+async def test_stripe_is_reached_through_a_socks_proxy(stripe) -> None:
+    with socks_proxy(stripe.url) as connections:
+        provider = StripeProvider(StripeConfig(secret_key=stripe.key, api_base=stripe.url), timeout_s=300)
+        opened = await provider.open(new_order())
+        await provider.disconnect()
+    assert isinstance(opened, Opened)
+    assert connections
+
+
+@pytest.mark.parametrize("url", ["socks://ada:secret@127.0.0.1:1080", "http://ada:secret/@127.0.0.1"])
+def test_an_unusable_proxy_is_reported_without_its_login(url: str) -> None:
+    with all_proxy(url), pytest.raises(ConfigError, match=r"all_proxy.*socks5://") as caught:
+        StripeProvider(StripeConfig(secret_key="sk_test_1"))
+    assert "secret" not in str(caught.value)
