@@ -1,5 +1,6 @@
 """The lab's web application: static files, the event stream, and the HTTP API."""
 
+import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
@@ -26,24 +27,25 @@ from utils.api.web_page import PageHeaders
 from utils.rpc.errors import ServiceError
 
 _BODY_BYTES_MAX: Final = 1_000
+_LOCAL_HOST: Final = re.compile(r"(localhost|127\.0\.0\.1|\[::1\])(:[0-9]+)?")
 
 
 class SameSiteOnly:
     """Rejects cross-origin requests, and requests with a foreign Host header.
 
-    The Host check stops DNS rebinding, in which another site points its own name at 127.0.0.1.
+    The Host check stops DNS rebinding, in which another site points its own name at 127.0.0.1. Any port is
+    accepted, because a tunnel may have another one than the lab.
     """
 
-    def __init__(self, app: ASGIApp, port: int) -> None:
+    def __init__(self, app: ASGIApp) -> None:
         self._app = app
-        self._hosts = {f"localhost:{port}", f"127.0.0.1:{port}"}
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "http":
             headers = Request(scope).headers
-            host = headers.get("Host")
+            host = headers.get("Host", "")
             origin = headers.get("Origin")
-            if host not in self._hosts or origin not in (None, f"http://{host}"):
+            if not _LOCAL_HOST.fullmatch(host) or origin not in (None, f"http://{host}"):
                 await Response("Open the link that `make up` prints.", 403)(scope, receive, send)
                 return
         await self._app(scope, receive, send)
@@ -122,7 +124,7 @@ class Views:
         return JSONResponse({"events": self.board.timeline.orders.of(request.path_params["order_id"])})
 
 
-def lab_app(token: str, port: int, views: Views) -> Starlette:
+def lab_app(token: str, views: Views) -> Starlette:
     """All routes are under /TOKEN/, so only someone who has the link can use them."""
     routes = [
         Route("/events", views.events),
@@ -141,7 +143,7 @@ def lab_app(token: str, port: int, views: Views) -> Starlette:
     ]
     return Starlette(
         routes=[Mount(f"/{token}", routes=routes)],
-        middleware=[Middleware(SameSiteOnly, port=port), Middleware(PageHeaders, connect_to=lambda _: "'self'")],
+        middleware=[Middleware(SameSiteOnly), Middleware(PageHeaders, connect_to=lambda _: "'self'")],
         exception_handlers={ValueError: _refuse, ServiceError: _unavailable, httpx.HTTPError: _unavailable},
     )
 

@@ -72,7 +72,7 @@ async def run(
             faults.heal()
             customers.stop_stream()
 
-        app = lab_app(token, listening.getsockname()[1], Views(board, faults, customers, experiments, shop))
+        app = lab_app(token, Views(board, faults, customers, experiments, shop))
         server = uvicorn.Server(
             uvicorn.Config(app, log_config=None, access_log=False, lifespan="off", timeout_graceful_shutdown=1)
         )

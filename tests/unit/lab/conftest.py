@@ -42,7 +42,7 @@ class FakeLab:
         )
         # This object stands in for Faults, Customers and Experiments.
         itself = cast("Any", self)
-        app = lab_app(TOKEN, self.port, Views(self.board, itself, itself, itself, shop))
+        app = lab_app(TOKEN, Views(self.board, itself, itself, itself, shop))
         self._server = uvicorn.Server(uvicorn.Config(app, log_config=None, lifespan="off", timeout_graceful_shutdown=1))
         self._serving = self._runtime.submit(self._server.serve(sockets=[self._listening]))
 

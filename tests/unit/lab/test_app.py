@@ -53,7 +53,13 @@ def test_without_the_token_nothing_happens(lab: FakeLab, path: str) -> None:
 
 @pytest.mark.parametrize(
     "headers",
-    [{"Host": "evil.example"}, {"Host": "localhost:1"}, {"Origin": "http://evil.example"}, {"Origin": "null"}],
+    [
+        {"Host": "evil.example"},
+        {"Host": "localhost.evil.example"},
+        {"Origin": "http://127.0.0.1:1"},
+        {"Origin": "http://evil.example"},
+        {"Origin": "null"},
+    ],
 )
 def test_cross_site_requests_are_rejected(http: httpx.Client, lab: FakeLab, headers: dict[str, str]) -> None:
     for path in ("faults", "heal", "customers/order"):
@@ -88,3 +94,9 @@ def test_unknown_or_invalid_requests_are_rejected(http: httpx.Client, lab: FakeL
     assert refused.status_code == 400
     assert refused.json()["error"]
     assert lab.requests == []
+
+
+@pytest.mark.parametrize("host", ["localhost:9082", "127.0.0.1:9082", "[::1]:9082", "localhost"])
+def test_the_lab_works_at_another_local_port(http: httpx.Client, host: str) -> None:
+    assert http.get("", headers={"Host": host}).status_code == 200
+    assert http.post("faults", json=KILL, headers={"Host": host, "Origin": f"http://{host}"}).status_code == 202
