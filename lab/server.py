@@ -16,6 +16,7 @@ from lab.live_shop import serve_unless_live
 from lab.process import Process
 from utils.cluster.topology import HOST, ORCHESTRATOR, PAYMENT, ProcessState, cluster_of
 from utils.observe.logging import get_logger
+from utils.portability import localhost_listens
 
 log = get_logger()
 
@@ -96,7 +97,8 @@ class Lab:
 def _listen(*, on_free_port: bool) -> socket.socket:
     """Listens on PORT, or on any free port if PORT is taken or `on_free_port` is set."""
     with contextlib.suppress(OSError):
-        if not on_free_port:
+        # The bind would succeed beside a program on ::1, and the browser would send the secret link to that program.
+        if not on_free_port and not localhost_listens(PORT):
             return socket.create_server((HOST, PORT))
     return socket.create_server((HOST, 0))
 

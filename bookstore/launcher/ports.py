@@ -9,11 +9,12 @@ import fcntl
 import functools
 import os
 import random
-import socket
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
+
+from utils.portability import localhost_listens
 
 # The ephemeral ports of outgoing connections begin at 32768 on Linux, and at 49152 on macOS.
 RESERVABLE: Final = range(20_000, 32_000)
@@ -32,10 +33,8 @@ def reserve_ports(count: int) -> list[int]:
 
 
 def is_in_use(port: int) -> bool:
-    """Returns whether a server listens on this port of the loopback interface."""
-    with socket.socket() as probe:
-        probe.settimeout(1)
-        return probe.connect_ex(("127.0.0.1", port)) == 0
+    """Returns whether a server listens on this port of the loopback interface, with IPv4 or IPv6."""
+    return localhost_listens(port)
 
 
 @functools.cache
