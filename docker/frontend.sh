@@ -9,7 +9,7 @@ if [ -n "${KUBERNETES_SERVICE_HOST:-}" ]; then
     domain=$(awk '$1 == "search" { print "." $2; exit }' /etc/resolv.conf)
 fi
 
-# Browsers reach the REST API at this port of the page's host.
+# The REST API's public port on the page's host. A page calls it only during an upgrade.
 port=${ORCHESTRATOR_PORT:-8081}
 case $port in
 *[!0-9]* | 0* | ??????*) port=65536 ;;

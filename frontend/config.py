@@ -8,5 +8,5 @@ class FrontendConfig:
     node_id: str = variable("NODE_ID", default="frontend")
     bind_host: str = variable("BIND_HOST", default="0.0.0.0")
     port: int = variable("PORT", default=8080, minimum=0, maximum=65535)
-    # Browsers reach the orchestrator at this port on the storefront's host.
+    # The orchestrator's port on the storefront's host.
     orchestrator_port: int = variable("ORCHESTRATOR_PORT", default=8081, minimum=1, maximum=65535)

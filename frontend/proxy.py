@@ -1,10 +1,21 @@
-"""Forwards the requests for pages, covers and the sitemap to the orchestrator, as nginx.conf does."""
+"""Forwards pages, covers, the sitemap and the page's REST calls to the orchestrator, as nginx.conf does.
 
+| the orchestrator | a request for a page gets | a REST call gets |
+|---|---|---|
+| is overloaded, or limits the visitor | its response, with Retry-After | the same |
+| is down, hangs up or is too slow | unavailable.html, which reloads itself | 502 with the code `unreachable` |
+
+No request is sent twice. After `unreachable`, the page looks its order up by the idempotency key.
+"""
+
+import asyncio
+import re
 from pathlib import Path
 from typing import Final
 
-from starlette.requests import Request
-from starlette.responses import HTMLResponse, PlainTextResponse, Response
+from starlette.exceptions import HTTPException
+from starlette.requests import ClientDisconnect, Request
+from starlette.responses import HTMLResponse, JSONResponse, PlainTextResponse, Response
 from starlette.routing import Route
 
 from utils.imports import hidden
@@ -27,10 +38,39 @@ _PATHS: Final = (
     "/robots.txt",
 )
 _FORM_PATHS: Final = ("/order", "/order/{rest:path}", "/withdraw", "/withdraw/{rest:path}")
+_API_PATHS: Final = ("/books", "/books/recommendations", "/v2/{rest:path}")
+# The calls of page/js/shop.js, as method and raw target. The orchestrator would decode %2F, and choose another route.
+API_CALLS: Final = (
+    r"^GET /books(/recommendations)?\?(id|originalTitle)=",
+    r"^GET /v2/(shop|orders/(?!.*%2[Ff])[^/?]+)$",
+    r"^POST /v2/(quote|checkout(/check|/outcome)?|orders/[\w-]+/cancel)$",
+)
 FORM_BYTES_MAX: Final = 16 * 1024
-_REQUEST_HEADERS: Final = (b"content-type", b"host", b"x-forwarded-for", b"x-forwarded-proto")
-_RESPONSE_HEADERS: Final = ("Content-Type", "Cache-Control", "Location", "Retry-After", "X-Robots-Tag")
-_TIMEOUT: Final = httpx.Timeout(10, connect=2)
+# These two are the orchestrator's own limits.
+API_BYTES_MAX: Final = 256 * 1024
+BODY_TIMEOUT_S: Final = 5.0
+_REQUEST_HEADERS: Final = (
+    b"content-type",
+    b"host",
+    b"idempotency-key",
+    b"origin",
+    b"prefer",
+    b"x-forwarded-for",
+    b"x-forwarded-proto",
+)
+_RESPONSE_HEADERS: Final = (
+    "Content-Type",
+    "Cache-Control",
+    "Location",
+    "Preference-Applied",
+    "Retry-After",
+    "Settings-Version",
+    "X-Robots-Tag",
+)
+_PAGE_TIMEOUT_S: Final = 10.0
+# A long poll takes up to 20 s, and a checkout may first wait for its admission.
+API_TIMEOUT_S: Final = 30.0
+_BODY_ERRORS: Final = {400: "body_invalid", 408: "body_too_slow", 413: "body_too_large"}
 
 
 class Proxy:
@@ -40,11 +80,14 @@ class Proxy:
         self._url = httpx.URL(scheme="http", host=host, port=port)
         self._unavailable = unavailable.read_bytes()
         # The server already limits the number of connections, so this HTTP client needs no limit.
-        self._http = httpx.AsyncClient(timeout=_TIMEOUT, limits=httpx.Limits(max_connections=None), trust_env=False)
+        # httpx scans its idle connections for each request, so it keeps only a few.
+        limits = httpx.Limits(max_connections=None, max_keepalive_connections=20)
+        self._http = httpx.AsyncClient(limits=limits, trust_env=False)
 
     def routes(self) -> list[Route]:
         forms = [Route(path, self._forward, methods=("GET", "POST")) for path in _FORM_PATHS]
-        return [Route(path, self._forward) for path in _PATHS] + forms
+        calls = [Route(path, self._call, methods=("GET", "POST")) for path in _API_PATHS]
+        return [Route(path, self._forward) for path in _PATHS] + forms + calls
 
     async def close(self) -> None:
         await self._http.aclose()
@@ -56,27 +99,59 @@ class Proxy:
         return await self._forward(Request({**request.scope, "raw_path": b"/info/"}, request.receive))
 
     async def _forward(self, request: Request) -> Response:
-        body = b""
-        async for piece in request.stream():
-            body += piece
-            if len(body) > FORM_BYTES_MAX:
-                return PlainTextResponse(f"A form may have at most {FORM_BYTES_MAX} bytes.", 413)
-        method = "POST" if request.method == "POST" else "GET"
-        try:
-            response = await self._http.request(
-                method,
-                self._url,
-                headers=_forwarded_headers(request),
-                content=body,
-                extensions={"target": _target(request)},
-            )
-        except httpx.TransportError:
-            response = None
+        response = await self._send(request, await _body(request, FORM_BYTES_MAX), _PAGE_TIMEOUT_S)
         # The orchestrator responds with 502 while it does not know the shop's settings.
         if response is None or response.status_code == 502:
             return HTMLResponse(self._unavailable, 503, {"Retry-After": "5"})
+        return response
+
+    async def _call(self, request: Request) -> Response:
+        call = f"{request.method} {_target(request).decode('latin-1')}"
+        if not any(re.match(pattern, call) for pattern in API_CALLS):
+            return _error(404, "not_found", "The storefront forwards only the calls of its page.")
+        try:
+            body = await _body(request, API_BYTES_MAX)
+        except HTTPException as error:
+            return _error(error.status_code, _BODY_ERRORS[error.status_code], error.detail)
+        response = await self._send(request, body, API_TIMEOUT_S)
+        return response or _error(502, "unreachable", "The shop does not respond.")
+
+    async def _send(self, request: Request, body: bytes, timeout_s: float) -> Response | None:
+        """Returns None if the orchestrator does not respond."""
+        try:
+            response = await self._http.request(
+                "POST" if request.method == "POST" else "GET",
+                self._url,
+                headers=_forwarded_headers(request),
+                content=body,
+                timeout=httpx.Timeout(timeout_s, connect=2),
+                extensions={"target": _target(request)},
+            )
+        except httpx.TransportError:
+            return None
         kept = {name: response.headers[name] for name in _RESPONSE_HEADERS if name in response.headers}
         return Response(response.content, response.status_code, kept)
+
+
+async def _body(request: Request, bytes_max: int) -> bytes:
+    """Raises HTTPException."""
+    body = bytearray()
+    try:
+        async with asyncio.timeout(BODY_TIMEOUT_S):
+            async for piece in request.stream():
+                body += piece
+                if len(body) > bytes_max:
+                    raise HTTPException(413, f"The body should have at most {bytes_max} bytes.")
+    except TimeoutError:
+        raise HTTPException(408, f"The body did not arrive within {BODY_TIMEOUT_S:g} s.") from None
+    except ClientDisconnect:
+        raise HTTPException(400, "The body is truncated.") from None
+    return bytes(body)
+
+
+def _error(status: int, code: str, message: str) -> Response:
+    # The request's body may be unread, so its connection cannot carry another request.
+    return JSONResponse({"error": {"code": code, "message": message}}, status, {"Connection": "close"})
 
 
 def _forwarded_headers(request: Request) -> list[tuple[bytes, bytes]]:

@@ -25,8 +25,8 @@ from utils.tasks import Service
 log = get_logger()
 
 PAGE: Final = Path(__file__).with_name("page")
-# Connections beyond this limit wait for a free slot.
-CONNECTIONS_MAX: Final = 128
+# Connections beyond this limit wait for a free slot. It is far above the long polls that one visitor may have open.
+CONNECTIONS_MAX: Final = 1024
 HEADER_TIMEOUT_MS: Final = 15_000
 _START_S_MAX: Final = 60.0
 # Maps each wildcard listen address to the loopback address that reaches the server from the same machine.
@@ -34,7 +34,10 @@ _LOOPBACK: Final = {"0.0.0.0": "127.0.0.1", "::": "localhost"}
 
 
 def page_app(orchestrator_port: int, proxy: Proxy) -> Starlette:
-    """Serves the static files, the proxy's paths, and a config.json that tells the browser the orchestrator's port."""
+    """Serves the static files, the proxy's paths, and a config.json with the orchestrator's port.
+
+    A page calls that port only during an upgrade, if its scripts or another web server are older.
+    """
     routes = [
         Route("/config.json", lambda _: JSONResponse({"orchestratorPort": orchestrator_port})),
         Route("/healthz", lambda _: JSONResponse({"status": "ok"})),

@@ -36,7 +36,6 @@ from orchestrator.shop.storefront.info import info_pages
 from orchestrator.shop.storefront.pages import catalogue_pages
 from orchestrator.shop.storefront.site import Site
 from orchestrator.verification import Verification
-from orchestrator.web.visitors import Visitors
 from shop_rules.catalogue import sample_books
 from utils.clocks.history import DATABASE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.cluster.topology import split_addresses
@@ -120,8 +119,6 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     )
 
     site = Site(catalogue.listed_settings, config.shop_url)
-    # If both servers listen on one address of this machine, the web server also connects from that address.
-    visitors = Visitors((config.web_server, config.bind_host), config.trusted_proxies)
     blueprints = (
         cover_images(suggestions.image, catalogue.book),
         catalogue_pages(site, catalogue, discovery),
@@ -133,7 +130,6 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
             queue,
             sealer,
             config.order_id_key,
-            visitors,
             sends_email=checkout.sends_email,
             shutdown=shutdown,
             acknowledge=mail.acknowledge,

@@ -51,7 +51,7 @@ class OrchestratorConfig(VerificationConfig):
     back_office_url: str = variable("BACK_OFFICE_URL", default="")
     # The addresses or networks of the reverse proxies whose X-Forwarded-For header names the client.
     trusted_proxies: tuple[str, ...] = variable("TRUSTED_PROXIES", default=())
-    # The host name of the storefront's web servers, whose X-Forwarded-For header names the visitor of a form.
+    # The host name of the storefront's web servers, whose X-Forwarded-For header names the visitor.
     web_server: str = variable("WEB_SERVER", default="localhost")
     # The maximum number of requests in flight. Each one uses a thread. A quarter of this number, but at least 64, is
     # how many orders may be in progress before new checkouts wait.

@@ -28,7 +28,7 @@ from orchestrator.model.problems import (
 from orchestrator.web.admission import SLOT, SLOTS, Admission
 from orchestrator.web.canned import PROBLEM as PROBLEM, CannedResponses  # noqa: PLC0414
 from orchestrator.web.lanes import storefront_lanes
-from orchestrator.web.proxies import TrustedProxies
+from orchestrator.web.visitors import Visitors
 from orchestrator.web.waiting_room import BUSY
 from orchestrator.web.wsgi import (
     ARRIVED_AT,
@@ -97,10 +97,11 @@ class Edge:
         requests_per_address_max: int = 128,
         body_timeout_s: float = 5.0,
         trusted_proxies: Sequence[str] = (),
+        web_servers: Sequence[str] = (),
     ) -> None:
         """`requests_max` and `requests_per_address_max` limit the requests in flight.
 
-        For a request from one of `trusted_proxies`, the limits and REMOTE_ADDR use the address in X-Forwarded-For.
+        Behind `trusted_proxies` and `web_servers`, the limits and REMOTE_ADDR use the address in X-Forwarded-For.
         """
         self._app = app
         self._requests_max = requests_max
@@ -111,7 +112,7 @@ class Edge:
         self._admission = Admission(max(SLOTS, requests_max // 4))
         self._canned = CannedResponses(app)
         self._body_timeout_s = body_timeout_s
-        self._proxies = TrustedProxies(trusted_proxies) if trusted_proxies else None
+        self._visitors = Visitors(web_servers, trusted_proxies)
         self._threads = ThreadPoolExecutor(requests_max, thread_name_prefix="request")
         # All streamed responses share one thread, so that downloads cannot take the CPU from orders.
         self._stream_thread = ThreadPoolExecutor(1, thread_name_prefix="stream")
@@ -214,10 +215,9 @@ class Edge:
             # If its preflight were refused, a page could not read the checkout's Retry-After.
             return await self._canned.get(scope)
         variables = environ(scope, body)
-        if self._proxies is not None:
-            variables["REMOTE_ADDR"] = self._proxies.client(scope["client"][0], scope["headers"])
         if path == _LIVENESS_PATH:
             return run_app(self._app, variables)
+        variables["REMOTE_ADDR"] = await self._visitors.address(scope["client"][0], scope["headers"])
         try:
             if is_checkout:
                 return await self._checkout(scope, variables, receive)

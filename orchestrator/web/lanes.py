@@ -1,8 +1,7 @@
-"""Provides separate thread pools (lanes) for the requests that the storefront's web server forwards.
+"""Provides separate thread pools (lanes) for the storefront's pages and covers.
 
-All forwarded requests come from one address, so the per-address limit would treat all visitors as one client. Forwarded
-requests instead queue for a few dedicated threads, and never use a thread that an order needs. The web server enforces
-the per-visitor limit.
+These requests queue for a few dedicated threads, and never use a thread that an order needs. One page has many covers,
+so they do not count towards the per-address limit. The web server enforces a per-visitor limit instead.
 """
 
 import asyncio

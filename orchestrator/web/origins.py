@@ -36,6 +36,7 @@ def storefront_origin(origin: str, host: str, shop_url: str, origins: Sequence[s
     is_allowed = (
         origin in (*configured, shop_url.lower())
         or _ANY in configured
+        or _is_forwarded_port(origin, host)
         or configured_origin(origin, host, configured) is not None
     )
     if is_allowed and _is_origin(origin):
@@ -101,6 +102,12 @@ def configured_origin(origin: str, host: str, origins: Sequence[str]) -> str | N
         if known and known.hostname in _LOOPBACK and (known.scheme, known.port) == (page.scheme, page.port):
             return configured
     return None
+
+
+def _is_forwarded_port(origin: str, host: str) -> bool:
+    """Returns whether a page on the customer's own machine, at any port, has called its own origin."""
+    page = _split(origin)
+    return page is not None and page.hostname in _LOOPBACK and page.netloc == host.lower()
 
 
 def _is_origin(text: str) -> bool:

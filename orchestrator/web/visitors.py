@@ -1,5 +1,10 @@
-"""Finds the visitor's address in a request that the storefront's web server may have forwarded."""
+"""Finds the visitor's address in a request that the storefront's web server may have forwarded.
 
+While the name server is slow or down, the web servers' last known addresses count. The visitors of a web server that
+is not known yet share its limits. Each failed lookup logs a warning.
+"""
+
+import asyncio
 import math
 import socket
 import time
@@ -13,29 +18,41 @@ log = get_logger()
 
 # A web server in a container gets a new address when it is replaced.
 _RESOLVE_INTERVAL_S: Final = 5.0
+_RESOLVE_WAIT_S: Final = 1.0
 
 
 class Visitors:
-    """Thread-safe. `web_servers` are host names or addresses, and `trusted_proxies` are addresses or networks."""
+    """`web_servers` are host names or addresses, and `trusted_proxies` are networks. Use it from one event loop."""
 
     def __init__(self, web_servers: Sequence[str], trusted_proxies: Sequence[str] = ()) -> None:
         self._addresses: dict[str, list[str]] = {name: [] for name in web_servers}
-        self._trusted_proxies = trusted_proxies
+        self._web_servers = TrustedProxies(())
+        self._proxies = TrustedProxies(trusted_proxies)
         self._resolved_at = -math.inf
+        self._lookup: asyncio.Future[None] | None = None
 
-    def address(self, peer: str, forwarded_for: str) -> str:
-        """Anybody can reach the orchestrator's port, so X-Forwarded-For counts only from a web server or a proxy."""
-        if not forwarded_for:
+    async def address(self, peer: str, headers: Sequence[tuple[bytes, bytes]]) -> str:
+        """Anybody can reach the orchestrator's port, so X-Forwarded-For counts only from a web server or a proxy.
+
+        A web server vouches only for its own peer. A visitor who comes through a tunnel has the web server's address,
+        and could otherwise claim any other.
+        """
+        is_forwarded = any(name == b"x-forwarded-for" for name, _ in headers)
+        if not is_forwarded:
             return peer
-        if time.monotonic() - self._resolved_at >= _RESOLVE_INTERVAL_S:
-            self._resolve()
-        servers = [address for addresses in self._addresses.values() for address in addresses]
-        header = (b"x-forwarded-for", forwarded_for.encode("latin-1", "replace"))
-        return TrustedProxies([*servers, *self._trusted_proxies]).client(peer, [header])
+        is_trusted = peer in self._proxies or await self._is_web_server(peer)
+        return self._proxies.client(peer, headers, trusts_peer=is_trusted)
+
+    async def _is_web_server(self, peer: str) -> bool:
+        is_due = time.monotonic() - self._resolved_at >= _RESOLVE_INTERVAL_S
+        if self._lookup is None or (is_due and self._lookup.done()):
+            self._resolved_at = time.monotonic()
+            self._lookup = asyncio.get_running_loop().run_in_executor(None, self._resolve)
+        if peer not in self._web_servers and not self._lookup.done():
+            await asyncio.wait([self._lookup], timeout=_RESOLVE_WAIT_S)
+        return peer in self._web_servers
 
     def _resolve(self) -> None:
-        # Set first, so that a slow name server delays only one request.
-        self._resolved_at = time.monotonic()
         for name in self._addresses:
             try:
                 found = socket.getaddrinfo(name, None, type=socket.SOCK_STREAM)
@@ -43,3 +60,4 @@ class Visitors:
                 log.warning("WEB_SERVER cannot be resolved; visitors may share a limit", name=name, error=str(error))
             else:
                 self._addresses[name] = [str(address[0]) for *_, address in found]
+        self._web_servers = TrustedProxies(address for addresses in self._addresses.values() for address in addresses)

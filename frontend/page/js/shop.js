@@ -1,17 +1,13 @@
-// Calls the orchestrator's REST interface, which utils/api/bookstore.yaml describes.
+// Calls the orchestrator's REST interface, which utils/api/bookstore.yaml describes, at the page's own origin.
+// The page's server forwards only these calls, so add a new one to frontend/proxy.py and frontend/nginx.conf too.
 
 import { timeout } from "./timeout.js";
 
 const TIMEOUT_MS = 15_000;
-// The timeout of a probe for the orchestrator's address. A firewall may silently drop the request.
-const CONTACT_MS = 5_000;
 // Nearly every order completes in this time. For a slower one, the customer should see that it was accepted.
 const CHECKOUT_WAIT_S = 3;
 // One request may contain at most this many book ids.
 const IDS_MAX = 100;
-
-let origin = "";
-let finding = null;
 
 // A failed request. `code` is the error code in the response, or "unreachable" if there was no response.
 export class ShopError extends Error {
@@ -42,12 +38,12 @@ export class ShopError extends Error {
 }
 
 export function getSettings() {
-  return request("/shop");
+  return request("/v2/shop");
 }
 
 // Resolves with the delivery options and their totals for `body.items` and `body.country`. It orders nothing.
 export function getQuote(body, signal) {
-  return post("/quote", body, { signal });
+  return post("/v2/quote", body, { signal });
 }
 
 // Resolves with the books that have these ids and are for sale, and with the currency of their prices.
@@ -110,10 +106,7 @@ async function request(path, { signal, ...options } = {}) {
   let response;
   let body;
   try {
-    origin ||= await (finding ??= findOrigin().finally(() => (finding = null)));
-    // A reverse proxy needs to forward only /books, /v2 and /readyz, so the other routes also exist under /v2.
-    const prefix = origin === location.origin && !/^\/(books|v2)\b/.test(path) ? "/v2" : "";
-    response = await fetch(origin + prefix + path, { ...options, signal: timeout(TIMEOUT_MS, signal), cache: "no-store" });
+    response = await send(path, { ...options, signal: timeout(TIMEOUT_MS, signal), cache: "no-store" });
     body = await response.json();
   } catch (error) {
     throw new ShopError("unreachable", `No response from the shop: ${error.message}`);
@@ -127,47 +120,13 @@ async function request(path, { signal, ...options } = {}) {
   return body;
 }
 
-// The orchestrator is normally on the page's host, at the port in config.json. If a reverse proxy serves the page and
-// the orchestrator from one address, the orchestrator is at the page's own origin.
-async function findOrigin() {
-  const beside = await besideThePage();
-  if (await responds(`${beside}/healthz`)) {
-    return beside;
+// During a rolling upgrade, a call may reach an older web server, which forwards none. Its config.json names the
+// orchestrator's own port.
+async function send(path, options) {
+  const response = await fetch(path, options);
+  if (![404, 405].includes(response.status) || response.headers.get("Content-Type") === "application/json") {
+    return response;
   }
-  if (await responds(`${location.origin}/readyz`)) {
-    return location.origin;
-  }
-  throw new Error(`no response from ${beside}`);
-}
-
-async function besideThePage() {
-  const { orchestratorPort } = await (await fetch("/config.json", { signal: timeout(TIMEOUT_MS) })).json();
-  return `${location.protocol}//${location.hostname}:${orchestratorPort}`;
-}
-
-// Resolves with true if the URL returns JSON that this page may read. In "no-cors" mode, any response counts.
-async function responds(url, options = {}) {
-  try {
-    const response = await fetch(url, { ...options, signal: timeout(CONTACT_MS), cache: "no-store" });
-    // A body that nobody reads would hold its connection until the timeout aborts it.
-    await response.blob();
-    return response.type === "opaque" || response.headers.get("Content-Type") === "application/json";
-  } catch {
-    return false;
-  }
-}
-
-// Resolves with a hint for the operator if a CORS or proxy setting blocks calls to the orchestrator. Otherwise resolves
-// with "".
-export async function configurationHint() {
-  const beside = await besideThePage().catch(() => "");
-  if (origin || !beside) {
-    return "";
-  }
-  // A response in no-cors mode means that the orchestrator is up, but CORS blocks this page.
-  if (await responds(`${beside}/healthz`, { mode: "no-cors" })) {
-    return `The shop takes no orders from ${location.origin}: add this address to CORS_ORIGINS of the orchestrator.`;
-  }
-  // A page on the default port is assumed to be behind a reverse proxy.
-  return location.port ? "" : `No response from ${beside}: make your proxy forward that port, or /books, /v2 and /readyz of this address, to the orchestrator.`;
+  const { orchestratorPort } = await (await fetch("/config.json", { signal: options.signal })).json();
+  return fetch(`${location.protocol}//${location.hostname}:${orchestratorPort}${path}`, options);
 }

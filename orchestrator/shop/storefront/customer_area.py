@@ -18,7 +18,6 @@ from orchestrator.shop.storefront.order_forms import OrderForms
 from orchestrator.shop.storefront.order_pages import OrderPages
 from orchestrator.shop.storefront.site import Site
 from orchestrator.status.order_lookup import CheckoutLimits
-from orchestrator.web.visitors import Visitors
 from utils.storage.sealing import Sealer
 
 # The web server gives up after 10 s, and these pages have only the eight threads of their lane.
@@ -31,7 +30,6 @@ def customer_area(
     queue: BlockingOrderQueue,
     sealer: Sealer,
     key: str,
-    visitors: Visitors,
     *,
     sends_email: bool,
     shutdown: ShutdownDeadline | None = None,
@@ -42,8 +40,7 @@ def customer_area(
     identities, links = Identities(key), OrderLinks(key)
 
     def visitor() -> str:
-        address = visitors.address(request.remote_addr or "", request.headers.get("X-Forwarded-For", ""))
-        return identities.client_hash(address)
+        return identities.client_hash(request.remote_addr or "")
 
     requests = CustomerRequests(queue, identities, sealer, sends_email=sends_email)
     lookup = CancellingLookup(identities=identities, queue=queue, limits=_LIMITS, shutdown=shutdown)

@@ -258,10 +258,7 @@ class Customer:
             if fate == "response lost" or response is None:
                 route.abort("connectionreset")
             else:
-                origin = {"Access-Control-Allow-Origin": request.headers["origin"]}
-                route.fulfill(
-                    status=response.status_code, body=response.content, headers={**response.headers, **origin}
-                )
+                route.fulfill(status=response.status_code, body=response.content, headers=dict(response.headers))
 
 
 def _order_messages(tab: Page) -> Locator:

@@ -14,7 +14,7 @@ from playwright.sync_api import Browser, Page, Route, expect
 from bookstore.launcher.system import ORCHESTRATOR, PAGE, PAYMENT
 from bookstore.testing.running import RunningSystem
 from tests.browser.shop.customer import Customer
-from tests.browser.shop.visit import Posted, expect_approved, order
+from tests.browser.shop.visit import Posted, expect_approved, order, order_through_one_port
 from tests.support.chromium import LOW_CPU_OPTIONS, hook, launched_chromium, needs_chromium, new_page, press
 from tests.support.shop import captures
 from tests.support.waiting import eventually
@@ -129,30 +129,30 @@ def test_orchestrator_crash_is_reported_and_the_pending_order_completes(
     assert in_thread(lambda: captures(system)).keys() - before == {order_id}
 
 
-def test_page_works_under_a_local_host_name_and_gives_a_cors_hint_for_a_public_one(
+def test_one_forwarded_port_is_enough_to_order(browser: Browser, system: RunningSystem) -> None:
+    order_through_one_port(browser, system)
+
+
+def test_page_calls_the_orchestrator_s_port_if_an_older_web_server_forwards_nothing(
     browser: Browser, system: RunningSystem
 ) -> None:
-    page_port = system.state.process(PAGE).port
+    url = f"http://{OWN_NAME}:{system.state.process(PAGE).port}"
     page = new_page(browser)
-    page.goto(f"http://{OWN_NAME}:{page_port}")
+    page.route(re.compile(f"{url}/(books|v2)"), lambda route: route.fulfill(status=404, content_type="text/html"))
+    page.goto(url)
     order(page)
     expect_approved(page)
-    page.goto(f"http://{PUBLIC_NAME}:{page_port}")
-    expect(page.locator(".notice").last).to_contain_text(
-        f"The shop takes no orders from http://{PUBLIC_NAME}:{page_port}: add this address to CORS_ORIGINS"
-    )
     page.context.close()
 
 
-def test_page_works_behind_a_single_origin_proxy(browser: Browser, system: RunningSystem) -> None:
+def test_page_works_behind_a_forwarded_https_name(browser: Browser, system: RunningSystem) -> None:
     def forward(route: Route) -> None:
         url = urlsplit(route.request.url)
         if url.port is not None:
             route.abort("connectionrefused")
             return
-        is_for_shop = url.path.startswith(("/books", "/v2", "/readyz"))
         path = f"{url.path}?{url.query}"
-        route.fulfill(response=route.fetch(url=(system.orchestrator_url if is_for_shop else system.page_url) + path))
+        route.fulfill(response=route.fetch(url=system.page_url + path))
 
     page = new_page(browser)
     page.route(re.compile(rf"https://{PUBLIC_NAME}"), forward)

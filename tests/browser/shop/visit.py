@@ -7,6 +7,7 @@ from typing import Any, Protocol
 from playwright.sync_api import Browser, Locator, Page, Request, expect
 
 from tests.support.chromium import hook, new_page, press
+from tests.support.tunnel import tunnel
 
 
 class Shop(Protocol):
@@ -71,6 +72,22 @@ def linked_order_id(message: Locator) -> str:
     link = message.locator("a:has(code)").get_attribute("href")
     assert link
     return link.removeprefix("#order=")
+
+
+def order_through_one_port(browser: Browser, system: Shop) -> None:
+    """Expects an approved order at another local port, without a request to any other address."""
+    with tunnel(system.page_url) as port:
+        url = f"http://localhost:{port}/"
+        page = new_page(browser)
+        defects, requested = defects_of(page), []
+        page.on("request", lambda request: requested.append(request.url))
+        page.goto(url)
+        wait_for_scripts(page)
+        order(page)
+        expect_approved(page)
+        page.context.close()
+    assert [each for each in requested if not each.startswith(url)] == []
+    assert defects == []
 
 
 def number_on_order_page(page: Page) -> str:

@@ -11,7 +11,14 @@ from playwright.sync_api import Browser, expect
 
 from frontend.server import PAGE, talks_to
 from orchestrator.shop.storefront.order_forms import BURST
-from tests.browser.shop.visit import defects_of, expect_approved, expect_rejected, open_shop, order
+from tests.browser.shop.visit import (
+    defects_of,
+    expect_approved,
+    expect_rejected,
+    open_shop,
+    order,
+    order_through_one_port,
+)
 from tests.deploy.compose.compose import Compose, docker
 from tests.support.chromium import hook, needs_chromium, save_screenshot
 from tests.support.plain_socket import answered
@@ -32,6 +39,11 @@ def test_an_order_is_approved_through_the_page(compose: Compose, browser: Browse
     save_screenshot(page, "containers-approved", full_page=True)
     assert defects == []
     page.context.close()
+
+
+@needs_chromium
+def test_one_forwarded_port_is_enough_to_order(compose: Compose, browser: Browser) -> None:
+    order_through_one_port(browser, compose)
 
 
 @needs_chromium

@@ -197,7 +197,7 @@ class _Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         url = urlsplit(self.path)
         query = parse_qs(url.query)
-        if url.path == "/shop":
+        if url.path == "/v2/shop":
             shop = self.orchestrator
             self._respond(200, shop_response(shop.settings, sends_email=False, unavailable=shop.unavailable))
         elif url.path == "/books":
@@ -221,11 +221,11 @@ class _Handler(BaseHTTPRequestHandler):
             self.orchestrator.order_states = [self.orchestrator.cancelled]
             self._respond(200, self.orchestrator.cancelled)
             return
-        if self.path not in ("/quote", "/v2/checkout"):
+        if self.path not in ("/v2/quote", "/v2/checkout"):
             self._forward()
             return
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        if self.path == "/quote":
+        if self.path == "/v2/quote":
             self._respond(200, self.orchestrator.quote(body))
             return
         self.orchestrator.posted.append(Posted(self.headers["Idempotency-Key"], body))

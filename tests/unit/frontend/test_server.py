@@ -101,7 +101,8 @@ def test_container_serves_the_same_page_with_the_same_security_headers() -> None
     assert {name: sent[name] for name in sent.keys() - {"Cache-Control"}} == security_headers("$talks_to", "'self'")
     # nginx must hide the orchestrator's security headers, because a second Content-Security-Policy would block the
     # page's calls to the REST API.
-    assert set(re.findall(r"proxy_hide_header (\S+);", NGINX.read_text())) == security_headers("").keys()
+    hidden = set(re.findall(r"proxy_hide_header (\S+);", NGINX.read_text()))
+    assert hidden == {*security_headers(""), "Access-Control-Allow-Origin"}
 
 
 def test_book_pages_and_covers_come_from_the_orchestrator(url: str, shop: FakeOrchestrator) -> None:

@@ -10,7 +10,6 @@ from orchestrator.shop.order_links import OrderLinks
 from orchestrator.shop.storefront.brand import brand_files
 from orchestrator.shop.storefront.customer_area import customer_area
 from orchestrator.shop.storefront.site import Site
-from orchestrator.web.visitors import Visitors
 from shop_rules.billing.bill_events import BillEvent, Received, RefundReported
 from shop_rules.changes.fulfilment import Ship
 from shop_rules.record.bill import RefundState
@@ -41,13 +40,12 @@ class Customer:
         # The order number and the statement of each acknowledgement that does not go through the queue.
         self.acknowledged: list[tuple[str, Statement]] = []
         self.sent_to_owner: list[tuple[str, Statement]] = []
-        site, visitors = Site(self.shop.catalogue.listed_settings), Visitors(["127.0.0.1"])
+        site = Site(self.shop.catalogue.listed_settings)
         area = customer_area(
             site,
             self.queue,
             sealer,
             KEY,
-            visitors,
             sends_email=sends_email,
             sleep=self.sleeps.append,
             acknowledge=self._acknowledge,

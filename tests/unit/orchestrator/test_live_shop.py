@@ -395,6 +395,12 @@ def test_stripe_returns_the_customer_only_to_the_shop_s_own_pages(shop: LiveShop
     assert response.headers.get("Access-Control-Allow-Origin") == (origin if origin == expected else None)
 
 
+@pytest.mark.parametrize(("host", "expected"), [("localhost:9000", "http://localhost:9000"), ("other.example", URL)])
+def test_stripe_returns_the_customer_to_a_forwarded_local_port(shop: LiveShop, host: str, expected: str) -> None:
+    response = shop.order(headers={"Origin": f"http://{host}", "Host": host})
+    assert shop.terms(response).return_url.startswith(f"{expected}/?order=")
+
+
 def test_a_client_is_its_address_or_its_ipv6_network(shop: LiveShop) -> None:
     hashed = Identities("a secret of some length").client_hash
     assert hashed("2001:db8::1") == hashed("2001:db8::ffff:2") != hashed("2001:db8:0:1::1")

@@ -121,16 +121,15 @@ def test_the_duration_does_not_reveal_the_order(customer: Customer, path: str) -
 
 @pytest.mark.parametrize("path", FORMS)
 def test_each_visitor_has_a_limit(customer: Customer, path: str) -> None:
-    def status(peer: str, forwarded_for: str, to: str = path) -> int:
-        request = {"environ_base": {"REMOTE_ADDR": peer}, "headers": {"X-Forwarded-For": forwarded_for}}
-        return send(customer, to, request=request, number=UNKNOWN).status_code
+    def status(address: str, to: str = path) -> int:
+        return send(customer, to, request={"environ_base": {"REMOTE_ADDR": address}}, number=UNKNOWN).status_code
 
-    # One IPv6 network behind the web server, and a direct caller who names other visitors.
+    # An IPv6 network counts as one visitor.
     limited = [200] * BURST + [429]
-    assert [status("127.0.0.1", f"2001:db8::{number}") for number in range(BURST + 1)] == limited
-    assert [status("192.0.2.1", f"198.51.100.{number}") for number in range(BURST + 1)] == limited
-    assert status("127.0.0.1", "198.51.100.1") == 200
-    assert sorted(status("192.0.2.1", "", to) for to in FORMS) == [200, 429]
+    assert [status(f"2001:db8::{number}") for number in range(BURST + 1)] == limited
+    assert [status("192.0.2.1") for _ in range(BURST + 1)] == limited
+    assert status("198.51.100.1") == 200
+    assert sorted(status("192.0.2.1", to) for to in FORMS) == [200, 429]
 
 
 def test_a_shop_without_email_promises_none() -> None:
