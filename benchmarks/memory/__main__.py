@@ -59,5 +59,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    isolate("QUEUE_*", "IDEMPOTENCY_WINDOW_S")
+    isolate()
     main()

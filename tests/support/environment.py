@@ -23,6 +23,13 @@ _SWITCHES: Final = (
     "MUST_RUN", "SCREENSHOTS", "WORKER_SESSIONS", "POSTGRES_BIN", "LAST_COPY_ROUNDS", "HOSTILE_EXAMPLES", "BACKUPS",
     "CI", "PYTEST_*", "COVERAGE_*",
 )  # fmt: skip
+# A user may tune the shop of a benchmark or fault run. None of these settings names a server, a file or a secret.
+_TUNING: Final = (
+    "PAYMENT_*_SUCCESS_RATE", "PAYMENT_SEED", "CLUSTER_NODES", "EXECUTOR_*", "LEADERSHIP_ROTATION", "MUTUAL_TLS",
+    "QUEUE_*", "DB_MEMORY_MIB", "SNAPSHOT_*", "HTTP_THREADS*", "HTTP_CONNECTIONS", "EMBEDDER", "EMBEDDER_MODEL",
+    "FRAUD_*_SCORE", "FRAUD_*_MAX", "LOG_LEVEL", "CHECKOUT_WAIT_S", "IN_DOUBT_S",
+    "*_TIMEOUT_S", "*_TIMEOUT_MS", "*_INTERVAL_S", "*_INTERVAL_MS", "*_WINDOW_S",
+)  # fmt: skip
 # Our packages set these when they are imported, which may be before `isolate` runs.
 _SET_ON_IMPORT: Final = ("GRPC_ENABLE_FORK_SUPPORT", "GRPC_VERBOSITY", "OPENBLAS_NUM_THREADS")
 _PROXIES: Final = ("http_proxy", "https_proxy", "all_proxy")
@@ -30,8 +37,8 @@ _PROXIES: Final = ("http_proxy", "https_proxy", "all_proxy")
 _LOOPBACK: Final = ("localhost", "127.0.0.1", "127.0.0.2", "127.0.0.3", "127.0.0.4", "::1")
 
 
-def isolate(*also_allowed: str) -> None:
-    """Removes all but the allowed variables from this process's environment. The arguments may contain `*`."""
+def isolate(also_allowed: tuple[str, ...] = _TUNING) -> None:
+    """Removes all but the allowed variables from this process's environment. A name may contain `*`."""
     proxies = _proxies()
     for name in list(os.environ):
         if not _is_allowed(name, *also_allowed):
@@ -47,8 +54,8 @@ def overrides_for(dotenv: Path) -> dict[str, str]:
 
 
 def pytest_load_initial_conftests() -> None:
-    """Runs before pytest imports any of the product's modules."""
-    isolate()
+    """Runs before pytest imports any of the product's modules. Tests expect the default settings."""
+    isolate(also_allowed=())
 
 
 def _is_allowed(name: str, *also_allowed: str) -> bool:

@@ -16,7 +16,15 @@ PROXY = "http://127.0.0.1:3128"
 
 
 def test_pytest_hides_the_users_variables_and_keeps_switches_and_mirrors(tmp_path: Path) -> None:
-    hidden = {"GOOGLE_API_KEY", "STRIPE_SECRET_KEY_FILE", "SMTP_URL", "DATABASE_URL", "PGHOST", "FORCE_COLOR"}
+    hidden = {
+        "GOOGLE_API_KEY",
+        "STRIPE_SECRET_KEY_FILE",
+        "SMTP_URL",
+        "DATABASE_URL",
+        "PGHOST",
+        "FORCE_COLOR",
+        "CLUSTER_NODES",
+    }
     kept = {"MUST_RUN", "POSTGRES_BIN", "HF_ENDPOINT", "UV_INDEX_URL", "SSL_CERT_FILE", "DOCKER_HOST"}
     test = tmp_path / "test_it.py"
     test.write_text(f"import os\ndef test_it(): assert set(os.environ) & {hidden | kept} == {kept}")
@@ -32,6 +40,13 @@ def test_downloads_use_the_proxy_and_local_servers_do_not(variable: str) -> None
         assert getproxies_environment()["https"] == PROXY
         hosts = ("hub.example", "mirror.example", "localhost:80", "127.0.0.1:80")
         assert [host for host in hosts if not proxy_bypass_environment(host)] == ["hub.example"]
+
+
+def test_a_benchmark_keeps_the_users_tuning_but_not_their_servers() -> None:
+    tuning = {"PAYMENT_CARD_SUCCESS_RATE": "1", "PAYMENT_SEED": "7", "CLUSTER_NODES": "5", "MUTUAL_TLS": "on"}
+    with mock.patch.dict(os.environ, tuning, GOOGLE_API_KEY="key", PAYMENT_SERVICE="shop:50053", clear=True):
+        isolate()
+        assert os.environ == tuning
 
 
 def test_a_proxy_that_the_user_has_switched_off_stays_off() -> None:
