@@ -75,6 +75,9 @@ async def main(stopping: asyncio.Event) -> None:
     async def on_books(has_books: bool) -> None:
         # The service reports healthy while PostgreSQL has the tables. Otherwise, orders get fallback suggestions.
         recommender.is_store_available = has_books
+        if has_books:
+            # After an outage, connecting to a distant server takes longer than an order waits.
+            await store.open()
         # A demonstration that has no PostgreSQL yet is meant to run on the fallbacks.
         await server.set_serving(has_books or from_environment(StandIn).is_active())
 
@@ -105,7 +108,6 @@ async def main(stopping: asyncio.Event) -> None:
         await covers.open()
         await server.start()
         await searcher.set_vectors(False)
-        await store.open()
         await writer.open()
         server.stay_ready()
         await stack.enter_async_context(background(indexer.run(), vectoriser.run(), stock.run(), load_encoder()))
