@@ -29,7 +29,7 @@ def commands() -> list[str]:
     """Returns the commands in the README's console blocks."""
     blocks = re.findall(r"```console\n(.*?)```", (ROOT / "README.md").read_text(), flags=re.DOTALL)
     lines = [line for block in blocks for line in block.splitlines() if line.startswith("$ ")]
-    return [line.removeprefix("$ ").partition("#")[0].strip() for line in lines]
+    return [part.strip() for line in lines for part in line.removeprefix("$ ").partition("#")[0].split("&&")]
 
 
 @pytest.fixture(scope="module")
