@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 from order_executor.failing_steps import FailingSteps
+from utils.observe import startup
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.retries import Backoff, is_worth_logging, retry
@@ -34,18 +35,23 @@ async def until_answered(
     step: str, call: Callable[[], Awaitable[_Response]], *, order_id: str = "", failing: FailingSteps | None = None
 ) -> _Response:
     """Retries `call` with backoff until it succeeds. If `order_id` is given, a non-transient error raises an alarm."""
+    tries_at_startup = 0
 
     def report(error: ServiceError, tries: int) -> None:
+        nonlocal tries_at_startup
         if failing is not None:
             failing.failed(order_id, step, error)
         fields = {"step": step, "order_id": order_id, "tries": tries, "error": str(error)}
         if order_id and not isinstance(error, Unavailable | DeadlineExceeded | ResourceExhausted):
             count("executor.alarms")
             log.error("alarm: a step failed with a non-transient error", **fields)
-        elif is_worth_logging(tries):
+        elif not order_id and startup.is_waiting(step, str(error)):
+            tries_at_startup = tries
+        elif is_worth_logging(tries - tries_at_startup):
             log.warning("a step failed", **fields)
 
     response = await retry(call, on=ServiceError, backoff=BACKOFF, on_failure=report)
+    startup.succeeded(step)
     if failing is not None:
         failing.succeeded(order_id, step)
     return response

@@ -20,6 +20,7 @@ from suggestions.catalogue import LiveCatalogue, Update
 from suggestions.lost_covers import LostCovers
 from suggestions.postgres import StoreUnavailableError
 from suggestions.ticks import until_next_tick_s
+from utils.observe import startup
 from utils.observe.logging import get_logger
 from utils.retries import repeat
 from utils.rpc.errors import ServiceError
@@ -115,7 +116,10 @@ class Indexer:
         await self._report(False, cause)
 
     async def _report(self, has_books: bool, cause: str = "") -> None:
-        if not has_books and self._outage.should_log():
+        step = "store the books in PostgreSQL"
+        if has_books:
+            startup.succeeded(step)
+        elif not startup.is_waiting(step, cause) and self._outage.should_log():
             log.warning("PostgreSQL does not have the books", cause=cause)
         if has_books == self._has_books:
             return

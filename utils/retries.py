@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Final, NoReturn, TypeVar
 
-from utils.observe import metrics
+from utils.observe import metrics, startup
 from utils.observe.logging import get_logger
 
 log = get_logger()
@@ -82,19 +82,23 @@ async def repeat(
     The pause is `every_s`, unless the step returns another. An error in `survives` is logged, and its pause follows
     `backoff` if there is one. Any other error is raised, so that the task's owner learns of it.
     """
-    failures = 0
+    failures = failures_at_startup = 0
     while True:
         try:
             pause_s = await step()
         except survives as error:
             failures += 1
-            if is_worth_logging(failures):
-                log.warning("background work failed", work=work, failures=failures, error=str(error) or repr(error))
+            why = str(error) or repr(error)
+            if startup.is_waiting(work, why):
+                failures_at_startup = failures
+            elif is_worth_logging(failures - failures_at_startup):
+                log.warning("background work failed", work=work, failures=failures, error=why)
             pause_s = backoff.delay_s(failures) if backoff else None
         else:
-            if failures:
+            startup.succeeded(work)
+            if failures > failures_at_startup:
                 log.info("background work recovered", work=work, failures=failures)
-            failures = 0
+            failures = failures_at_startup = 0
         _raise_if_cancelled()
         await asyncio.sleep(every_s if pause_s is None else pause_s)
 

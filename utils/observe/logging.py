@@ -13,6 +13,7 @@ No code logs card data. As a second safeguard, fields with the names of secrets 
 import atexit
 import json
 import logging
+import math
 import sys
 import time
 from collections.abc import Callable, Sequence
@@ -67,6 +68,7 @@ class _Line(msgspec.Struct):
 
 _buffer: LogBuffer[_Line] | None = None
 _level = ""
+_configured_at = -math.inf
 
 
 class _Logger:
@@ -95,12 +97,13 @@ def configure_logging(service: str, node_id: str) -> None:
 
     Raises ConfigError for an invalid LOG_LEVEL or LOG_FORMAT. Tracebacks do not show local variables.
     """
-    global _buffer, _level  # noqa: PLW0603 a process has one log
+    global _buffer, _level, _configured_at  # noqa: PLW0603 a process has one log
     config = from_environment(LogConfig)
     recording.start(config.recording_file, node_id)
     render = log_text.render if config.format == "text" else _json_line
     _buffer = LogBuffer(partial(_write, render, service, node_id))
     _level = level = config.level
+    _configured_at = time.monotonic()
     atexit.register(_buffer.flush)
     structlog.configure(
         processors=[_collect],
@@ -119,6 +122,11 @@ def configure_logging(service: str, node_id: str) -> None:
 def get_logger() -> Any:
     """Use it like this: `log.info("order enqueued", order_id=..., epoch=...)`. Never change a logged value later."""
     return _Logger()
+
+
+def uptime_s() -> float:
+    """Returns the time since `configure_logging`, or infinity in a program that is not a service."""
+    return time.monotonic() - _configured_at
 
 
 def flush_logs() -> None:

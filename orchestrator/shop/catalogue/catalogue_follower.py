@@ -14,6 +14,7 @@ from shop_rules.settings import stored
 from shop_rules.settings.schema import DEMONSTRATION, ShopSettings
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import DETAILS_CHANGED
+from utils.observe import startup
 from utils.observe.logging import get_logger
 from utils.rpc.errors import ServiceError
 from utils.storage.formats import FormatTooNewError
@@ -161,21 +162,23 @@ class CatalogueFollower:
         self._held_back, self._has_new_settings = [], False
 
     def _keep_refreshing(self) -> None:
+        step = "read prices and stock"
         # The type of the last refresh's error. A lasting failure is logged only once.
         failure: type[Exception] | None = None
         while not self._closing.is_set():
             try:
                 self.refresh()
             except ServiceError as error:
-                if failure is not ServiceError:
+                if failure is not ServiceError and not startup.is_waiting(step, error.message):
                     log.warning("prices and stock cannot be refreshed", error=error.message)
-                failure = ServiceError
+                    failure = ServiceError
             except Exception as error:
                 # If this thread ended, the orchestrator would sell at old prices until somebody restarted it.
                 if failure is not type(error):
                     log.exception("alarm: prices and stock cannot be refreshed")
                 failure = type(error)
             else:
+                startup.succeeded(step)
                 if failure is not None:
                     log.info("prices and stock are being refreshed again")
                 failure = None

@@ -3,8 +3,10 @@
 import contextlib
 import json
 from typing import Any
+from unittest import mock
 
 import pytest
+from structlog.testing import capture_logs
 
 from orchestrator.clients.database import Stock
 from orchestrator.model.problems import BookNotFound, ComponentUnavailable, QueryInvalid
@@ -14,6 +16,8 @@ from orchestrator.shop.catalogue.part import LIMIT_MAX, Part, part_of
 from orchestrator.shop.index.catalogue import EDITIONS_MAX
 from shop_rules.catalogue import CatalogueBook
 from shop_rules.catalogue.details import BookDetails, own_book_id
+from tests.support.startup import WAITING, Startup, messages
+from tests.support.waiting import eventually
 from tests.unit.orchestrator.fakes import FakeDatabase
 from utils.rpc.errors import Unavailable
 
@@ -234,3 +238,16 @@ def test_the_follower_keeps_refreshing_after_an_unexpected_error(shop: Shop, mon
     shop.follower.start()
     with contextlib.closing(shop.follower):
         assert shop.follower.wait_until_loaded(0, timeout_s=20) is not None
+
+
+def test_the_follower_warns_only_if_the_database_is_too_slow_to_start(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    start = Startup(monkeypatch)
+    monkeypatch.setattr(shop.database, "changes", mock.Mock(side_effect=Unavailable("no leader")))
+    with capture_logs() as logs, contextlib.closing(shop.follower):
+        shop.follower.start()
+        eventually(lambda: bool(logs), "the follower waits")
+        start.end_grace()
+        eventually(lambda: len(logs) > 1, "the follower warns")
+    assert messages(logs) == [WAITING, ("warning", "prices and stock cannot be refreshed")]

@@ -37,6 +37,7 @@ from utils.raft.io.applier import Applier
 from utils.raft.io.failure import FORMAT_TOO_NEW, INVARIANT_BROKEN, end_process
 from utils.raft.io.proposals import Proposals
 from utils.raft.io.recorder import RaftRecorder
+from utils.raft.io.role_log import RoleLog
 from utils.raft.io.snapshots import SnapshotSchedule
 from utils.raft.io.status import RaftStatus, StatusWatch, disk_problem_of
 from utils.raft.io.storage import Storage, StoredState
@@ -87,6 +88,7 @@ class Owner:
         self._sleep_ticks_max = max(self._election_ticks // 2, self._heartbeat_ticks + 1)
         self._ticker = Ticker(tick_s, self.wake)
         self._recorder = RaftRecorder(config.node_id, tick_s)
+        self._roles = RoleLog()
         self._writer = LogWriter(storage, self._on_written, self._on_full)
         schedule = SnapshotSchedule(entries=config.snapshot_entries, log_bytes=config.snapshot_log_bytes)
         self.proposals = Proposals()
@@ -336,8 +338,8 @@ class Owner:
 
     def _on_event(self, event: CoreEvent) -> None:
         match event:
-            case RoleChanged(role, term, leader_id, why):
-                log.info("the role of this node changed", role=role.value, term=term, leader_id=leader_id, why=why)
+            case RoleChanged(role, term):
+                self._roles.add(event)
                 # A leader that steps down always becomes a follower, so this check detects every loss of leadership.
                 if role is RaftRole.FOLLOWER:
                     self._stop_leading(term)

@@ -10,7 +10,7 @@ from typing import Protocol
 
 import grpc
 
-from utils.observe import metrics
+from utils.observe import metrics, startup
 from utils.observe.logging import get_logger
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.core.messages import RaftMessage
@@ -126,6 +126,8 @@ class _PeerLink:
         # because the peer may still reject what was written.
         self._failures = 0
         self._has_written = False
+        self._has_warned = False
+        self._step = f"reach {peer}"
         self._tasks = Tasks()
         self._names: dict[str, Name] = {}
         self._name()
@@ -137,8 +139,12 @@ class _PeerLink:
 
     def heard(self) -> None:
         self._unanswered_since = None
-        if self._failures > 0 and self._has_written:
-            self._failures = 0
+        if not self._has_written:
+            return
+        self._failures = 0
+        startup.succeeded(self._step)
+        if self._has_warned:
+            self._has_warned = False
             log.info("this node can reach a peer again", peer=self._peer)
 
     async def close(self) -> None:
@@ -206,13 +212,19 @@ class _PeerLink:
     async def _failed(self, error: Exception) -> None:
         self._failures += 1
         self._has_written = False
-        if self._failures == 1:
-            why = self._credentials.expiry_error() or _why(error)
-            log.warning("this node cannot reach a peer", peer=self._peer, address=self._address, why=why)
+        if not self._has_warned:
+            self._report(error)
         self._attempts += 1
         await self._use(None)
         metrics.record("bookstore.retries")
         await asyncio.sleep(QUICK.delay_s(self._failures))
+
+    def _report(self, error: Exception) -> None:
+        expiry = self._credentials.expiry_error()
+        why = expiry or _why(error)
+        if expiry or not startup.is_waiting(self._step, why):
+            self._has_warned = True
+            log.warning("this node cannot reach a peer", peer=self._peer, address=self._address, why=why)
 
     def _name(self) -> Name:
         if self._address not in self._names:

@@ -161,7 +161,7 @@ def _(logs: Logs, killed: list[str], left: int, size: int) -> None:
 @says("<node> starts one pre-vote after another. No majority responds, so its term stays <n>.")
 def _(logs: Logs, node: str, term: int) -> None:
     back = logs.first(QUEUE, "this node has read its log")
-    in_order(logs.all(node, ROLE, role="pre-candidate", term=term)[1], back)
+    in_order(logs.first(node, "this node's pre-votes get no majority", term=term), back)
     assert logs.role_before(node, back) == ("pre-candidate", term)
 
 

@@ -12,6 +12,7 @@ import structlog
 
 from bookstore.launcher.ports import reserve_ports
 from tests.support.relay import Relay
+from tests.support.startup import WAITING, Startup, messages
 from tests.support.waiting import eventually_async
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.core.messages import PreVoteRequest, PreVoteResponse, RaftMessage, TimeoutNowRequest
@@ -242,6 +243,22 @@ async def test_a_peer_that_refuses_again_and_again_is_logged_once() -> None:
             logs.clear()
             await eventually_async(has_logged_recovery, "the recovery is logged")
             assert [line["event"] for line in logs] == ["this node can reach a peer again"]
+
+
+async def test_a_peer_that_never_starts_gets_a_warning_after_the_grace_period(monkeypatch: pytest.MonkeyPatch) -> None:
+    start = Startup(monkeypatch)
+    [port] = reserve_ports(1)
+    async with _transport(port) as transport:
+
+        def has_logged(lines: int) -> bool:
+            transport.send([_message(1)])
+            return len(logs) >= lines
+
+        with structlog.testing.capture_logs() as logs:
+            await eventually_async(lambda: has_logged(1), "the node waits")
+            start.end_grace()
+            await eventually_async(lambda: has_logged(2), "the node warns")
+    assert messages(logs) == [WAITING, ("warning", "this node cannot reach a peer")]
 
 
 class Renewed(Credentials):

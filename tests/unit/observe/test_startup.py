@@ -1,0 +1,92 @@
+"""Waiting for peers at startup takes one line. A start that is stuck warns, and so does a peer that has worked."""
+
+import asyncio
+from collections.abc import Iterator
+from unittest import mock
+
+import pytest
+from structlog.testing import capture_logs
+
+from order_executor import retry_policy
+from tests.support.startup import WAITING, Startup, messages
+from utils.raft.core.ready import RaftRole, RoleChanged
+from utils.raft.io.role_log import RoleLog
+from utils.retries import Backoff, repeat
+from utils.rpc.errors import Unavailable
+
+DOWN = Unavailable("no leader")
+PRE_VOTE = RoleChanged(RaftRole.PRE_CANDIDATE, 1, None, "the election timeout elapsed")
+ROLE = ("info", "the role of this node changed")
+NO_MAJORITY = ("warning", "this node's pre-votes get no majority")
+
+
+@pytest.fixture(autouse=True)
+def start(monkeypatch: pytest.MonkeyPatch) -> Startup:
+    monkeypatch.setattr(retry_policy, "BACKOFF", Backoff(longest_s=0))
+    return Startup(monkeypatch)
+
+
+async def run_in_background(step: mock.AsyncMock) -> None:
+    with pytest.raises(StopAsyncIteration):
+        await repeat("read the inventory", step, every_s=0, survives=Unavailable)
+
+
+async def poll(step: mock.AsyncMock) -> None:
+    with pytest.raises(StopAsyncIteration):  # noqa: PT012 the loop ends with the step's outcomes
+        while True:
+            await retry_policy.until_answered("poll the queue", step)
+
+
+LOOPS = {"background work failed": run_in_background, "a step failed": poll}
+
+
+async def test_all_the_steps_that_wait_share_one_line() -> None:
+    with capture_logs() as logs:
+        await asyncio.gather(*(loop(mock.AsyncMock(side_effect=[DOWN, DOWN, None])) for loop in LOOPS.values()))
+    assert messages(logs) == [WAITING]
+
+
+@pytest.mark.parametrize("warning", LOOPS)
+async def test_a_step_that_has_worked_warns_immediately(warning: str) -> None:
+    with capture_logs() as logs:
+        await LOOPS[warning](mock.AsyncMock(side_effect=[None, DOWN]))
+    assert messages(logs) == [("warning", warning)]
+
+
+@pytest.mark.parametrize("warning", LOOPS)
+async def test_the_first_failure_after_the_grace_period_warns(start: Startup, warning: str) -> None:
+    def outcomes() -> Iterator[Exception]:
+        yield from [DOWN] * 4
+        start.end_grace()
+        yield DOWN
+
+    with capture_logs() as logs:
+        await LOOPS[warning](mock.AsyncMock(side_effect=outcomes()))
+    assert messages(logs) == [WAITING, ("warning", warning)]
+
+
+async def test_the_step_of_an_order_always_warns() -> None:
+    with capture_logs() as logs:
+        await retry_policy.until_answered("refund", mock.AsyncMock(side_effect=[DOWN, None]), order_id="1")
+    assert messages(logs) == [("warning", "a step failed")]
+
+
+def test_a_node_that_stays_alone_logs_one_pre_vote_and_later_one_warning(start: Startup) -> None:
+    roles = RoleLog()
+    with capture_logs() as logs:
+        for _ in range(5):
+            roles.add(PRE_VOTE)
+        assert messages(logs) == [ROLE, WAITING]
+        start.end_grace()
+        for _ in range(5):
+            roles.add(PRE_VOTE)
+    assert messages(logs) == [ROLE, WAITING, NO_MAJORITY]
+
+
+def test_a_node_warns_each_time_that_it_loses_its_majority() -> None:
+    roles = RoleLog()
+    following = RoleChanged(RaftRole.FOLLOWER, 1, "node_2", "heard from the leader")
+    with capture_logs() as logs:
+        for change in [following, PRE_VOTE, PRE_VOTE, PRE_VOTE] * 2:
+            roles.add(change)
+    assert messages(logs) == [ROLE, ROLE, NO_MAJORITY] * 2

@@ -1,0 +1,36 @@
+"""Tells waiting for a peer at startup from an outage. The services start concurrently, so their first calls fail.
+
+| the step                                  | the log                                                |
+|-------------------------------------------|--------------------------------------------------------|
+| first succeeds within the grace period    | has one INFO line for all the steps of this process    |
+| has not succeeded when that period ends   | has the caller's usual warning, from its next retry on |
+| has succeeded once, and then fails        | has that warning immediately                           |
+
+Only a caller that retries may use this module. Otherwise nobody would report a start that is stuck.
+"""
+
+from typing import Final
+
+from utils.observe.logging import get_logger, uptime_s
+
+log = get_logger()
+
+GRACE_S: Final = 60
+
+_succeeded: set[str] = set()
+_has_logged = False
+
+
+def is_waiting(step: str, why: str) -> bool:
+    """Call this when `step` fails. Returns True if the failure is a normal part of starting, and needs no warning."""
+    global _has_logged  # noqa: PLW0603 a process starts once
+    if step in _succeeded or uptime_s() >= GRACE_S:
+        return False
+    if not _has_logged:
+        _has_logged = True
+        log.info("waiting for peers to start", step=step, why=why)
+    return True
+
+
+def succeeded(step: str) -> None:
+    _succeeded.add(step)

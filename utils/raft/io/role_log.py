@@ -1,0 +1,32 @@
+"""Logs the roles of a Raft node."""
+
+from typing import Final
+
+from utils.observe import startup
+from utils.observe.logging import get_logger
+from utils.raft.core.ready import RaftRole, RoleChanged
+
+log = get_logger()
+
+_STEP: Final = "elect a leader"
+
+
+class RoleLog:
+    """A log of role changes. A node without a majority repeats its pre-vote endlessly, which gets one warning."""
+
+    def __init__(self) -> None:
+        self._role = RaftRole.FOLLOWER
+        self._has_warned = False
+
+    def add(self, change: RoleChanged) -> None:
+        role, term, leader_id = change.role, change.term, change.leader_id
+        if leader_id is not None:
+            startup.succeeded(_STEP)
+        is_repeated_pre_vote = role is self._role is RaftRole.PRE_CANDIDATE
+        if not is_repeated_pre_vote:
+            self._role = role
+            self._has_warned = False
+            log.info("the role of this node changed", role=role.value, term=term, leader_id=leader_id, why=change.why)
+        elif not self._has_warned and not startup.is_waiting(_STEP, "no majority yet"):
+            self._has_warned = True
+            log.warning("this node's pre-votes get no majority", term=term)
