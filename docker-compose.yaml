@@ -458,6 +458,10 @@ services:
     sysctls: {net.ipv4.ip_unprivileged_port_start: "0"}
     environment:
       TRUSTED_PROXIES: ${TRUSTED_PROXIES:-}
+      # docker/announce.sh prints these addresses once the shop is ready.
+      PAGE_ADDRESS: ${PAGE_ADDRESS:-8080}
+      SHOP_URL: ${SHOP_URL:-}
+      BACK_OFFICE_URL: http://localhost:8083
     networks: [page]
     ports: ["${PAGE_ADDRESS:-8080}:80"]
     depends_on: &after-orchestrator

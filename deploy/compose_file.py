@@ -19,6 +19,8 @@ def read_compose(*, on_etcd: bool = False) -> dict[str, Any]:
     compose: dict[str, Any] = yaml.safe_load((ROOT / "docker-compose.yaml").read_text())
     services = {name: service for name, service in compose["services"].items() if "profiles" not in service}
     del services["back_office"], services["backups"]
+    # Without this variable, the frontend does not print Compose's addresses and commands.
+    del services["frontend"]["environment"]["PAGE_ADDRESS"]
     for service in services.values():
         service.get("environment", {}).pop("RECORDING_FILE", None)
         if compose["x-recording"] in service.get("volumes", ()):

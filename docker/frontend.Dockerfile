@@ -5,10 +5,10 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --uid 10001 bookstore
 COPY frontend/nginx.conf /etc/nginx/nginx.conf
-COPY docker/frontend.sh /usr/local/bin/
+COPY docker/announce.sh docker/frontend.sh docker/probe.sh /usr/local/bin/
 COPY frontend/page /srv/page
 # COPY keeps the host's file modes, which depend on its umask.
-RUN chmod -R a+rX /etc/nginx/nginx.conf /usr/local/bin/frontend.sh /srv/page
+RUN chmod -R a+rX /etc/nginx/nginx.conf /usr/local/bin /srv/page
 USER bookstore
 EXPOSE 80
 # On SIGQUIT, nginx finishes the requests in flight. On SIGTERM it would drop them.

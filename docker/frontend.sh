@@ -28,4 +28,8 @@ END
 for proxy in $(echo "${TRUSTED_PROXIES:-}" | tr , ' '); do
     echo "set_real_ip_from $proxy;"
 done >/tmp/proxies.conf
+# Only Compose sets this variable. The subshell makes the script a child of init instead of nginx.
+if [ -n "${PAGE_ADDRESS:-}" ]; then
+    (announce.sh &)
+fi
 exec nginx -e /dev/stderr -g "daemon off;"

@@ -56,7 +56,10 @@ services:
     ports: ["${API_ADDRESS:?set it to 127.0.0.1:8081, as in docker/https.env}:5000"]
 
   frontend:
-    environment: *trusted
+    environment:
+      <<: *trusted
+      BACK_OFFICE_URL: https://${SHOP_DOMAIN}
+      SHOP_URL: https://${SHOP_DOMAIN}
     networks: [proxy]
     ports: ["${PAGE_ADDRESS:?set it to 127.0.0.1:8080, as in docker/https.env}:80"]
 

@@ -48,6 +48,8 @@ class Compose:
         self._command += options
         self.project = f"bookstore-test-{os.getpid()}"
         self.figures: list[str] = []
+        # What the containers had logged when the shop was announced.
+        self.start_log: list[str] = []
         # The directory with the operator's TLS files, used as TLS_DIR.
         self.operator: Path | None = None
         # Unless a test names its own BACKUP_DIR, the backups stay out of the repository.
@@ -108,10 +110,12 @@ class Compose:
         built = time.monotonic()
         self.up()
         eventually(is_ready, "the system in containers is ready", READY_TIMEOUT_S)
+        eventually(lambda: "The shop is ready" in self("logs", "frontend"), "the shop is announced", READY_TIMEOUT_S)
+        self.start_log = self("logs", "--no-color", "--no-log-prefix").splitlines()
         self._become_operator()
         self.figures = [
             f"images built, not counting cached layers, in {built - began:.0f} s",
-            f"ready {time.monotonic() - built:.0f} s after that",
+            f"ready {time.monotonic() - built:.0f} s after that, with {len(self.start_log)} log lines",
             *_images(),
             *self._idle_memory(),
         ]

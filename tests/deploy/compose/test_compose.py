@@ -5,6 +5,7 @@ import subprocess
 import sys
 from collections import Counter
 from datetime import UTC, datetime
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -30,6 +31,20 @@ print(max(abs(a - b) for left, right in zip(ours, theirs, strict=True) for a, b 
 
 def test_the_smoke_tests_pass(compose: Compose) -> None:
     subprocess.run([sys.executable, "-m", "pytest", "--base-url", ORCHESTRATOR_URL], cwd=ROOT, check=True)
+
+
+def test_the_start_says_where_the_shop_is_and_logs_no_warning(compose: Compose) -> None:
+    assert compose.start_log.count("The shop is ready: open http://localhost:8080") == 1
+    assert any(line.startswith("Back office: http://localhost:8083/office/") for line in compose.start_log)
+    assert any(line.startswith("Lab: `docker compose --profile lab") for line in compose.start_log)
+    entries = [json.loads(line) for line in compose.start_log if line.startswith("{")]
+    assert [entry for entry in entries if entry["level"] != "info"] == []
+    assert any(entry.get("role") == "leader" for entry in entries)
+    for node in {entry["node_id"] for entry in entries}:
+        own = [entry for entry in entries if entry["node_id"] == node]
+        assert sum(entry["event"] == "waiting for peers to start" for entry in own) <= 1, node
+        roles = [entry["role"] for entry in own if "role" in entry]
+        assert ("pre-candidate", "pre-candidate") not in pairwise(roles), node
 
 
 def test_a_second_build_recreates_no_container(compose: Compose) -> None:
