@@ -11,6 +11,8 @@ wrong suspicion costs at most one hop, and callers with different faults cannot 
 | the callee is dead, or no relay reaches it | fail as they do without detours | `status` |
 | the callee or the whole machine is slow | stay direct, because no relay is faster | nobody |
 | the callee or every relay runs release 1.0 | stay direct | `status`, once orders wait |
+
+A detour that begins during startup is logged only if it outlasts the grace period (utils/observe/startup.py).
 """
 
 import asyncio
@@ -19,7 +21,7 @@ from typing import Final, NamedTuple
 
 from google.rpc import status_pb2
 
-from utils.observe import tracing
+from utils.observe import startup, tracing
 from utils.observe.logging import get_logger
 from utils.pb import links_pb2 as pb
 from utils.pb.multiplex_pb2 import Outcome
@@ -85,6 +87,7 @@ class Route:
         self._health = callee.health
         self._origin = origin
         self._in_flight = 0
+        self._logged_relay = ""
         self._health.on_late.append(self._suspect)
 
     async def call(self, method: str, request: bytes, timeout_s: float, calls: Calls) -> bytes:
@@ -109,7 +112,8 @@ class Route:
 
     async def _compare_until_direct(self) -> None:
         while self._health.is_comparing_routes:
-            self._use(await self._fastest_relay())
+            self._health.relay = await self._fastest_relay()
+            self._log_route()
             await asyncio.sleep(COMPARE_INTERVAL_S)
             self._health.is_comparing_routes = bool(self._health.relay)
 
@@ -132,11 +136,15 @@ class Route:
         caller = self._origin.name if current else ""
         return relay, await responds(self._callee, _PING_TIMEOUT_S, relay=relay, detoured_caller=caller)
 
-    def _use(self, relay: str) -> None:
-        if relay == self._health.relay:
+    def _log_route(self) -> None:
+        relay, peer = self._health.relay, self._callee.address
+        if relay == self._logged_relay:
             return
-        self._health.relay = relay
-        if relay:
-            log.warning("calls take a detour around a faulty link", peer=self._callee.address, relay=relay)
+        if not relay:
+            log.info("calls no longer take a detour", peer=peer)
+        elif startup.is_waiting(f"reach {peer} directly", "a relay responded first"):
+            # A relay that is already connected beats a direct link that is still connecting.
+            return
         else:
-            log.info("calls no longer take a detour", peer=self._callee.address)
+            log.warning("calls take a detour around a faulty link", peer=peer, relay=relay)
+        self._logged_relay = relay

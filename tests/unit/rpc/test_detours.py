@@ -11,6 +11,7 @@ import structlog
 from bookstore.shop.checks.advice import advise
 from bookstore.shop.checks.links import faulty_links
 from tests.integration.rpc.serving import Get, stub_of
+from tests.support.startup import WAITING, Startup, messages
 from tests.unit.rpc.memory_network import DEAD, SILENT, SLOW, Host, MemoryNetwork
 from utils.rpc import errors
 from utils.rpc.cluster import ClusterChannel
@@ -102,6 +103,18 @@ async def test_the_call_that_finds_a_silent_link_succeeds_too(network: MemoryNet
     network.delays.update({("executor1", node): SILENT for node in DATABASE})
     assert await latency_after(0, connect(network, "executor1")) < 2.1
     assert await status() == ["The network from executor1 to db1, db2 and db3"]
+
+
+async def test_a_detour_at_startup_warns_only_if_it_lasts(
+    network: MemoryNetwork, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    start = Startup(monkeypatch)
+    network.delays["orchestrator", "db1"] = SLOW
+    with structlog.testing.capture_logs() as logged:
+        assert await latency_after(3, connect(network, "orchestrator")) < FAST_S
+        start.end_grace()
+        await asyncio.sleep(5)
+    assert messages(logged) == [WAITING, ("warning", "calls take a detour around a faulty link")]
 
 
 async def test_calls_leave_a_relay_that_fails(network: MemoryNetwork) -> None:
