@@ -80,6 +80,14 @@ x-addresses: &addresses
   OTEL_TRACES_SAMPLER: ${OTEL_TRACES_SAMPLER:-parentbased_always_on}
   OTEL_TRACES_SAMPLER_ARG: ${OTEL_TRACES_SAMPLER_ARG:-1}
 
+x-generative-ai: &generative-ai
+  GOOGLE_API_KEY_FILE: /run/secrets/google_api_key
+  GOOGLE_API_BASE_URL: ${GOOGLE_API_BASE_URL:-}
+  GOOGLE_MODEL: ${GOOGLE_MODEL:-gemini-flash-lite-latest}
+  # An empty value selects the service's default.
+  AI_TIMEOUT_S: ${AI_TIMEOUT_S:-}
+  AI_CALLS_MAX: ${AI_CALLS_MAX:-}
+
 # The volume on which services record their events for the lab (docs/learn/lab.md).
 x-recording: &recording recording:/run/recording
 
@@ -381,13 +389,10 @@ services:
     <<: *grpc-service
     command: python -m fraud_detection
     environment:
-      <<: *addresses
+      <<: [*addresses, *generative-ai]
       NODE_ID: fraud_detection
       PORT: 50051
       FRAUD_KEY_FILE: /run/secrets/fraud_key
-      GOOGLE_API_KEY_FILE: /run/secrets/google_api_key
-      GOOGLE_API_BASE_URL: ${GOOGLE_API_BASE_URL:-}
-      GOOGLE_MODEL: ${GOOGLE_MODEL:-gemini-flash-lite-latest}
     volumes: [fraud_detection_secrets:/run/secrets:ro, fraud_detection_identity:/run/identity:ro, *recording]
     networks: [verification]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}51:50051"]
@@ -408,15 +413,12 @@ services:
     command: python -m suggestions
     mem_limit: 1536m
     environment:
-      <<: *addresses
+      <<: [*addresses, *generative-ai]
       NODE_ID: suggestions
       PORT: 50053
       EMBEDDER: sentence-transformers
       EMBEDDER_MODEL: ${EMBEDDER_MODEL:-all-MiniLM-L6-v2}
       DATABASE_URL_FILE: /run/secrets/database_url
-      GOOGLE_API_KEY_FILE: /run/secrets/google_api_key
-      GOOGLE_API_BASE_URL: ${GOOGLE_API_BASE_URL:-}
-      GOOGLE_MODEL: ${GOOGLE_MODEL:-gemini-flash-lite-latest}
     volumes: [suggestions_secrets:/run/secrets:ro, suggestions_identity:/run/identity:ro, *recording]
     networks: [verification, book_vectors, stock]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}53:50053"]

@@ -1,12 +1,15 @@
-"""Every variant of the Compose project builds each image once, pulls none of ours, and passes the log settings on."""
+"""Every variant of the Compose project builds each image once, pulls none of ours, and passes the settings on."""
 
+import dataclasses
 from collections import Counter
 from typing import Any
 
 import pytest
 import yaml
 
-from deploy.compose_file import ROOT
+from deploy.compose_file import ROOT, with_defaults
+from utils.config import from_environment
+from utils.generative_ai.config import GenerativeAiConfig
 
 
 def read(file: str) -> dict[str, Any]:
@@ -51,6 +54,17 @@ def test_the_log_settings_reach_every_node() -> None:
     for name in (*NODES, "authority"):
         assert SERVICES[name]["environment"]["LOG_FORMAT"] == "${LOG_FORMAT:-json}"
         assert SERVICES[name]["environment"]["LOG_LEVEL"] == "${LOG_LEVEL:-INFO}"
+
+
+@pytest.mark.parametrize("name", ["fraud_detection", "suggestions"])
+def test_the_settings_of_generative_ai_reach_its_callers_and_keep_their_defaults(name: str) -> None:
+    environment = SERVICES[name]["environment"]
+    fields = dataclasses.fields(GenerativeAiConfig)
+    variables = [field.metadata["variable"] for field in fields if not field.metadata["secret"]]
+    for variable in variables:
+        assert environment[variable].startswith(f"${{{variable}:-")
+    defaults = {variable: with_defaults(environment[variable]) for variable in variables}
+    assert from_environment(GenerativeAiConfig, defaults) == GenerativeAiConfig()
 
 
 def test_every_node_reloads_its_source_in_development() -> None:

@@ -49,6 +49,8 @@ configMapGenerator:
       - PROVIDER_EVENTS_INTERVAL_S=
       - GOOGLE_API_BASE_URL=
       - GOOGLE_MODEL=gemini-flash-lite-latest
+      - AI_TIMEOUT_S=
+      - AI_CALLS_MAX=
       - CORS_ORIGINS=http://localhost:8080,http://127.0.0.1:8080
       - SHOP_URL=
       - BACK_OFFICE_URL=
