@@ -84,7 +84,7 @@ async def main(stopping: asyncio.Event) -> None:
     vectoriser = Vectoriser(
         writer,
         backlog,
-        VectorWorker(find_files, model),
+        VectorWorker(find_files, model, config.embedder),
         id_of=catalogue.id_of,
         sold_out=stock.sold_out,
         on_changes=recommender.invalidate_caches,

@@ -13,7 +13,8 @@ class SuggestionsConfig(GenerativeAiConfig):
     database_url: str = variable("DATABASE_URL", secret=True)
     # host:port of each database node. The service reads the catalogue and the inventory from them.
     db_nodes: tuple[str, ...] = variable("DB_NODES")
-    # Both encoders produce the same vectors, but sentence-transformers requires torch.
+    # The library that embeds books and search queries. Both produce the same vectors, so stored ones stay valid after a
+    # change. sentence-transformers requires torch.
     embedder: str = variable("EMBEDDER", default="numpy", choices=("numpy", "sentence-transformers"))
     # Choose the multilingual model (480 MB instead of 90 MB) if most books are not in English. It always uses numpy.
     embedder_model: str = variable("EMBEDDER_MODEL", default=ENGLISH.name, choices=tuple(MODELS))

@@ -37,6 +37,10 @@ class Model:
     def files(self) -> tuple[str, ...]:
         return _NUMPY_FILES + _TORCH_FILES if self.runs_on_torch else _NUMPY_FILES
 
+    def uses_torch(self, embedder: str) -> bool:
+        """Returns True if sentence-transformers runs this model, given the value of EMBEDDER."""
+        return embedder == "sentence-transformers" and self.runs_on_torch
+
 
 ENGLISH: Final = Model(
     name="all-MiniLM-L6-v2",

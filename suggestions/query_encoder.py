@@ -61,7 +61,7 @@ async def _download(model: Model) -> Path:
 def open_encoder(kind: str, directory: Path, model: Model = ENGLISH) -> Encoder:
     """Loads the model from its directory. Raises EncoderError."""
     # Imported lazily, because a process that never encodes a text needs neither numpy nor torch.
-    if kind == "sentence-transformers" and model.runs_on_torch:
+    if model.uses_torch(kind):
         from suggestions.sentence_transformers_encoder import SentenceTransformersEncoder  # noqa: PLC0415
 
         return SentenceTransformersEncoder(directory)

@@ -19,6 +19,7 @@ log = get_logger()
 # A batch takes about 2 s of CPU time, which is the most that a restart can lose.
 VECTORS_PER_BATCH: Final = 64
 # The worker keeps running for this long after the backlog empties, because an import may soon add more books.
+# A worker that is slow to start is never stopped, or each edited book would load torch again.
 WORKER_IDLE_S_MAX: Final = 10.0
 STORE_RETRY_S: Final = 1.0
 ENCODER_RETRY_S: Final = 60.0
@@ -51,7 +52,8 @@ class Vectoriser:
             async with asyncio.timeout(WORKER_IDLE_S_MAX):
                 await self.backlog.has_books.wait()
         except TimeoutError:
-            await self.worker.close()
+            if not self.worker.is_slow_to_start:
+                await self.worker.close()
             await self.backlog.has_books.wait()
 
     async def _empty_backlog(self) -> None:

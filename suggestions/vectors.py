@@ -1,7 +1,13 @@
 """Computes book vectors in a separate process, so that indexing does not delay orders and searches.
 
-`python -m suggestions.vectors FOLDER MODEL` reads JSON arrays of texts from stdin, one per line, and writes a line with
-their vectors to stdout. FOLDER contains the files of the named model. The process exits at the end of its input.
+`python -m suggestions.vectors FOLDER MODEL [EMBEDDER]` reads JSON arrays of texts from stdin, one per line, and writes
+a line with their vectors to stdout. FOLDER contains the files of the named model. The process exits at the end of its
+input.
+
+| the worker | what happens |
+|---|---|
+| is loading, or gets little CPU time | The books wait, without a timeout. Searches find them by their words. |
+| is killed, or cannot load its model or library | The vectoriser logs why, and starts another worker a minute later. |
 """
 
 import asyncio
@@ -16,7 +22,8 @@ from typing import Final
 import msgspec
 
 from suggestions.encoder import ENGLISH, MODELS, EncoderError, Model
-from suggestions.minilm import TEXTS_PER_PASS, MiniLmEncoder
+from suggestions.minilm import TEXTS_PER_PASS
+from suggestions.query_encoder import open_encoder
 from utils import portability
 
 NICENESS: Final = 19
@@ -32,9 +39,13 @@ _LINE_BYTES_MAX: Final = 2**24
 class VectorWorker:
     """Starts the worker process on demand, and keeps the model loaded until `close`. Use this object from one task."""
 
-    def __init__(self, find_model: Callable[[], Awaitable[Path]], model: Model = ENGLISH) -> None:
+    def __init__(
+        self, find_model: Callable[[], Awaitable[Path]], model: Model = ENGLISH, embedder: str = "numpy"
+    ) -> None:
         self._find_model = find_model
         self._model = model
+        self._embedder = embedder
+        self.is_slow_to_start = model.uses_torch(embedder)
         self._process: asyncio.subprocess.Process | None = None
 
     async def encode(self, texts: Sequence[str]) -> list[list[float]]:
@@ -59,8 +70,9 @@ class VectorWorker:
             await process.communicate()
 
     async def _start(self) -> asyncio.subprocess.Process:
+        folder = await self._find_model()
         return await asyncio.create_subprocess_exec(
-            sys.executable, "-m", "suggestions.vectors", str(await self._find_model()), self._model.name,
+            sys.executable, "-m", "suggestions.vectors", str(folder), self._model.name, self._embedder,
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
@@ -85,8 +97,12 @@ def _lower_priority() -> None:
     portability.set_session_niceness(SESSION_NICENESS)
 
 
-def _serve(encoder: MiniLmEncoder) -> None:
-    with ThreadPoolExecutor(thread_count(os.cpu_count() or 1)) as threads:
+def _serve(folder: str, model_name: str, embedder: str = "numpy") -> None:
+    model = MODELS[model_name]
+    encoder = open_encoder(embedder, Path(folder), model)
+    # The tokenizer of sentence-transformers is not thread-safe, and torch has its own threads (OMP_NUM_THREADS).
+    count = 1 if model.uses_torch(embedder) else thread_count(os.cpu_count() or 1)
+    with ThreadPoolExecutor(count) as threads:
         for line in sys.stdin.buffer:
             texts = msgspec.json.decode(line, type=list[str])
             groups = (texts[start : start + TEXTS_PER_PASS] for start in range(0, len(texts), TEXTS_PER_PASS))
@@ -98,6 +114,6 @@ def _serve(encoder: MiniLmEncoder) -> None:
 if __name__ == "__main__":
     _lower_priority()
     try:
-        _serve(MiniLmEncoder(Path(sys.argv[1]), MODELS[sys.argv[2]]))
+        _serve(*sys.argv[1:])
     except EncoderError as cause:
         raise SystemExit(str(cause)) from None

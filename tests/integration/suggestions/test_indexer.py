@@ -42,6 +42,7 @@ class FakeWorker(VectorWorker):
         self.may_return.set()
         self.failing = False
         self.is_running = False
+        self.is_slow_to_start = False
 
     async def encode(self, texts: Sequence[str]) -> list[list[float]]:
         if self.failing:
@@ -158,6 +159,16 @@ async def test_edits_and_removals_reach_postgres_without_reading_other_books(sho
         assert (shop.worker.texts, shop.database.entries_read, shop.health) == ([text_of(corrected)], 3, [True])
         assert [book.title for book in shop.catalogue.listings.of([A.key, B.key])] == ["Kelp"]
         await until(lambda: not shop.worker.is_running)
+
+
+async def test_a_worker_that_is_slow_to_start_waits_for_the_next_edit(shop: Shop) -> None:
+    shop.worker.is_slow_to_start = True
+    async with shop.running():
+        await shop.expect_indexed("Book A", "Book B", "Kelp")
+        # The interval between two polls is as long as any other worker may be idle.
+        await shop.polls(5)
+        assert shop.worker.is_running
+    assert not shop.worker.is_running
 
 
 async def test_a_restart_rewrites_no_row_and_computes_no_vector(shop: Shop) -> None:

@@ -4,12 +4,28 @@ from functools import partial
 from pathlib import Path
 
 import psutil
+import psycopg
 import pytest
 
-from suggestions.encoder import EncoderError
+from shop_rules.catalogue import load_catalogue
+from suggestions.encoder import ENGLISH, MULTILINGUAL, EncoderError
 from suggestions.query_encoder import find_model
 from suggestions.vectors import NICENESS, VectorWorker, thread_count
+from tests.integration.suggestions.service_process import SERVING, running
 from tests.support import model
+from tests.support.postgres import PostgresServer
+
+# Only the container image has the real library, which tests/deploy/compose_variants/test_models.py uses.
+FAKE_LIBRARY = """
+import numpy
+
+class SentenceTransformer:
+    def __init__(self, directory, device):
+        pass
+
+    def encode(self, texts, **options):
+        return numpy.ones((len(texts), 384))
+"""
 
 
 async def test_one_process_serves_all_batches_until_it_dies_or_is_closed() -> None:
@@ -29,6 +45,24 @@ async def test_one_process_serves_all_batches_until_it_dies_or_is_closed() -> No
     finally:
         await worker.close()
     assert set(psutil.Process().children()) <= others
+
+
+async def test_the_service_embeds_books_with_the_chosen_library(postgres: PostgresServer, tmp_path: Path) -> None:
+    (tmp_path / "sentence_transformers.py").write_text(FAKE_LIBRARY)
+    async with running(
+        postgres, EMBEDDER="sentence-transformers", EMBEDDER_DIR=str(model.model_files()), PYTHONPATH=str(tmp_path)
+    ) as service:
+        await service.eventually_healthy(SERVING, "semantic-search")
+    with psycopg.connect(postgres.dsn) as connection:
+        stored = connection.execute("SELECT embedding::real[], count(*) FROM book_embeddings GROUP BY 1").fetchall()
+    assert stored == [([1.0] * 384, len(load_catalogue()))]
+
+
+def test_only_a_worker_with_torch_is_slow_to_start() -> None:
+    find_files = partial(find_model, "")
+    assert VectorWorker(find_files, ENGLISH, "sentence-transformers").is_slow_to_start
+    assert not VectorWorker(find_files, MULTILINGUAL, "sentence-transformers").is_slow_to_start
+    assert not VectorWorker(find_files).is_slow_to_start
 
 
 async def test_a_missing_model_is_named(tmp_path: Path) -> None:
