@@ -163,7 +163,7 @@ test-all-deploy: setup ## Part of test-all: images, HTTPS, Swarm and Kubernetes
 test-all-compose: setup ## Part of test-all: the default Compose project, with its faults
 	@$(PYTEST) -n 3 tests/deploy/compose
 
-test-all-variants: setup ## Part of test-all: Compose with the other elections, and a restored shop
+test-all-variants: setup ## Part of test-all: Compose with the other elections, a slow model, and a restored shop
 	@$(PYTEST) -n 3 tests/deploy/compose_variants
 
 ##@ Check and generate code

@@ -88,6 +88,6 @@ COPY --from=model /opt/hub /opt/hub
 COPY --from=source /app /app
 COPY --from=source /app/docker/bookstore /usr/local/bin/
 # Torch and the tokenizer would each start a thread for every core of the host, although the container has one CPU.
-ENV OMP_NUM_THREADS=1 RAYON_NUM_THREADS=1
-ENV BOOKSTORE_IMAGE=on
+# The progress bar of a loading model would break the JSON log.
+ENV OMP_NUM_THREADS=1 RAYON_NUM_THREADS=1 HF_HUB_DISABLE_PROGRESS_BARS=1 BOOKSTORE_IMAGE=on
 USER bookstore

@@ -58,7 +58,7 @@ class VectorWorker:
         if not line.endswith(b"\n"):
             _, stderr = await process.communicate()
             self._process = None
-            raise EncoderError(stderr.decode().strip() or f"the encoder exited with status {process.returncode}")
+            raise EncoderError(f"the encoder exited with status {process.returncode}. {stderr.decode()}".strip())
         return msgspec.json.decode(line, type=list[list[float]])
 
     async def close(self) -> None:

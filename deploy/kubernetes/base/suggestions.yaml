@@ -30,7 +30,8 @@ spec:
             - {name: DATABASE_URL_FILE, value: /run/secrets/database_url}
             - {name: GOOGLE_API_KEY_FILE, value: /run/secrets/google_api_key}
           resources:
-            requests: {cpu: 200m, memory: 512Mi}
+            # The service and its vector worker each keep torch loaded.
+            requests: {cpu: 200m, memory: 1024Mi}
             limits: {cpu: "1", memory: 1536Mi}
           volumeMounts:
             - {name: tls, mountPath: /run/tls, readOnly: true}

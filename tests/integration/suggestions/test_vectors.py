@@ -66,7 +66,7 @@ def test_only_a_worker_with_torch_is_slow_to_start() -> None:
 
 
 async def test_a_missing_model_is_named(tmp_path: Path) -> None:
-    with pytest.raises(EncoderError, match=r"model\.safetensors cannot be read"):
+    with pytest.raises(EncoderError, match=r"status 1\. .*model\.safetensors cannot be read"):
         await VectorWorker(partial(find_model, str(tmp_path))).encode(["whales " * 20_000])
 
 
