@@ -440,6 +440,7 @@ services:
       BACK_OFFICE_URL: http://localhost:8083
       TRUSTED_PROXIES: ${TRUSTED_PROXIES:-}
       WEB_SERVER: frontend
+      VERIFICATION_TIMEOUT_S: ${VERIFICATION_TIMEOUT_S:-}
     volumes: [orchestrator_secrets:/run/secrets:ro, orchestrator_identity:/run/identity:ro]
     # The orchestrator calls the payment service only for /readyz, an order's event history and Stripe's status.
     networks: [page, verification, core, payments]

@@ -51,6 +51,7 @@ configMapGenerator:
       - GOOGLE_MODEL=gemini-flash-lite-latest
       - AI_TIMEOUT_S=
       - AI_CALLS_MAX=
+      - VERIFICATION_TIMEOUT_S=
       - CORS_ORIGINS=http://localhost:8080,http://127.0.0.1:8080
       - SHOP_URL=
       - BACK_OFFICE_URL=
