@@ -15,7 +15,8 @@ from utils.observe.logging import get_logger, uptime_s
 
 log = get_logger()
 
-GRACE_S: Final = 60
+# This is the start period of Compose's health checks. A busy engine starts containers over a minute apart.
+GRACE_S: Final = 180
 
 _succeeded: set[str] = set()
 _has_logged = False

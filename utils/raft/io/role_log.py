@@ -8,7 +8,7 @@ from utils.raft.core.ready import RaftRole, RoleChanged
 
 log = get_logger()
 
-_STEP: Final = "elect a leader"
+ELECTION_STEP: Final = "elect a leader"
 
 
 class RoleLog:
@@ -21,12 +21,12 @@ class RoleLog:
     def add(self, change: RoleChanged) -> None:
         role, term, leader_id = change.role, change.term, change.leader_id
         if leader_id is not None:
-            startup.succeeded(_STEP)
+            startup.succeeded(ELECTION_STEP)
         is_repeated_pre_vote = role is self._role is RaftRole.PRE_CANDIDATE
         if not is_repeated_pre_vote:
             self._role = role
             self._has_warned = False
             log.info("the role of this node changed", role=role.value, term=term, leader_id=leader_id, why=change.why)
-        elif not self._has_warned and not startup.is_waiting(_STEP, "no majority yet"):
+        elif not self._has_warned and not startup.is_waiting(ELECTION_STEP, "no majority yet"):
             self._has_warned = True
             log.warning("this node's pre-votes get no majority", term=term)

@@ -16,6 +16,7 @@ from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.core.messages import RaftMessage
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.codec import message_to_proto
+from utils.raft.io.role_log import ELECTION_STEP
 from utils.retries import QUICK
 from utils.rpc.names import Name
 from utils.rpc.outbox import BATCH_BYTES_MAX, Outbox
@@ -222,7 +223,8 @@ class _PeerLink:
     def _report(self, error: Exception) -> None:
         expiry = self._credentials.expiry_error()
         why = expiry or _why(error)
-        if expiry or not startup.is_waiting(self._step, why):
+        # Until the first election, a peer that has already responded may fall silent again.
+        if expiry or not any(startup.is_waiting(step, why) for step in (self._step, ELECTION_STEP)):
             self._has_warned = True
             log.warning("this node cannot reach a peer", peer=self._peer, address=self._address, why=why)
 
