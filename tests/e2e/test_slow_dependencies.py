@@ -61,7 +61,7 @@ def test_a_slow_shop_sells_with_the_models_score_and_books_and_reports_no_fault(
         shop = stack.enter_context(live_shop(data, environment, {"order_queue_1": database, "suggestions": database}))
         # Backups read the launcher's own PostgreSQL, which will lack the order.
         eventually(lambda: list(tmp_path.glob("shop-backups/*.backup")), "the first backup is written")
-        # While processes wait for each other at the start, they log warnings.
+        # The start can overload a small machine, which is no fault of a dependency.
         complaints_at_start = complaints(shop)
 
         order_id, payment_page = shop.order(BOUGHT.title)

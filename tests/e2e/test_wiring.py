@@ -12,7 +12,7 @@ from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import DB_NODES, ORCHESTRATOR, POSTGRES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import RPC_TIMEOUT_S, order_body, runtime, with_channel
-from tests.e2e.shop_http import order_with_suggestions
+from tests.e2e.customer import Customer
 from tests.support.waiting import eventually
 from utils.pb.introspection_pb2 import GetCountersRequest
 from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
@@ -50,7 +50,7 @@ def reads_served(system: RunningSystem) -> Counter[str]:
 def test_each_verification_service_logs_the_order_and_confirms_its_final_clock(
     system: RunningSystem, http: httpx.Client
 ) -> None:
-    order_id = order_with_suggestions(system, http, TITLE)["orderId"]
+    order_id = Customer(http, system).order_with_suggestions()["orderId"]
     for service in SERVICES:
         wait_for_log(system, service, order_id=order_id, event="request received")
         wait_for_log(system, service, order_id=order_id, event="verification ended")
