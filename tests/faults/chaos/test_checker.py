@@ -22,8 +22,6 @@ from tests.faults.chaos.history import (
     Route,
 )
 
-pytestmark = pytest.mark.not_in_ci
-
 HEALED_AT_S = 100.0
 
 

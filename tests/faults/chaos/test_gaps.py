@@ -8,8 +8,6 @@ import pytest
 from tests.faults.chaos.gaps import gaps, longest_by_phase
 from tests.faults.chaos.history import APPROVED, PENDING, Disturbance, Exchange, History, Route
 
-pytestmark = pytest.mark.not_in_ci
-
 
 def accepted(key: str, at_s: float) -> Exchange:
     return Exchange(key, Route.CHECKOUT_V2, at_s, at_s, http_status=200, order_id=key, order_status=PENDING)

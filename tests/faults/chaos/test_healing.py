@@ -14,8 +14,6 @@ from tests.faults.chaos.history import APPROVED, REJECTED, Exchange, PaymentMeth
 from tests.faults.chaos.live.providers import EmailFlows
 from tests.support.waiting import eventually
 
-pytestmark = pytest.mark.not_in_ci
-
 MIB = 2**20
 
 

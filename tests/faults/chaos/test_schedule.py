@@ -25,8 +25,6 @@ from tests.faults.chaos.schedule import (
 )
 from utils import portability
 
-pytestmark = pytest.mark.not_in_ci
-
 # The faults that local processes support.
 LOCALLY = (Kind.KILL, Kind.CRASH, Kind.PAUSE, Kind.KEEP_DOWN, Kind.KILL_ALL, Kind.RESTART, *CUTS)
 LOCALLY += (Kind.SILENT_DEATH, Kind.OUTAGE)

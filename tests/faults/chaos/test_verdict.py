@@ -10,8 +10,6 @@ from tests.faults.chaos.checker import Rule, Violation
 from tests.faults.chaos.gaps import Gap
 from tests.faults.chaos.verdict import HANDED_OUT_MIN, ORDERS_MIN, REQUIRED_RESPONSES, Verdict
 
-pytestmark = pytest.mark.not_in_ci
-
 GOOD = Verdict(
     orders=ORDERS_MIN,
     fault_cycles=5,

@@ -22,8 +22,6 @@ from tests.faults.linearizability.models import (
     without_unread_values,
 )
 
-pytestmark = pytest.mark.not_in_ci
-
 
 def history(*lines: tuple[int, int | None, Any, Any]) -> list[Operation]:
     """Builds a history from (called_at, returned_at, call, result) tuples."""

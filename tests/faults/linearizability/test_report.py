@@ -13,8 +13,6 @@ from tests.faults.linearizability.processes import ReplicatedProcesses
 from tests.faults.linearizability.report import Report
 from utils.pb.raft_pb2 import GetRaftStatusResponse
 
-pytestmark = pytest.mark.not_in_ci
-
 
 @pytest.mark.parametrize(
     ("answered", "terms", "why"),

@@ -35,8 +35,6 @@ from tests.support.fake_stripe import Entry
 from utils.domain import order as domain
 from utils.domain.movements import MovementKind
 
-pytestmark = pytest.mark.not_in_ci
-
 BOOK = "Book A"
 PART = Refund("part", "chaos", restock=True, copies={BOOK: 1})
 PART_ID = refund_id_of("sold", PART.key)
