@@ -6,7 +6,7 @@ A cancellation stores its lines, because they depend on the bill, which changes.
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
-from shop_rules.record.bill import DASHBOARD, Bill
+from shop_rules.record.bill import DASHBOARD, Bill, BillRefund
 from shop_rules.record.entries import LOST_DISPUTE, Entry, EntryKind, EntryLine, LineKind, standing, total_cents
 from shop_rules.released.documents import inferred_lines
 from utils.domain.order import QueuedOrder
@@ -36,29 +36,63 @@ def cancellation_lines(order: QueuedOrder, bill: Bill, entries: Sequence[Entry])
 
     They are what the bill's refunds are for, less what earlier cancellations list. One more line explains the rest.
     """
-    is_last = bill.cancelled_cents >= bill.price_cents
-    is_whole = is_last and all(bill.refunded_copies(item.title) == item.quantity for item in order.items)
-    # Copies that were taken out of the order for no money are credited only when the sale ends.
-    named = {entry.reference for entry in entries if entry.kind is EntryKind.CANCELLATION}
-    refunds = [refund for refund in bill.refunds if is_last or refund.amount_cents or refund.refund_id in named]
-    copies = sum((Counter(refund.copies) for refund in refunds), Counter[str]())
-    has_delivery = is_whole or any(refund.delivery for refund in refunds)
-    refunded = [
-        line.with_quantity(copies[line.name]) if line.kind is LineKind.BOOK else line
-        for line in _sold(order)
-        if is_whole or line.kind is LineKind.BOOK or (line.kind is LineKind.DELIVERY and has_delivery)
-    ]
-    if is_whole and bill.written_off_cents < 0:
-        refunded.append(EntryLine(LineKind.OVERPAYMENT, -bill.written_off_cents))
-    lines = [line.negated for line in _less(refunded, credited_lines(order, bill, entries[:-1]))]
+    refunds = _refunds_to_credit(bill, entries)
+    is_whole = _is_wholly_returned(order, bill)
+    refunded = _whole_sale(order, bill) if is_whole else _refunded_part(order, refunds)
+    already_credited = credited_lines(order, bill, entries[:-1])
+    lines = [line.negated for line in _less(refunded, already_credited)]
     rest_cents = entries[-1].amount_cents - sum(line.cents for line in lines)
     if rest_cents > 0:
-        is_credited = is_last or -total_cents(entries, EntryKind.CANCELLATION) < bill.cancelled_cents
-        lines.append(EntryLine(LineKind.CREDITED if is_credited else LineKind.WITHHELD, rest_cents))
+        lines.append(EntryLine(_kind_of_deduction(bill, entries), rest_cents))
     elif rest_cents < 0:
-        is_explained = not is_whole and bool(refunds) and refunds[-1].operator != DASHBOARD
-        lines.append(EntryLine(LineKind.GOODWILL if is_explained else LineKind.REFUND, rest_cents))
+        lines.append(EntryLine(_kind_of_extra(refunds, is_whole=is_whole), rest_cents))
     return tuple(lines)
+
+
+def _is_fully_cancelled(bill: Bill) -> bool:
+    return bill.cancelled_cents >= bill.price_cents
+
+
+def _is_wholly_returned(order: QueuedOrder, bill: Bill) -> bool:
+    return _is_fully_cancelled(bill) and all(bill.refunded_copies(item.title) == item.quantity for item in order.items)
+
+
+def _refunds_to_credit(bill: Bill, entries: Sequence[Entry]) -> Sequence[BillRefund]:
+    """Copies that were taken out of the order for no money are credited only when the sale ends."""
+    if _is_fully_cancelled(bill):
+        return bill.refunds
+    named = {entry.reference for entry in entries if entry.kind is EntryKind.CANCELLATION}
+    return [refund for refund in bill.refunds if refund.amount_cents or refund.refund_id in named]
+
+
+def _whole_sale(order: QueuedOrder, bill: Bill) -> Iterable[EntryLine]:
+    yield from _sold(order)
+    if bill.written_off_cents < 0:
+        yield EntryLine(LineKind.OVERPAYMENT, -bill.written_off_cents)
+
+
+def _refunded_part(order: QueuedOrder, refunds: Sequence[BillRefund]) -> Iterable[EntryLine]:
+    copies = sum((Counter(refund.copies) for refund in refunds), Counter[str]())
+    has_delivery = any(refund.delivery for refund in refunds)
+    for line in _sold(order):
+        if line.kind is LineKind.BOOK:
+            yield line.with_quantity(copies[line.name])
+        elif line.kind is LineKind.DELIVERY and has_delivery:
+            yield line
+
+
+def _kind_of_deduction(bill: Bill, entries: Sequence[Entry]) -> LineKind:
+    """Explains why the cancellation is for less than its lines."""
+    entered_cents = -total_cents(entries, EntryKind.CANCELLATION)
+    is_credited = _is_fully_cancelled(bill) or entered_cents < bill.cancelled_cents
+    return LineKind.CREDITED if is_credited else LineKind.WITHHELD
+
+
+def _kind_of_extra(refunds: Sequence[BillRefund], *, is_whole: bool) -> LineKind:
+    """Explains why the cancellation is for more than its lines. A refund in the provider's dashboard has no reason."""
+    if is_whole or not refunds or refunds[-1].operator == DASHBOARD:
+        return LineKind.REFUND
+    return LineKind.GOODWILL
 
 
 def _sold(order: QueuedOrder) -> tuple[EntryLine, ...]:

@@ -47,35 +47,62 @@ class BookIndex:
 
     def find(self, row: BookRow) -> ShopBook | None:
         """Returns the book that the row refers to, or None if the row is a new item. Raises MatchError."""
+        return self._find_by_id(row) or self._find_by_sku(row) or self._find_by_description(row)
+
+    def similar(self, row: BookRow) -> ShopBook | None:
+        """Returns any book with the row's ISBN or title."""
+        return next(self._books([*_isbn_keys(row.isbn), *_title_keys(row)]), None)
+
+    def _find_by_id(self, row: BookRow) -> ShopBook | None:
+        key = self._keys_by_id.get(row.book_id)
+        if not key:
+            return None
         with_sku = self._by_sku.get(names.sku_key(row.sku))
-        if key := self._keys_by_id.get(row.book_id):
-            if with_sku and with_sku.key != key:
-                raise MatchError(f"has the SKU of {with_sku.describe()}: give each item its own SKU")
-            return self.by_key[key]
-        if with_sku:
-            if not (_fits_title(row, with_sku) if row.title else _agree(row.isbn, with_sku.details.isbn)):
-                raise _contradiction("SKU", with_sku)
-            return with_sku
-        isbn = _isbn_keys(row.isbn)
-        edition = next(self._books(isbn), None)
-        if edition and row.title and not any(_fits_title(row, book) for book in self._books(isbn)):
-            raise _contradiction("ISBN", edition)
-        copies = self._books(isbn, without_sku=bool(row.sku))
-        found = [book for book in copies if self._may_be(row, book) and (not row.title or _fits_title(row, book))]
-        if row.title and not any(_has_condition(row, book) for book in found):
-            titled = self._books(_title_keys(row), without_sku=bool(row.sku), without_isbn=bool(row.isbn))
-            namesakes = [book for book in titled if self._may_be(row, book) and _fits_author(row, book)]
-            found = [book for book in namesakes if _has_condition(row, book)] or found or namesakes
-        closest = _closest(row, found)
+        if with_sku and with_sku.key != key:
+            raise MatchError(f"has the SKU of {with_sku.describe()}: give each item its own SKU")
+        return self.by_key[key]
+
+    def _find_by_sku(self, row: BookRow) -> ShopBook | None:
+        book = self._by_sku.get(names.sku_key(row.sku))
+        if book is None:
+            return None
+        is_same_book = _fits_title(row, book) if row.title else _agree(row.isbn, book.details.isbn)
+        if not is_same_book:
+            raise _contradiction("SKU", book)
+        return book
+
+    def _find_by_description(self, row: BookRow) -> ShopBook | None:
+        """Unlike an id or an SKU, an ISBN or a title can belong to several items, such as a new and a used copy."""
+        self._check_title_of_isbn(row)
+        closest = _closest(row, self._possible_matches(row))
         if closest and not _has_condition(row, closest) and _may_be_new_copy(row, closest):
             raise MatchError(
                 f"could be a new copy, or {closest.describe()}: add the condition “New”, or that copy's condition"
             )
         return closest
 
-    def similar(self, row: BookRow) -> ShopBook | None:
-        """Returns any book with the row's ISBN or title."""
-        return next(self._books([*_isbn_keys(row.isbn), *_title_keys(row)]), None)
+    def _check_title_of_isbn(self, row: BookRow) -> None:
+        isbn = _isbn_keys(row.isbn)
+        edition = next(self._books(isbn), None)
+        if edition and row.title and not any(_fits_title(row, book) for book in self._books(isbn)):
+            raise _contradiction("ISBN", edition)
+
+    def _possible_matches(self, row: BookRow) -> list[ShopBook]:
+        """Prefers books in the row's condition, and then books with its ISBN."""
+        by_isbn = self._matches_by_isbn(row)
+        if not row.title or any(_has_condition(row, book) for book in by_isbn):
+            return by_isbn
+        by_title = self._matches_by_title(row)
+        in_same_condition = [book for book in by_title if _has_condition(row, book)]
+        return in_same_condition or by_isbn or by_title
+
+    def _matches_by_isbn(self, row: BookRow) -> list[ShopBook]:
+        books = self._books(_isbn_keys(row.isbn), without_sku=bool(row.sku))
+        return [book for book in books if self._may_be(row, book) and (not row.title or _fits_title(row, book))]
+
+    def _matches_by_title(self, row: BookRow) -> list[ShopBook]:
+        books = self._books(_title_keys(row), without_sku=bool(row.sku), without_isbn=bool(row.isbn))
+        return [book for book in books if self._may_be(row, book) and _fits_author(row, book)]
 
     def _may_be(self, row: BookRow, book: ShopBook) -> bool:
         if not _agree(names.format_key(row.format), names.format_key(book.details.format)):

@@ -5,7 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from shop_rules.record.bill import RETURNED, REVIEW, Bill, Closing, RefundState
+from shop_rules.record.bill import RETURNED, REVIEW, Bill, BillRefund, Closing, RefundState
 from shop_rules.record.entries import receipt_correction
 from shop_rules.record.mail import Mail, MailKind, MailState
 from shop_rules.record.order_record import OrderRecord, OrderState
@@ -74,26 +74,53 @@ def _shipment(record: OrderRecord) -> str | None:
 
 
 def _about_bill(before: Bill, after: Bill, *, is_new: bool, is_hosted: bool) -> Iterator[Mail]:
+    yield from _about_payment(before, after, is_new=is_new, is_hosted=is_hosted)
+    yield from _about_lapse(before, after, is_hosted=is_hosted)
+    yield from _about_refunds(before, after)
+    if _is_unexpectedly_owed(before, after, is_hosted=is_hosted) or _has_unannounced_notice(before, after):
+        yield Mail(MailKind.ATTENTION)
+
+
+def _about_payment(before: Bill, after: Bill, *, is_new: bool, is_hosted: bool) -> Iterator[Mail]:
     was_just_paid = after.is_paid and not before.is_paid
     if was_just_paid:
         yield Mail(MailKind.RECEIPT)
     elif is_new and not is_hosted:
         yield Mail(MailKind.INSTRUCTIONS)
     # Many customers leave a payment page without paying, so the owner hears of such an order once it is paid.
-    if was_just_paid if is_hosted else is_new:
+    is_new_to_owner = was_just_paid if is_hosted else is_new
+    if is_new_to_owner:
         yield Mail(MailKind.NEW_ORDER)
-    is_withdrawn = after.closing is Closing.WITHDRAWN
+
+
+def _about_lapse(before: Bill, after: Bill, *, is_hosted: bool) -> Iterator[Mail]:
     # A customer who leaves a payment page to change the order has had no email, and needs none.
-    if after.restocked and not before.restocked and not (is_withdrawn and is_hosted):
+    has_left_payment_page = is_hosted and after.closing is Closing.WITHDRAWN
+    if after.restocked and not before.restocked and not has_left_payment_page:
         yield Mail(MailKind.LAPSED)
-    earlier = {refund.refund_id: refund.state for refund in before.refunds}
-    changed = [refund for refund in after.refunds if refund.state is not earlier.get(refund.refund_id)]
-    for refund in changed:
+
+
+def _about_refunds(before: Bill, after: Bill) -> Iterator[Mail]:
+    earlier_ids = {refund.refund_id for refund in before.refunds}
+    for refund in _changed_refunds(before, after):
         # A refund without an amount either removes copies, or was replaced by one in the provider's dashboard.
-        if refund.state in RETURNED and (refund.amount_cents or refund.refund_id not in earlier):
+        was_replaced = not refund.amount_cents and refund.refund_id in earlier_ids
+        if refund.state in RETURNED and not was_replaced:
             yield Mail(MailKind.REFUNDED, refund_id=refund.refund_id)
-    is_unexpectedly_owed = (is_hosted or is_withdrawn) and any(refund.state is RefundState.OWED for refund in changed)
-    # The message about the new order mentions a fraud review, and a withdrawal has a message of its own.
-    added = [notice for notice in after.notices[len(before.notices) :] if not notice.is_about_withdrawal]
-    if is_unexpectedly_owed or any(notice.key != REVIEW and not notice.released for notice in added):
-        yield Mail(MailKind.ATTENTION)
+
+
+def _is_unexpectedly_owed(before: Bill, after: Bill, *, is_hosted: bool) -> bool:
+    is_newly_owed = any(refund.state is RefundState.OWED for refund in _changed_refunds(before, after))
+    return is_newly_owed and (is_hosted or after.closing is Closing.WITHDRAWN)
+
+
+def _has_unannounced_notice(before: Bill, after: Bill) -> bool:
+    """The message about the new order mentions a fraud review, and a withdrawal has a message of its own."""
+    added = after.notices[len(before.notices) :]
+    return any(notice.key != REVIEW and not notice.is_about_withdrawal and not notice.released for notice in added)
+
+
+def _changed_refunds(before: Bill, after: Bill) -> list[BillRefund]:
+    """Returns the refunds that are new, or in a new state."""
+    earlier_states = {refund.refund_id: refund.state for refund in before.refunds}
+    return [refund for refund in after.refunds if refund.state is not earlier_states.get(refund.refund_id)]
