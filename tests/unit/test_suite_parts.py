@@ -7,6 +7,7 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
+import yaml
 
 ROOT = Path(__file__).parents[2]
 # These are pytest's default patterns.
@@ -49,6 +50,12 @@ def test_ci_collects_every_test_file_so_that_only_a_marker_leaves_one_out() -> N
 
 def test_the_parts_that_make_help_lists_run_every_file_of_test_all_once() -> None:
     parts = re.findall(r"^ +make (test-all-\S+)", make("help"), re.MULTILINE)
+    assert sum(map(files_of, parts), Counter[Path]()) == files_of("test-all")
+
+
+def test_the_scheduled_workflow_runs_every_file_of_test_all_once() -> None:
+    workflow = yaml.safe_load((ROOT / ".github/workflows/long-tests.yaml").read_bytes())
+    parts = [f"test-all-{part}" for part in workflow["jobs"]["test-all"]["strategy"]["matrix"]["part"]]
     assert sum(map(files_of, parts), Counter[Path]()) == files_of("test-all")
 
 
