@@ -76,8 +76,8 @@ class QueueReplica(ABC, Generic[_Command_contra]):
         """Returns the command's entry in the log."""
 
     @abstractmethod
-    def seal_order(self, order: QueuedOrder) -> QueuedOrder:
-        """Encrypts the order's texts for the log."""
+    def order_for_log(self, order: QueuedOrder) -> QueuedOrder:
+        """Returns a new order as the active format level stores it, for example with encrypted texts."""
 
     @abstractmethod
     def open_record(self, record: OrderRecord) -> OrderRecord:

@@ -5,13 +5,16 @@ So only a new feature needs a new version, which order_queue/upgrade_gate.py ref
 
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from order_queue.shop.commands import Adopt, ChangeOrder, Command, Enqueue, ReopenPeriod, Resume
 from order_queue.shop.released import commands as released_commands, versions as released_versions
 from shop_rules.changes.personal_data import EraseAll, has_texts
 from shop_rules.record.disputes import Disputed
 from shop_rules.record.log_versions import LAST_FORMAT
 from shop_rules.record.order_record import OrderRecord
-from utils.storage.format_levels import NEWEST_LEVEL
+from utils.domain.order import QueuedOrder
+from utils.storage.format_levels import NEWEST_LEVEL, Stored, version_at
 from utils.storage.formats import Format
 
 # The version that introduced each field of a new order after version 13. An order needs it if the field is set.
@@ -32,6 +35,19 @@ def as_logged(command: ChangeOrder, record: OrderRecord, version: int) -> Logged
     """Prefers the change's released command if a node may know only `version`. `record` is the unchanged order."""
     older = released_commands.downgraded(command, record) if version < command.change.since else None
     return older or command
+
+
+def with_edition_of(level: int, order: QueuedOrder) -> QueuedOrder:
+    """Lowers the edition of a new order's invoices to one that every release at `level` can print.
+
+    A refusal would stop all sales until the upgrade is finished. A stale level only gives an older edition.
+    """
+    if order.terms is None:
+        return order
+    edition = version_at(level, Stored.INVOICE_EDITION)
+    if order.terms.edition <= edition:
+        return order
+    return replace(order, terms=replace(order.terms, edition=edition))
 
 
 def is_incomplete(logged: LoggedCommand, after: OrderRecord) -> bool:

@@ -72,7 +72,8 @@ class Replica(QueueReplica[log_format.LoggedCommand]):
     def message_of(self, record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
         return order_record_to_proto(self.texts.open_record(record), with_delivery=with_delivery)
 
-    def seal_order(self, order: QueuedOrder) -> QueuedOrder:
+    def order_for_log(self, order: QueuedOrder) -> QueuedOrder:
+        order = log_format.with_edition_of(self.machine.active_level, order)
         return self.texts.seal_order(order) if self.encrypts_texts else order
 
     def open_record(self, record: OrderRecord) -> OrderRecord:

@@ -12,7 +12,8 @@ _MINUTE_MS: Final = 60_000
 INVOICE_LANGUAGES: Final = ("de", "es", "fr")
 # Edition 1 has added the date of supply, net prices, the payments, and the label of a collection fee.
 # Edition 2 does not round net prices to cents, and puts an address's second line above the street.
-# Edition 3 joins a house number in the second line to the street.
+# Edition 3 joins a house number in the second line to the street, and reads a country's name with its qualifiers.
+# The queue lowers a new order's edition to that of the active format level.
 EDITION: Final = 3
 
 

@@ -212,7 +212,7 @@ class BillTerms(msgspec.Struct, frozen=True, omit_defaults=True):
     is_practice: bool = False
     # The shop's account when a transfer was ordered. Read it with `bill_terms.payee_of`.
     payee: Payee | None = None
-    # The edition of the wording in which all the order's documents are issued. A new wording needs a new edition.
+    # Fixes every rule that prints the order's invoices and credit notes (docs/reference/formats.md).
     edition: int = 0
 
     @property

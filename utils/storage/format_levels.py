@@ -29,6 +29,7 @@ class Stored(enum.Enum):
     SETTINGS = enum.auto()
     BACKUP = enum.auto()
     BACK_OFFICE = enum.auto()
+    INVOICE_EDITION = enum.auto()
 
 
 # Each level lists the versions that it raises. To change a format, add a level. Never edit a released one.
@@ -51,11 +52,12 @@ LEVELS: Final[dict[int, dict[Stored, int]]] = {
         Stored.SETTINGS: 5,
         Stored.BACKUP: 1,
         Stored.BACK_OFFICE: 1,
+        Stored.INVOICE_EDITION: 2,
     },
     # Release 1.1.
     16: {Stored.RAFT_SNAPSHOT: 2, Stored.PAYMENT_JOURNAL: 6, Stored.PAYMENT_COMMANDS: 3},
-    # Release 1.2. The queue encrypts texts with its own key (order_queue/shop/texts.py).
-    17: {},
+    # Releases 1.2 and 1.3. The queue encrypts texts with its own key (order_queue/shop/texts.py).
+    17: {Stored.INVOICE_EDITION: 3},
 }
 FIRST_LEVEL: Final = min(LEVELS)
 NEWEST_LEVEL: Final = max(LEVELS)

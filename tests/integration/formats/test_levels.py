@@ -11,6 +11,7 @@ from db_node import database_machine
 from order_queue.shop import log_format
 from payment import payment_machine, payments
 from shop_rules import changes
+from shop_rules.billing.bill_terms import EDITION
 from shop_rules.catalogue import details
 from shop_rules.settings.schema import SETTINGS_VERSION
 from tests.integration.formats.written import STEPS
@@ -41,12 +42,13 @@ def test_the_newest_level_has_the_version_of_every_format() -> None:
         Stored.SETTINGS: SETTINGS_VERSION,
         Stored.BACKUP: archive.VERSION,
         Stored.BACK_OFFICE: store.FORMAT_VERSION,
+        Stored.INVOICE_EDITION: EDITION,
     }
     assert max(*log_format._ORDER_FIELDS_SINCE.values(), *(kind.since for kind in changes.KINDS)) <= NEWEST_LEVEL
 
 
 def test_a_later_level_raises_only_formats_whose_writers_wait_for_it() -> None:
-    waiting = {Stored.SETTINGS}
+    waiting = {Stored.SETTINGS, Stored.INVOICE_EDITION}
     raised = {stored for level, versions in LEVELS.items() if level > 16 for stored in versions}
     assert raised <= waiting, "make the writer wait for its level (docs/reference/formats.md), and then list it here"
 
