@@ -45,7 +45,7 @@ async def until_answered(
         if order_id and not isinstance(error, Unavailable | DeadlineExceeded | ResourceExhausted):
             count("executor.alarms")
             log.error("alarm: a step failed with a non-transient error", **fields)
-        elif not order_id and startup.is_waiting(step, str(error)):
+        elif not order_id and startup.is_waiting(step, error):
             tries_at_startup = tries
         elif is_worth_logging(tries - tries_at_startup):
             log.warning("a step failed", **fields)

@@ -91,7 +91,7 @@ class Indexer:
             if self._epoch is None:
                 await self._prepare_store()
         except StoreUnavailableError as error:
-            await self._report(False, str(error))
+            await self._report(False, error)
         else:
             # Test the epoch again, because a write that failed during the check would have reset it to None.
             await self._report(self._epoch is not None)
@@ -115,12 +115,12 @@ class Indexer:
         self._epoch, self._missed_updates = None, True
         await self._report(False, cause)
 
-    async def _report(self, has_books: bool, cause: str = "") -> None:
+    async def _report(self, has_books: bool, cause: str | Exception = "") -> None:
         step = "store the books in PostgreSQL"
         if has_books:
             startup.succeeded(step)
         elif not startup.is_waiting(step, cause) and self._outage.should_log():
-            log.warning("PostgreSQL does not have the books", cause=cause)
+            log.warning("PostgreSQL does not have the books", cause=str(cause))
         if has_books == self._has_books:
             return
         self._has_books = has_books

@@ -9,7 +9,7 @@ import psycopg
 from pgvector.psycopg import register_vector_async
 from psycopg.rows import TupleRow
 
-from utils.storage.postgres import Connection, connect
+from utils.storage.postgres import Connection, ServerDownError, connect
 from utils.storage.postgres_pool import Pool
 
 # When this many queries are in progress or waiting for a connection, further ones fail immediately.
@@ -20,6 +20,10 @@ _T = TypeVar("_T")
 
 class StoreUnavailableError(Exception):
     """A PostgreSQL query timed out or failed."""
+
+    @property
+    def is_outage(self) -> bool:
+        return isinstance(self.__cause__, ServerDownError | TimeoutError)
 
 
 class TableMissingError(StoreUnavailableError):

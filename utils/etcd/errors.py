@@ -8,6 +8,8 @@ class EtcdError(Exception):
 class EtcdUnavailableError(EtcdError):
     """No member responded in time. The request may still take effect."""
 
+    is_outage = True
+
 
 class EtcdRefusedError(EtcdError):
     """A member refused the request."""

@@ -5,6 +5,7 @@
 | first succeeds within the grace period    | has one INFO line for all the steps of this process    |
 | has not succeeded when that period ends   | has the caller's usual warning, from its next retry on |
 | has succeeded once, and then fails        | has that warning immediately                           |
+| is refused by its peer, or has a bug      | has that warning immediately                           |
 
 Only a caller that retries may use this module. Otherwise nobody would report a start that is stuck.
 """
@@ -22,16 +23,26 @@ _succeeded: set[str] = set()
 _has_logged = False
 
 
-def is_waiting(step: str, why: str) -> bool:
-    """Call this when `step` fails. Returns True if the failure is a normal part of starting, and needs no warning."""
+def is_waiting(step: str, why: str | Exception) -> bool:
+    """Call this when `step` fails. Returns True if the failure is a normal part of starting, and needs no warning.
+
+    `why` is the step's error. Pass a text only if the failure can mean nothing but an absent peer.
+    """
     global _has_logged  # noqa: PLW0603 a process starts once
     if step in _succeeded or uptime_s() >= GRACE_S:
         return False
+    if isinstance(why, Exception) and not _is_outage(why):
+        return False
     if not _has_logged:
         _has_logged = True
-        log.info("waiting for peers to start", step=step, why=why)
+        log.info("waiting for peers to start", step=step, why=str(why) or repr(why))
     return True
 
 
 def succeeded(step: str) -> None:
     _succeeded.add(step)
+
+
+def _is_outage(error: Exception) -> bool:
+    """The clients of RPC, etcd and PostgreSQL set `is_outage` on the errors that a peer causes by not being up."""
+    return isinstance(error, ConnectionError | TimeoutError) or getattr(error, "is_outage", False)

@@ -31,6 +31,8 @@ class ServiceError(Exception):
 
     grpc_code: ClassVar[int] = code_pb2.INTERNAL
     outcome_unknown = False
+    # True if the callee may just not be up (utils/observe/startup.py).
+    is_outage: ClassVar[bool] = False
 
     def __init__(self, message: str, **metadata: str) -> None:
         super().__init__(message)
@@ -84,6 +86,7 @@ class Unavailable(ServiceError):
     """The callee is unreachable or temporarily unavailable. See `outcome_unknown`."""
 
     grpc_code = code_pb2.UNAVAILABLE
+    is_outage = True
     outcome_unknown = True
 
 
@@ -107,6 +110,7 @@ class NotLeader(Unavailable):
 
 class DeadlineExceeded(ServiceError):
     grpc_code = code_pb2.DEADLINE_EXCEEDED
+    is_outage = True
     outcome_unknown = True
 
 

@@ -45,6 +45,17 @@ _POOLER: Final = (
     "a connection pooler such as PgBouncer does not pass on the shop's session options: "
     "put the host and port of PostgreSQL itself into DATABASE_URL"
 )
+# libpq gives a failed connection no SQLSTATE, so only these parts of its message say that the server is not up.
+_SIGNS_OF_OUTAGE: Final = (
+    "Is the server running",
+    "Connection refused",
+    "failed to resolve host",
+    "timeout expired",
+    "does not respond",
+    "server closed the connection",
+    "the database system is",
+    "read-only",
+)
 # This is one statement, so that it takes one round trip. pgvector's schema comes last, so no table is created in it.
 _BEGIN_SESSION: Final = """
 SELECT
@@ -56,6 +67,12 @@ SELECT
         WHERE extname = 'vector' AND nspname <> ALL (current_schemas(true))
     )
 """
+
+
+class ServerDownError(psycopg.OperationalError):
+    """Every host is unreachable, starting or a standby. None has refused the login."""
+
+    is_outage = True
 
 
 class Connection(psycopg.AsyncConnection[Any]):
@@ -131,7 +148,15 @@ async def connect(database_url: str, application: str, *, options: str = "", sil
             unused.pgconn.finish()
     message = f"no writable server: {'; '.join(causes)}"
     on_one_line = " ".join(message.split())
+    if all(map(_is_outage, causes)):
+        raise ServerDownError(on_one_line)
     raise psycopg.OperationalError(on_one_line)
+
+
+def _is_outage(cause: str) -> bool:
+    # psycopg lists a failure for each address of a name. One may be closed while another refuses the login.
+    failures = cause.split("\n- ")
+    return all(any(sign in failure for sign in _SIGNS_OF_OUTAGE) for failure in failures)
 
 
 async def _connect_to(parameters: dict[str, Any]) -> Connection:
