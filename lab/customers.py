@@ -15,7 +15,7 @@ from utils.api.sample_order import order_body
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import LAB_EDITION, price_key, stock_key
 from utils.domain.lab_orders import LAB_PRICE_CENTS
-from utils.retries import repeat
+from utils.retries import keep_running, repeat
 from utils.tasks import Tasks
 
 # The name under which the timeline has the customers' events.
@@ -97,7 +97,9 @@ class Customers:
     def stream(self) -> None:
         """Places orders continuously until `stop_stream` is called."""
         if self._stream is None:
-            self._stream = self._tasks.start(repeat("place orders", self._order_if_room, every_s=STREAM_INTERVAL_S))
+            self._stream = self._tasks.start(
+                keep_running(repeat, "place orders", self._order_if_room, every_s=STREAM_INTERVAL_S)
+            )
             self._on_change()
 
     def stop_stream(self) -> None:

@@ -20,6 +20,7 @@ from lab.faults.fault import unavailable_faults
 from lab.faults.injector import Faults
 from lab.promises import Promises
 from utils.db_client.client import DatabaseClient
+from utils.retries import keep_running
 from utils.tasks import Tasks, background
 
 CLUSTERS: Final = ("order_queue", "order_executor", "db_node")
@@ -104,7 +105,7 @@ async def _watch_while_open(pages: Audience, watches: Sequence[Watch], leave: Ca
         await pages.some.wait()
         watching = Tasks()
         for watch in watches:
-            watching.start(watch())
+            watching.start(keep_running(watch))
         try:
             with contextlib.suppress(TimeoutError):
                 while True:

@@ -16,6 +16,7 @@ from tests.e2e.shop_http import shop_http
 from tests.support import cheap_apps
 from tests.support.shop import WITHOUT_MODEL
 from utils.imports import no_garbage_collection
+from utils.observe import bugs
 from utils.portability import allow_open_files
 
 if TYPE_CHECKING:
@@ -128,6 +129,11 @@ def _cheap_apps() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
         cheap_apps.install(patch)
         yield
+
+
+def pytest_runtest_setup() -> None:
+    """A bug that an earlier test has injected would be a problem of every server in this process."""
+    bugs._last_seen_at.clear()
 
 
 @pytest.fixture(scope="session")

@@ -1,22 +1,25 @@
 """The one backoff formula, the one loop that retries, and the one loop that repeats.
 
 A channel retries an RPC until its timeout (utils/rpc), so its caller does not. Use `retry` for a step that has no
-channel, or that a protocol may never give up. Use `repeat` for background work.
+channel, or that a protocol may never give up. Use `repeat` for background work, and `keep_running` around a permanent
+task whose failure should not stop its service.
 """
 
 import asyncio
 import itertools
 import math
 import random
+from collections import Counter
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Final, NoReturn, TypeVar
+from typing import Final, NoReturn, ParamSpec, TypeVar
 
-from utils.observe import metrics, startup
+from utils.observe import bugs, metrics, startup
 from utils.observe.logging import get_logger
 
 log = get_logger()
 
+_P = ParamSpec("_P")
 _T = TypeVar("_T")
 _Error = TypeVar("_Error", bound=Exception)
 _DOUBLINGS_MAX: Final = 20
@@ -37,6 +40,7 @@ class Backoff:
 
 
 QUICK: Final = Backoff()
+_RESTART: Final = Backoff(first_s=0.5, longest_s=10.0)
 
 
 async def retry(
@@ -88,11 +92,10 @@ async def repeat(
             pause_s = await step()
         except survives as error:
             failures += 1
-            why = str(error) or repr(error)
-            if startup.is_waiting(work, why):
+            if startup.is_waiting(work, error):
                 failures_at_startup = failures
             elif is_worth_logging(failures - failures_at_startup):
-                log.warning("background work failed", work=work, failures=failures, error=why)
+                log.warning("background work failed", work=work, failures=failures, error=str(error) or repr(error))
             pause_s = backoff.delay_s(failures) if backoff else None
         else:
             startup.succeeded(work)
@@ -101,6 +104,19 @@ async def repeat(
             failures = failures_at_startup = 0
         _raise_if_cancelled()
         await asyncio.sleep(every_s if pause_s is None else pause_s)
+
+
+async def keep_running(task: Callable[_P, Awaitable[object]], *arguments: _P.args, **options: _P.kwargs) -> None:
+    """Runs `task` until it returns, and restarts it after any exception, which becomes a problem of the process."""
+    failures: Counter[type[Exception]] = Counter()
+
+    def report(error: Exception, _total: int) -> None:
+        bugs.record(error)
+        failures[type(error)] += 1
+        if is_worth_logging(failures[type(error)]):
+            log.error("a task failed", exc_info=error, will_restart=True, failures=failures[type(error)])
+
+    await retry(lambda: task(*arguments, **options), on=Exception, backoff=_RESTART, on_failure=report)
 
 
 def is_worth_logging(failures: int) -> bool:

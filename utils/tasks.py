@@ -2,6 +2,9 @@
 
 The owner is a block wherever possible: an `asyncio.TaskGroup` for work that ends, and `background` for work that does
 not. A `Service` is a stack of such blocks. `Tasks` is for an object that outlives its callers, such as a channel.
+
+A permanent task never ends unnoticed. It either fails its service, as in a `background` block, or runs in
+`retries.keep_running`, which restarts and reports it.
 """
 
 import asyncio
@@ -26,8 +29,14 @@ async def background(*parts: Coroutine[Any, Any, _T]) -> AsyncIterator[list[asyn
     try:
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(part) for part in parts]
-            yield tasks
-            await _cancel(tasks)
+            try:
+                yield tasks
+                await _cancel(tasks)
+            except (Exception, asyncio.CancelledError):
+                # The group cancels each task only once, and would wait forever for one that swallows that.
+                for task in tasks:
+                    _cancel_again_later(task)
+                raise
     except BaseExceptionGroup as errors:
         first, *others = errors.exceptions
     else:
@@ -89,7 +98,10 @@ class Service(ABC):
 
 
 class Tasks:
-    """The tasks of an object that has a `close` method. No block waits for them, so a failure is logged."""
+    """The tasks of an object that has a `close` method. No block waits for them, so a failure is only logged.
+
+    That is enough for disposable work. Wrap a permanent task in `retries.keep_running`.
+    """
 
     def __init__(self) -> None:
         self._running: set[asyncio.Task[object]] = set()
@@ -126,3 +138,12 @@ async def _cancel(tasks: Collection[asyncio.Task[_T]]) -> None:
     """Waits until the tasks have ended. A library can swallow a cancellation that coincides with a response."""
     while running := [task for task in tasks if task.cancel()]:
         await asyncio.wait(running, timeout=_CANCEL_AGAIN_S)
+
+
+def _cancel_again_later(task: asyncio.Task[_T]) -> None:
+    def cancel() -> None:
+        if task.cancel():
+            _cancel_again_later(task)
+
+    timer = task.get_loop().call_later(_CANCEL_AGAIN_S, cancel)
+    task.add_done_callback(lambda _: timer.cancel())

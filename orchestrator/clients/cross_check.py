@@ -9,7 +9,7 @@ from orchestrator.model import problems
 from orchestrator.model.readiness import Component
 from utils.identity.permissions import ORCHESTRATOR
 from utils.pb import witness_pb2 as pb, witness_pb2_grpc
-from utils.retries import repeat
+from utils.retries import keep_running, repeat
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.detours import Origin
@@ -30,7 +30,7 @@ class CrossCheckClient:
         self._request = pb.CrossCheckRequest(key=fingerprint(key), takes_orders=True)
         self._is_confirmed = self._is_stopped = False
         self._tasks = RuntimeTasks(runtime)
-        self._tasks.start(repeat("following the witnesses", self._follow, every_s=_INTERVAL_S))
+        self._tasks.start(keep_running(repeat, "following the witnesses", self._follow, every_s=_INTERVAL_S))
 
     def require(self) -> None:
         """Raises ComponentUnavailable unless the shop may take orders with this key."""

@@ -90,15 +90,24 @@ async def test_repeat_ends_although_a_library_hides_the_cancellation():
     assert task.cancelled()
 
 
-def test_a_task_that_swallows_its_cancellation_is_cancelled_again():
-    async def swallow():
-        with contextlib.suppress(asyncio.CancelledError):
-            await asyncio.sleep(100)
+async def swallow():
+    with contextlib.suppress(asyncio.CancelledError):
         await asyncio.sleep(100)
+    await asyncio.sleep(100)
 
+
+def test_a_task_that_swallows_its_cancellation_is_cancelled_again():
     async def stop_and_fail():
         async with background(swallow()):
             await asyncio.sleep(2)
         await fail()
 
     assert seconds_until_it_raises(stop_and_fail(), KeyError) == 2 + 3
+
+
+def test_a_service_exits_if_one_part_fails_while_another_swallows_its_cancellation():
+    class Stubborn(Service):
+        async def _start_parts(self, stack):
+            await stack.enter_async_context(background(swallow(), fail()))
+
+    assert seconds_until_it_raises(Stubborn().run(asyncio.Event()), KeyError) == 3

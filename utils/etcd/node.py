@@ -32,7 +32,7 @@ from utils.raft.io.servicer import status_to_proto
 from utils.raft.io.snapshots import SnapshotSchedule
 from utils.raft.io.status import RaftStatus, StatusWatch
 from utils.raft.state_machine import StateMachine
-from utils.retries import QUICK, repeat, retry
+from utils.retries import QUICK, keep_running, repeat, retry
 from utils.rpc.dispatch import CallContext, GrpcContext
 from utils.rpc.server import RpcServer
 from utils.storage.formats import FormatTooNewError
@@ -83,8 +83,10 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
 
     async def start(self) -> None:
         self._tasks.start(self._run())
-        self._tasks.start(retry(self._watch_etcd, on=EtcdError))
-        self._tasks.start(repeat("checking etcd's space", self._check_space, every_s=self._config.etcd_lease_s))
+        self._tasks.start(keep_running(retry, self._watch_etcd, on=EtcdError))
+        self._tasks.start(
+            keep_running(repeat, "checking etcd's space", self._check_space, every_s=self._config.etcd_lease_s)
+        )
         self._publish()
 
     async def stop(self) -> None:

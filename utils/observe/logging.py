@@ -26,7 +26,7 @@ import msgspec
 
 from utils.config import ConfigError, from_environment, variable
 from utils.imports import hidden
-from utils.observe import log_export, log_text, metrics, recording, tracing
+from utils.observe import bugs, log_export, log_text, metrics, recording, tracing
 from utils.observe.log_buffer import LogBuffer
 from utils.observe.telemetry import start_telemetry
 
@@ -138,6 +138,8 @@ def _collect(_logger: Any, level: str, fields: Any, *, is_from_library: bool = F
     """The only processor of structlog. It does as little as possible, and leaves the rest to `_write`."""
     assert _buffer is not None
     if "exc_info" in fields:
+        if level in ("error", "critical") and (error := _exception(fields["exc_info"])):
+            bugs.record(error)
         fields = structlog.processors.format_exc_info(None, level, fields)
     if level not in _ROUTINE_LEVELS:
         metrics.record("bookstore.log.lines", 1, {"level": level})
@@ -151,6 +153,14 @@ def _collect(_logger: Any, level: str, fields: Any, *, is_from_library: bool = F
     if _level == "DEBUG" or level not in _ROUTINE_LEVELS or "order_id" not in fields:
         _buffer.flush()
     return ""
+
+
+def _exception(exc_info: object) -> BaseException | None:
+    """`exc_info` is an exception, a result of `sys.exc_info`, or whether to log the exception that is being handled."""
+    if exc_info is True:
+        return sys.exception()
+    error = exc_info[1] if isinstance(exc_info, tuple) else exc_info
+    return error if isinstance(error, BaseException) else None
 
 
 class _LibraryLines(logging.Handler):

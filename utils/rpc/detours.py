@@ -25,6 +25,7 @@ from utils.observe import startup, tracing
 from utils.observe.logging import get_logger
 from utils.pb import links_pb2 as pb
 from utils.pb.multiplex_pb2 import Outcome
+from utils.retries import keep_running
 from utils.rpc.errors import DeadlineExceeded, ServiceError, Unavailable, Unreachable, from_status
 from utils.rpc.peer import Peer
 from utils.rpc.stream import LATE_S, Calls, unreachable
@@ -108,7 +109,7 @@ class Route:
         if self._in_flight and not self._health.is_comparing_routes:
             self._health.is_comparing_routes = True
             with tracing.apart():
-                self._callee.tasks.start(self._compare_until_direct())
+                self._callee.tasks.start(keep_running(self._compare_until_direct))
 
     async def _compare_until_direct(self) -> None:
         while self._health.is_comparing_routes:

@@ -18,7 +18,7 @@ from concurrent.futures import Future
 from typing import Final
 
 from utils.observe.logging import get_logger
-from utils.retries import repeat
+from utils.retries import keep_running, repeat
 from utils.tasks import Tasks
 
 log = get_logger()
@@ -50,7 +50,7 @@ class Name:
         # The last known addresses, as `resolve` returns them.
         self.addresses: list[str] = [] if self._needs_dns else [address]
         if self._needs_dns:
-            owner.start(repeat(f"resolve {address}", self._follow, every_s=0))
+            owner.start(keep_running(repeat, f"resolve {address}", self._follow, every_s=0))
 
     @property
     def target(self) -> str:

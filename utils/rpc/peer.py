@@ -17,7 +17,7 @@ from typing import NamedTuple
 import grpc
 
 from utils.observe.counters import count
-from utils.retries import repeat
+from utils.retries import keep_running, repeat
 from utils.rpc.errors import Unavailable
 from utils.rpc.health import Health
 from utils.rpc.names import Name
@@ -109,7 +109,7 @@ class Peer:
         """Keeps `health` current from now on, also while there are no calls."""
         if not self._is_watched:
             self._is_watched = True
-            self.tasks.start(repeat(f"watch {self.address}", self._ping_when_idle, every_s=0))
+            self.tasks.start(keep_running(repeat, f"watch {self.address}", self._ping_when_idle, every_s=0))
 
     def connection(self) -> grpc.aio.Channel:
         credentials = self._key.credentials

@@ -13,7 +13,7 @@ from grpc_reflection.v1alpha import reflection
 from utils.config import ConfigError, from_environment
 from utils.identity.certificate import Certificate
 from utils.identity.spiffe import Identity
-from utils.observe import tracing
+from utils.observe import bugs, tracing
 from utils.observe.counters import count, counters
 from utils.observe.logging import get_logger
 from utils.pb import introspection_pb2, introspection_pb2_grpc, multiplex_pb2, multiplex_pb2_grpc
@@ -123,6 +123,7 @@ class RpcServer:
         """Adds a source to this process's list of problems, which IntrospectionService serves and `status` shows.
 
         `problem` returns the rest of a sentence that begins with the process's name, or "" while all is well.
+        The list always includes the recent bugs (utils/observe/bugs.py).
         """
         self._introspection.sources.append(problem)
 
@@ -206,7 +207,7 @@ class _Introspection(introspection_pb2_grpc.IntrospectionServiceServicer):
 
     async def GetCounters(self, request: Any, context: CallContext) -> introspection_pb2.GetCountersResponse:
         texts = [source() for source in self.sources]
-        found = [text for text in texts if text]
+        found = [text for text in texts if text] + bugs.problems()
         return introspection_pb2.GetCountersResponse(
             node_id=self._node_id, counters=counters(), problems=found, version=VERSION
         )

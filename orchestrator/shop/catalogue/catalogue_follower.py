@@ -14,7 +14,7 @@ from shop_rules.settings import stored
 from shop_rules.settings.schema import DEMONSTRATION, ShopSettings
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import DETAILS_CHANGED
-from utils.observe import startup
+from utils.observe import bugs, startup
 from utils.observe.logging import get_logger
 from utils.rpc.errors import ServiceError
 from utils.storage.formats import FormatTooNewError
@@ -169,11 +169,12 @@ class CatalogueFollower:
             try:
                 self.refresh()
             except ServiceError as error:
-                if failure is not ServiceError and not startup.is_waiting(step, error.message):
+                if failure is not ServiceError and not startup.is_waiting(step, error):
                     log.warning("prices and stock cannot be refreshed", error=error.message)
                     failure = ServiceError
             except Exception as error:
                 # If this thread ended, the orchestrator would sell at old prices until somebody restarted it.
+                bugs.record(error)
                 if failure is not type(error):
                     log.exception("alarm: prices and stock cannot be refreshed")
                 failure = type(error)

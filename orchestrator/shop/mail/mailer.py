@@ -24,9 +24,10 @@ from shop_rules.convert import order_record_from_proto
 from shop_rules.record.mail import MailState
 from shop_rules.record.withdrawal import Statement
 from shop_rules.settings.schema import ShopSettings
+from utils.observe import bugs
 from utils.observe.logging import get_logger
 from utils.pb import outbox_pb2 as pb
-from utils.retries import repeat
+from utils.retries import keep_running, repeat
 from utils.rpc.errors import ServiceError
 from utils.storage.sealing import CannotOpenError
 
@@ -55,8 +56,8 @@ class Mailer:
 
     def loops(self) -> list[Coroutine[Any, Any, None]]:
         """Returns the loops, which must all run until they are cancelled."""
-        senders = (self._keep_sending() for _ in range(SENDERS))
-        return [self._monitor.keep_reporting(), self._monitor.keep_checking(), *senders]
+        senders = [self._keep_sending] * SENDERS
+        return [keep_running(loop) for loop in (self._monitor.keep_reporting, self._monitor.keep_checking, *senders)]
 
     async def acknowledge(self, number: str, statement: Statement, at_ms: int, *, is_for_owner: bool = False) -> None:
         """Sends a message that is in no outbox, and retries for an hour. It is lost if the process stops meanwhile."""
@@ -125,6 +126,7 @@ class Mailer:
             # The exception's text is left out, because it may quote the customer's data.
             where = "".join(traceback.format_tb(error.__traceback__))
             about.error("alarm: an email cannot be prepared", error=type(error).__name__, where=where)
+            bugs.record(error)
         else:
             self._monitor.note_sent()
             about.info("email sent")

@@ -15,6 +15,7 @@ from typing import Final
 
 from orchestrator.shop.mail.outbox import STATUS_INTERVAL_S, Outbox
 from orchestrator.shop.mail.smtp import LoginPausedError, ServerUnusableError, SmtpClient
+from utils.observe import bugs
 from utils.observe.logging import get_logger
 from utils.pb.outbox_pb2 import ReportMailerRequest
 from utils.retries import Backoff, repeat
@@ -94,6 +95,7 @@ class Monitor:
         except LoginPausedError:
             pass
         except Exception as error:  # noqa: BLE001 - no message would ever be sent again if the checks ended
+            bugs.record(error)
             self.note_failure(ServerUnusableError(f"the check of the mail server failed ({type(error).__name__})"))
         else:
             self._note_success()

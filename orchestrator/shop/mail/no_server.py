@@ -8,7 +8,7 @@ from shop_rules.record.mail import MailState
 from shop_rules.settings.schema import ShopSettings
 from utils.observe.logging import get_logger
 from utils.pb.outbox_pb2 import ReportMailerRequest
-from utils.retries import repeat
+from utils.retries import keep_running, repeat
 from utils.rpc.errors import ServiceError
 
 log = get_logger()
@@ -28,7 +28,7 @@ async def keep_reporting(outbox: Outbox, settings: Callable[[], ShopSettings | N
             await outbox.report_status(ReportMailerRequest(is_checked=True, problem=problem))
         return STATUS_INTERVAL_S if known else _SETTINGS_INTERVAL_S
 
-    await repeat("reporting that no email is sent", report, every_s=STATUS_INTERVAL_S)
+    await keep_running(repeat, "reporting that no email is sent", report, every_s=STATUS_INTERVAL_S)
 
 
 async def keep_skipping(outbox: Outbox) -> None:
@@ -41,4 +41,4 @@ async def keep_skipping(outbox: Outbox) -> None:
         # `take` is a long poll, so only a failure needs a pause.
         return 0
 
-    await repeat("skipping email", skip_next, every_s=STATUS_INTERVAL_S, survives=ServiceError)
+    await keep_running(repeat, "skipping email", skip_next, every_s=STATUS_INTERVAL_S, survives=ServiceError)

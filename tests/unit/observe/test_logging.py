@@ -1,4 +1,5 @@
 import json
+import re
 import signal
 import subprocess
 import sys
@@ -151,3 +152,23 @@ except ValueError:
     output = subprocess.check_output([sys.executable, "-c", run, "sk_hidden"], stderr=subprocess.STDOUT, text=True)
     assert "sk_hidden" not in output
     assert "ValueError: it failed" in output
+
+
+def test_an_exception_that_is_logged_as_an_error_is_a_problem_without_its_message_while_it_is_recent() -> None:
+    *_, recent, later = logged("""
+from utils.observe import bugs, counters
+from utils.retries import is_worth_logging
+try: counters.count([])
+except TypeError: log.warning("expected", exc_info=True)
+for _ in range(2):
+    try: is_worth_logging("Ada")
+    except AttributeError: log.exception("a call failed")
+log.info("recent", problems=bugs.problems())
+bugs.RECENT_MINUTES = 0
+log.info("later", problems=bugs.problems())
+""")
+    (problem,) = recent["problems"]
+    assert re.fullmatch(
+        r"raised an unexpected AttributeError at utils/retries.py:\d+ in the last 5 minutes. See its log.", problem
+    )
+    assert later["problems"] == []

@@ -12,7 +12,7 @@ from tests.support.startup import WAITING, Startup, messages
 from utils.raft.core.ready import RaftRole, RoleChanged
 from utils.raft.io.role_log import RoleLog
 from utils.retries import Backoff, repeat
-from utils.rpc.errors import Unavailable
+from utils.rpc.errors import Internal, PermissionDenied, ServiceError, Unavailable
 
 DOWN = Unavailable("no leader")
 PRE_VOTE = RoleChanged(RaftRole.PRE_CANDIDATE, 1, None, "the election timeout elapsed")
@@ -28,7 +28,7 @@ def start(monkeypatch: pytest.MonkeyPatch) -> Startup:
 
 async def run_in_background(step: mock.AsyncMock) -> None:
     with pytest.raises(StopAsyncIteration):
-        await repeat("read the inventory", step, every_s=0, survives=Unavailable)
+        await repeat("read the inventory", step, every_s=0, survives=ServiceError)
 
 
 async def poll(step: mock.AsyncMock) -> None:
@@ -62,6 +62,14 @@ async def test_the_first_failure_after_the_grace_period_warns(start: Startup, wa
 
     with capture_logs() as logs:
         await LOOPS[warning](mock.AsyncMock(side_effect=outcomes()))
+    assert messages(logs) == [WAITING, ("warning", warning)]
+
+
+@pytest.mark.parametrize("error", [Internal("a bug"), PermissionDenied("a wrong certificate")])
+@pytest.mark.parametrize("warning", LOOPS)
+async def test_an_error_from_a_peer_that_is_up_warns_immediately(warning: str, error: ServiceError) -> None:
+    with capture_logs() as logs:
+        await LOOPS[warning](mock.AsyncMock(side_effect=[DOWN, DOWN, error]))
     assert messages(logs) == [WAITING, ("warning", warning)]
 
 

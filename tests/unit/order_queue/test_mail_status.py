@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager, suppress
 from typing import Any
+from unittest import mock
 
 import aiosmtplib
 import psycopg
@@ -26,6 +27,7 @@ from shop_rules.settings.schema import ShopSettings
 from tests.unit.mail.examples import SEALER, SHOP
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, Harness
+from utils.observe import bugs
 from utils.pb import outbox_pb2 as pb
 from utils.rpc.errors import Unimplemented
 
@@ -354,3 +356,15 @@ async def test_an_acknowledgement_outside_the_outbox_is_retried_for_an_hour(
         server.refusals.clear()
         await asyncio.sleep(300)
     assert server.recipients == expected
+
+
+async def test_email_resumes_after_a_bug_in_its_loop_and_the_orchestrator_names_the_bug(server: Server) -> None:
+    queue = Queue()
+    queue.sell(1)
+    async with running(*orchestrators(queue)):
+        with mock.patch.object(queue, "PollMail", side_effect=KeyError("ada@example.org")):
+            await asyncio.sleep(10)
+        await asyncio.sleep(60)
+        assert queue.states(1) == {MailState.SENT}
+    (problem,) = bugs.problems()
+    assert problem.startswith("raised an unexpected KeyError at orchestrator/shop/mail/outbox.py:")

@@ -27,6 +27,7 @@ from utils.raft.io.storage import FileStorage, Storage
 from utils.raft.io.suspicion import Suspicion
 from utils.raft.io.transport import GrpcTransport, Transport
 from utils.raft.state_machine import StateMachine
+from utils.retries import keep_running
 from utils.rpc.server import RpcServer
 from utils.rpc.transport import Credentials
 from utils.tasks import Tasks
@@ -109,7 +110,7 @@ class RaftNode:
         self._transport.start(self._addresses)
         self._owner.start(stored, is_initial_voter=is_initial)
         if self._file_storage is not None:
-            self._tasks.start(self._exit_when_log_is_deleted(self._file_storage))
+            self._tasks.start(keep_running(self._exit_when_log_is_deleted, self._file_storage))
 
     async def stop(self) -> None:
         """Stops the node. A leader first transfers its leadership. Proposals in flight raise OutcomeUnknownError."""

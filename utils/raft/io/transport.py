@@ -17,7 +17,7 @@ from utils.raft.core.messages import RaftMessage
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.codec import message_to_proto
 from utils.raft.io.role_log import ELECTION_STEP
-from utils.retries import QUICK
+from utils.retries import QUICK, keep_running
 from utils.rpc.names import Name
 from utils.rpc.outbox import BATCH_BYTES_MAX, Outbox
 from utils.rpc.transport import CONNECT_TIMEOUT_S, Credentials, open_channel, own_credentials
@@ -132,7 +132,7 @@ class _PeerLink:
         self._tasks = Tasks()
         self._names: dict[str, Name] = {}
         self._name()
-        self._tasks.start(self._stream())
+        self._tasks.start(keep_running(self._stream))
 
     def send(self, message: RaftMessage) -> None:
         if len(self._outbox) < MESSAGES_WAITING_MAX:
@@ -223,8 +223,9 @@ class _PeerLink:
     def _report(self, error: Exception) -> None:
         expiry = self._credentials.expiry_error()
         why = expiry or _why(error)
+        is_bug = not isinstance(error, grpc.RpcError | grpc.aio.BaseError | asyncio.InvalidStateError | OSError)
         # Until the first election, a peer that has already responded may fall silent again.
-        if expiry or not any(startup.is_waiting(step, why) for step in (self._step, ELECTION_STEP)):
+        if expiry or is_bug or not any(startup.is_waiting(step, why) for step in (self._step, ELECTION_STEP)):
             self._has_warned = True
             log.warning("this node cannot reach a peer", peer=self._peer, address=self._address, why=why)
 
