@@ -61,7 +61,7 @@ class QueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
         history = packed_history_from_proto(request.story)
         delivery = validation.delivery(request.delivery)
         limits = None if is_owner else validation.unpaid_limits(request)
-        order = self._replica.order_for_log(order)
+        order = await self._replica.order_for_log(order, context)
         command = commands.Enqueue(order, fingerprint, self._bounds, history, delivery, limits)
         deadline = poll_deadline(request.wait_ms, context)
         record = await self._register(order.order_id, command, context)

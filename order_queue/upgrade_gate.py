@@ -9,7 +9,8 @@ stale value only makes it write an older format.
 | The leader or the command dies. | The entry is committed or not. | `status`; the command can be repeated. |
 | A node returns without its data. | It gets the log or a snapshot, in the active formats. | `status`, as for any loss |
 | Payment returns without its data. | It starts at the first level, and polls. | `status`, as for any loss |
-| Payment is ahead, after release 1.1 or a lost queue. | The queue follows once all its nodes can. | `status` |
+| The whole queue loses its data. | The witnesses restore the level before the shop opens. | `status`, as for any loss |
+| Payment is ahead, as after release 1.1. | The queue follows once all its nodes can. | `status` |
 | An old release starts after the level rose. | It exits at the new format, and changes nothing. | its exit reason |
 """
 

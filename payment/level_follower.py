@@ -25,7 +25,7 @@ class LevelFollower:
     adopt_level: Callable[[int], Awaitable[None]]
 
     async def run(self) -> None:
-        """Continues at the newest level too, because a queue that has lost its log learns the level from the polls."""
+        """Continues at the newest level too, because only the polls tell a lost queue without witnesses of a level."""
 
         async def step() -> float | None:
             is_in_step = await self.poll()

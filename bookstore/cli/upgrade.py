@@ -14,6 +14,7 @@ from typing import Final
 
 from bookstore.cli import backup
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, exit_on
+from bookstore.shop.checks import witnesses
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError
 from utils.cluster.upgrades import active_level
@@ -21,6 +22,7 @@ from utils.config import ConfigError
 from utils.identity.permissions import ORDER_QUEUE
 from utils.pb.upgrade_pb2 import CheckMembersRequest, FinishUpgradeRequest
 from utils.pb.upgrade_pb2_grpc import UpgradeServiceStub
+from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import FailedPrecondition
 from utils.storage.format_levels import NEWEST_LEVEL
@@ -70,3 +72,5 @@ async def finish(queue: Sequence[str]) -> None:
     """The queue checks the members again, because a backup can take long. Raises ServiceError."""
     async with contextlib.aclosing(ClusterChannel(queue)) as channel:
         await UpgradeServiceStub(channel).FinishUpgrade(FinishUpgradeRequest(level=NEWEST_LEVEL), timeout=_TIMEOUT_S)
+        # The witnesses note the level in their next round, which would otherwise be seconds away.
+        await witnesses.ask(CrossCheckServiceStub(channel))

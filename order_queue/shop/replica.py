@@ -17,6 +17,7 @@ from utils.domain.order import QueuedOrder
 from utils.observe.logging import get_logger
 from utils.pb import order_queue_pb2
 from utils.raft.consensus import Consensus
+from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import Unavailable
 from utils.storage.postgres import Outage
 
@@ -72,7 +73,10 @@ class Replica(QueueReplica[log_format.LoggedCommand]):
     def message_of(self, record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
         return order_record_to_proto(self.texts.open_record(record), with_delivery=with_delivery)
 
-    def order_for_log(self, order: QueuedOrder) -> QueuedOrder:
+    async def order_for_log(self, order: QueuedOrder, context: CallContext) -> QueuedOrder:
+        if order.discount_code and self.texts.has_key and not self.encrypts_texts:
+            # A new leader may still have to get the level from its log, or from the witnesses.
+            await self.confirm_leadership(context)
         order = log_format.with_edition_of(self.machine.active_level, order)
         return self.texts.seal_order(order) if self.encrypts_texts else order
 

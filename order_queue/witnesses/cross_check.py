@@ -24,6 +24,7 @@ from msgspec.structs import replace
 from order_queue.claims import Claims
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records.record_store import STORE_ERRORS
+from order_queue.upgrade_gate import activate
 from order_queue.wakeups import Wakeups
 from order_queue.witnesses import rules
 from order_queue.witnesses.marks_store import MarksStore
@@ -37,6 +38,7 @@ from utils.pb.witness_pb2_grpc import WitnessServiceStub
 from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError
 from utils.rpc.errors import ServiceError
+from utils.storage.format_levels import NEWEST_LEVEL
 from utils.tasks import Tasks
 from utils.witnesses import ABSTAINS, ACCEPTABLE, KEY, POSTGRES, WITNESS_TIMEOUT_S, Gate, problem_of
 
@@ -148,6 +150,9 @@ class CrossCheck:
             self.identity = rules.identity_of(heard)
         findings += rules.about_key(self.identity, self.key)
         is_open = not findings and not self._must_wait(heard, unreachable)
+        if is_open:
+            # A queue without orders can be replaced without a finding.
+            await self.restore_level()
         if is_open and DB_NODE in heard:
             if self.on_new_shop and self.machine.last_command == 0 and rules.is_first_start(heard, self.machine):
                 await self.on_new_shop()
@@ -162,6 +167,11 @@ class CrossCheck:
         if POSTGRES in heard:
             self._postgres_heard_in = term
         return verdict, heard
+
+    async def restore_level(self) -> None:
+        """Returns a queue that has lost its log to the shop's format level. Raises RaftError."""
+        # The activation of a later release's level would crash every node.
+        await activate(self.node, self.machine, min(self.identity.format_level, NEWEST_LEVEL))
 
     async def collect(self, *, with_all_orders: bool = False) -> tuple[dict[str, pb.Marks], list[str]]:
         """Returns the marks by store, and the stores that are unreachable. Payment is never waited for.
@@ -183,8 +193,10 @@ class CrossCheck:
     async def store(self, identity: Identity, heard: Heard, interrupted: Sequence[pb.KnownOrder] = ()) -> None:
         """Stores the identity if it has changed, and the marks. Raises ServiceError or one of STORE_ERRORS."""
         database = heard[DB_NODE]
-        if identity != rules.identity_in(heard, DB_NODE):
-            identity = replace(identity, version=identity.version + 1)
+        stored = rules.identity_in(heard, DB_NODE)
+        if identity != stored:
+            if not rules.is_same_version(identity, stored):
+                identity = replace(identity, version=identity.version + 1)
             text = msgspec.json.encode(identity).decode()
             request = pb.SettleRequest(identity=text, replaces=database.identity, interrupted=interrupted)
             await self.stubs[DB_NODE].Settle(request, timeout=WITNESS_TIMEOUT_S)
@@ -193,9 +205,9 @@ class CrossCheck:
             # A node that has restored a snapshot does not know its latest command.
             queue_index = self.machine.last_command or old.queue_index
             if self.machine.is_activation_last:
-                # Payment remembers the level, so a queue without orders can still be replaced, as by one on etcd.
+                # The identity has the level, so a queue without orders can still be replaced, as by one on etcd.
                 queue_index = old.queue_index
-            is_current = rules.identity_in(heard, POSTGRES) == identity
+            is_current = rules.is_same_version(rules.identity_in(heard, POSTGRES), identity)
             database_index = database.database_index or (old.database_index if is_current else 0)
             text = rules.with_note(identity, database.writes)
             if (text, queue_index, database_index) != (old.identity, old.queue_index, old.database_index):
@@ -249,8 +261,13 @@ class CrossCheck:
             waived = {ORDER_EXECUTOR: self.node.status.last_applied + self.machine.skipped}
             accepted = identity.accepted | (waived if executors.is_behind else {})
             identity = replace(identity, election=executors.election, accepted=accepted)
-        shop_id = identity.shop_id or secrets.token_hex(8)
-        return replace(identity, shop_id=shop_id, key=identity.key or self.key, test_below=self.machine.test_below)
+        return replace(
+            identity,
+            shop_id=identity.shop_id or secrets.token_hex(8),
+            key=identity.key or self.key,
+            test_below=self.machine.test_below,
+            format_level=max(identity.format_level, self.machine.active_level),
+        )
 
     async def _problem(self) -> str:
         try:

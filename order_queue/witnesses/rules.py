@@ -7,7 +7,7 @@ approved order is chosen before the marks are read, and the queue's state is com
 from collections.abc import Iterator, Mapping
 
 import msgspec
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from order_queue.shop.machine import ShopMachine
 from shop_rules.record.order_number import order_number
@@ -24,7 +24,7 @@ class Identity(msgspec.Struct, frozen=True):
     """The database stores this first, and then PostgreSQL."""
 
     shop_id: str = ""
-    # Each change raises the version. It is 0 if no identity is stored.
+    # Each change raises the version, except one of `format_level`. It is 0 if no identity is stored.
     version: int = 0
     # The fingerprint of ORDER_ID_KEY.
     key: str = ""
@@ -36,6 +36,8 @@ class Identity(msgspec.Struct, frozen=True):
     accepted: dict[str, int] = {}
     # True from the start of the queue's `cluster recover` until its loss is accepted.
     is_queue_recovering: bool = False
+    # The highest format level that the queue has had. Releases up to 1.2 ignore it, and drop it when they write.
+    format_level: int = 0
 
 
 class _Note(msgspec.Struct):
@@ -70,7 +72,16 @@ def identity_of(heard: Heard) -> Identity:
     postgres = identity_in(heard, POSTGRES)
     if _are_of_two_shops(heard):
         return database if not heard[DB_NODE].is_behind else postgres
-    return postgres if postgres.version > database.version else database
+    newer = postgres if postgres.version > database.version else database
+    return replace(newer, format_level=max(database.format_level, postgres.format_level))
+
+
+def is_same_version(one: Identity, other: Identity) -> bool:
+    """Whether the two differ at most in their format level.
+
+    A new version outdates PostgreSQL's marks, which could hide a loss. The level only rises, so it needs none.
+    """
+    return replace(one, format_level=other.format_level) == other
 
 
 def lacks(queue: ShopMachine, order: KnownOrder) -> bool:

@@ -162,6 +162,8 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
         identity = self._check.identity
         test_below = identity.test_below if identity.version else self._machine.test_below
         await self._propose(commands.Resume(first, series, test_below))
+        # The orders may have the formats of that level.
+        await self._check.restore_level()
         restored = await self._restore_orders(heard)
         lost = [order for order in _known_orders(heard) if rules.lacks(self._machine, order)]
         return [

@@ -10,16 +10,20 @@ from order_queue.shop import machine
 from payment.level_follower import POLL_S
 from tests.faults.system import faults, upgrades
 from tests.faults.system.guarantees import check_guarantees, until_repaired
+from tests.faults.system.operations import LOST_STORE
 from tests.faults.system.run import simulate
 from tests.faults.system.shop import Shop
 from tests.faults.system.upgrades import erasable_order, erase, switch
-from tests.faults.system.world.releases import CURRENT, EARLIER, RELEASE_1_0, RELEASE_1_1
+from tests.faults.system.world.releases import CURRENT, EARLIER, RELEASE_1_0, RELEASE_1_1, RELEASE_1_2
 from tests.faults.system.world.system import DATABASE, PAYMENT, QUEUE, Setup
 from utils.cluster.upgrades import active_level
 from utils.pb.backup_pb2 import CaptureStateRequest
 from utils.pb.backup_pb2_grpc import BackupServiceStub
 from utils.pb.upgrade_pb2_grpc import UpgradeServiceStub
+from utils.pb.witness_pb2 import AcceptStoreLossRequest
+from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
 from utils.rpc.errors import FailedPrecondition
+from utils.storage.format_levels import NEWEST_LEVEL
 
 COMMAND = "`bookstore upgrade finish`"
 
@@ -37,6 +41,15 @@ async def journal_version(shop: Shop) -> int:
 async def level(shop: Shop) -> int:
     async with shop.stub(UpgradeServiceStub, QUEUE) as queue:
         return await active_level(queue, timeout_s=5)
+
+
+async def lose_queue_and_accept(shop: Shop) -> None:
+    shop.events.expected_alarms.add(LOST_STORE)
+    with faults.together(map(faults.dead, shop.clusters[QUEUE])):
+        for node in shop.clusters[QUEUE]:
+            node.disk.delete()
+    async with shop.stub(CrossCheckServiceStub, QUEUE) as queue:
+        await queue.AcceptStoreLoss(AcceptStoreLossRequest(stores=[QUEUE]), timeout=30)
 
 
 async def refusal(shop: Shop) -> str:
@@ -124,6 +137,30 @@ def test_the_queue_does_not_follow_payment_while_one_of_its_nodes_is_old() -> No
         await switch(shop, [old], CURRENT)
         await asyncio.sleep(POLL_S)
         assert await level(shop) == 16
+
+    simulate(scenario, Setup(release=RELEASE_1_1))
+
+
+def test_a_shop_of_release_1_2_keeps_its_level_without_its_queue_and_can_still_return() -> None:
+    async def scenario(shop: Shop) -> None:
+        await shop.customers.buy()
+        await switch(shop, shop.nodes, CURRENT)
+        await lose_queue_and_accept(shop)
+        assert await level(shop) == 17
+        await switch(shop, shop.nodes, RELEASE_1_2)
+        async with shop.within(10, "the shop sells"):
+            await shop.customers.buy()
+
+    simulate(scenario, Setup(release=RELEASE_1_2))
+
+
+def test_an_upgrade_stays_finished_if_the_queue_is_lost_immediately() -> None:
+    async def scenario(shop: Shop) -> None:
+        await shop.customers.buy()
+        await switch(shop, shop.nodes, CURRENT)
+        await upgrade.finish(shop.addresses(QUEUE))
+        await lose_queue_and_accept(shop)
+        assert await level(shop) == NEWEST_LEVEL
 
     simulate(scenario, Setup(release=RELEASE_1_1))
 

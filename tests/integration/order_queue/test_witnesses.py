@@ -18,6 +18,7 @@ from order_executor.witness import ExecutorWitness
 from order_queue.shop import commands, log_format
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records.record_store import RecordStore
+from order_queue.upgrade_gate import activate
 from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.servicer import SKIPPED_INDEXES, CrossCheckServicer
@@ -32,6 +33,7 @@ from utils.identity.spiffe import Identity
 from utils.pb import witness_pb2 as pb
 from utils.raft.errors import NotLeaderError
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, ServiceError, Unavailable, Unimplemented
+from utils.storage.format_levels import FIRST_LEVEL, NEWEST_LEVEL
 from utils.storage.postgres_stand_in import StandIn
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import DecisionLog, RecordDecision
@@ -179,6 +181,30 @@ async def test_the_queue_restores_its_orders_and_uses_no_number_again(stores: St
     copy = ShopMachine()
     copy.restore(machine.snapshot())
     assert copy.skipped == machine.skipped
+
+
+@pytest.mark.parametrize(
+    ("level", "lost"), [(NEWEST_LEVEL, [QUEUE]), (NEWEST_LEVEL, [QUEUE, DATABASE]), (NEWEST_LEVEL - 1, [QUEUE])]
+)
+async def test_an_accepted_loss_keeps_the_format_level(stores: Stores, level: int, lost: list[str]) -> None:
+    await stores.sell(1)
+    await activate(stores.queue.consensus, stores.queue.machine, level)
+    await stores.verdict()
+    for store in lost:
+        stores.lose(store, keeping=2 if store == DATABASE else 0)
+    assert await stores.lost() == lost
+    assert stores.queue.machine.active_level == FIRST_LEVEL, "a stopped queue must stay unchanged"
+    await stores.accept(*lost)
+    assert stores.queue.machine.active_level == level
+
+
+@pytest.mark.parametrize("level", [NEWEST_LEVEL, NEWEST_LEVEL + 1])
+async def test_a_replaced_queue_without_orders_opens_at_the_level_that_it_can_read(stores: Stores, level: int) -> None:
+    stores.queue.machine.format = level
+    await stores.verdict()
+    stores.lose(QUEUE)
+    assert (await stores.verdict()).is_open
+    assert stores.queue.machine.active_level == NEWEST_LEVEL
 
 
 async def test_a_round_compares_only_the_newest_orders_but_a_recovery_names_all(

@@ -1,5 +1,6 @@
 """The queue stores reasons, tracking links and discount codes encrypted, and its callers see plain text."""
 
+import asyncio
 from pathlib import Path
 
 import msgspec
@@ -66,6 +67,17 @@ async def test_texts_are_stored_plain_if_they_cannot_be_encrypted(texts: TextCip
     queue = await sold(texts, is_finished=is_finished)
     assert seen(await make(queue, SHIP)) == (CODE, LINK)
     assert stored(queue) == [CODE, LINK]
+
+
+async def test_an_order_that_arrives_before_a_new_leader_knows_the_level_is_encrypted() -> None:
+    queue = MemoryQueue(texts=TEXTS)
+    order = queued_order_to_proto(replace(words.order(1), discount_code=CODE))
+    queue.consensus.majority.clear()
+    # These run when the call first waits.
+    asyncio.get_running_loop().call_soon(queue.start_encrypting)
+    asyncio.get_running_loop().call_soon(queue.consensus.majority.set)
+    await queue.call("Enqueue", pb.EnqueueRequest(order=order, fingerprint=words.fingerprint(1)))
+    assert queue.machine.record(ID).order.discount_code.startswith("sealed:")
 
 
 async def test_a_link_from_before_the_upgrade_was_finished_is_recognised_when_it_is_repeated() -> None:
