@@ -44,7 +44,7 @@ class GenerativeAi:
     """A client for the model. Use it from one event loop only.
 
     Each call increments the counter `generative_ai.<prompt>.<outcome>`, where the outcome is "answered", "abandoned"
-    (the caller cancelled) or a Failure.
+    (the caller cancelled) or a Failure. The breaker's trial in the background counts as a call of its own.
     """
 
     def __init__(self, config: GenerativeAiConfig) -> None:
@@ -82,20 +82,7 @@ class GenerativeAi:
         Waits at most `timeout_s` or the configured timeout, whichever is shorter. Any failure is counted, logged and
         then raised as GenerativeAiError.
         """
-        try:
-            response = await self._ask(prompt, data, min(timeout_s, self._config.ai_timeout_s), valid)
-        except GenerativeAiError as error:
-            count(f"generative_ai.{prompt.name}.{error.failure}")
-            write_log = log.debug if error.failure in _NOT_SENT else log.warning
-            write_log(
-                "the call to generative AI failed", question=prompt.name, failure=error.failure, detail=error.detail
-            )
-            raise
-        except asyncio.CancelledError:
-            count(f"generative_ai.{prompt.name}.abandoned")
-            raise
-        count(f"generative_ai.{prompt.name}.answered")
-        return response
+        return await _observed(prompt, self._ask(prompt, data, min(timeout_s, self._config.ai_timeout_s), valid))
 
     def problem(self) -> str:
         """See `RpcServer.report_problem`."""
@@ -124,7 +111,7 @@ class GenerativeAi:
             self._open_until = time.monotonic() + COOLDOWN_S
             if self._latest_failure is Failure.TIMEOUT:
                 # In a quiet shop, every order comes after a cooldown, and would wait for the whole timeout again.
-                self._trials.start(_ignoring_failure(call))
+                self._trials.start(_trial(prompt, call))
                 raise GenerativeAiError(Failure.CIRCUIT_OPEN)
         return await call()
 
@@ -164,9 +151,25 @@ class GenerativeAi:
             raise GenerativeAiError(Failure.TIMEOUT, f"no response within {timeout_s:.2f} s") from None
 
 
-async def _ignoring_failure(call: Callable[[], Awaitable[object]]) -> None:
+async def _observed(prompt: Prompt[ResponseT], call: Awaitable[ResponseT]) -> ResponseT:
+    """Counts the call's outcome, and logs its failure."""
+    try:
+        response = await call
+    except GenerativeAiError as error:
+        count(f"generative_ai.{prompt.name}.{error.failure}")
+        write_log = log.debug if error.failure in _NOT_SENT else log.warning
+        write_log("the call to generative AI failed", question=prompt.name, failure=error.failure, detail=error.detail)
+        raise
+    except asyncio.CancelledError:
+        count(f"generative_ai.{prompt.name}.abandoned")
+        raise
+    count(f"generative_ai.{prompt.name}.answered")
+    return response
+
+
+async def _trial(prompt: Prompt[ResponseT], call: Callable[[], Awaitable[ResponseT]]) -> None:
     with contextlib.suppress(GenerativeAiError):
-        await call()
+        await _observed(prompt, call())
 
 
 def open_generative_ai(config: GenerativeAiConfig) -> GenerativeAi | None:

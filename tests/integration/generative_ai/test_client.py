@@ -228,6 +228,18 @@ async def test_nobody_waits_for_the_trial_of_a_model_that_was_too_slow(fake: Fak
         assert await ai.ask(NUMBER, {}, timeout_s=20) == Number(1)
 
 
+async def test_a_failed_trial_is_logged_and_counted(fake: FakeGenerativeAi) -> None:
+    fake.reply = hangs
+    async with client(fake.url, failures_max=1) as ai:
+        await failure(ai, 0.05)
+        ai._open_until = 0.0
+        with capture_logs() as logs:
+            assert await failure(ai, 0.05) is Failure.CIRCUIT_OPEN
+            await ai._trials.wait()
+    assert [line["failure"] for line in logs if line["log_level"] == "warning"] == [Failure.TIMEOUT]
+    assert counters()["generative_ai.number.timeout"] == 2
+
+
 async def test_no_request_is_sent_if_the_timeout_is_too_short(fake: FakeGenerativeAi) -> None:
     async with client(fake.url) as ai:
         for timeout_s in (0.0, -1.0):
