@@ -18,22 +18,27 @@ with no_garbage_collection():
     from utils.pb.servicers import add_servicers
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
+    from utils.tasks import Service
     from utils.verification.events import FRAUD_DETECTION
     from utils.verification.peer import VerificationPeer
 
 
-async def main(stopping: asyncio.Event) -> None:
-    config = from_environment(FraudDetectionConfig)
-    configure_logging(FRAUD_DETECTION, config.node_id)
-    server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
-    verification = VerificationPeer(FRAUD_DETECTION)
-    fingerprints = Fingerprints(config.fraud_key or secrets.token_hex(32))
-    ai = open_generative_ai(config)
-    if ai is not None:
-        server.report_problem(ai.problem)
-    servicer = FraudDetectionServicer(verification, config, Detector(config, fingerprints), time.monotonic, ai)
-    add_servicers(server, verification, servicer)
-    async with AsyncExitStack() as stack:
+class FraudDetection(Service):
+    """The detector, the optional generative model and the gRPC server."""
+
+    def __init__(self, config: FraudDetectionConfig) -> None:
+        self._config = config
+
+    async def _start_parts(self, stack: AsyncExitStack) -> None:
+        config = self._config
+        server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
+        verification = VerificationPeer(FRAUD_DETECTION)
+        fingerprints = Fingerprints(config.fraud_key or secrets.token_hex(32))
+        ai = open_generative_ai(config)
+        if ai is not None:
+            server.report_problem(ai.problem)
+        servicer = FraudDetectionServicer(verification, config, Detector(config, fingerprints), time.monotonic, ai)
+        add_servicers(server, verification, servicer)
         if ai is not None:
             stack.push_async_callback(ai.close)
             await ai.load()
@@ -41,7 +46,12 @@ async def main(stopping: asyncio.Event) -> None:
         await server.start()
         stack.push_async_callback(server.stop)
         await server.set_serving(True)
-        await stopping.wait()
+
+
+async def main(stopping: asyncio.Event) -> None:
+    config = from_environment(FraudDetectionConfig)
+    configure_logging(FRAUD_DETECTION, config.node_id)
+    await FraudDetection(config).run(stopping)
 
 
 if __name__ == "__main__":

@@ -14,7 +14,7 @@ from utils.imports import no_garbage_collection
 with no_garbage_collection():
     from payment.config import PaymentConfig, PaymentNodeConfig, StripeConfig, read_config
     from payment.level_follower import LevelFollower
-    from payment.node import serve_node
+    from payment.node import start_node
     from payment.payments import JOURNAL_FILE, Charge, Payments, open_journal
     from payment.rebuild import Rebuild, mark_if_new
     from payment.servicer import PaymentServicer
@@ -30,33 +30,43 @@ with no_garbage_collection():
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
     from utils.storage.format_levels import FIRST_LEVEL, Stored, level_of, version_at
+    from utils.tasks import Service
     from utils.two_phase_commit.io.journal import Journal, JournalledParticipant
-    from utils.two_phase_commit.io.process import serve_participant
+    from utils.two_phase_commit.io.process import start_participant
     from utils.two_phase_commit.participant import Record
+
+
+class Payment(Service):
+    """The providers, and either a node of a cluster or a single participant."""
+
+    def __init__(self, config: PaymentConfig | PaymentNodeConfig) -> None:
+        self._config = config
+
+    async def _start_parts(self, stack: contextlib.AsyncExitStack) -> None:
+        config = self._config
+        stripe = None
+        if (stripe_config := from_environment(StripeConfig)).key:
+            # The SDK is large, and most shops lack a key.
+            from payment.shop.stripe_provider import StripeProvider  # noqa: PLC0415
+
+            stripe = StripeProvider(stripe_config)
+            stack.push_async_callback(stripe.disconnect)
+        server = config.server()
+        # The providers keep no state, so every node of a cluster serves them, with or without a leader.
+        add_servicers(server, ProviderServicer(stripe))
+        if isinstance(config, PaymentNodeConfig):
+            await start_node(config, server, stack)
+        else:
+            await _start_alone(config, server, stack)
 
 
 async def main(stopping: asyncio.Event) -> None:
     config = read_config()
     configure_logging("payment", config.node_id)
-    stripe = None
-    if (stripe_config := from_environment(StripeConfig)).key:
-        from payment.shop.stripe_provider import StripeProvider  # noqa: PLC0415 - the SDK is large, and most shops lack a key
-
-        stripe = StripeProvider(stripe_config)
-    server = config.server()
-    # The providers keep no state, so every node of a cluster serves them, with or without a leader.
-    add_servicers(server, ProviderServicer(stripe))
-    try:
-        if isinstance(config, PaymentNodeConfig):
-            await serve_node(config, server, stopping)
-        else:
-            await _serve_alone(config, server, stopping)
-    finally:
-        if stripe is not None:
-            await stripe.disconnect()
+    await Payment(config).run(stopping)
 
 
-async def _serve_alone(config: PaymentConfig, server: RpcServer, stopping: asyncio.Event) -> None:
+async def _start_alone(config: PaymentConfig, server: RpcServer, stack: contextlib.AsyncExitStack) -> None:
     path = Path(config.data_dir) / JOURNAL_FILE
     marker = mark_if_new(path)
     journal = open_journal(path, FIRST_LEVEL)
@@ -68,11 +78,11 @@ async def _serve_alone(config: PaymentConfig, server: RpcServer, stopping: async
     server.report_problem(rebuild.problem)
     rebuilding = partial(rebuild.keep_complete, marker, config.order_executor, is_behind, Origin(config.node_id))
     following = partial(_follow_level, config, journal, participant)
-    await serve_participant(
+    await start_participant(
         participant,
         server,
         config,
-        stopping,
+        stack,
         partial(_exit_on_error, "the rebuild failed", rebuilding),
         partial(_exit_on_error, "the journal's migration failed", following),
         partial(participant.exit_when_deleted, path),

@@ -34,33 +34,39 @@ class _PeerServicer(payment_pb2_grpc.PaymentPeerServiceServicer):
 
 async def serve_node(config: PaymentNodeConfig, server: RpcServer, stopping: asyncio.Event) -> None:
     """Serves until `stopping` is set. Raises LogDamagedError, and RuntimeError if the port is in use."""
-    machine = PaymentMachine()
     async with contextlib.AsyncExitStack() as stack:
-        stack.callback(machine.journal.close)
-        observed = ObservedMachine(machine, machine)
-        node = consensus_node(RAFT, config, observed)
-        add_servicers(server, DigestServicer(node, observed, COMMAND.version))
-        participant = ReplicatedPayments(node, machine, config.gateway)
-        is_behind = asyncio.Event()
-        queries = PaymentServicer(participant, participant.payments, lambda: machine.is_rebuilding, is_behind.set)
-        add_servicers(server, queries, _PeerServicer(), MemberServicer(node), BackupServicer(participant.capture))
-        links = Links(
-            server, peers=config.peers, callees=config.order_executor, leader_address=lambda: node.status.leader_address
-        )
-        stack.push_async_callback(links.close)
-        replica = Replica(
-            node,
-            server,
-            participant,
-            name=PAYMENT,
-            executors=config.order_executor,
-            in_doubt_s=config.in_doubt_s,
-            origin=links.origin,
-        )
-        assert replica.executors is not None
-        coordinator = CoordinatorServiceStub(replica.executors)
-        rebuilding = partial(participant.keep_complete, coordinator, is_behind)
-        following = partial(participant.follow_level, replica.executors)
-        await replica.run(
-            stopping, partial(whenever_leading, node, following), partial(whenever_leading, node, rebuilding)
-        )
+        await start_node(config, server, stack)
+        await stopping.wait()
+
+
+async def start_node(config: PaymentNodeConfig, server: RpcServer, stack: contextlib.AsyncExitStack) -> None:
+    """Like `serve_node`, for a `Service`: everything runs until `stack` closes."""
+    machine = PaymentMachine()
+    stack.callback(machine.journal.close)
+    observed = ObservedMachine(machine, machine)
+    node = consensus_node(RAFT, config, observed)
+    add_servicers(server, DigestServicer(node, observed, COMMAND.version))
+    participant = ReplicatedPayments(node, machine, config.gateway)
+    is_behind = asyncio.Event()
+    queries = PaymentServicer(participant, participant.payments, lambda: machine.is_rebuilding, is_behind.set)
+    add_servicers(server, queries, _PeerServicer(), MemberServicer(node), BackupServicer(participant.capture))
+    links = Links(
+        server, peers=config.peers, callees=config.order_executor, leader_address=lambda: node.status.leader_address
+    )
+    stack.push_async_callback(links.close)
+    replica = Replica(
+        node,
+        server,
+        participant,
+        name=PAYMENT,
+        executors=config.order_executor,
+        in_doubt_s=config.in_doubt_s,
+        origin=links.origin,
+    )
+    assert replica.executors is not None
+    coordinator = CoordinatorServiceStub(replica.executors)
+    rebuilding = partial(participant.keep_complete, coordinator, is_behind)
+    following = partial(participant.follow_level, replica.executors)
+    await replica.start_on(
+        stack, partial(whenever_leading, node, following), partial(whenever_leading, node, rebuilding)
+    )

@@ -34,7 +34,7 @@ with no_garbage_collection():
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
     from utils.storage.postgres_stand_in import StandIn
-    from utils.tasks import background
+    from utils.tasks import Service, background
     from utils.verification.events import SUGGESTIONS
     from utils.verification.peer import VerificationPeer
 
@@ -42,63 +42,67 @@ with no_garbage_collection():
 SEMANTIC_SEARCH = "semantic-search"
 
 
-async def main(stopping: asyncio.Event) -> None:
-    config = from_environment(SuggestionsConfig)
-    configure_logging("suggestions", config.node_id)
-    model = MODELS[config.embedder_model]
-    find_files = partial(find_model, config.embedder_dir, model)
-    store = BookStore(config.database_url, model)
-    writer = BookWriter(config.database_url, model)
-    covers = CoverStore(config.database_url)
-    database = DatabaseClient(config.db_nodes)
-    catalogue = LiveCatalogue(sample_books(), database)
-    backlog = Backlog()
-    stock = StockWatcher(database, backlog.restock)
-    encoder = QueryEncoder(find_files, partial(open_encoder, config.embedder, model=model))
-    ai = open_generative_ai(config)
-    recommender = Recommender(store, catalogue.listings, stock.sold_out, Chooser(ai) if ai is not None else None)
-    verification = VerificationPeer(SUGGESTIONS)
-    server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
-    if ai is not None:
-        server.report_problem(ai.problem)
-    searcher = Searcher(
-        store, encoder, stock.sold_out, partial(server.set_serving, part=SEMANTIC_SEARCH), model.distance_max
-    )
-    add_servicers(server, SuggestionsServicer(verification, recommender), DiscoveryServicer(recommender, searcher))
-    add_servicers(server, verification, CoverServicer(covers))
+class Suggestions(Service):
+    """The stores, the gRPC server, and the tasks that keep the stores current."""
 
-    async def load_encoder() -> None:
-        # If loading fails, the encoder logs the error and the service falls back to full-text search.
-        with suppress(EncoderError):
-            await encoder.load()
+    def __init__(self, config: SuggestionsConfig) -> None:
+        self._config = config
 
-    async def on_books(has_books: bool) -> None:
-        # The service reports healthy while PostgreSQL has the tables. Otherwise, orders get fallback suggestions.
-        recommender.is_store_available = has_books
-        if has_books:
-            # After an outage, connecting to a distant server takes longer than an order waits.
-            await store.open()
-        # A demonstration that has no PostgreSQL yet is meant to run on the fallbacks.
-        await server.set_serving(has_books or from_environment(StandIn).is_active())
+    async def _start_parts(self, stack: AsyncExitStack) -> None:
+        config = self._config
+        model = MODELS[config.embedder_model]
+        find_files = partial(find_model, config.embedder_dir, model)
+        store = BookStore(config.database_url, model)
+        writer = BookWriter(config.database_url, model)
+        covers = CoverStore(config.database_url)
+        database = DatabaseClient(config.db_nodes)
+        catalogue = LiveCatalogue(sample_books(), database)
+        backlog = Backlog()
+        stock = StockWatcher(database, backlog.restock)
+        encoder = QueryEncoder(find_files, partial(open_encoder, config.embedder, model=model))
+        ai = open_generative_ai(config)
+        recommender = Recommender(store, catalogue.listings, stock.sold_out, Chooser(ai) if ai is not None else None)
+        verification = VerificationPeer(SUGGESTIONS)
+        server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
+        if ai is not None:
+            server.report_problem(ai.problem)
+        searcher = Searcher(
+            store, encoder, stock.sold_out, partial(server.set_serving, part=SEMANTIC_SEARCH), model.distance_max
+        )
+        add_servicers(server, SuggestionsServicer(verification, recommender), DiscoveryServicer(recommender, searcher))
+        add_servicers(server, verification, CoverServicer(covers))
 
-    vectoriser = Vectoriser(
-        writer,
-        backlog,
-        VectorWorker(find_files, model, config.embedder),
-        id_of=catalogue.id_of,
-        sold_out=stock.sold_out,
-        on_changes=recommender.invalidate_caches,
-    )
-    indexer = Indexer(
-        writer,
-        catalogue,
-        backlog,
-        on_books=on_books,
-        on_vectors=searcher.set_vectors,
-        on_covers=partial(server.set_serving, part=ALL_COVERS),
-        on_changes=recommender.invalidate_caches,
-    )
-    async with AsyncExitStack() as stack:
+        async def load_encoder() -> None:
+            # If loading fails, the encoder logs the error and the service falls back to full-text search.
+            with suppress(EncoderError):
+                await encoder.load()
+
+        async def on_books(has_books: bool) -> None:
+            # The service is healthy while PostgreSQL has the tables. Otherwise, orders get fallback suggestions.
+            recommender.is_store_available = has_books
+            if has_books:
+                # After an outage, connecting to a distant server takes longer than an order waits.
+                await store.open()
+            # A demonstration that has no PostgreSQL yet is meant to run on the fallbacks.
+            await server.set_serving(has_books or from_environment(StandIn).is_active())
+
+        vectoriser = Vectoriser(
+            writer,
+            backlog,
+            VectorWorker(find_files, model, config.embedder),
+            id_of=catalogue.id_of,
+            sold_out=stock.sold_out,
+            on_changes=recommender.invalidate_caches,
+        )
+        indexer = Indexer(
+            writer,
+            catalogue,
+            backlog,
+            on_books=on_books,
+            on_vectors=searcher.set_vectors,
+            on_covers=partial(server.set_serving, part=ALL_COVERS),
+            on_changes=recommender.invalidate_caches,
+        )
         if ai is not None:
             stack.push_async_callback(ai.close)
             await ai.load()
@@ -111,7 +115,12 @@ async def main(stopping: asyncio.Event) -> None:
         await writer.open()
         server.stay_ready()
         await stack.enter_async_context(background(indexer.run(), vectoriser.run(), stock.run(), load_encoder()))
-        await stopping.wait()
+
+
+async def main(stopping: asyncio.Event) -> None:
+    config = from_environment(SuggestionsConfig)
+    configure_logging("suggestions", config.node_id)
+    await Suggestions(config).run(stopping)
 
 
 if __name__ == "__main__":

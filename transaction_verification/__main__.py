@@ -16,6 +16,7 @@ with no_garbage_collection():
     from utils.pb.servicers import add_servicers
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
+    from utils.tasks import Service
     from utils.verification.events import TRANSACTION_VERIFICATION
     from utils.verification.peer import VerificationPeer
 
@@ -24,19 +25,28 @@ def _today() -> date:
     return date_for_cards(datetime.now(UTC))
 
 
-async def main(stopping: asyncio.Event) -> None:
-    config = from_environment(TransactionVerificationConfig)
-    configure_logging(TRANSACTION_VERIFICATION, config.node_id)
-    load_country_names()
-    server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
-    verification = VerificationPeer(TRANSACTION_VERIFICATION)
-    add_servicers(server, verification, TransactionVerificationServicer(verification, _today))
-    async with AsyncExitStack() as stack:
+class TransactionVerification(Service):
+    """The gRPC server, and this service's part in each verification run."""
+
+    def __init__(self, config: TransactionVerificationConfig) -> None:
+        self._config = config
+
+    async def _start_parts(self, stack: AsyncExitStack) -> None:
+        config = self._config
+        load_country_names()
+        server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
+        verification = VerificationPeer(TRANSACTION_VERIFICATION)
+        add_servicers(server, verification, TransactionVerificationServicer(verification, _today))
         stack.push_async_callback(verification.close)
         await server.start()
         stack.push_async_callback(server.stop)
         await server.set_serving(True)
-        await stopping.wait()
+
+
+async def main(stopping: asyncio.Event) -> None:
+    config = from_environment(TransactionVerificationConfig)
+    configure_logging(TRANSACTION_VERIFICATION, config.node_id)
+    await TransactionVerification(config).run(stopping)
 
 
 if __name__ == "__main__":

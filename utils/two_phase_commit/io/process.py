@@ -44,6 +44,19 @@ async def serve_participant(
     *parts: Callable[[], Coroutine[Any, Any, None]],
 ) -> None:
     """Serves, and runs `parts`, until `stopping` is set. The caller may have added other services to `server`."""
+    async with AsyncExitStack() as stack:
+        await start_participant(participant, server, config, stack, *parts)
+        await stopping.wait()
+
+
+async def start_participant(
+    participant: JournalledParticipant[Work],
+    server: RpcServer,
+    config: ParticipantConfig,
+    stack: AsyncExitStack,
+    *parts: Callable[[], Coroutine[Any, Any, None]],
+) -> None:
+    """Like `serve_participant`, for a `Service`: everything runs until `stack` closes."""
     name = PARTICIPANTS.get(config.node_id, config.node_id)
     ParticipantServicer(participant, name).add_to(server)
     server.report_problem(participant.disk_problem)
@@ -52,14 +65,12 @@ async def serve_participant(
     links = Links(server, peers={}, callees=config.order_executor)
     executors = ClusterChannel(config.order_executor, origin=links.origin)
     inquiry = InDoubtInquiry(executors, participant, in_doubt_s=config.in_doubt_s, name=name)
-    async with AsyncExitStack() as stack:
-        stack.callback(captures.close)
-        stack.push_async_callback(participant.close)
-        stack.push_async_callback(links.close)
-        stack.push_async_callback(executors.close)
-        stack.push_async_callback(server.stop)
-        await server.start()
-        await server.set_serving(True)
-        work = [part() for part in (inquiry.run, *parts)]
-        await stack.enter_async_context(background(*work))
-        await stopping.wait()
+    stack.callback(captures.close)
+    stack.push_async_callback(participant.close)
+    stack.push_async_callback(links.close)
+    stack.push_async_callback(executors.close)
+    stack.push_async_callback(server.stop)
+    await server.start()
+    await server.set_serving(True)
+    work = [part() for part in (inquiry.run, *parts)]
+    await stack.enter_async_context(background(*work))
