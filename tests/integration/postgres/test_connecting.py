@@ -19,7 +19,9 @@ from suggestions.book_writer import BookWriter
 from suggestions.postgres import StoreUnavailableError
 from tests.support.identities import Identities
 from tests.support.postgres import PostgresServer, running_postgres, running_standby
+from tests.support.startup import Startup
 from utils import portability
+from utils.observe import startup
 from utils.storage.postgres import connect
 
 PASSWORD = "hunter2"
@@ -110,6 +112,19 @@ async def test_an_error_names_its_cause_but_not_the_password(url: str, password:
     with pytest.raises(psycopg.OperationalError, match=cause) as raised:
         await connect(url.replace(PASSWORD, password.format(PASSWORD)), "test")
     assert PASSWORD not in "".join(traceback.format_exception(raised.value))
+
+
+async def test_a_start_waits_quietly_for_an_absent_server_but_not_with_a_wrong_password(
+    url: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def is_waiting(database_url: str) -> bool:
+        with pytest.raises(StoreUnavailableError) as raised:
+            await BookWriter(database_url).create_tables()
+        return startup.is_waiting("store the books", raised.value)
+
+    Startup(monkeypatch)
+    assert await is_waiting(f"postgresql://localhost:{reserve_ports(1)[0]}/shop")
+    assert not await is_waiting(url.replace(PASSWORD, "wrong"))
 
 
 async def test_a_server_with_a_certificate_of_another_authority_is_refused(url: str, tmp_path: Path) -> None:
