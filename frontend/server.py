@@ -16,6 +16,7 @@ from starlette.staticfiles import StaticFiles
 
 from frontend.proxy import Proxy
 from utils.api.http_server import http_server
+from utils.api.problem_list import with_problem_list
 from utils.api.web_page import HOST, PageHeaders
 from utils.observe.logging import get_logger
 from utils.retries import retry
@@ -66,7 +67,7 @@ class PageServer(Service):
         self.port = _usable_port(host, port)
         self._proxy = Proxy(_LOOPBACK.get(host, host), orchestrator_port, PAGE / "unavailable.html")
         self._server = http_server(
-            page_app(orchestrator_port, self._proxy),
+            with_problem_list(page_app(orchestrator_port, self._proxy)),
             address=host,
             port=self.port,
             http1_settings=HTTP1Settings(header_read_timeout=HEADER_TIMEOUT_MS),

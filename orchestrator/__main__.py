@@ -18,6 +18,7 @@ with no_garbage_collection():
     from orchestrator.web.origins import accept_host_aliases
     from utils import portability
     from utils.api.http_server import http_server
+    from utils.api.problem_list import with_problem_list
     from utils.config import from_environment
     from utils.observe.logging import configure_logging, get_logger
     from utils.rpc.service import run_service
@@ -98,7 +99,7 @@ async def main(stopping: asyncio.Event) -> None:
 
 def _server(edge: Edge, config: OrchestratorConfig) -> Server:
     server = http_server(
-        edge,
+        with_problem_list(edge),
         address=config.bind_host,
         port=config.port,
         http1_settings=HTTP1Settings(header_read_timeout=HEADER_TIMEOUT_MS, max_buffer_size=HEADER_BYTES_MAX),

@@ -1,4 +1,4 @@
-"""What the commands say about the clusters, generative AI, and a live shop's Stripe account, email and backups."""
+"""What the commands say about the clusters, the services, and a live shop's Stripe account, email and backups."""
 
 import argparse
 import asyncio
@@ -8,14 +8,17 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
 from typing import Final, NamedTuple
 
+import httpx
+
 from bookstore.cli import hints
 from bookstore.cli.nodes import addressed_nodes, is_remote
 from bookstore.launcher.state import SystemState
-from bookstore.launcher.system import PAYMENT, POSTGRES
+from bookstore.launcher.system import ORCHESTRATOR, PAGE, PAYMENT, POSTGRES
 from bookstore.shop.checks import providers
 from bookstore.shop.checks.advice import Advice, advise
 from bookstore.shop.checks.clusters import FormatCommand, plain_command
 from shop_rules.settings import stored
+from utils.api import problem_list
 from utils.db_client.client import DatabaseClient
 from utils.pb.archive_pb2 import CheckArchiveRequest
 from utils.pb.archive_pb2_grpc import ArchiveServiceStub
@@ -31,6 +34,9 @@ _TIMEOUT_S: Final = 3.0
 ADVICE_PAUSE_S_MIN: Final = 2.0
 _ADVICE_PAUSE_S_MAX: Final = 60.0
 _USERS_OF_AI: Final = ("fraud_detection", "suggestions")
+_HTTP_ONLY: Final = (ORCHESTRATOR, PAGE)
+# The problems of the other services are part of the advice.
+_UNCLUSTERED: Final = (*_HTTP_ONLY, "transaction_verification", *_USERS_OF_AI)
 # The service of each cluster. Payment is a cluster only on Kubernetes.
 SERVICES: Final = {name: name for name in ("order_queue", "order_executor", "db_node")} | {"payment": PAYMENT}
 
@@ -99,9 +105,10 @@ async def lasting_advice(
 
 
 async def current_warnings(system: SystemState, *, fresh: bool) -> Warnings:
-    """Only a `fresh` check may cost a request to Stripe."""
-    running = (it.name for it in system.processes if it.name in _USERS_OF_AI)
-    found = [text for name in running for text in await providers.own_problems(name, system.addresses(name))]
+    """Only a `fresh` check may cost a request to Stripe, or asks the services that can report nothing but bugs."""
+    asked = _UNCLUSTERED if fresh else _USERS_OF_AI
+    lists = await asyncio.gather(*(_own_problems(system, it.name) for it in system.processes if it.name in asked))
+    found = [text for texts in lists for text in texts]
     try:
         async with contextlib.aclosing(DatabaseClient(system.addresses("db_node"))) as database:
             entries = await database.read_all(stored.PREFIX, timeout_s=_TIMEOUT_S)
@@ -119,6 +126,20 @@ async def current_warnings(system: SystemState, *, fresh: bool) -> Warnings:
     except (ServiceError, FormatTooNewError, ValueError):
         return Warnings(found, is_complete=False)
     return Warnings(found)
+
+
+async def _own_problems(system: SystemState, name: str) -> list[str]:
+    if name not in _HTTP_ONLY:
+        return await providers.own_problems(name, system.addresses(name))
+    (address,) = system.addresses(name)
+    try:
+        async with httpx.AsyncClient(timeout=_TIMEOUT_S, trust_env=False) as http:
+            response = await http.get(f"http://{address}{problem_list.PATH}")
+        response.raise_for_status()
+    except httpx.HTTPError:
+        # The process is down, which its health shows, or runs a release without this list.
+        return []
+    return [f"{name} {text}" for text in response.json()]
 
 
 async def news(until_live: Callable[[], Awaitable[SystemState]]) -> AsyncIterator[str]:

@@ -11,8 +11,12 @@ import pytest
 from bookstore.cli import main, warnings
 from bookstore.launcher import environment, state
 from bookstore.launcher.ports import reserve_ports
+from bookstore.launcher.system import ORCHESTRATOR, PAGE
 from bookstore.shop.checks.advice import Advice
+from tests.unit.frontend.serving import served
+from utils.observe import bugs
 from utils.rpc.errors import Unavailable
+from utils.rpc.server import RpcServer
 
 
 @pytest.mark.parametrize("is_complete", [True, False])
@@ -69,3 +73,18 @@ async def test_up_prints_each_lasting_problem_once_and_at_startup_only_what_need
     lines = warnings.lasting_advice(tmp_path, changes, waits.append)
     assert [await anext(lines) for _ in range(3)] == [*["Warning: Stopped."] * 2, "The problems above are resolved."]
     assert waits == [*[True] * 7, False]
+
+
+async def test_status_names_the_bugs_of_services_that_serve_http_or_grpc(monkeypatch):
+    monkeypatch.setattr(bugs, "problems", lambda: ["raised a KeyError."])
+    monkeypatch.setattr(warnings, "DatabaseClient", mock.Mock(side_effect=Unavailable("no leader")))
+    (closed_port,) = reserve_ports(1)
+    verifier = RpcServer("127.0.0.1:0", node_id="transaction_verification")
+    await verifier.start()
+    with served(closed_port) as page:
+        ports = {PAGE: page.port, ORCHESTRATOR: closed_port, "transaction_verification": verifier.port}
+        processes = tuple(state.ProcessState(name, port, 1, healthy=True, restarts=0) for name, port in ports.items())
+        system = state.SystemState(1, ready=True, page="", processes=processes)
+        found, _ = await warnings.current_warnings(system, fresh=True)
+    await verifier.stop()
+    assert found == [f"{PAGE} raised a KeyError.", "transaction_verification raised a KeyError."]

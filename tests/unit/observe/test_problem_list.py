@@ -1,0 +1,26 @@
+"""A process that serves HTTP shows its problems only on its own machine."""
+
+from unittest import mock
+
+import httpx
+import pytest
+from starlette.responses import Response
+
+from utils.api.problem_list import PATH, with_problem_list
+from utils.observe import bugs
+
+
+@pytest.mark.parametrize(
+    ("client", "headers", "status"),
+    [("127.0.0.1", {}, 200), ("192.0.2.1", {}, 404), ("127.0.0.1", {"X-Forwarded-For": "192.0.2.1"}, 404)],
+)
+async def test_a_visitor_cannot_read_the_list(client: str, headers: dict[str, str], status: int) -> None:
+    transport = httpx.ASGITransport(with_problem_list(Response(status_code=404)), client=(client, 1))
+    async with httpx.AsyncClient(transport=transport) as http:
+        assert (await http.get(f"http://shop{PATH}", headers=headers)).status_code == status
+
+
+async def test_an_exception_that_escapes_from_the_application_joins_the_list() -> None:
+    with pytest.raises(KeyError):
+        await with_problem_list(mock.AsyncMock(side_effect=KeyError))({"path": "/"}, None, None)
+    assert "KeyError" in bugs.problems()[0]

@@ -1,0 +1,45 @@
+"""The list of problems of a process that serves HTTP instead of gRPC. `status` reads it.
+
+| who asks for PATH | the response |
+|---|---|
+| a program on this machine | a JSON array of texts, even while the application is broken or overloaded |
+| anybody else, or a proxy that names its client | the application's 404, because the texts name source files |
+"""
+
+import json
+from collections.abc import Awaitable, Callable
+from typing import Any, Final
+
+from utils.observe import bugs
+
+PATH: Final = "/internal/problems"
+_LOOPBACK: Final = ("127.0.0.1", "::1", "::ffff:127.0.0.1")
+
+_Application = Callable[..., Awaitable[None]]
+_Send = Callable[[dict[str, Any]], Awaitable[None]]
+
+
+def with_problem_list(app: _Application) -> _Application:
+    """Wraps an ASGI application. An exception that escapes from it joins the list, and the server logs it."""
+
+    async def serve(scope: dict[str, Any], receive: object, send: _Send) -> None:
+        if scope["path"] == PATH and _is_local(scope):
+            await _send_list(send)
+            return
+        try:
+            await app(scope, receive, send)
+        except Exception as error:
+            bugs.record(error)
+            raise
+
+    return serve
+
+
+def _is_local(scope: dict[str, Any]) -> bool:
+    host, _ = scope["client"]
+    return host in _LOOPBACK and b"x-forwarded-for" not in dict(scope["headers"])
+
+
+async def _send_list(send: _Send) -> None:
+    await send({"type": "http.response.start", "status": 200, "headers": [(b"content-type", b"application/json")]})
+    await send({"type": "http.response.body", "body": json.dumps(bugs.problems()).encode()})
