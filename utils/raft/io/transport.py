@@ -1,9 +1,20 @@
 """Sends Raft messages in batches, on one gRPC stream to each peer.
 
 Raft tolerates lost, delayed and duplicated messages. Sending therefore never blocks, and a full queue drops messages.
+
+An election must not wait for a handshake. On a slow link, that takes as long as an election timeout, so a second
+candidate would start meanwhile and split the vote. Followers therefore keep idle connections to each other.
+
+| the idle connection | an election's messages |
+|---|---|
+| works | use it immediately, and are repeated on a new connection |
+| has died silently | arrive on the new connection |
+| works, but no new one can be opened | keep using it |
+| was closed, or its certificate was renewed | wait for a new one, unless it has been reopened by then |
 """
 
 import asyncio
+import contextlib
 import math
 from collections.abc import Collection, Iterator, Sequence
 from typing import Protocol
@@ -21,7 +32,7 @@ from utils.retries import QUICK, keep_running
 from utils.rpc.names import Name
 from utils.rpc.outbox import BATCH_BYTES_MAX, Outbox
 from utils.rpc.transport import CONNECT_TIMEOUT_S, Credentials, open_channel, own_credentials
-from utils.tasks import Tasks
+from utils.tasks import Tasks, background
 
 log = get_logger()
 
@@ -33,6 +44,8 @@ MESSAGES_WAITING_MAX = 128
 _SILENCE_S_MAX = 1.5
 # How long a new connection waits for DNS before it uses the peer's last known address.
 _LOOKUP_S_MAX = 0.1
+# Missing connections to members are opened at this interval. An open one carries no messages while it is idle.
+_KEEP_OPEN_INTERVAL_S = 2.0
 # The maximum number of outgoing streams. It is larger than any cluster, because a node also responds to non-members.
 LINKS_MAX = 64
 
@@ -55,7 +68,7 @@ class Transport(Protocol):
 
 
 class GrpcTransport:
-    """Connects to a node when it has a message for it. Members' names are resolved earlier, while DNS works."""
+    """Keeps a connection to each member, and connects to any other node when it has a message for it."""
 
     def __init__(self, *, cluster_id: str, node_id: str, credentials: Credentials | None = None) -> None:
         self._cluster_id = cluster_id
@@ -64,6 +77,7 @@ class GrpcTransport:
         self._addresses: Addresses | None = None
         self._links: dict[str, _PeerLink] = {}
         self._ending = Tasks()
+        self._kept_open_at = -math.inf
 
     def start(self, addresses: Addresses) -> None:
         self._addresses = addresses
@@ -84,9 +98,20 @@ class GrpcTransport:
     def heard(self, peer: str) -> None:
         if link := self._links.get(peer):
             link.heard()
+        self._keep_open()
 
     async def close(self) -> None:
         await asyncio.gather(*(link.close() for link in self._links.values()), self._ending.wait())
+
+    def _keep_open(self) -> None:
+        """Heartbeats drive this check, because a timer would wake an idle node."""
+        now = asyncio.get_running_loop().time()
+        if self._addresses is None or now - self._kept_open_at < _KEEP_OPEN_INTERVAL_S:
+            return
+        self._kept_open_at = now
+        for peer, link in self._links.items():
+            if peer in self._addresses.configured:
+                link.keep_open()
 
     def _open(self, peer: str) -> "_PeerLink | None":
         addresses = self._addresses
@@ -117,7 +142,8 @@ class _PeerLink:
         self._addresses = addresses
         self._cluster_id = cluster_id
         self._credentials = credentials
-        self._outbox: Outbox[RaftMessage] = Outbox()
+        # None asks for a connection without sending a message.
+        self._outbox: Outbox[RaftMessage | None] = Outbox()
         self._connection: _Connection | None = None
         # Each failed attempt moves on to the peer's next address.
         self._attempts = 0
@@ -138,6 +164,10 @@ class _PeerLink:
         if len(self._outbox) < MESSAGES_WAITING_MAX:
             self._outbox.put(message)
 
+    def keep_open(self) -> None:
+        if not self._is_connected() and not len(self._outbox):
+            self._outbox.put(None)
+
     def heard(self) -> None:
         self._unanswered_since = None
         if not self._has_written:
@@ -156,13 +186,30 @@ class _PeerLink:
         try:
             # A simultaneous gRPC error can mask a CancelledError, so the loop also checks for cancellation.
             while task is not None and not task.cancelling():
-                messages = await self._outbox.take()
+                messages = await self._take()
+                if not messages:
+                    await self._connect_in_advance()
+                    continue
                 try:
                     await self._write(messages)
                 except Exception as error:  # noqa: BLE001 gRPC raises many error types, and each needs a new stream
                     await self._failed(error)
         finally:
             await self._use(None)
+
+    async def _take(self) -> list[RaftMessage]:
+        return [message for message in await self._outbox.take() if message is not None]
+
+    def _is_connected(self) -> bool:
+        if self._connection is None or self._connection.stream.done():
+            return False
+        return self._connection.credentials_version is self._credentials.version
+
+    async def _connect_in_advance(self) -> None:
+        """A failure is not reported, because no message is lost. The leader reports a member that is down."""
+        if not self._is_connected():
+            with contextlib.suppress(Exception):
+                await self._connect()
 
     async def _write(self, messages: Sequence[RaftMessage]) -> None:
         now = asyncio.get_running_loop().time()
@@ -171,12 +218,39 @@ class _PeerLink:
             # The messages go to the next stream. They may be a vote request to a peer that has restarted.
             await self._failed(ConnectionError(await connection.stream.details() or "the peer closed the stream"))
             connection = None
-        # A stream between two followers is idle until an election, and may have died silently meanwhile.
-        was_idle = now - self._written_at > _SILENCE_S_MAX
-        if connection is None or was_idle or connection.credentials_version is not self._credentials.version:
+        if connection is None or not self._is_connected():
             connection = await self._connect()
+        elif now - self._written_at > _SILENCE_S_MAX:
+            connection, messages = await self._replace_idle(connection, messages)
         self._check_silence()
         self._written_at = asyncio.get_running_loop().time()
+        await self._write_to(connection, messages)
+
+    async def _replace_idle(
+        self, idle: _Connection, messages: Sequence[RaftMessage]
+    ) -> tuple[_Connection, list[RaftMessage]]:
+        """Sends on `idle` while a new connection opens. Returns the connection to use, and the messages to repeat."""
+        sent = list(messages)
+
+        async def send_meanwhile() -> None:
+            with contextlib.suppress(Exception):
+                await self._write_to(idle, messages)
+                while len(sent) < MESSAGES_WAITING_MAX:
+                    later = await self._take()
+                    sent.extend(later)
+                    await self._write_to(idle, later)
+
+        connection = idle
+        self._unanswered_since = None
+        async with background(send_meanwhile()):
+            # If both connections fail, the next write or the peer's silence reports it.
+            with contextlib.suppress(Exception):
+                connection = await self._connect()
+        if connection.stream.done():
+            raise ConnectionError("the connection was lost")
+        return connection, sent
+
+    async def _write_to(self, connection: _Connection, messages: Sequence[RaftMessage]) -> None:
         for batch in self._batches(messages):
             async with asyncio.timeout(_SILENCE_S_MAX):
                 await connection.stream.write(batch)

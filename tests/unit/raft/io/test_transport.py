@@ -188,6 +188,44 @@ async def test_the_first_vote_request_arrives_although_the_idle_connection_has_d
         assert logs == []
 
 
+@pytest.mark.parametrize("peer_restarts", [False, True])
+async def test_an_election_does_not_wait_for_a_handshake(pause: Any, peer_restarts: bool) -> None:
+    """Meanwhile the other follower would become a candidate too, and split the vote."""
+    inbox = Inbox()
+    [port] = reserve_ports(1)
+    async with Relay(port) as relay, _transport(int(relay.address.rpartition(":")[2])) as transport:
+        link = transport._links["node_2"]
+
+        async def follow_the_leader() -> None:
+            await pause(transport, 1_000)
+            inbox.heard_from.clear()
+            transport.heard("node_3")
+            await eventually_async(lambda: inbox.heard_from and link._is_connected(), "the followers are connected")
+
+        if peer_restarts:
+            async with _served(_servicer(inbox), port):
+                await follow_the_leader()
+            await eventually_async(lambda: not link._is_connected(), "the sender sees that the stream is closed")
+        async with _served(_servicer(inbox), port):
+            await follow_the_leader()
+            relay.accepting.clear()
+            for term in (1, 2):
+                transport.send([_message(term)])
+                assert await inbox.next() == _message(term)
+            relay.accepting.set()
+            assert [await inbox.next(), await inbox.next()] == [_message(1), _message(2)]
+
+
+async def test_an_idle_connection_stays_if_no_new_one_can_be_opened(pause: Any) -> None:
+    inbox = Inbox()
+    async with _served(_servicer(inbox)) as port, _transport(port) as transport:
+        await _deliver(_message(1), transport, inbox)
+        await pause(transport, 1_000)
+        with mock.patch.object(module, "open_channel", side_effect=OSError("no such name")):
+            for term in (2, 3):
+                await _deliver(_message(term), transport, inbox)
+
+
 async def test_the_first_vote_request_arrives_while_dns_is_down(monkeypatch: pytest.MonkeyPatch) -> None:
     """This is what a follower meets when its leader fails. It has never sent anything to this peer."""
     dns = mock.AsyncMock(return_value={"127.0.0.1"})
