@@ -2,9 +2,14 @@
 
 | DNS | new connections | logged |
 |---|---|---|
-| is slow, fails or has lost the name | use the last known addresses | its start and its end |
+| is slow or fails | use the last known addresses | its start and its end |
+| says that the name does not exist | leave the name to gRPC, and fail with its error | its start and its end |
+| has the same addresses in another order | keep the first order, because many servers rotate it | no |
 | has a new address | use it, and replace the old connections | the new addresses |
 | has not responded since this process started | leave the name to gRPC, and fail with its error | by the caller |
+
+Docker removes the name of a stopped container, and may give its address to another one. Kubernetes also removes a
+headless service's name while no pod is ready, although the pods may still work. So open connections outlive their name.
 """
 
 import asyncio
@@ -27,6 +32,8 @@ log = get_logger()
 REFRESH_S_MIN = 0.5
 # A name that no connection needs is looked up at this interval, because its node may move before DNS fails.
 _IDLE_REFRESH_S: Final = 60.0
+# These errors are responses. A DNS server that is down or failing causes EAI_AGAIN or EAI_FAIL.
+_NO_SUCH_NAME: Final = (socket.EAI_NONAME, socket.EAI_NODATA)
 
 
 class Name:
@@ -46,6 +53,7 @@ class Name:
         self._is_wanted = asyncio.Event()
         self._is_fresh = asyncio.Event()
         self._is_failing = False
+        self._was_resolved = False
         self._needs_dns = _needs_dns(address)
         # The last known addresses, as `resolve` returns them.
         self.addresses: list[str] = [] if self._needs_dns else [address]
@@ -64,8 +72,8 @@ class Name:
         return f"{host}@ipv6:" + ",".join(f"{ip}:{port}" for ip in as_ipv6)
 
     def has_left(self, target: str) -> bool:
-        """Whether an earlier `target` has addresses that are out of date."""
-        return target not in (self._address, self.target)
+        """Whether an earlier `target` has been replaced by other addresses."""
+        return bool(self.addresses) and target not in (self._address, self.target)
 
     def refresh(self) -> None:
         self._is_wanted.set()
@@ -89,26 +97,37 @@ class Name:
         try:
             found = await resolve(self._address)
         except (OSError, ValueError) as error:
-            if self.addresses and not self._is_failing:
-                log.warning("a name cannot be resolved", name=self._address, kept=self.addresses, error=str(error))
-            self._is_failing = True
+            self._record_failure(error)
             return
-        if self.addresses and (found != self.addresses or self._is_failing):
+        has_changed = set(found) != set(self.addresses)
+        if self._was_resolved and (has_changed or self._is_failing):
             log.info("a name was resolved", name=self._address, replicas=found)
         self._is_failing = False
-        self.addresses = found
+        self._was_resolved = True
+        if has_changed:
+            self.addresses = found
+
+    def _record_failure(self, error: Exception) -> None:
+        is_removed = isinstance(error, socket.gaierror) and error.errno in _NO_SUCH_NAME
+        if self.addresses and is_removed:
+            # This is part of a peer's orderly stop. A caller that needs the peer reports its own error.
+            log.info("a name was removed", name=self._address, dropped=self.addresses)
+            self.addresses = []
+        elif self.addresses and not self._is_failing:
+            log.warning("a name cannot be resolved", name=self._address, kept=self.addresses, error=str(error))
+        self._is_failing = True
 
 
 async def resolve(name: str) -> list[str]:
-    """Returns name@ip:port for each IP address of name:port, sorted. Raises OSError or ValueError."""
+    """Returns name@ip:port for each IP address of name:port, in the resolver's order. Raises OSError or ValueError."""
     host, _, port = name.rpartition(":")
     ips = await _ip_addresses(host, int(port))
-    return sorted(f"{host}@[{ip}]:{port}" if ":" in ip else f"{host}@{ip}:{port}" for ip in ips)
+    return [f"{host}@[{ip}]:{port}" if ":" in ip else f"{host}@{ip}:{port}" for ip in dict.fromkeys(ips)]
 
 
-async def _ip_addresses(host: str, port: int) -> set[str]:
+async def _ip_addresses(host: str, port: int) -> list[str]:
     """A lookup cannot be cancelled. In the event loop's pool, a few hung ones would delay all others, and the exit."""
-    result: Future[set[str]] = Future()
+    result: Future[list[str]] = Future()
     result.set_running_or_notify_cancel()
 
     def look_up() -> None:
@@ -117,7 +136,7 @@ async def _ip_addresses(host: str, port: int) -> set[str]:
         except (OSError, ValueError) as error:
             result.set_exception(error)
         else:
-            result.set_result({str(address[0]) for *_, address in found})
+            result.set_result([str(address[0]) for *_, address in found])
 
     try:
         threading.Thread(target=look_up, name="dns", daemon=True).start()

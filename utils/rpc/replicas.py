@@ -7,6 +7,7 @@
 | a failed replica recovers | it answers the next ping, and may be chosen again | no |
 | all replicas have failed | each call tries all of them, the least recently failed first | by the caller |
 | an address leaves DNS | its calls finish, and its channel is closed | the new addresses |
+| all addresses leave DNS | each replica is used until it fails | the dropped addresses |
 """
 
 import asyncio
@@ -176,7 +177,8 @@ class ReplicaChannel(StubChannel):
         return [*self._fixed, *(address for name in self._names for address in name.addresses)]
 
     def _update_channels(self) -> None:
-        addresses = self._addresses()
+        # Kubernetes may wrongly mark every pod as unready. Replicas that still respond are better than none.
+        addresses = self._addresses() or [channel.address for channel in self._live(())]
         for address in sorted(self._channels.keys() - addresses):
             channel = self._channels.pop(address)
             if channel is self._current:

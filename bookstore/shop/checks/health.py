@@ -209,7 +209,7 @@ async def _replicas(entry: str) -> list[str]:
     if entry.startswith(DNS_PREFIX):
         with contextlib.suppress(OSError, ValueError):
             async with asyncio.timeout(_PROBE_TIMEOUT_S):
-                return await resolve(entry.removeprefix(DNS_PREFIX))
+                return sorted(await resolve(entry.removeprefix(DNS_PREFIX)))
     return [entry]
 
 

@@ -165,13 +165,22 @@ async def test_a_caller_can_leave_a_replica_unless_no_other_is_live(pair: Pair) 
     assert await pair.channel.choose(timeout_s=1) is second
 
 
-@pytest.mark.parametrize("answer", [socket.gaierror("no such name"), None], ids=["fails", "hangs"])
+@pytest.mark.parametrize("answer", [socket.gaierror(socket.EAI_AGAIN, "down"), None], ids=["fails", "hangs"])
 async def test_the_last_known_replicas_serve_while_dns_is_down(pair: Pair, dns: Dns, answer: OSError | None) -> None:
     dns.answer = answer
     await dns.is_queried_again()
     await pair.chosen.server.stop(0)
     await call(pair.channel)
     assert pair.other.double.calls == 1
+
+
+async def test_the_replicas_of_a_removed_name_serve_until_they_fail(pair: Pair, dns: Dns) -> None:
+    dns.answer = socket.gaierror(socket.EAI_NONAME, "no such name")
+    await dns.is_queried_again()
+    await pair.chosen.server.stop(0)
+    await call(pair.channel)
+    await dns.is_queried_again()
+    assert [channel.address for channel in await pair.channel.replicas(timeout_s=20)] == [pair.other.relay.address]
 
 
 async def test_a_name_without_addresses_is_unreachable_until_it_has_one(pair: Pair, dns: Dns) -> None:

@@ -228,7 +228,7 @@ async def test_an_idle_connection_stays_if_no_new_one_can_be_opened(pause: Any) 
 
 async def test_the_first_vote_request_arrives_while_dns_is_down(monkeypatch: pytest.MonkeyPatch) -> None:
     """This is what a follower meets when its leader fails. It has never sent anything to this peer."""
-    dns = mock.AsyncMock(return_value={"127.0.0.1"})
+    dns = mock.AsyncMock(return_value=["127.0.0.1"])
     monkeypatch.setattr("utils.rpc.names._ip_addresses", dns)
     inbox = Inbox()
     transport = GrpcTransport(cluster_id="c", node_id="node_1")
