@@ -1,7 +1,12 @@
-"""Authenticates and authorises every incoming call: plain, multiplexed, streaming or relayed."""
+"""Authenticates and authorises every incoming call: plain, multiplexed, streaming or relayed.
 
+It also counts and logs every call that the server refuses, and every PermissionDenied that a method raises. It cannot
+see what gRPC refuses by itself: a failed TLS handshake, an oversized message, or a plain call of an unknown method.
+"""
+
+import time
 from datetime import UTC, datetime
-from typing import NoReturn
+from typing import Final, NoReturn
 
 from utils.identity.certificate import Certificate, read_certificate
 from utils.identity.permissions import may_call, may_relay
@@ -9,12 +14,19 @@ from utils.identity.spiffe import Identity
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.rpc.dispatch import GrpcContext
-from utils.rpc.errors import PermissionDenied, ServiceError, Unauthenticated
+from utils.rpc.errors import PermissionDenied, ServiceError, Unauthenticated, Unavailable, Unimplemented
 
 log = get_logger()
 
+_LOG_INTERVAL_S: Final = 60.0
+# A caller chooses the method's name, so both the number of lines in an interval and their length need a limit.
+_LINES_MAX: Final = 32
+_TEXT_LENGTH_MAX: Final = 400
+# When each recent refusal was logged, by its status, method and caller.
+_logged_at: dict[tuple[str, str, str], float] = {}
 
-def certificate_of(context: GrpcContext) -> Certificate | None:
+
+def certificate_of(context: GrpcContext, method: str = "") -> Certificate | None:
     """Returns the caller's certificate from a call's gRPC context, or None without TLS.
 
     gRPC verified the certificate's chain and validity period during the handshake. Raises Unauthenticated if the
@@ -26,7 +38,7 @@ def certificate_of(context: GrpcContext) -> Certificate | None:
     try:
         return read_certificate(next(iter(presented)))
     except ValueError as error:
-        raise Unauthenticated(f"the caller's certificate cannot be used: {error}") from None
+        refuse(Unauthenticated(f"the caller's certificate cannot be used: {error}"), method, None)
 
 
 def check_sender(caller: Identity | None, node_id: str) -> None:
@@ -37,17 +49,17 @@ def check_sender(caller: Identity | None, node_id: str) -> None:
 
 def check_caller(own: Identity | None, caller: Certificate | None, method: str) -> None:
     """Raises Unauthenticated or PermissionDenied. Without TLS (`own` is None), every call is allowed."""
-    authorise(own, authenticate(own, caller), method)
+    authorise(own, authenticate(own, caller, method), method)
 
 
-def authenticate(own: Identity | None, caller: Certificate | None) -> Identity | None:
+def authenticate(own: Identity | None, caller: Certificate | None, method: str = "") -> Identity | None:
     """Raises Unauthenticated. Expiry is checked on every call, because a connection can outlive its certificate."""
     if own is None:
         return None
     if caller is None:
-        raise Unauthenticated("calls need a certificate")
+        refuse(Unauthenticated("calls need a certificate"), method, None)
     if expired := caller.expiry_error(datetime.now(UTC)):
-        raise Unauthenticated(expired)
+        refuse(Unauthenticated(expired), method, caller.identity)
     return caller.identity
 
 
@@ -64,6 +76,38 @@ def authorise(own: Identity | None, caller: Identity | None, method: str, relay:
 
 
 def refuse(error: ServiceError, method: str, caller: Identity | None) -> NoReturn:
-    count("rpc.server.denied")
-    log.warning("a call was refused", method=method, caller=caller.uri if caller else "", why=error.message)
+    record_denial(error, method, caller)
     raise error
+
+
+def record_denial(error: ServiceError, method: str, caller: Identity | None) -> None:
+    """A denial is a refusal for reasons of security, and has an additional counter."""
+    count("rpc.server.denied")
+    _record(error, method, caller)
+
+
+def cannot_serve(error: ServiceError, method: str, caller: Identity | None) -> NoReturn:
+    """Refuses a call that is unknown or malformed, or that finds the server overloaded or stopping."""
+    _record(error, method, caller)
+    raise error
+
+
+def _record(error: ServiceError, method: str, caller: Identity | None) -> None:
+    count(f"rpc.server.refused.{error.code}")
+    method = method[:_TEXT_LENGTH_MAX]
+    uri = caller.uri if caller else ""
+    if _may_log((error.code, method, uri)):
+        # A healthy server also stops, and its callers try methods that only some releases or engines have.
+        write = log.info if isinstance(error, Unavailable | Unimplemented) else log.warning
+        write("a call was refused", method=method, caller=uri, why=error.message[:_TEXT_LENGTH_MAX])
+
+
+def _may_log(refusal: tuple[str, str, str]) -> bool:
+    now = time.monotonic()
+    for earlier, logged_at in list(_logged_at.items()):
+        if now - logged_at >= _LOG_INTERVAL_S:
+            _logged_at.pop(earlier, None)
+    if refusal in _logged_at or len(_logged_at) >= _LINES_MAX:
+        return False
+    _logged_at[refusal] = now
+    return True

@@ -20,7 +20,7 @@ from utils.pb import introspection_pb2, introspection_pb2_grpc, multiplex_pb2, m
 from utils.pb.servicers import add_servicers
 from utils.rpc import errors
 from utils.rpc.dispatch import CallContext, GrpcContext, run_unary
-from utils.rpc.gate import authenticate, authorise, certificate_of, check_caller
+from utils.rpc.gate import authenticate, authorise, cannot_serve, certificate_of, check_caller, record_denial
 from utils.rpc.outbox import Outbox
 from utils.rpc.probes import ProbeConfig, ProbeServer
 from utils.rpc.transport import SERVER_OPTIONS, Credentials, bind, own_credentials
@@ -140,7 +140,7 @@ class RpcServer:
 
     async def _respond(self, method: str, data: bytes, caller: Certificate | None, timeout_s: float) -> bytes:
         """Takes and returns serialized messages. Raises ServiceError."""
-        return await self.dispatch(method, data, authenticate(self._identity, caller), timeout_s)
+        return await self.dispatch(method, data, authenticate(self._identity, caller, method), timeout_s)
 
     async def dispatch(
         self, method: str, data: bytes, identity: Identity | None, timeout_s: float, *, relay: Identity | None = None
@@ -149,14 +149,17 @@ class RpcServer:
         authorise(self._identity, identity, method, relay)
         handler = self._handlers.get(method)
         if handler is None:
-            raise errors.Unimplemented(f"{method} is not served here")
+            cannot_serve(errors.Unimplemented(f"{method} is not served here"), method, identity)
         try:
             request = handler.request_deserializer(data)
-        except Exception as error:
-            raise errors.InvalidArgument(f"{method}: the request cannot be decoded") from error
-        response: bytes = handler.response_serializer(
-            await run_unary(method, handler.unary_unary, request, timeout_s, identity)
-        )
+        except Exception:  # noqa: BLE001 the type of the error depends on the deserializer
+            cannot_serve(errors.InvalidArgument(f"{method}: the request cannot be decoded"), method, identity)
+        try:
+            result = await run_unary(method, handler.unary_unary, request, timeout_s, identity)
+        except errors.PermissionDenied as error:
+            record_denial(error, method, identity)
+            raise
+        response: bytes = handler.response_serializer(result)
         return response
 
     def _unary(self, method: str) -> Callable[[bytes, Any], Any]:
@@ -166,7 +169,7 @@ class RpcServer:
             try:
                 parents = [str(value) for name, value in context.invocation_metadata() or () if name == "traceparent"]
                 with tracing.received(parents, method):
-                    return await self._respond(method, data, certificate_of(context), timeout_s)
+                    return await self._respond(method, data, certificate_of(context, method), timeout_s)
             except errors.ServiceError as error:
                 await _abort(context, error)
 
@@ -175,7 +178,7 @@ class RpcServer:
     def _stream(self, method: str, behaviour: Callable[[Any, Any], Any]) -> Callable[[Any, Any], Any]:
         async def check(context: GrpcContext) -> None:
             try:
-                check_caller(self._identity, certificate_of(context), method)
+                check_caller(self._identity, certificate_of(context, method), method)
             except errors.ServiceError as error:
                 await _abort(context, error)
 
@@ -250,6 +253,7 @@ class _StreamCalls:
         self._respond = respond
         self._stopping = stopping
         self._caller = caller
+        self._identity = caller.identity if caller else None
         self.tasks = Tasks()
         self._running: dict[int, asyncio.Task[None]] = {}
         # The outbox holds call results, and the sequence numbers of pings that have not been answered yet.
@@ -277,9 +281,10 @@ class _StreamCalls:
         outcome = multiplex_pb2.Outcome(id=call.id)
         try:
             if self._stopping.is_set():
-                raise errors.Unavailable(errors.STOPPING)
+                cannot_serve(errors.Unavailable(errors.STOPPING), call.method, self._identity)
             if len(self._running) > CALLS_RUNNING_MAX:
-                raise errors.ResourceExhausted(f"{CALLS_RUNNING_MAX} calls are running on this stream")
+                overload = errors.ResourceExhausted(f"{CALLS_RUNNING_MAX} calls are running on this stream")
+                cannot_serve(overload, call.method, self._identity)
             timeout_s = call.timeout_ms / 1_000 if call.timeout_ms else TIMEOUT_S_DEFAULT
             with tracing.received(call.traceparents, call.method):
                 outcome.response = await self._respond(call.method, call.request, self._caller, timeout_s)

@@ -26,7 +26,8 @@ class Witness(WitnessServiceServicer):
         return pb.Marks(identity=context.caller.node_id)
 
 
-async def test_the_callee_authorises_the_original_caller(tmp_path: Path) -> None:
+async def test_the_callee_authorises_the_original_caller(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("utils.rpc.gate._logged_at", {})
     identities = Identities(tmp_path)
     names = ("callee", "relay", "stranger")
     servers = [RpcServer("127.0.0.1:0", node_id=name, credentials=identities.of(f"db_node/{name}")) for name in names]

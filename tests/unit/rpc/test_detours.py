@@ -80,7 +80,9 @@ async def test_calls_go_around_a_faulty_link_until_it_recovers(
         assert await latency_after(3, channel) < FAST_S
         assert await status() == ["The network from db1 to orchestrator"]
         assert await latency_after(10, channel) < FAST_S
-    assert [line["event"] for line in logged] == ["calls take a detour around a faulty link"]
+    # `status` also calls methods that these fake nodes lack.
+    events = [line["event"] for line in logged if "is not served here" not in line.get("why", "")]
+    assert events == ["calls take a detour around a faulty link"]
     network.delays.clear()
     await asyncio.sleep(5)
     network.called.clear()

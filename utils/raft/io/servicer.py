@@ -17,12 +17,13 @@ from utils.raft.io.codec import check_message, message_from_proto
 from utils.raft.io.status import RaftStatus
 from utils.rpc.dispatch import CallContext, GrpcContext
 from utils.rpc.errors import PermissionDenied
-from utils.rpc.gate import certificate_of, check_sender
+from utils.rpc.gate import certificate_of, check_sender, record_denial
 from utils.tasks import background
 
 log = get_logger()
 
 _OPEN_TO_NON_MEMBERS = Response | PreVoteRequest
+_DELIVER = "/bookstore.v1.raft.RaftService/Deliver"
 
 
 class MessageReceiver(Protocol):
@@ -56,7 +57,10 @@ class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
         try:
             async with background(self._read(request_iterator, senders, peer), self._stopped.wait()) as tasks:
                 await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-        except (ValueError, DecodeError, PermissionDenied) as error:
+        except PermissionDenied as error:
+            record_denial(error, _DELIVER, peer.identity if peer else None)
+            await context.abort(grpc.StatusCode.PERMISSION_DENIED, str(error))
+        except (ValueError, DecodeError) as error:
             await self._refuse(context, error)
         finally:
             for sender in senders:
@@ -72,9 +76,7 @@ class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
         if str(error) != self._last_refusal:
             self._last_refusal = str(error)
             log.error("this node refused a stream", why=str(error), peer=context.peer())
-        denied = isinstance(error, PermissionDenied)
-        code = grpc.StatusCode.PERMISSION_DENIED if denied else grpc.StatusCode.INVALID_ARGUMENT
-        await context.abort(code, str(error))
+        await context.abort(grpc.StatusCode.INVALID_ARGUMENT, str(error))
 
     async def _read(
         self, batches: AsyncIterator[raft_pb2.MessageBatch], senders: set[str], peer: Certificate | None
