@@ -1,6 +1,7 @@
 """The one backoff formula, the one loop that retries, and the one loop that repeats.
 
-A channel retries an RPC until its timeout (utils/rpc), so its caller does not. Use `retry` for a step that has no
+Only `ClusterChannel` retries an RPC until its timeout. `ReplicaChannel` tries each replica once, and `Channel` never
+retries (docs/develop/architecture.md). Use `retry` for a step that needs more tries than its channel makes, that has no
 channel, or that a protocol may never give up. Use `repeat` for background work, and `keep_running` around a permanent
 task whose failure should not stop its service.
 """
