@@ -73,11 +73,13 @@ def _replace_network(system: System, patch: pytest.MonkeyPatch) -> None:
         reader.feed_data(b"SETTINGS")
         return reader, SimpleNamespace(close=_nothing)
 
-    async def ip_addresses(host: str, _port: int) -> set[str]:
-        return {await network.resolve(host)}
+    async def ip_addresses(host: str, _port: int) -> list[str]:
+        return [await network.resolve(host)]
 
     patch.setattr("utils.rpc.names._ip_addresses", ip_addresses)
     patch.setattr("utils.rpc.peer.this_process", current_process)
+    # An earlier run must not decide which refusals this one logs.
+    patch.setattr("utils.rpc.gate._logged_at", {})
     library = Grpc(network)
     _replace_in_this_thread(patch, grpc.aio, "insecure_channel", library.insecure_channel)
     _replace_in_this_thread(patch, grpc.aio, "server", library.server)
