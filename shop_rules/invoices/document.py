@@ -10,12 +10,14 @@ import msgspec
 
 from shop_rules.accounts.entry_lines import lines_of
 from shop_rules.accounts.ledger import entries_of, is_simulated
+from shop_rules.invoices import old_countries
 from shop_rules.record.entries import Entry, EntryKind, EntryLine, LineKind, standing
 from shop_rules.record.order_record import OrderRecord
-from shop_rules.text.addresses import address_lines
+from shop_rules.text.addresses import lines_in_country
 from shop_rules.text.display import display_title
 from utils.domain.delivery import Delivery
 from utils.domain.order import IN_SHOP, BillTerms, Confidential, QueuedOrder, Seller
+from utils.i18n import countries
 from utils.i18n.translation import ENGLISH, pgettext, use_locale
 from utils.storage.sealing import CannotOpenError
 
@@ -128,7 +130,10 @@ def _customer_lines(delivery: Delivery | None, edition: int) -> tuple[str, ...]:
     if delivery is None:
         raise CannotOpenError
     address = delivery.billing_address or delivery.address
-    return tuple(address_lines(delivery.customer.name, address, street_first=edition < 2, joins_number=edition >= 3))
+    read_country = countries.country_code if edition >= 3 else old_countries.country_code
+    code = read_country(address.country) or ""
+    lines = lines_in_country(code, delivery.customer.name, address, street_first=edition < 2, joins_number=edition >= 3)
+    return tuple(lines)
 
 
 def _sale(entries: Iterable[Entry]) -> Entry | None:

@@ -1,6 +1,7 @@
 """Lays out a postal address as its country's post expects, with the formats of google-i18n-address.
 
 The library's own `format_address` is not used. It drops the fields that a format lacks, and changes the case.
+Invoices use this layout, so a change needs a new edition of them (docs/reference/formats.md).
 """
 
 import re
@@ -36,6 +37,11 @@ def address_lines(name: str, address: Address, *, street_first: bool = False, jo
     house number joins the street.
     """
     code = country_code(address.country) or ""
+    return lines_in_country(code, name, address, street_first=street_first, joins_number=joins_number)
+
+
+def lines_in_country(code: str, name: str, address: Address, *, street_first: bool, joins_number: bool) -> list[str]:
+    """Like `address_lines`, for a caller that has read the country itself. `code` is empty if it is unknown."""
     street, second = address.street.strip(), address.street2.strip()
     streets = [street, second]
     is_latin = _is_latin("".join((*streets, address.city, address.state)))

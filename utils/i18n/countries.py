@@ -1,7 +1,7 @@
 """The countries, with the names that the shop prints and the names that it reads.
 
-The printed names are CLDR's, which browsers use too. Those are read in every language of the storefront, and so are
-ISO's in all languages of pycountry.
+The printed names are CLDR's, which browsers use too. Those are read in four languages, and ISO's in all languages of
+pycountry. Invoices use both, so a change needs a new edition of them (docs/reference/formats.md).
 """
 
 import gettext
@@ -19,8 +19,10 @@ from babel.core import get_global
 from phonenumbers import country_code_for_region
 
 from utils.domain.spelling import key, line
-from utils.i18n.translation import LANGUAGES, names_locale
+from utils.i18n.translation import names_locale
 
+# A new language of the storefront does not belong here: its page sends codes, and issued invoices must not change.
+_LANGUAGES: Final = ("de", "es", "fr")
 # Neither ISO nor CLDR has these common names. They are normalised with `_english_key`.
 _ALIASES: Final = {
     "uk": "GB", "britain": "GB", "greatbritain": "GB", "england": "GB", "scotland": "GB", "wales": "GB",
@@ -204,7 +206,7 @@ def _spellings(name: str) -> Iterator[str]:
 @cache
 def _in_storefront_languages() -> dict[str, str]:
     keys = []
-    for language in LANGUAGES:
+    for language in _LANGUAGES:
         territories = Locale(language).territories
         for code in CODES:
             name = territories.get(code, code)

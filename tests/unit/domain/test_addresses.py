@@ -3,7 +3,7 @@ import pytest
 from shop_rules.text.addresses import address_lines
 from utils.domain.order import Address
 from utils.i18n.countries import CODES, country_code
-from utils.i18n.translation import LANGUAGES, use_locale
+from utils.i18n.translation import use_locale
 
 
 @pytest.mark.parametrize(
@@ -47,7 +47,7 @@ def test_a_country_is_known_by_the_names_that_people_use() -> None:
     assert {name: country_code(name) for name in names} == names
 
 
-@pytest.mark.parametrize("language", LANGUAGES)
+@pytest.mark.parametrize("language", ["de", "es", "fr"])
 def test_every_country_is_read_back_in_the_shop_s_language(language: str) -> None:
     with use_locale(language):
         names = {code: address_lines("Ada", Address("", "", "", "", code))[-1] for code in CODES}
