@@ -28,7 +28,7 @@ READY_TIMEOUT_S = 420
 # Listing the pods takes much CPU time, which the machines need most while pods start.
 _POLL_S = 5.0
 # The run installs this release, and upgrades it to the checkout. Both names are tags of the images.
-RELEASE = "a8c005e"
+RELEASE = "73c8774"
 _CHECKOUT = "checkout"
 _RELEASED_CODE = CACHE / RELEASE
 _IMAGES = ("services", "suggestions", "postgres", "frontend")
@@ -94,8 +94,9 @@ class Shop:
         assert self._run_upgrade(say) == 0, "the upgrade failed"
         pods = [pod for pod in self._cluster.items("pods") if "deletionTimestamp" not in pod["metadata"]]
         assert {pod["spec"]["containers"][0]["image"].rpartition(":")[2] for pod in pods} == {_CHECKOUT}
+        # The checkout has the release's format level. With a new level, expect "The upgrade is finished".
         finished = self.command("upgrade", "finish", workload="backups")
-        assert "The upgrade is finished" in finished, finished
+        assert "nothing to finish" in finished, finished
 
     def replace_machine(self, worker: str) -> None:
         """Performs the only manual steps of a run, after `worker` has died for good."""
