@@ -1,4 +1,4 @@
-"""Programs that run the code of a release since 1.0 get the right values from a current shop."""
+"""Programs that run the code of an earlier release get the right values from a current shop."""
 
 import contextlib
 import json
@@ -13,13 +13,23 @@ import pytest
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
 from tests.support.released import NEW_CODE, released_code
-from tests.support.shop import WITHOUT_MODEL
+from tests.support.shop import WITHOUT_MODEL, leader
 from utils.cluster.topology import nodes_of
 
 pytestmark = pytest.mark.system
 
 SETTINGS = {"PAYMENT_CARD_SUCCESS_RATE": "1", **WITHOUT_MODEL}
 TEXTS = ("ZOE-40TH", "https://post.example/RR1GB", "Zoë has it already.")
+# Releases before 1.0 have different libraries, but all have this stub.
+GET_ORDER = """
+import sys, grpc
+from google.protobuf.json_format import MessageToJson
+from utils.pb.order_queue_pb2 import GetOrderRequest
+from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
+with grpc.insecure_channel(sys.argv[1]) as channel:
+    response = OrderQueueServiceStub(channel).GetOrder(GetOrderRequest(order_id=sys.argv[2]), timeout=30)
+print(MessageToJson(response.record, preserving_proto_field_name=True))
+"""
 
 
 def run_client(code: Path, system: RunningSystem, action: str, *order_ids: str) -> list[dict[str, Any]]:
@@ -67,6 +77,21 @@ def sell_and_refund(code: Path, system: RunningSystem) -> str:
     order_id: str = response.raise_for_status().json()["orderId"]
     run_client(code, system, "change", order_id)
     return order_id
+
+
+@pytest.mark.not_in_ci
+@pytest.mark.parametrize("commit", ["0b82a98", "64cdaf7", "237ea23", "34aec63", "62656be"])
+def test_a_stub_from_before_1_0_reads_what_a_current_one_does(
+    commit: str, system: RunningSystem, tmp_path: Path
+) -> None:
+    order_id = sell_and_refund(NEW_CODE, system)
+    command = [sys.executable, "-c", GET_ORDER, system.address(leader(system, "order_queue")), order_id]
+    old_code = released_code(tmp_path, "utils", commit=commit)
+
+    released, current = (json.loads(subprocess.check_output(command, cwd=code)) for code in (old_code, NEW_CODE))
+
+    assert (released["order"]["discount_code"], released["refund"]["reason"]) == (TEXTS[0], TEXTS[2])
+    assert without_newer_fields(current, released) == released
 
 
 @pytest.mark.not_in_ci

@@ -145,9 +145,17 @@ def test_a_shop_returns_to_release_1_1_until_its_upgrade_is_finished(tmp_path: P
 def test_a_shop_of_release_1_2_has_no_upgrade_to_finish_and_can_return(tmp_path: Path) -> None:
     owner = Owner(tmp_path, "1.2", MUTUAL_TLS="on")
     with owner.running(owner.old_code):
-        owner.sell()
+        old_order = owner.sell()
     with owner.running(NEW_CODE):
         owner.sell()
+        owner.run("orders", "refund", old_order, "--reason", "Torn.")
+        assert UNFINISHED not in owner.run("status")
         assert "nothing to finish" in owner.run("upgrade", "finish")
     with owner.running(owner.old_code):
+        assert "Torn." in owner.run("orders", "show", old_order)
+        owner.sell()
+    backup = tmp_path / "shop.backup"
+    with owner.running(NEW_CODE):
+        owner.run("backup", backup)
+    with owner.running(owner.old_code, backup):
         owner.sell()
