@@ -72,7 +72,6 @@ class PageServer(Service):
             port=self.port,
             http1_settings=HTTP1Settings(header_read_timeout=HEADER_TIMEOUT_MS),
             backpressure=CONNECTIONS_MAX,
-            log_enabled=False,
         )
 
     async def _start_parts(self, stack: contextlib.AsyncExitStack) -> None:

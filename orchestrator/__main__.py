@@ -38,13 +38,6 @@ BACKLOG = 1024
 # File descriptors reserved for things other than client connections: gRPC channels, logs, event loops.
 _OTHER_FILES = 256
 
-# Sends the server's own log lines through our logging.
-_LOGGING = {
-    "version": 1,
-    "disable_existing_loggers": False,
-    "loggers": {"_granian": {"handlers": [], "propagate": True}},
-}
-
 
 class Orchestrator(Service):
     """The gRPC clients, the request threads and the HTTP server."""
@@ -105,7 +98,6 @@ def _server(edge: Edge, config: OrchestratorConfig) -> Server:
         http1_settings=HTTP1Settings(header_read_timeout=HEADER_TIMEOUT_MS, max_buffer_size=HEADER_BYTES_MAX),
         backlog=BACKLOG,
         backpressure=config.http_connections,
-        log_dictconfig=_LOGGING,
     )
     server.on_startup(lambda: log.info("serving", address=config.bind_host, port=config.port))
     return server

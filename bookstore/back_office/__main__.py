@@ -62,7 +62,6 @@ async def main(stopping: asyncio.Event) -> None:
         port=config.port,
         http1_settings=HTTP1Settings(header_read_timeout=HEADER_TIMEOUT_MS),
         backpressure=CONNECTIONS_MAX,
-        log_enabled=False,
     )
     server.on_startup(lambda: log.info("serving", address=config.bind_host, port=config.port))
     deadline = threading.Timer(STOP_S_MAX, os._exit, (0,))

@@ -46,7 +46,8 @@ def _http_error(error: HTTPException) -> ResponseReturnValue:
 def _defect(error: Exception) -> ResponseReturnValue:
     # The exception's message is left out, because it may quote customer data.
     stack = "".join(traceback.format_tb(error.__traceback__))
-    log.error("a page failed", endpoint=request.endpoint, error=type(error).__name__, stack=stack)
+    kind = type(error).__name__
+    log.error("a page failed", endpoint=request.endpoint, error=kind, exception=stack + kind)
     return _page(500, "Something went wrong in the back office. Its log has the details.", may_retry=True)
 
 

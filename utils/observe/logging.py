@@ -26,7 +26,7 @@ import msgspec
 
 from utils.config import ConfigError, from_environment, variable
 from utils.imports import hidden
-from utils.observe import bugs, log_export, log_text, metrics, recording, tracing
+from utils.observe import bugs, log_export, log_order, log_text, metrics, recording, tracing
 from utils.observe.log_buffer import LogBuffer
 from utils.observe.telemetry import start_telemetry
 
@@ -138,8 +138,11 @@ def _collect(_logger: Any, level: str, fields: Any, *, is_from_library: bool = F
     """The only processor of structlog. It does as little as possible, and leaves the rest to `_write`."""
     assert _buffer is not None
     if "exc_info" in fields:
-        if level in ("error", "critical") and (error := _exception(fields["exc_info"])):
+        error = _exception(fields["exc_info"])
+        if error and level in ("error", "critical"):
             bugs.record(error)
+        if error and (order_id := fields.get("order_id") or log_order.order_of(error)):
+            fields["order_id"] = order_id
         fields = structlog.processors.format_exc_info(None, level, fields)
     if level not in _ROUTINE_LEVELS:
         metrics.record("bookstore.log.lines", 1, {"level": level})
@@ -169,9 +172,14 @@ class _LibraryLines(logging.Handler):
     def handle(self, record: logging.LogRecord) -> bool:
         # Overriding `emit` would hold the handler's lock while waiting for the buffer's, which could deadlock.
         try:
-            fields = {"event": record.getMessage(), "exc_info": record.exc_info}
+            message = record.getMessage()
         except (TypeError, ValueError):
-            fields = {"event": str(record.msg)}
+            message = str(record.msg)
+        # Granian puts the traceback of a failed request into its message.
+        event, heading, traceback = message.partition("\nTraceback (most recent call last):")
+        fields = {"event": event, "exc_info": record.exc_info}
+        if heading:
+            fields["exception"] = heading.lstrip() + traceback
         _collect(None, record.levelname.lower(), fields, is_from_library=True)
         return True
 

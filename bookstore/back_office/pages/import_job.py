@@ -139,7 +139,8 @@ class ImportJob:
             except Exception as error:  # noqa: BLE001
                 # The exception's message is left out, because it may quote the file.
                 stack = "".join(traceback.format_tb(error.__traceback__))
-                log.error("an import failed", step=self.step, error=type(error).__name__, stack=stack)  # noqa: TRY400
+                kind = type(error).__name__
+                log.error("an import failed", step=self.step, error=kind, exception=stack + kind)  # noqa: TRY400
                 self.error = ShopError("something went wrong in the back office. Its log has the details")
             finally:
                 self.is_idle.set()

@@ -19,7 +19,7 @@ from frontend.proxy import FORM_BYTES_MAX
 from frontend.server import PAGE, PageServer, talks_to
 from tests.support.plain_socket import answered
 from tests.support.platforms import needs_ipv6
-from tests.support.waiting import TIMEOUT_S
+from tests.support.waiting import TIMEOUT_S, eventually
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 from tests.unit.frontend.serving import served
 from utils.api.web_page import security_headers
@@ -218,3 +218,11 @@ def test_process_serves_until_its_signal_and_names_a_port_in_use() -> None:
         assert "Address already in use" in second.stderr
         process.send_signal(signal.SIGTERM)
         assert process.wait(timeout=10) == 0
+
+
+def test_a_bug_in_a_handler_is_logged(
+    http: httpx.Client, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr("frontend.proxy._target", lambda _: {}["planted"])
+    assert http.get("/").status_code == 500
+    eventually(lambda: "KeyError: 'planted'" in caplog.text, "the exception is logged")

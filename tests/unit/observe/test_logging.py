@@ -46,6 +46,11 @@ def test_only_routine_lines_about_orders_wait_and_the_order_of_lines_is_kept() -
     ]  # fmt: skip
 
 
+def test_a_traceback_in_the_message_of_a_library_becomes_the_exception() -> None:
+    (line,) = logged(r"logging.error('failed\nTraceback (most recent call last):\nKeyError')")
+    assert (line["event"], line["exception"]) == ("failed", "Traceback (most recent call last):\nKeyError")
+
+
 def test_waiting_lines_are_written_at_exit_masked_and_with_the_time_of_their_event() -> None:
     first, second = logged(
         "log.info('one', order_id='a', cvv='123'); now = time.time();"
