@@ -1,5 +1,5 @@
 # Each target installs what it needs. It requires only Python 3, make and a package registry.
-.PHONY: bench-ratios bench-rush bench-against bench-instructions bench-catalogue bench-orders bench-pages bench-growth bench-memory bench-telemetry sbom audit help setup up up-bully site animation screenshots down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines soak last-copy sim mutants planted model mark handout grades linearizability golden messages
+.PHONY: bench-ratios bench-rush bench-against bench-instructions bench-catalogue bench-orders bench-pages bench-growth bench-memory bench-telemetry sbom audit help setup up dev up-bully site animation screenshots down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines soak last-copy sim mutants planted model mark handout grades linearizability golden messages
 .DEFAULT_GOAL := help
 
 # The lock has wheels for these versions and those between them. CI tests both.
@@ -98,6 +98,9 @@ endif
 
 up: setup ## Starts the bookstore on http://localhost:8080 and stops it on Ctrl-C
 	@$(PYTHON) -m bookstore up
+
+dev: setup ## Like 'make up', and restarts a service when you save its source
+	@$(PYTHON) -m bookstore dev
 
 # Each election method has its own decision log, so this bookstore needs its own data.
 up-bully: setup ## Starts a second bookstore on free ports, whose executors elect their leader by Bully

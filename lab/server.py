@@ -61,8 +61,13 @@ class Lab:
             await self.run()
 
         nodes = [f"{HOST}:{each.port}" for name, each in self._processes.items() if cluster_of(name) == "db_node"]
-        with self._listening:
+        # After an error, the socket stays open, because the launcher calls this method again.
+        try:
             self.is_shop_live = await serve_unless_live(nodes, serve)
+        except asyncio.CancelledError:
+            self._listening.close()
+            raise
+        self._listening.close()
         self.link = ""
         on_change(self.link)
 

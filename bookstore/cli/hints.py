@@ -9,7 +9,7 @@ from platformdirs import user_data_path
 
 COMMAND = "bookstore"
 # These commands are also Makefile targets.
-_MAKE = ("up", "down", "status", "reset")
+_MAKE = ("up", "dev", "down", "status", "reset")
 
 
 def _checkout() -> Path | None:

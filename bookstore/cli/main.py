@@ -17,6 +17,9 @@ from utils.imports import no_garbage_collection
 # all of them takes seconds.
 COMMANDS: Final = {
     "up": ("up", "start everything, show progress, stop it on Ctrl-C"),
+    "dev": ("up", "like up, and restart a service when its source is saved"),
+    "run": ("run", "run one process of dev in this terminal, for a debugger"),
+    "logs": ("logs", "show the logs of all processes, merged by time"),
     "down": ("running", "stop the running bookstore"),
     "status": ("running", "show every process, its health, its memory (PSS) and its version"),
     "reset": ("running", "stop the bookstore and delete its data"),

@@ -48,8 +48,8 @@ def _status(data_directory: Path, _: argparse.Namespace) -> None:
 
 
 async def _show_status(data_directory: Path, system: state.SystemState) -> None:
-    # A launcher that recorded no code is older than this command.
-    has_code_changed = system.code is None or system.code.has_changed()
+    # A launcher that recorded no code is older than this command. Under `make dev`, the services follow the code.
+    has_code_changed = system.code is None or (not system.dev_socket and system.code.has_changed())
     # The table is useful even without the certificate, whose error is reported below.
     with contextlib.suppress(ConfigError):
         call_as(system.tls_dir)

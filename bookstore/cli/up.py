@@ -1,4 +1,4 @@
-"""`python -m bookstore up`: runs the bookstore and its lab as local processes until Ctrl-C."""
+"""`python -m bookstore up` and `dev`: run the bookstore and its lab as local processes until Ctrl-C."""
 
 import argparse
 import asyncio
@@ -7,6 +7,7 @@ import functools
 import os
 import signal
 import sys
+import time
 from collections import Counter
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
@@ -17,9 +18,12 @@ from rich.markup import escape
 from bookstore.cli import hints, warnings
 from bookstore.cli.nodes import Commands
 from bookstore.cli.table import process_table
+from bookstore.launcher.handover import serve_handovers
 from bookstore.launcher.lifecycle import CannotStart, Cause, Plan, claim
+from bookstore.launcher.logged_errors import LoggedErrors
 from bookstore.launcher.postgres_arrival import prepare_or_postpone
 from bookstore.launcher.postgres_programs import PostgresError
+from bookstore.launcher.reloading import reload_on_save
 from bookstore.launcher.runner import Runner
 from bookstore.launcher.state import SystemState
 from bookstore.launcher.supervisor import Supervised
@@ -28,17 +32,25 @@ from lab.live_shop import CLOSED
 from lab.server import Lab
 from utils import portability
 from utils.config import ConfigError
+from utils.retries import keep_running
 from utils.tasks import Tasks, background
 
-console = Console(soft_wrap=True)
+console = Console(soft_wrap=True, emoji=False)
+
+# How often the logs are searched for exceptions.
+_ERRORS_INTERVAL_S = 1.0
 
 
 def add_parser(commands: Commands) -> None:
-    parser = commands.add_parser("up")
+    _add_options(commands.add_parser("up"), is_dev=False)
+    _add_options(commands.add_parser("dev"), is_dev=True)
+
+
+def _add_options(parser: argparse.ArgumentParser, *, is_dev: bool) -> None:
     parser.add_argument("--empty", action="store_true", help="start a new shop without the sample books")
     parser.add_argument("--free-ports", action="store_true", help="use any free ports instead of 808x and 15xxx")
     parser.add_argument("--process-settings", type=Path, help="a JSON file of environment variables, by process name")
-    parser.set_defaults(run=run)
+    parser.set_defaults(run=run, is_dev=is_dev)
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
@@ -49,12 +61,14 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
         signal.signal(number, signal.default_int_handler)
     free = arguments.free_ports
     file = arguments.process_settings
+    # A program that calls this function may pass only the arguments of `up`.
+    is_dev = getattr(arguments, "is_dev", False)
     try:
         with claim(data_directory, is_empty=arguments.empty, on_free_ports=free, settings_file=file) as plan:
             _say(escape(f"Starting {len(plan.ports)} processes; logs are in {data_directory / 'logs'}"))
             # This may take minutes. It runs before the event loop, so that a signal interrupts it immediately.
             postgres_spec = prepare_or_postpone(data_directory, plan.ports[POSTGRES])
-            asyncio.run(_run(plan, postgres_spec, on_free_ports=free))
+            asyncio.run(_run(plan, postgres_spec, on_free_ports=free, is_dev=is_dev))
     except CannotStart as error:
         sys.exit(_with_advice(error, data_directory))
     except (PostgresError, ConfigError) as error:
@@ -88,7 +102,7 @@ def _say(message: RenderableType) -> None:
         console.print(message)
 
 
-async def _run(plan: Plan, postgres_spec: ProcessSpec, *, on_free_ports: bool) -> None:
+async def _run(plan: Plan, postgres_spec: ProcessSpec, *, on_free_ports: bool, is_dev: bool = False) -> None:
     loop = asyncio.get_running_loop()
     started_at = loop.time()
     stopping = asyncio.Event()
@@ -98,18 +112,29 @@ async def _run(plan: Plan, postgres_spec: ProcessSpec, *, on_free_ports: bool) -
     lab = Lab(
         runner.supervisor.processes, on_free_port=on_free_ports, recording_file=recording_file(plan.data_directory)
     )
-    live: asyncio.Queue[SystemState] = asyncio.Queue()
+    supervisor = runner.supervisor
+    errors = LoggedErrors(map(supervisor.log_of, supervisor.processes.values()))
+    live: asyncio.Future[SystemState] = loop.create_future()
     changes: asyncio.Queue[SystemState] = asyncio.Queue()
+
+    def on_save(line: str) -> None:
+        errors.reset()
+        _say(escape(line))
+
     async with contextlib.AsyncExitStack() as stack:
-        runner.start()
         stack.push_async_callback(_stop, runner)
-        # The shop keeps selling if its warnings or its lab fail.
+        # The shop keeps selling if one of these fails.
         extras = Tasks()
         stack.push_async_callback(extras.close)
-        async with background(_report(runner, lab, started_at, live.put_nowait, changes.put_nowait)):
-            extras.start(_warn(warnings.lasting_advice(plan.data_directory, changes, runner.wait_for_owner)))
-            extras.start(_warn(warnings.news(live.get)))
-            extras.start(lab.run_unless_live(runner.set_lab_link))
+        if is_dev:
+            runner.develop(await stack.enter_async_context(serve_handovers(supervisor, _say)))
+            extras.start(keep_running(reload_on_save, supervisor, on_save))
+        runner.start()
+        async with background(_report(runner, lab, started_at, live.set_result, changes.put_nowait)):
+            extras.start(keep_running(_report_errors, errors))
+            extras.start(keep_running(_advise, runner, changes))
+            extras.start(keep_running(_warn_when_live, live))
+            extras.start(keep_running(lab.run_unless_live, runner.set_lab_link))
             await stopping.wait()
 
 
@@ -118,6 +143,22 @@ async def _stop(runner: Runner) -> None:
     await runner.stop()
     start, delete = (hints.command(runner.data_directory, name) for name in ("up", "reset"))
     _say(escape(f"Stopped. Orders and stock are kept: `{start}` resumes with them, `{delete}` deletes them."))
+
+
+async def _report_errors(errors: LoggedErrors) -> None:
+    while True:
+        await asyncio.sleep(_ERRORS_INTERVAL_S)
+        for line in errors.read(time.monotonic()):
+            _say(f"[red]{escape(line)}")
+
+
+async def _advise(runner: Runner, changes: asyncio.Queue[SystemState]) -> None:
+    runner.repeat_state()
+    await _warn(warnings.lasting_advice(runner.data_directory, changes, runner.wait_for_owner))
+
+
+async def _warn_when_live(live: asyncio.Future[SystemState]) -> None:
+    await _warn(warnings.news(lambda: live))
 
 
 async def _warn(lines: AsyncIterator[str]) -> None:
@@ -139,14 +180,24 @@ async def _report(
     startup = _StartupReport(runner, started_at)
     shown_restarts = Counter[str]()
     shown_problems: dict[str, str] = {}
+    shown_waits = Counter[str]()
+    was_healthy = False
     shown_live: bool | None = None
     awaits_postgres = all(process.name != POSTGRES for process in runner.supervisor.installed)
     async for system in runner.states(lab.link):
         lab.changed()
         on_change(system)
         for process in runner.supervisor.installed:
-            _report_restart(process, shown_restarts)
-            _report_problem(process, shown_problems)
+            if process.awaits_save:
+                _report_wait(process, shown_waits)
+                shown_restarts[process.name] = process.restarts
+            else:
+                _report_restart(process, shown_restarts)
+                _report_problem(process, shown_problems)
+        is_healthy = runner.supervisor.all_healthy
+        if system.dev_socket and startup.was_ready and is_healthy and not was_healthy:
+            _say("[green]All processes are healthy.")
+        was_healthy = is_healthy
         startup.update(system)
         if not startup.was_ready:
             continue
@@ -202,6 +253,14 @@ class _StartupReport:
         _say(f"[bold green]Ready in {took_s:.1f} s:[/] open [bold]{system.page}[/]  (Ctrl-C stops)")
         link = escape(hints.command(self._data_directory, "back-office", "link"))
         _say(f"Back office: [bold]{system.back_office}[/]  (`{link}` sets its password)")
+
+
+def _report_wait(process: Supervised, shown: Counter[str]) -> None:
+    """Reports every exit, because the same error after a save is news."""
+    if process.restarts > shown[process.name]:
+        shown[process.name] = process.restarts
+        reason = process.problem or f"{process.name} exited (status {process.exit_status})"
+        _say(f"[red]{escape(reason)}[/]; waiting for a save")
 
 
 def _report_restart(process: Supervised, shown: Counter[str]) -> None:

@@ -12,6 +12,7 @@ from typing import Final
 
 import msgspec
 
+from utils.cluster.topology import PARTICIPANTS
 from utils.version import VERSION
 
 ROOT: Final = Path(__file__).parents[2]
@@ -20,6 +21,8 @@ PACKAGES: Final = (
     "bookstore", "db_node", "fraud_detection", "frontend", "lab", "orchestrator", "order_executor", "order_queue",
     "payment", "shop_rules", "suggestions", "transaction_verification", "utils",
 )  # fmt: skip
+# This includes a participant that a developer has added.
+SOURCE_PACKAGES: Final = frozenset({*PACKAGES, *PARTICIPANTS.values()})
 _NEVER_LOADED: Final = (".md", ".proto", ".pyi", "~")
 
 
@@ -51,9 +54,9 @@ def _digest(root: Path) -> str:
 def _files(root: Path) -> Iterator[Path]:
     for package in PACKAGES:
         for folder, subfolders, names in os.walk(root / package):
-            subfolders[:] = filter(_is_code, subfolders)
-            yield from (Path(folder, name) for name in filter(_is_code, names))
+            subfolders[:] = filter(is_code, subfolders)
+            yield from (Path(folder, name) for name in filter(is_code, names))
 
 
-def _is_code(name: str) -> bool:
+def is_code(name: str) -> bool:
     return not name.startswith((".", "__pycache__")) and not name.endswith(_NEVER_LOADED)

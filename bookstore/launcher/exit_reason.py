@@ -7,9 +7,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
-import msgspec
-
+from bookstore.launcher.log_files import parse
 from bookstore.launcher.system import PAYMENT, POSTGRES, ProcessSpec
+from bookstore.launcher.tracebacks import summarize
 from utils.observe import log_text
 from utils.two_phase_commit.io.journal import JournalDamagedError
 
@@ -41,8 +41,7 @@ def problem_of(spec: ProcessSpec, output: str, format_command: FormatCommand = p
         steps = (format_command(folder.parent, "down"), *_move_aside(folder), format_command(folder.parent, "up"))
         remedy = f"If its files are damaged or lost, start it empty with `{' && '.join(steps)}`, and run the audit."
         return f"{POSTGRES} exited: {damage.rpartition(':  ')[2]}. {remedy}"
-    # Other lines can follow the reason while the process shuts down.
-    reason = _message(next(filter(_is_fatal, reversed(lines)), lines[-1]))
+    reason = _reason(lines)
     if spec.name == PAYMENT and reason.startswith(JournalDamagedError.__name__):
         for move in _move_aside(Path(spec.environment["DATA_DIR"])):
             reason = f"{reason.partition(';')[0]}. After `{move}`, it rebuilds the journal."
@@ -56,24 +55,17 @@ def _move_aside(folder: Path) -> list[str]:
     return [shlex.join(("mv", str(folder), str(target)))] if folder.exists() else []
 
 
-def _is_fatal(line: str) -> bool:
-    entry = _entry(line)
+def is_fatal(entry: dict[str, Any]) -> bool:
     return entry.get("level") == "critical" or entry.get("event") == _EXIT_EVENT
 
 
-def _message(line: str) -> str:
-    """For a log entry in either format, returns its exception, or else its event."""
-    if not (entry := _entry(line)):
-        return line
-    # The exception follows the last indented line, and its message may have several lines.
-    text = str(entry.get("exception") or entry.get("event", "")).strip()
-    last = re.split(r"(?m)^(?:  |Traceback ).*\n", text)[-1].replace("\n", " ")
-    # Strip the module path from the exception's name.
-    return re.sub(r"^[\w.]+\.(?=\w+: )", "", last)
-
-
-def _entry(line: str) -> dict[str, Any]:
-    try:
-        return msgspec.json.decode(line, type=dict[str, Any])
-    except msgspec.DecodeError:
-        return log_text.parse(line)
+def _reason(lines: list[str]) -> str:
+    entries = [parse(line) for line in lines]
+    # Other lines can follow the reason while the process shuts down.
+    entry = next(filter(is_fatal, reversed(entries)), entries[-1])
+    if "event" in entry:
+        return str(summarize(str(entry.get("exception") or entry["event"]), entry.get("order_id") or ""))
+    # An error before the log is set up, such as a syntax error, leaves a plain traceback.
+    after_last_entry = max((number for number, each in enumerate(entries, 1) if "event" in each), default=0)
+    failure = summarize("\n".join(lines[after_last_entry:]))
+    return str(failure) if failure.place else lines[-1]

@@ -16,6 +16,7 @@ from bookstore.launcher.lifecycle import CannotStart, Plan
 from bookstore.launcher.postgres_arrival import arrival
 from bookstore.launcher.supervisor import Supervisor, tail
 from bookstore.launcher.system import BACK_OFFICE, ORCHESTRATOR, PAGE, POSTGRES, ProcessSpec, processes
+from utils.retries import keep_running
 from utils.tasks import Tasks
 
 READY_TIMEOUT_S = 120.0
@@ -39,6 +40,7 @@ class Runner:
         self._code = Code.read()
         self._changed = asyncio.Event()
         self._lab_link = ""
+        self._dev_socket = ""
         self._waits_for_owner = False
         self._backups = LocalBackups(self.data_directory)
         self._needs_backups = self._has_backups = False
@@ -55,11 +57,16 @@ class Runner:
             specs, self.data_directory / "logs", self._prober, self._changed.set, format_command
         )
 
+    def develop(self, dev_socket: str) -> None:
+        """`make dev` calls this before `start`. The start then never times out, because it may wait for a save."""
+        self._dev_socket = dev_socket
+        self.supervisor.waits_for_saves = True
+
     def start(self) -> None:
         if self._certificates:
-            self._tasks.start(self._certificates.keep_renewing())
+            self._tasks.start(keep_running(self._certificates.keep_renewing))
         if not self.supervisor.processes[POSTGRES].spec.command:
-            self._tasks.start(self._start_postgres_on_arrival())
+            self._tasks.start(keep_running(self._start_postgres_on_arrival))
         self.supervisor.start()
 
     async def stop(self) -> None:
@@ -72,6 +79,10 @@ class Runner:
         """The lab gives up its link when the shop is live, which is also when the scheduled backups start."""
         self._lab_link = link
         self._needs_backups = not link and self._backups.is_on
+        self._changed.set()
+
+    def repeat_state(self) -> None:
+        """Makes `states` yield again, for a reader that has restarted."""
         self._changed.set()
 
     def wait_for_owner(self, is_needed: bool) -> None:
@@ -87,7 +98,7 @@ class Runner:
         deadline = loop.time() + READY_TIMEOUT_S
         is_ready = False
         while True:
-            if is_ready or self._waits_for_owner:
+            if is_ready or self._waits_for_owner or self._dev_socket:
                 await self._changed.wait()
                 deadline = loop.time() + READY_TIMEOUT_S
             elif not await self._changes_within(deadline - loop.time()):
@@ -138,6 +149,7 @@ class Runner:
             lab=self._lab_link,
             back_office=self._back_office,
             code=self._code,
+            dev_socket=self._dev_socket,
         )
 
     def _start_backups_if_needed(self) -> None:

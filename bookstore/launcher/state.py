@@ -36,6 +36,8 @@ class SystemState(msgspec.Struct, frozen=True):
     back_office: str = ""
     # Releases up to 1.1 did not record their code.
     code: Code | None = None
+    # Where `bookstore run` reaches the launcher. It is empty unless the shop runs under `make dev`.
+    dev_socket: str = ""
 
     def process(self, name: str) -> ProcessState:
         return next(process for process in self.processes if process.name == name)

@@ -5,7 +5,7 @@ import contextlib
 import os
 import shutil
 import signal
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -13,9 +13,10 @@ from pathlib import Path
 from bookstore.launcher.environment import with_own
 from bookstore.launcher.exit_reason import FormatCommand, plain_command, problem_of
 from bookstore.launcher.health import Prober
+from bookstore.launcher.log_files import older_part
 from bookstore.launcher.system import ProcessSpec, environment_now
 from utils.portability import cut_beginning, die_with_parent, killed_if_orphaned
-from utils.retries import Backoff, repeat
+from utils.retries import Backoff, keep_running, repeat
 from utils.tasks import Tasks
 
 RESTART_DELAY_S_FIRST = 0.2
@@ -33,7 +34,9 @@ LOG_BYTES_MAX = 10 * 1024 * 1024
 LOG_INTERVAL_S = 5.0
 
 # The supervisor searches this many bytes at the end of a log for the exit reason. A traceback fits in that space.
-_EXIT_OUTPUT_BYTES = 64 * 1024
+_EXIT_OUTPUT_BYTES = 256 * 1024
+# A process exits with one of these after an exception. A failed disk, for example, has another status.
+_STATUSES_OF_BUGS = (1, os.EX_SOFTWARE)
 
 
 @dataclass
@@ -49,6 +52,14 @@ class Supervised:
     # While this event is cleared, the supervisor does not restart the process.
     may_run: asyncio.Event = field(default_factory=asyncio.Event, repr=False)
     on_signal: Callable[[], None] = field(default=lambda: None, repr=False)
+    # Under `make dev`, the process has exited with an exception, and stays down until `reload`.
+    awaits_save: bool = field(default=False, init=False)
+    # See `Supervisor.replaced`.
+    runs_elsewhere: bool = field(default=False, init=False)
+    # This event is set from `reload` until the next start.
+    outdated: asyncio.Event = field(default_factory=asyncio.Event, init=False, repr=False)
+    # Whoever runs the process holds this lock, so that two copies never share its port and its data.
+    running: asyncio.Lock = field(default_factory=asyncio.Lock, init=False, repr=False)
 
     @property
     def name(self) -> str:
@@ -64,6 +75,13 @@ class Supervised:
             with contextlib.suppress(ProcessLookupError):
                 self.process.send_signal(number)
             self.on_signal()
+
+    def reload(self) -> None:
+        """Restarts the process without a delay. Every service survives SIGKILL, while a clean stop can take seconds."""
+        self.problem = ""
+        self.awaits_save = False
+        self.outdated.set()
+        self.send_signal(signal.SIGKILL)
 
     @contextlib.contextmanager
     def wrapped(self, module: str, environment: Mapping[str, str]) -> Iterator[None]:
@@ -92,6 +110,8 @@ class Supervisor:
         format_command: FormatCommand = plain_command,
     ) -> None:
         self.processes = {spec.name: Supervised(spec, on_signal=self._probe_now) for spec in specs}
+        # `make dev` sets this. A process that exits with an exception then stays down until its `reload`.
+        self.waits_for_saves = False
         self._jobs: list[Supervised] = []
         self._log_directory = log_directory
         self._prober = prober
@@ -115,7 +135,7 @@ class Supervisor:
         for process in self.installed:
             self._supervise(process)
         rotate = partial(asyncio.to_thread, self._rotate_logs)
-        self._tasks.start(repeat("rotate the logs", rotate, every_s=LOG_INTERVAL_S))
+        self._tasks.start(keep_running(repeat, "rotate the logs", rotate, every_s=LOG_INTERVAL_S))
 
     def start_late(self, spec: ProcessSpec) -> None:
         """Starts a process whose program was not installed at the start."""
@@ -127,7 +147,22 @@ class Supervisor:
     def start_job(self, spec: ProcessSpec) -> None:
         """Keeps one more process running. It serves nothing, so it has no health check and is not in `processes`."""
         self._jobs.append(job := Supervised(spec))
-        self._tasks.start(self._keep_running(job))
+        self._tasks.start(keep_running(self._keep_running, job))
+
+    @contextlib.asynccontextmanager
+    async def replaced(self, supervised: Supervised, pid: int) -> AsyncIterator[None]:
+        """Stops the process, and lets the user's own process `pid` take its place during the block."""
+        supervised.runs_elsewhere = True
+        supervised.reload()
+        async with supervised.running:
+            supervised.pid = pid
+            self._on_change()
+            try:
+                yield
+            finally:
+                supervised.runs_elsewhere = False
+                supervised.pid, supervised.healthy = None, False
+                self._probe_now()
 
     async def stop(self) -> None:
         """Stops the processes in reverse order, and kills those that do not exit in time."""
@@ -140,56 +175,78 @@ class Supervisor:
         await _terminate(first)
 
     def _supervise(self, process: Supervised) -> None:
-        self._tasks.start(self._keep_running(process))
-        self._tasks.start(self._keep_probing(process))
+        self._tasks.start(keep_running(self._keep_running, process))
+        self._tasks.start(keep_running(self._keep_probing, process))
 
     async def _keep_running(self, supervised: Supervised) -> None:
         loop = asyncio.get_running_loop()
         backoff = Backoff(first_s=RESTART_DELAY_S_FIRST, longest_s=RESTART_DELAY_S_MAX, jitter=0)
         quick_exits = 0
+        # If this task has failed before, its process may still run.
+        await _terminate(supervised)
         supervised.may_run.set()
         while True:
             await supervised.may_run.wait()
             started_at = loop.time()
-            try:
-                with self.log_of(supervised).open("ab") as log:
-                    began_at = log.tell()
-                    process = await asyncio.create_subprocess_exec(
-                        *supervised.spec.command,
-                        env=environment_now(supervised.spec),
-                        stdin=asyncio.subprocess.DEVNULL,
-                        stdout=log,
-                        stderr=log,
-                        start_new_session=True,
-                        preexec_fn=die_with_parent,
-                    )
-            except OSError as error:
-                # The disk may be full, or the machine out of processes.
-                supervised.problem = f"{supervised.name} cannot start: {error}"
-                self._on_change()
-                await asyncio.sleep(RESTART_DELAY_S_MAX)
-                continue
-            supervised.process, supervised.pid = process, process.pid
-            with killed_if_orphaned(process.pid):
-                self._on_change()
-                supervised.exit_status = await process.wait()
-            supervised.pid, supervised.healthy = None, False
-            self._probe_now()
-            # PostgreSQL aborts after a PANIC. Other signals come from outside, so the log does not explain them.
-            if supervised.exit_status > 0 or supervised.exit_status == -signal.SIGABRT:
-                output = _written_after(began_at, self.log_of(supervised))
-                supervised.problem = problem_of(supervised.spec, output, self._format_command)
-            supervised.restarts += 1
+            async with supervised.running:
+                has_run = await self._run_once(supervised)
             self._on_change()
             is_steady = loop.time() - started_at > STEADY_AFTER_S or not supervised.may_run.is_set()
-            quick_exits = 0 if is_steady else quick_exits + 1
-            await asyncio.sleep(backoff.delay_s(max(1, quick_exits)))
+            quick_exits = 0 if is_steady or supervised.outdated.is_set() else quick_exits + 1
+            delay_s = backoff.delay_s(max(1, quick_exits)) if has_run else RESTART_DELAY_S_MAX
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(None if supervised.awaits_save else delay_s):
+                    await supervised.outdated.wait()
+
+    async def _run_once(self, supervised: Supervised) -> bool:
+        """Runs the process until it exits. Returns False if it could not be started."""
+        supervised.outdated.clear()
+        try:
+            with self.log_of(supervised).open("ab") as log:
+                began_at = log.tell()
+                process = await asyncio.create_subprocess_exec(
+                    *supervised.spec.command,
+                    env=environment_now(supervised.spec),
+                    stdin=asyncio.subprocess.DEVNULL,
+                    stdout=log,
+                    stderr=log,
+                    start_new_session=True,
+                    preexec_fn=die_with_parent,
+                )
+        except OSError as error:
+            # The disk may be full, or the machine out of processes.
+            supervised.problem = f"{supervised.name} cannot start: {error}"
+            return False
+        supervised.process, supervised.pid = process, process.pid
+        # A reload during the start has found no process to kill.
+        if supervised.outdated.is_set() or supervised.runs_elsewhere:
+            supervised.reload()
+        with killed_if_orphaned(process.pid):
+            self._on_change()
+            status = await process.wait()
+        supervised.pid, supervised.healthy = None, False
+        self._probe_now()
+        if not supervised.outdated.is_set():
+            self._record_exit(supervised, status, began_at)
+        return True
+
+    def _record_exit(self, supervised: Supervised, status: int, log_position: int) -> None:
+        supervised.exit_status = status
+        supervised.restarts += 1
+        # PostgreSQL aborts after a PANIC. Other signals come from outside, so the log does not explain them.
+        if status > 0 or status == -signal.SIGABRT:
+            output = _written_after(log_position, self.log_of(supervised))
+            supervised.problem = problem_of(supervised.spec, output, self._format_command)
+        is_service = supervised.name in self.processes and supervised.spec.probe != "postgres"
+        supervised.awaits_save = self.waits_for_saves and is_service and status in _STATUSES_OF_BUGS
 
     async def _keep_probing(self, supervised: Supervised) -> None:
         loop = asyncio.get_running_loop()
         while True:
             next_probes = self._next_probes
-            healthy = supervised.pid is not None and await self._prober.healthy(supervised.spec)
+            pid = supervised.pid
+            # A response from just before an exit must not clear the exit reason.
+            healthy = pid is not None and await self._prober.healthy(supervised.spec) and supervised.pid == pid
             if healthy != supervised.healthy:
                 supervised.healthy = healthy
                 supervised.problem = "" if healthy else supervised.problem
@@ -225,7 +282,7 @@ def _rotate(path: Path) -> None:
     Rotation loses no lines, so the last output of a crashing process is preserved.
     """
     while path.exists() and path.stat().st_size > LOG_BYTES_MAX:
-        with path.open("r+b") as log, path.with_suffix(".log.1").open("wb") as older:
+        with path.open("r+b") as log, older_part(path).open("wb") as older:
             older.write(log.read(LOG_BYTES_MAX))
             if not cut_beginning(log.fileno(), LOG_BYTES_MAX):
                 # This file system cannot cut off the start of a file, so copy the rest and truncate the log. A line

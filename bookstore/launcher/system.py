@@ -213,6 +213,7 @@ def _shared_environment(data_directory: Path, ports: Mapping[str, int], database
         # gRPC's own log lines are not in our log format.
         "GRPC_VERBOSITY": "ERROR",
         "GRPC_EXPERIMENTS": _grpc_experiments(),
+        "PYTHONBREAKPOINT": "utils.observe.breakpoints.skip",
         "PYTHONUNBUFFERED": "1",
         # Make Python read files as UTF-8 in every locale.
         "PYTHONUTF8": "1",

@@ -13,7 +13,7 @@ from utils.clocks.history import VERIFYING_HOSTS
 from utils.observe import tracing
 
 _NODE_WIDTH: Final = len("transaction_verification")
-_ORDER_WIDTH: Final = 8
+ORDER_WIDTH: Final = 8
 _MESSAGE_WIDTH: Final = 22
 _LABELS: Final = {"debug": "DEBUG", "info": "INFO", "warning": "WARN", "error": "ERROR", "critical": "FATAL"}
 _LEVELS: Final = {label: level for level, label in _LABELS.items()}
@@ -25,7 +25,7 @@ _EMPTY: Final[tuple[object, ...]] = (None, "", [], (), {})
 _NEEDS_NO_QUOTES: Final = re.compile(r"[\w.:/@+*<>-]+")
 _TRACEBACK_MARGIN: Final = "    | "
 # Two spaces end the message.
-_LINE: Final = re.compile(r"[\d:.]{15} (?P<label>[A-Z]+) +\S+ +\S+ +(?P<event>.*?)(  .*)?")
+_LINE: Final = re.compile(r"[\d:.]{15} (?P<label>[A-Z]+) +\S+ +(?P<order>\S+) +(?P<event>.*?)(  .*)?")
 
 
 def render(entry: Mapping[str, Any]) -> str:
@@ -33,12 +33,18 @@ def render(entry: Mapping[str, Any]) -> str:
     time = entry["timestamp"].partition("T")[2].removesuffix("Z")
     label = _LABELS.get(entry["level"], "INFO")
     node = _word(entry["node_id"])
-    order = _word(entry.get("order_id") or "-")[:_ORDER_WIDTH]
-    message = _printable(" ".join(str(entry["event"]).split()))
-    columns = f"{time} {label:5} {node:{_NODE_WIDTH}} {order:{_ORDER_WIDTH}} {message:{_MESSAGE_WIDTH}}"
+    order = _word(entry.get("order_id") or "-")[:ORDER_WIDTH]
+    message = printable(" ".join(str(entry["event"]).split()))
+    columns = f"{time} {label:5} {node:{_NODE_WIDTH}} {order:{ORDER_WIDTH}} {message:{_MESSAGE_WIDTH}}"
     line = f"{columns}  {_pairs(_listed_fields(entry))}".rstrip()
-    traceback = [_TRACEBACK_MARGIN + _printable(each) for each in str(entry.get("exception", "")).splitlines()]
+    traceback = [_TRACEBACK_MARGIN + printable(each) for each in str(entry.get("exception", "")).splitlines()]
     return "\n".join((line, *traceback)) + "\n"
+
+
+def render_output(time: str, node: str, output: str) -> str:
+    """Returns the lines for output that is no log entry, as from `print`. It has no level and no order."""
+    columns = f"{time} {'-':5} {_word(node):{_NODE_WIDTH}} {'-':{ORDER_WIDTH}}"
+    return "".join(f"{columns} {printable(line.expandtabs())}\n" for line in output.split("\n"))
 
 
 def split_entries(output: str) -> list[str]:
@@ -47,13 +53,15 @@ def split_entries(output: str) -> list[str]:
 
 
 def parse(text: str) -> dict[str, str]:
-    """Returns whichever of `level`, `event` and `exception` one item of `split_entries` has."""
+    """Returns whichever of `level`, `event`, `order_id` (shortened) and `exception` one item of `split_entries` has."""
     line, *traceback = text.split("\n" + _TRACEBACK_MARGIN)
     entry = {"exception": "\n".join(traceback)} if traceback else {}
     match = _LINE.fullmatch(line)
     if match and match["label"] in _LEVELS:
         entry["level"] = _LEVELS[match["label"]]
         entry["event"] = match["event"]
+        if match["order"] != "-":
+            entry["order_id"] = match["order"]
     return entry
 
 
@@ -64,7 +72,7 @@ def _listed_fields(entry: Mapping[str, Any]) -> dict[str, Any]:
     if entry["level"] in ("debug", "info"):
         fields.pop("order_id", None)
         if isinstance(fields.get("order_ids"), list):
-            fields["order_ids"] = [str(order_id)[:_ORDER_WIDTH] for order_id in fields["order_ids"]]
+            fields["order_ids"] = [str(order_id)[:ORDER_WIDTH] for order_id in fields["order_ids"]]
     if isinstance(fields.get("event_clocks"), Mapping):
         # "A=[1,1,0,0] B=[1,2,0,0]" replaces the list of events and the last clock.
         vectors = {event: _vector(clock) for event, clock in fields.pop("event_clocks").items()}
@@ -102,15 +110,15 @@ def _value(value: object) -> str:
     if _NEEDS_NO_QUOTES.fullmatch(text):
         return text
     escaped = text.replace("\\", "\\\\").replace('"', '\\"')
-    return f'"{_printable(escaped)}"'
+    return f'"{printable(escaped)}"'
 
 
 def _word(value: object) -> str:
     """Returns text that cannot shift the columns after it."""
-    return _printable(str(value)).replace(" ", "_")
+    return printable(str(value)).replace(" ", "_")
 
 
-def _printable(text: str) -> str:
+def printable(text: str) -> str:
     """Escapes line breaks, control characters and marks that change the direction of text."""
     if text.isprintable():
         return text

@@ -6,6 +6,7 @@ import signal
 import sys
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
+from unittest.mock import Mock
 
 import psutil
 import pytest
@@ -86,6 +87,15 @@ async def test_an_exit_or_a_signal_starts_a_round_of_probes(
         await watched.until(lambda: watched.supervisor.all_healthy)
     finally:
         await watched.supervisor.stop()
+
+
+async def test_a_process_is_restarted_after_a_bug_in_the_supervisor(
+    watched: Watched, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(watched.supervisor, "_record_exit", Mock(side_effect=KeyError))
+    killed = watched["second"].pid
+    watched["second"].send_signal(signal.SIGKILL)
+    await watched.until(lambda: watched["second"].pid not in (None, killed))
 
 
 async def test_stop_leaves_no_process(watched: Watched) -> None:

@@ -24,14 +24,17 @@ def write(path: Path, text: str) -> None:
     path.write_text(text)
 
 
-def status(directory: Path, started_with: Code | None) -> tuple[list[str], str]:
+def status(directory: Path, started_with: Code | None, dev_socket: str = "") -> tuple[list[str], str]:
     """Returns the versions of a process and of one that has restarted, and the whole output."""
     processes = (
         state.ProcessState("orchestrator", 1, os.getpid(), healthy=True, restarts=0),
         state.ProcessState("frontend", 2, os.getpid(), healthy=True, restarts=1),
     )
     with state.lock(directory), mock.patch.object(warnings, "print_advice"):
-        state.write_state(directory, state.SystemState(1, ready=False, page="", processes=processes, code=started_with))
+        system = state.SystemState(
+            1, ready=False, page="", processes=processes, code=started_with, dev_socket=dev_socket
+        )
+        state.write_state(directory, system)
         output = output_of(directory, "status")
     header, *rows = output.splitlines()
     assert header.split() == ["process", "address", "pid", "health", "restarts", "PSS", "MB", "version"]
@@ -50,6 +53,13 @@ def test_a_changed_template_is_reported_with_the_remedy_until_the_change_is_undo
     write(template, "old")
     versions, output = status(tmp_path, started_with)
     assert versions == [VERSION, VERSION]
+    assert WARNING not in output
+
+
+def test_a_change_is_not_reported_under_dev(tmp_path: Path) -> None:
+    started_with = Code.read(tmp_path)
+    write(tmp_path / "utils/a.py", "")
+    _, output = status(tmp_path, started_with, dev_socket="a socket")
     assert WARNING not in output
 
 
