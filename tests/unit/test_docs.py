@@ -1,6 +1,7 @@
 """The manual is short, names only files and tests that exist, and agrees with the code."""
 
 import re
+import runpy
 from textwrap import indent
 
 import pytest
@@ -40,6 +41,14 @@ def test_the_guide_to_orders_has_the_transitions_of_the_code():
         (shown,) = re.findall(rf"^\| {state} \|.*\|(.*)\|$", section, re.MULTILINE)
         assert shown.strip() == ", ".join(other for other in type(state) if other in targets), state
     assert ", ".join(DisputeStatus) in " ".join(section.split())
+
+
+def test_the_example_of_a_test_passes(tmp_path):
+    (example,) = re.findall(r"```python\n(.*?)```", read("docs/develop/editing.md"), re.DOTALL)
+    file = tmp_path / "test_bulk_orders.py"
+    file.write_text(example)
+    (test,) = (value for name, value in runpy.run_path(str(file)).items() if name.startswith("test_"))
+    test()
 
 
 def excerpts():
