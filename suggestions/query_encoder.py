@@ -119,7 +119,7 @@ class QueryEncoder:
             self._encoder = await loop.run_in_executor(self._thread, self._open_encoder, model)
         except EncoderError as error:
             self._load_error = error
-            log.exception("the encoder cannot be loaded: using full-text search")
+            log.error("the encoder cannot be loaded: using full-text search", cause=str(error))  # noqa: TRY400 no bug
             raise
         log.info("the encoder is loaded", duration_s=round(loop.time() - started_at, 1))
         return self._encoder

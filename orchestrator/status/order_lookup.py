@@ -105,7 +105,7 @@ class OrderLookup:
             while record.is_in_progress and (wait_s := deadline.remaining_s()) > 0:
                 record = self._queue.get_order(record.order_id, wait_s=wait_s, timeout_s=wait_s + 1.0)
         except NotFound:
-            log.exception("the queue cannot find an order that it accepted", order_id=record.order_id)
+            log.error("the queue cannot find an order that it accepted", order_id=record.order_id)  # noqa: TRY400
         except TRANSIENT as error:
             log.warning("polling an accepted order failed", order_id=record.order_id, error=error.message)
         return record

@@ -125,7 +125,9 @@ class Mailer:
         except Exception as error:  # noqa: BLE001 - one message must not stop the others
             # The exception's text is left out, because it may quote the customer's data.
             where = "".join(traceback.format_tb(error.__traceback__))
-            about.error("alarm: an email cannot be prepared", error=type(error).__name__, where=where)
+            name = type(error).__name__
+            exception = f"Traceback (most recent call last):\n{where}{name}"
+            about.error("alarm: an email cannot be prepared", error=name, exception=exception)
             bugs.record(error)
         else:
             self._monitor.note_sent()

@@ -43,7 +43,7 @@ def invoice_pages(site: Site, queue: BlockingOrderQueue, links: OrderLinks, seal
         except ServiceError as error:
             raise ComponentUnavailable("The queue did not return the order.") from error
         except CannotOpenError:
-            log.exception("no key in DELIVERY_KEY or ORDER_ID_KEY decrypts an invoice's address", order_id=order_id)
+            log.error("no key in DELIVERY_KEY or ORDER_ID_KEY decrypts an invoice's address", order_id=order_id)  # noqa: TRY400
             # The page for outages would reload itself, which cannot help.
             heading, text = _("We cannot open this document"), _("Please contact the shop.")
             return site.page("order_problem.html", 503, heading=heading, text=text)
