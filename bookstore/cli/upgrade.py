@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from bookstore.cli import backup
-from bookstore.cli.nodes import Commands, add_command, addressed_nodes, exit_on
+from bookstore.cli.nodes import Commands, add_command, addressed_nodes, exit_on, is_remote
 from bookstore.shop.checks import witnesses
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError
@@ -26,6 +26,7 @@ from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import FailedPrecondition
 from utils.storage.format_levels import NEWEST_LEVEL
+from utils.storage.postgres_stand_in import StandIn
 
 _TIMEOUT_S: Final = 20.0
 
@@ -49,23 +50,31 @@ def _run(data_directory: Path, arguments: argparse.Namespace) -> None:
                 print("There is nothing to finish: the shop already writes the formats of this release.")
                 return
             if not arguments.no_backup:
+                _require_postgres(data_directory)
                 backup.before_upgrade(shop, data_directory, arguments.backup, arguments.encrypt_to)
             with exit_on(ShopError, prefix="The upgrade may not be finished, so run the command again: "):
                 shop.run(finish, queue)
     print("The upgrade is finished. The shop now writes the formats of this release.")
 
 
+def _require_postgres(data_directory: Path) -> None:
+    if not is_remote() and StandIn.of(data_directory).is_active():
+        raise InvalidInputError("this demonstration has no PostgreSQL, so it cannot make a backup: add --no-backup")
+
+
 async def needs_finishing(queue: Sequence[str]) -> bool:
-    """Raises FailedPrecondition if a member is down or not upgraded, or another ServiceError."""
+    """Raises FailedPrecondition if a member that is down or not upgraded prevents it, or another ServiceError."""
     async with contextlib.aclosing(ClusterChannel(queue)) as channel:
         stub = UpgradeServiceStub(channel)
         level = await active_level(stub, timeout_s=_TIMEOUT_S)
         if level is None:
             raise FailedPrecondition("a node of the order queue runs an earlier release")
+        if level >= NEWEST_LEVEL:
+            return False
         found = await stub.CheckMembers(CheckMembersRequest(level=NEWEST_LEVEL), timeout=_TIMEOUT_S)
     if found.obstacles:
         raise FailedPrecondition("; ".join(found.obstacles))
-    return level < NEWEST_LEVEL
+    return True
 
 
 async def finish(queue: Sequence[str]) -> None:
