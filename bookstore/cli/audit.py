@@ -62,8 +62,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     with Shop(queue_nodes=queue, database_nodes=database, payment_node=",".join(payment)) as shop:
         try:
             if arguments.accept_loss:
-                missing = witnesses.accept_loss(shop, arguments.accept_loss)
-                print(*missing, "The shop takes orders again. Run the audit, and then make a backup.", sep="\n")
+                _accept_loss(shop, arguments.accept_loss)
                 return
             _exit_if_stopped(shop, data_directory)
             if arguments.accept_lost_orders:
@@ -90,6 +89,13 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     print(f"Orders: {report.orders:,}. Payments: {report.payments:,}. Mismatches: {mismatches:,}.")
     if mismatches:
         sys.exit(_MISMATCH)
+
+
+def _accept_loss(shop: Shop, stores: list[str]) -> None:
+    if missing := witnesses.accept_loss(shop, stores):
+        print(*missing, "The shop takes orders again. Run the audit, and then make a backup.", sep="\n")
+    else:
+        print("There is nothing to accept: no store reports a loss.")
 
 
 def _exit_if_stopped(shop: Shop, data_directory: Path) -> None:

@@ -92,12 +92,15 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
                 async with self._check.lock:
                     verdict, heard = await self._check.examine(with_all_orders=True)
                     self._require_acceptable(request.stores, verdict, heard)
+                    stores = _possibly_lost(request.stores, verdict)
+                    if not stores:
+                        return pb.AcceptStoreLossResponse()
                     with partly_done():
-                        missing = await self._accept(set(request.stores), verdict, heard)
+                        missing = await self._accept(stores, verdict, heard)
                         await self._check.examine()
         except STORE_ERRORS as error:
             raise Unavailable(f"PostgreSQL is unavailable: {error}") from None
-        log.warning("the owner has accepted a loss", stores=list(request.stores), missing=missing)
+        log.warning("the owner has accepted a loss", stores=sorted(stores), missing=missing)
         return pb.AcceptStoreLossResponse(missing=missing)
 
     async def _announce_to_postgres(self, heard: Heard) -> None:
@@ -233,6 +236,15 @@ def _check_claim(request: pb.CrossCheckRequest, caller: spiffe.Identity | None) 
     """With `takes_orders` and a wrong key, any caller could stop the shop. `caller` is None without TLS."""
     if request.takes_orders and caller is not None and caller.service != ORCHESTRATOR:
         raise PermissionDenied(f"{caller.uri} takes no orders: only the orchestrator may set takes_orders")
+
+
+def _possibly_lost(stores: Collection[str], verdict: pb.Verdict) -> set[str]:
+    """Leaves out the stores that a verdict without findings shows to be intact.
+
+    `cluster recover` announces the queue's loss, which makes a finding. A recovered database or decision log may have
+    none, and must still settle the orders that were interrupted.
+    """
+    return set(stores) if verdict.findings else set(stores) - {ORDER_QUEUE, KEY}
 
 
 def _stranded(interrupted: list[pb.KnownOrder], verdict: pb.Verdict, heard: Heard) -> list[pb.KnownOrder]:

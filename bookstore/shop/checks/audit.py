@@ -187,12 +187,14 @@ def _facts(record: OrderRecord) -> _Facts:
     sale = None
     if record.state is OrderState.APPROVED and order is not None and order.instrument.method.is_simulated:
         sale = Sale(order.amount_cents, record.confirmation_code)
+    # The queue also presents a bill's full refund as `refund`, but the bill's rules check that one in every state.
+    simulated_refund = record.refund if bill is None else None
     return _Facts(
         record.number,
         record.position,
         record.state is OrderState.PENDING,
         sale,
-        None if record.refund is None else record.refund.refund_code,
+        None if simulated_refund is None else simulated_refund.refund_code,
         rules.through_provider(record),
         bill.is_sandbox if bill is not None and bill.session_id else None,
         (*rules.check_bill(record), *rules.check_entries(record)),

@@ -60,8 +60,9 @@ async def ask(stub: CrossCheckServiceStub) -> pb.Verdict:
 def accept_loss(shop: Shop, stores: Sequence[str]) -> list[str]:
     """Continues without what `stores` have lost. Returns what is known to be missing, in full sentences.
 
-    A store needs no finding: after `cluster recover`, the queue may have lost orders that no witness has seen. Raises
-    RefusedError if another store has a finding, or if a witness is unreachable. It is safe to repeat the call.
+    The list is empty if there was nothing to accept. The database and the executors need no finding, because after
+    `cluster recover`, they may have lost changes that no witness has seen. Raises RefusedError if another store has a
+    finding, or if a witness is unreachable. It is safe to repeat the call.
     """
     request = pb.AcceptStoreLossRequest(stores=stores)
     # The long timeout is for the work, not for a queue without a leader.

@@ -207,6 +207,17 @@ async def test_a_replaced_queue_without_orders_opens_at_the_level_that_it_can_re
     assert stores.queue.machine.active_level == NEWEST_LEVEL
 
 
+@pytest.mark.parametrize("is_repeated", [False, True])
+async def test_accepting_the_loss_of_a_healthy_queue_changes_nothing(stores: Stores, is_repeated: bool) -> None:
+    await stores.sell(1)
+    if is_repeated:
+        stores.lose(QUEUE)
+        await stores.accept(QUEUE)
+    before = stores.queue.machine.snapshot(), stores.database.snapshot()
+    assert await stores.accept(QUEUE) == ""
+    assert (stores.queue.machine.snapshot(), stores.database.snapshot()) == before
+
+
 async def test_a_round_compares_only_the_newest_orders_but_a_recovery_names_all(
     stores: Stores, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -29,7 +29,7 @@ from payment.shop.provider import BilledOrder
 from payment.shop.provider_servicer import ProviderServicer
 from payment.shop.stripe_provider import StripeProvider
 from shop_rules.accounts.audit import Rule
-from shop_rules.billing.bill_events import BillEvent, Received, RefundReported
+from shop_rules.billing.bill_events import BillEvent, Received, Refund, RefundReported
 from shop_rules.billing.bill_rules import new_bill
 from shop_rules.changes.fulfilment import Ship
 from shop_rules.changes.money import FinishRefund
@@ -41,7 +41,7 @@ from tests.unit.order_queue.harness import Harness
 from tests.unit.payment.local_payment import LocalPayment, Stub
 from utils.domain.order import BillTerms, PaymentMethod, PricedItem, QueuedOrder, Seller, Tender
 from utils.pb.archive_pb2 import CheckArchiveResponse
-from utils.pb.witness_pb2 import Finding, Verdict
+from utils.pb.witness_pb2 import AcceptStoreLossResponse, Finding, Verdict
 from utils.rpc.errors import PermissionDenied, ServiceError, Unimplemented
 from utils.two_phase_commit.messages import Attempt, Decision, Transaction
 
@@ -119,11 +119,11 @@ def command(books: Books, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Captur
 
     books.shop.cross_check = AsyncMock(**{"CrossCheck.return_value": Verdict(is_open=True)})
 
-    def run(accept_lost_orders: int | None = None) -> tuple[Any, list[str]]:
+    def run(accept_lost_orders: int | None = None, accept_loss: list[str] | None = None) -> tuple[Any, list[str]]:
         status = 0
         capsys.readouterr()
         try:
-            cli.run(Path(), argparse.Namespace(accept_lost_orders=accept_lost_orders, accept_loss=None))
+            cli.run(Path(), argparse.Namespace(accept_lost_orders=accept_lost_orders, accept_loss=accept_loss))
         except SystemExit as stopped:
             status = stopped.code
         printed = capsys.readouterr()
@@ -177,6 +177,16 @@ def test_a_payment_without_its_entry_is_found(books: Books, monkeypatch: pytest.
     monkeypatch.setattr(LedgerState, "with_entries", lambda _, before, after, *rest: after)
     books.happens(1, Received(1_500))
     assert books.found() == [(1, Rule.ENTRIES)]
+
+
+def test_a_transfer_whose_full_refund_is_owed_counts_as_checked(books: Books, command: Callable[[], Any]) -> None:
+    books.queue.put(words.billed(1, PaymentMethod.PREPAYMENT))
+    books.queue.execute(words.order_id(1))
+    books.happens(1, Received(2_999))
+    books.happens(1, Refund())
+    (refund,) = books.queue.machine.record(words.order_id(1)).bill.refunds
+    books.happens(1, RefundReported(refund_id=refund.refund_id, state=RefundState.OWED))
+    assert command() == (0, ["Orders: 1. Payments: 0. Mismatches: 0."])
 
 
 def test_each_disagreement_is_found(books: Books, database: LocalDatabase) -> None:
@@ -235,6 +245,11 @@ def test_a_stopped_shop_gets_the_cause_and_one_command_for_all_losses(books: Boo
     assert all(line.endswith("audit --accept-loss order_queue db_node`.") for line in lines)
     books.shop.cross_check.CrossCheck.return_value = Verdict(unreachable=["postgres"])
     assert command() == (2, ["The shop takes no orders until it has compared its data with PostgreSQL."])
+
+
+def test_the_owner_is_told_if_there_is_no_loss_to_accept(books: Books, command: Callable[..., Any]) -> None:
+    books.shop.cross_check.AcceptStoreLoss.return_value = AcceptStoreLossResponse()
+    assert command(accept_loss=["order_queue"]) == (0, ["There is nothing to accept: no store reports a loss."])
 
 
 def test_lost_records_are_a_mismatch(books: Books, monkeypatch: pytest.MonkeyPatch) -> None:
