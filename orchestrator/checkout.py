@@ -30,7 +30,8 @@ from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.domain.order import QueuedOrder, UnpaidLimits
 from utils.domain.reasons import may_quote_request, without_typed_text
 from utils.observe.logging import get_logger
-from utils.rpc.errors import NotFound, ResourceExhausted, ServiceError
+from utils.rpc.errors import FailedPrecondition, NotFound, ResourceExhausted, ServiceError
+from utils.storage.format_levels import FINISH_COMMAND
 from utils.storage.sealing import Sealer
 
 log = get_logger()
@@ -47,6 +48,7 @@ _NOTHING_ORDERED: Final = (
     problems.ComponentUnavailable, problems.QueueFull, problems.TooManyUnpaid,
 )  # fmt: skip
 _UNAVAILABLE: Final = "Ordering is temporarily unavailable. Please try again."
+_UPGRADE_NOT_FINISHED: Final = f"Nothing was ordered, because the shop’s owner must first run `{FINISH_COMMAND}`."
 _NO_CLIENT: Final = Client()
 
 Sleep = Callable[[float], object]
@@ -220,6 +222,10 @@ class CheckoutFlow(OrderLookup):
                 )
             except (*TRANSIENT, ResourceExhausted) as error:
                 raise _enqueue_problem(sale, order, error) from error
+            except FailedPrecondition as error:
+                # The order needs a format level that is not active. Levels only rise, so no earlier try was accepted.
+                log.warning("the queue refuses an order", order_id=order.order_id, error=error.message)
+                raise problems.ComponentUnavailable(_UPGRADE_NOT_FINISHED) from error
 
     def _reject(self, ticket: Ticket, fingerprint: bytes, verdict: Verdict) -> OrderRecord:
         """Records the rejection in the queue, so that a retry gets the same response."""
@@ -278,7 +284,8 @@ def _enqueue_problem(sale: Sale, order: QueuedOrder, error: ServiceError) -> pro
 
 def _verified(priced: PricedCheckout, verdict: Verdict) -> QueuedOrder:
     assert verdict.instrument is not None, "verification passed an order without a means of payment"
-    return priced.accepted(verdict.instrument, verdict.books, verdict.risk_score, verdict.clock, verdict.review_reasons)
+    review_reasons = without_typed_text(verdict.review_reasons)
+    return priced.accepted(verdict.instrument, verdict.books, verdict.risk_score, verdict.clock, review_reasons)
 
 
 def _lacks_typed_text(record: OrderRecord) -> bool:

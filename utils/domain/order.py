@@ -148,7 +148,7 @@ class Book(msgspec.Struct, frozen=True):
 class Reason(msgspec.Struct, frozen=True):
     """Why an order was rejected. `message` is for the customer. `field` is a JSON pointer (RFC 6901) or empty.
 
-    If the message quotes the request, reasons.py needs another one to store in its place.
+    The message may quote the request, because reasons.py decides what is stored. The code and the field must not.
     """
 
     code: str

@@ -1,5 +1,6 @@
 """Tests how the orchestrator accepts an order and waits for its result, without HTTP."""
 
+import dataclasses
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -42,6 +43,7 @@ from tests.unit.orchestrator.fakes import (
 )
 from tests.unit.order_queue import words
 from utils.clocks.vector_clock import VectorClock
+from utils.cluster.upgrades import not_finished
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address, Customer, OrderItem, PricedItem, Reason
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, NotLeader, ResourceExhausted
@@ -226,6 +228,14 @@ def test_a_full_queue_is_reported_immediately() -> None:
     with pytest.raises(QueueFull):
         shop.order()
     assert shop.queue.calls == ["enqueue"]
+
+
+def test_an_order_that_needs_a_newer_format_is_refused_with_the_command_that_activates_it() -> None:
+    shop = Shop()
+    shop.queue.before = fail_first(1, "enqueue", not_finished())
+    with pytest.raises(ComponentUnavailable, match=r"Nothing was ordered.*`bookstore upgrade finish`"):
+        shop.order("key")
+    assert shop.order("key").order is not None
 
 
 def test_an_enqueue_that_reached_no_leader_is_unconfirmed() -> None:
@@ -522,6 +532,28 @@ def test_a_rejection_quotes_the_request_in_every_response_to_it_but_is_stored_wi
 
     shop.verifier.verdict = PASSED
     assert shop.order("key") == stored
+
+
+@pytest.mark.parametrize(
+    ("code", "message"),
+    [
+        ("po_box", "The order did not pass the check “po_box”."),
+        ("fraud_alias", "We suspect fraud: the order did not pass the check “alias”."),
+    ],
+)
+def test_the_message_of_a_new_rule_reaches_the_customer_but_is_not_stored(code: str, message: str) -> None:
+    known = Reason("fraud_random_name", "We suspect fraud: the name looks random.")
+    reasons = (Reason(code, "We do not serve Ada.", "/user/name"), known)
+    shop = Shop(Verdict(reasons, 9, VectorClock(), None, ()))
+    assert [shop.order("key").reasons for _ in range(2)] == [reasons] * 2
+    (stored,) = shop.queue.records.values()
+    assert stored.reasons == (Reason(code, message, "/user/name"), known)
+
+
+def test_a_new_signal_that_flags_an_order_is_stored_without_its_message() -> None:
+    known = Reason("many_books", "the order has 60 books")
+    shop = Shop(dataclasses.replace(PASSED, review_reasons=(Reason("alias", "Ada is an alias"), known)))
+    assert shop.order().order.review_reasons == (Reason("alias", "The order did not pass the check “alias”."), known)
 
 
 def test_an_erased_rejection_of_an_earlier_release_shows_no_typed_text() -> None:
