@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Mapping, Sequence
+from functools import partial
 from typing import Final
 
 from orchestrator.clients.verification import REQUIRED
@@ -11,7 +12,7 @@ from utils.cluster.node_status import NodeStatus, is_serving, status_or_none
 from utils.cluster.topology import split_addresses
 from utils.identity.permissions import ORCHESTRATOR
 from utils.rpc.blocking import BlockingRuntime
-from utils.rpc.channel import Channel, StubChannel
+from utils.rpc.channel import Channel, close_all
 from utils.rpc.detours import Origin
 from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import ReplicaChannel
@@ -34,50 +35,88 @@ class ReadinessProber:
     ) -> None:
         """`clusters` maps each cluster to its nodes' addresses, and `services` each service to its address setting."""
         self._runtime = runtime
-        self._nodes = {name: _routes(runtime, nodes) for name, nodes in clusters.items()}
+        self._clusters = {name: runtime.open(_ClusterProber, nodes) for name, nodes in clusters.items()}
         self._services = {name: runtime.open(ReplicaChannel, split_addresses(text)) for name, text in services.items()}
 
     def __call__(self) -> dict[str, Component]:
-        clusters = {name: _cluster(channels) for name, channels in self._nodes.items()}
+        clusters = {name: cluster.all_nodes() for name, cluster in self._clusters.items()}
         services = {name: _service(replicas) for name, replicas in self._services.items()}
         return self._runtime.run(_gathered(clusters | services))
 
     def checkout(self) -> dict[str, Component]:
         """Probes only what accepting an order needs, and does not wait for a dead minority."""
         services = {str(name): _service(self._services[name]) for name in REQUIRED}
-        return self._runtime.run(_gathered({ORDER_QUEUE: _quorum(self._nodes[ORDER_QUEUE]), **services}))
+        return self._runtime.run(_gathered({ORDER_QUEUE: self._clusters[ORDER_QUEUE].quorum(), **services}))
 
 
-def _routes(runtime: BlockingRuntime, addresses: Sequence[str]) -> list[StubChannel]:
-    """The probes take detours as orders do. Otherwise a load balancer would drop an orchestrator that can sell."""
-    origin = Origin(ORCHESTRATOR, tuple(addresses))
-    return [runtime.open(Channel, address, origin=origin) for address in addresses]
+class _ClusterProber:
+    """Probes the configured nodes of a cluster, and the voters that have joined it since."""
+
+    def __init__(self, addresses: Sequence[str]) -> None:
+        # The probes take detours as orders do. Otherwise a load balancer would drop an orchestrator that can sell.
+        self._open = partial(Channel, origin=Origin(ORCHESTRATOR, tuple(addresses)))
+        self._configured = [self._open(address) for address in addresses]
+        self._joined: dict[str, Channel] = {}
+
+    async def close(self) -> None:
+        await close_all(self._channels())
+
+    async def all_nodes(self) -> Component:
+        """Waits for every node, so that the detail counts all that follow the leader."""
+        return await self._probe(stops_at_majority=False)
+
+    async def quorum(self) -> Component:
+        """Returns as soon as a majority follows a ready leader. Like an order, it waits for an election to end."""
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + ELECTION_S
+        while True:
+            component = await self._probe(stops_at_majority=True)
+            if component.ready or loop.time() + _RETRY_DELAY_S >= deadline:
+                return component
+            await asyncio.sleep(_RETRY_DELAY_S)
+
+    async def _probe(self, *, stops_at_majority: bool) -> Component:
+        statuses: dict[Channel, NodeStatus] = {}
+        asked: set[Channel] = set()
+
+        async def ask(channel: Channel) -> None:
+            if (status := await status_or_none(channel, timeout_s=_TIMEOUT_S)) is not None:
+                statuses[channel] = status
+
+        def component() -> Component:
+            return cluster_component(list(statuses.values()), len(self._channels()))
+
+        # The second round asks the voters that the first one has discovered, which are usually none.
+        for _ in range(2):
+            channels = [channel for channel in self._channels() if channel not in asked]
+            asked.update(channels)
+            async with background(*map(ask, channels)) as probes:
+                for response in asyncio.as_completed(probes):
+                    await response
+                    if stops_at_majority and component().ready:
+                        return component()
+            await self._update_joined(statuses)
+        return component()
+
+    async def _update_joined(self, statuses: Mapping[Channel, NodeStatus]) -> None:
+        newest = max(statuses.values(), key=lambda it: (it.term, it.ready, bool(it.leader_id)), default=None)
+        if newest is None or not newest.voters:
+            return
+        # A node's peers may know it by another address than this process does.
+        reached = {statuses[channel].node_id for channel in self._configured if channel in statuses}
+        wanted = {address for voter, address in newest.voters if voter not in reached}
+        wanted -= {channel.address for channel in self._configured}
+        for address in wanted - self._joined.keys():
+            self._joined[address] = self._open(address)
+        removed = [self._joined.pop(address) for address in self._joined.keys() - wanted]
+        await close_all(removed)
+
+    def _channels(self) -> list[Channel]:
+        return [*self._configured, *self._joined.values()]
 
 
 async def _gathered(probes: Mapping[str, Awaitable[Component]]) -> dict[str, Component]:
     return dict(zip(probes, await asyncio.gather(*probes.values()), strict=True))
-
-
-async def _cluster(channels: Sequence[StubChannel]) -> Component:
-    responses = await asyncio.gather(*(status_or_none(channel, timeout_s=_TIMEOUT_S) for channel in channels))
-    return cluster_component([status for status in responses if status is not None], len(channels))
-
-
-async def _quorum(channels: Sequence[StubChannel]) -> Component:
-    """Returns as soon as a majority follows a ready leader. Like an order, it waits for an election to end."""
-    loop = asyncio.get_running_loop()
-    deadline = loop.time() + ELECTION_S
-    while True:
-        statuses: list[NodeStatus] = []
-        async with background(*(status_or_none(channel, timeout_s=_TIMEOUT_S) for channel in channels)) as probes:
-            for response in asyncio.as_completed(probes):
-                if (status := await response) is not None:
-                    statuses.append(status)
-                if (component := cluster_component(statuses, len(channels))).ready:
-                    return component
-        if loop.time() + _RETRY_DELAY_S >= deadline:
-            return component
-        await asyncio.sleep(_RETRY_DELAY_S)
 
 
 async def _service(replicas: ReplicaChannel) -> Component:

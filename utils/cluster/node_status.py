@@ -28,6 +28,8 @@ class NodeStatus(msgspec.Struct, frozen=True):
     storage_problem: str = ""
     # True while the node recovers its data, and so counts in no majority.
     is_in_doubt: bool = False
+    # The id and the address of each voter, or empty if the node does not report them.
+    voters: tuple[tuple[str, str], ...] = ()
 
 
 async def ask_each(
@@ -70,6 +72,7 @@ async def ask_status(channel: StubChannel, *, timeout_s: float) -> NodeStatus:
         ready=status.ready,
         storage_problem=status.storage_problem,
         is_in_doubt=bool(status.doubt),
+        voters=tuple(sorted(status.voters.items())),
     )
 
 

@@ -52,3 +52,10 @@ def test_a_node_that_is_recovering_its_data_does_not_count_so_an_upgrade_waits_f
     recovering = NodeStatus("n2", "follower", 3, "n1", ready=False, is_in_doubt=True)
     assert cluster_component([leader(), recovering, follower("n3")], 3).detail == "n1 leads 2 of 3 nodes in term 3"
     assert not cluster_component([leader(), recovering], 3).ready
+
+
+def test_only_the_current_voters_count_and_each_counts_once() -> None:
+    joined = NodeStatus("n4", "leader", 3, "n4", ready=True, voters=(("n2", "b:1"), ("n3", "c:1"), ("n4", "d:1")))
+    removed = follower("n1", "n4")
+    component = cluster_component([removed, joined, joined], 5)
+    assert (component.ready, component.detail) == (False, "n4 leads 1 of 3 nodes in term 3")

@@ -14,7 +14,7 @@ from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.core.configuration import is_address, is_node_id
 from utils.raft.core.messages import PreVoteRequest, RaftMessage, Response
 from utils.raft.io.codec import check_message, message_from_proto
-from utils.raft.io.status import RaftStatus
+from utils.raft.io.status import MemberStatus, RaftStatus
 from utils.rpc.dispatch import CallContext, GrpcContext
 from utils.rpc.errors import PermissionDenied
 from utils.rpc.gate import certificate_of, check_sender, record_denial
@@ -29,6 +29,8 @@ _DELIVER = "/bookstore.v1.raft.RaftService/Deliver"
 class MessageReceiver(Protocol):
     @property
     def status(self) -> RaftStatus: ...
+    @property
+    def members(self) -> tuple[MemberStatus, ...]: ...
     @property
     def disk_fault(self) -> str: ...
     def receive(self, messages: list[RaftMessage], address: str = "") -> None: ...
@@ -70,7 +72,9 @@ class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
     async def GetRaftStatus(
         self, request: raft_pb2.GetRaftStatusRequest, context: CallContext
     ) -> raft_pb2.GetRaftStatusResponse:
-        return status_to_proto(self._node.status, self._cluster_id, self._node.disk_fault)
+        response = status_to_proto(self._node.status, self._cluster_id, self._node.disk_fault)
+        response.voters.update({member.node_id: member.address for member in self._node.members if member.is_voter})
+        return response
 
     async def _refuse(self, context: GrpcContext, error: Exception) -> None:
         if str(error) != self._last_refusal:
