@@ -100,6 +100,8 @@ class QueueNode(Service):
         texts = TextCipher(config.text_key, config.order_id_key, config.delivery_key)
         if not texts.has_key:
             log.warning("TEXT_KEY is missing, so reasons, tracking links and discount codes are stored unencrypted")
+        self._server.report_problem(texts.problem)
+        self._server.report_keys(texts.fingerprints)
         replica = Replica(
             self._node,
             self.machine,

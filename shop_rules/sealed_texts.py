@@ -5,7 +5,7 @@ key. The queue may lack that key, so clients still pass each record through `ope
 """
 
 import base64
-from typing import TypeVar
+from typing import Final, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -16,6 +16,8 @@ from utils.domain.personal import SEALED_PREFIX, is_sealed, with_personal_texts
 from utils.storage.sealing import CannotOpenError, Sealer
 
 _T = TypeVar("_T")
+# This is shown in place of a text that no key decrypts. The stored text stays.
+UNREADABLE: Final = "(encrypted with a missing key)"
 
 
 def seal_text(text: str, order_id: str, sealer: Sealer, prefix: str = SEALED_PREFIX) -> str:
@@ -42,14 +44,14 @@ def seal_texts(change: _T, order_id: str, sealer: Sealer) -> _T:
     return with_personal_texts(change, lambda text: seal_text(text, order_id, sealer))
 
 
-def open_texts(record: OrderRecord, sealer: Sealer, *, if_unreadable: str = "") -> OrderRecord:
+def open_texts(record: OrderRecord, sealer: Sealer) -> OrderRecord:
     """Decrypts what `seal_texts` encrypted. A plain text stays as it is."""
 
     def opened(text: str) -> str:
         try:
             return open_text(text, record.order_id, sealer) if is_sealed(text) else text
         except CannotOpenError:
-            return if_unreadable
+            return UNREADABLE
 
     return with_personal_texts(record, opened) if may_have_sealed_texts(record) else record
 

@@ -50,7 +50,6 @@ _ERRORS: Final = {
     "unavailable": errors.UnavailableError,
     "deadline_exceeded": errors.UnavailableError,
 }
-_UNREADABLE: Final = "(encrypted with a missing key)"
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 _Opened = TypeVar("_Opened", bound=Closable)
@@ -173,7 +172,7 @@ class Shop:
         """Converts an order from the queue, and decrypts any texts of release 1.1 that the queue could not."""
         sealer = self.customers.sealer if self.customers else Sealer(())
         record = with_discount_code(order_record_from_proto(message), sealer)
-        return open_texts(record, sealer, if_unreadable=_UNREADABLE)
+        return open_texts(record, sealer)
 
     def change(self, order_id: str, change: Change, *, operator: str, wait_s: float = 0) -> OrderRecord:
         """Makes a change to an order, and waits up to `wait_s` for the executors' part. Idempotent.

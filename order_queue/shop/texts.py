@@ -4,8 +4,9 @@ Erasure cannot rewrite the log or a backup, so those should hold only ciphertext
 compares these texts, and needs no key. No peer is called, so a slow or unavailable one changes nothing.
 
 - Until an upgrade is finished, texts are stored unencrypted, because an earlier release may have to serve them.
-- A node without a key stores them unencrypted too, and warns when it starts.
-- A node that cannot decrypt the queue's ciphertext returns an empty text, and logs an error. The stored text stays.
+- A node without a key stores them unencrypted too, and reports that as a problem.
+- `status` compares the fingerprints of the nodes' keys, so it finds a wrong key before its node leads.
+- A node that cannot decrypt the queue's ciphertext returns UNREADABLE, and logs an error. The stored text stays.
 - Clients of release 1.1 encrypt with the addresses' key. A node without that key returns their ciphertext unchanged,
   because those clients and the current ones can still decrypt it.
 """
@@ -15,12 +16,13 @@ from typing import Final, TypeVar
 from msgspec.structs import replace
 
 from shop_rules.record.order_record import OrderRecord
-from shop_rules.sealed_texts import may_have_sealed_texts, open_text, seal_text, with_discount_code
+from shop_rules.sealed_texts import UNREADABLE, may_have_sealed_texts, open_text, seal_text, with_discount_code
 from utils.domain.order import QueuedOrder
 from utils.domain.personal import SEALED_PREFIX, is_sealed, with_personal_texts
 from utils.observe.logging import get_logger
 from utils.storage.sealing import CannotOpenError, Sealer
 from utils.storage.text_key import text_key_of
+from utils.witnesses import fingerprint
 
 log = get_logger()
 
@@ -41,9 +43,19 @@ class TextCipher:
             own_keys.append(text_key_of(order_id_key))
             address_keys.append(order_id_key)
         self.has_key = bool(own_keys)
+        self.fingerprints = [fingerprint(key) for key in own_keys]
         self._own = Sealer(own_keys)
         self._addresses = Sealer(address_keys)
         self._has_reported_missing_key = False
+
+    def problem(self) -> str:
+        """See `RpcServer.report_problem`."""
+        if self.has_key:
+            return ""
+        return (
+            "has no TEXT_KEY, so it cannot read encrypted reasons, tracking links and discount codes, and stores new "
+            "ones unencrypted. Restart it with the key (docs/operate/security.md)."
+        )
 
     def seal_change(self, change: _T, order_id: str) -> _T:
         return with_personal_texts(change, lambda text: text if is_sealed(text) else self._seal(text, order_id))
@@ -86,5 +98,5 @@ class TextCipher:
         # One list of orders could otherwise log thousands of lines.
         if not self._has_reported_missing_key:
             self._has_reported_missing_key = True
-            log.error("TEXT_KEY does not decrypt some texts, so they are returned empty", order_id=order_id)
-        return ""
+            log.error("TEXT_KEY does not decrypt some texts, so they are shown as unreadable", order_id=order_id)
+        return UNREADABLE

@@ -127,6 +127,10 @@ class RpcServer:
         """
         self._introspection.sources.append(problem)
 
+    def report_keys(self, fingerprints: list[str]) -> None:
+        """Lets `status` check that a cluster's nodes can decrypt each other's data. The first key encrypts."""
+        self._introspection.key_fingerprints = fingerprints
+
     def stay_ready(self) -> None:
         """Keeps GET /readyz at 200 whatever the health status, for a service with fallbacks for its dependencies."""
         self._has_fallback = True
@@ -207,12 +211,17 @@ class _Introspection(introspection_pb2_grpc.IntrospectionServiceServicer):
     def __init__(self, node_id: str) -> None:
         self._node_id = node_id
         self.sources: list[Callable[[], str]] = []
+        self.key_fingerprints: list[str] = []
 
     async def GetCounters(self, request: Any, context: CallContext) -> introspection_pb2.GetCountersResponse:
         texts = [source() for source in self.sources]
         found = [text for text in texts if text] + bugs.problems()
         return introspection_pb2.GetCountersResponse(
-            node_id=self._node_id, counters=counters(), problems=found, version=VERSION
+            node_id=self._node_id,
+            counters=counters(),
+            problems=found,
+            version=VERSION,
+            key_fingerprints=self.key_fingerprints,
         )
 
 

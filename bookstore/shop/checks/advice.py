@@ -52,7 +52,6 @@ async def advise(
     checks = [_about_cluster(name, nodes, command, credentials) for name, nodes in addresses.items() if nodes]
     if checks_links:
         checks.append(_about_links(addresses, credentials, pings=pings_links))
-    checks += [_about_problems(nodes, credentials) for nodes in addresses.values()]
     async with contextlib.AsyncExitStack() as stack:
         if queue := addresses.get("order_queue"):
             channel = await stack.enter_async_context(contextlib.aclosing(ClusterChannel(queue, credentials)))
@@ -74,8 +73,10 @@ async def _about_cluster(
         state = await clusters.describe(name, nodes, timeout_s=TIMEOUT_S, credentials=credentials)
     except ServiceError:
         # The nodes do not use Raft, or run an earlier version that only an operator may ask.
-        return []
-    return [Advice(text, name, state.has_lost_majority) for text in clusters.advice(state, command)]
+        return await _about_problems(nodes, credentials)
+    found = [Advice(text, name, state.has_lost_majority) for text in clusters.advice(state, command)]
+    # Unlike `nodes`, the state includes the members that joined later.
+    return found + await _about_problems(list(state.addresses.values()), credentials)
 
 
 async def _about_links(
@@ -88,11 +89,25 @@ async def _about_problems(nodes: Sequence[str], credentials: Credentials | None)
     async def ask(node: StubChannel) -> GetCountersResponse:
         return await IntrospectionServiceStub(node).GetCounters(GetCountersRequest(), timeout=TIMEOUT_S)
 
-    found: list[Advice] = []
-    for response in await ask_each(nodes, ask, credentials):
-        if not isinstance(response, ServiceError):
-            found += [Advice(f"{response.node_id} {text}") for text in response.problems]
-    return found
+    responses = [it for it in await ask_each(nodes, ask, credentials) if not isinstance(it, ServiceError)]
+    found = [Advice(f"{response.node_id} {text}") for response in responses for text in response.problems]
+    return found + _about_keys(responses)
+
+
+def _about_keys(responses: Sequence[GetCountersResponse]) -> list[Advice]:
+    """Each node needs every key with which a peer encrypts. A node without any key reports that itself."""
+    keys = {it.node_id: it.key_fingerprints for it in responses if it.key_fingerprints}
+    writers_by_key: dict[str, list[str]] = {}
+    for node in sorted(keys):
+        writers_by_key.setdefault(keys[node][0], []).append(node)
+    if all(writers_by_key.keys() <= set(known) for known in keys.values()):
+        return []
+    groups = " and another on ".join(", ".join(writers) for writers in writers_by_key.values())
+    text = (
+        f"TEXT_KEY has one value on {groups}, so reasons, tracking links and discount codes can be unreadable after a "
+        "change of leader. Give every node the same keys (docs/operate/security.md)."
+    )
+    return [Advice(text)]
 
 
 async def _about_witnesses(channel: StubChannel, command: FormatCommand) -> list[Advice]:

@@ -90,6 +90,7 @@ class LocalQueue:
                 peers=peers,
                 data_dir=str(directory / node_id),
                 database_url=database_url,
+                text_key="the key of this queue",
                 record_interval_ms=20,
                 record_backoff_ms_max=100,
                 keys_remembered_s=keys_remembered_s,

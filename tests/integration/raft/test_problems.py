@@ -6,6 +6,7 @@ import pytest
 
 from bookstore.shop.checks.advice import advise
 from bookstore.shop.checks.providers import own_problems
+from order_queue.shop.texts import TextCipher
 from tests.support.journal import Journal
 from tests.support.raft_cluster import raft_cluster
 from tests.support.waiting import eventually_async
@@ -33,3 +34,24 @@ async def test_a_full_disk_is_reported_once_in_its_released_words(
         await eventually_async(lambda: cluster.members["node_2"].node.status.disk_problem, "the node reports it")
         texts = [advice.text for advice in await advise({"db_node": cluster.addresses}, checks_links=False)]
         assert [text for text in texts if "node_2" in text and "full" in text] == ["The disk of node_2 is full."]
+
+
+async def test_the_advice_covers_the_problems_and_keys_of_a_node_that_joined_later(tmp_path: Path) -> None:
+    async with raft_cluster(tmp_path, Journal) as cluster:
+        leader = await cluster.leader()
+        configured = {"db_node": list(cluster.addresses)}
+        for member in cluster.members.values():
+            member.server.report_keys(["old", "new"])
+        cluster.add_config("node_4", tmp_path, join=leader.address)
+        joined = await cluster.start("node_4")
+        await joined.until(lambda: len(joined.node.members) == 4)
+
+        async def status() -> str:
+            return "\n".join(advice.text for advice in await advise(configured, checks_links=False))
+
+        joined.server.report_problem(TextCipher().problem)
+        assert "node_4 has no TEXT_KEY" in await status()
+        joined.server.report_keys(["new"])
+        assert "TEXT_KEY has one value on node_1, node_2, node_3 and another on node_4," in await status()
+        joined.server.report_keys(["new", "old"])
+        assert "one value" not in await status()

@@ -136,6 +136,11 @@ def test_a_shipped_order_has_its_tracking(tracking: str, shown: str) -> None:
     assert not missing(customer.client.get(customer.path).text, "has been shipped", "Shipped on July 1, 2026", shown)
 
 
+def test_a_tracking_link_that_no_key_decrypts_is_shown_as_unavailable() -> None:
+    customer = Customer().orders().pays().is_sent(tracking_url="(encrypted with a missing key)")
+    assert "Tracking number not available; please ask us" in customer.reads()
+
+
 def summary(customer: Customer) -> str:
     """Returns what the basket shows about the order, which the order's page must show too."""
     said = customer.shop.get(f"/v2/orders/{customer.order_id}", ORDER, Prefer="summary, wait=0").get_json()["summary"]

@@ -88,12 +88,12 @@ async def test_a_link_from_before_the_upgrade_was_finished_is_recognised_when_it
     assert (await make(queue, Ship("monday", "RR2GB"))).is_new
 
 
-async def test_a_node_that_lost_its_key_shows_no_ciphertext_and_reports_it_once() -> None:
+async def test_a_node_that_lost_its_key_marks_texts_as_unreadable_and_logs_it_once() -> None:
     queue = await sold()
     await make(queue, SHIP)
     queue.replica.texts = TextCipher()
     with capture_logs() as lines:
-        assert seen(await make(queue, Ship("monday"))) == ("", "")
+        assert seen(await make(queue, Ship("monday"))) == ("(encrypted with a missing key)",) * 2
     assert [line["log_level"] for line in lines if "TEXT_KEY" in line["event"]] == ["error"]
     queue.replica.texts = TEXTS
     assert seen(await make(queue, Ship("monday"))) == (CODE, LINK)

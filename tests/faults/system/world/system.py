@@ -132,6 +132,7 @@ class System:
             "RAFT_RECOVERY": "on",
             "DATABASE_URL": "simulated",
             "SAMPLE_BOOKS": "off",
+            "TEXT_KEY": "simulated",
             "EXECUTOR_ELECTION": "bully" if self.setup.bully else "raft",
         }
         for other, names in self._founders.items():
