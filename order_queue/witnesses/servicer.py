@@ -37,7 +37,8 @@ _MISSING: Final = {
     "If you cancel an earlier order, count its books again, because their copies may not return by themselves.",
     ORDER_EXECUTOR: "The executors' old decisions are lost. A completed order does not need them.",
     KEY: "The shop now has a new key. The addresses of earlier orders cannot be read unless DELIVERY_KEY encrypted "
-    "them, their links no longer work, and a repeated checkout is a new order. Copy an old backup now, because the "
+    "them, their links no longer work, and a repeated checkout is a new order. Their reasons, tracking links and "
+    "discount codes are shown as unreadable unless you had set your own TEXT_KEY. Copy an old backup now, because the "
     "schedule will replace those that have the old key.",
 }
 
