@@ -8,25 +8,32 @@ from typing import Any
 
 import pytest
 
+from db_node.database_machine import DatabaseMachine
+from db_node.keyspace import Keyspace
 from order_queue.claims import Claims
 from order_queue.queue_machine import QueueCore
 from order_queue.replica import QueueReplica
 from order_queue.servicer import QueueServicer
+from order_queue.shop import log_format
 from order_queue.shop.snapshot_format import CapturedState
+from payment.rebuild import CommitReader
 from tests.faults.simulation.mutation import mutant
 from utils.pb import order_queue_pb2 as pb
 from utils.retries import Backoff
-from utils.rpc.cluster import ClusterChannel
+from utils.rpc.cluster import ClusterChannel, _is_worth_retrying
 from utils.rpc.detours import Route
 from utils.rpc.dispatch import CallContext
-from utils.rpc.errors import ServiceError, Unreachable
+from utils.rpc.errors import ResourceExhausted, ServiceError, Unreachable
 from utils.rpc.stream import Stream
 from utils.storage.disk_watcher import DiskWatcher
+from utils.storage.format_levels import NEWEST_LEVEL
+from utils.two_phase_commit.fenced_log import FencedLog
 from utils.two_phase_commit.io.journal import Journal
 from utils.two_phase_commit.messages import ResolutionKind
 
 _AIMED = "tests/faults/system/test_sample.py::test_the_guarantees_hold_under_aimed_faults_with_small_thresholds"
 _ONE_AIM = "tests/faults/system/test_aimed.py::test_the_shop_recovers_from_a_fault"
+_MOMENT = "tests/faults/system/test_aimed.py::test_a_fault_meets_its_moment_and_does_no_harm"
 _CELL = "tests/faults/system/test_sample.py::test_a_lasting_fault_does_not_stop_the_shop_and_status_names_it"
 
 
@@ -172,3 +179,61 @@ def takes_undecided_for_aborted(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a participant in doubt aborts an attempt that the coordinator then commits."""
     kinds = SimpleNamespace(COMMITTED=ResolutionKind.COMMITTED, UNDECIDED=None)
     patch.setattr("utils.two_phase_commit.io.inquiry.ResolutionKind", kinds)
+
+
+@mutant(killer=f"{_MOMENT}[between_the_votes]")
+def rebuilds_without_undecided_orders(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: the rebuild of a journal ends before a lost vote leads to a commit, which payment then refuses."""
+    restore_page = CommitReader._restore_page
+
+    async def all_settled(self: CommitReader, *arguments: Any) -> object:
+        page = await restore_page(self, *arguments)
+        page.ClearField("unsettled")
+        return page
+
+    patch.setattr(CommitReader, "_restore_page", all_settled)
+
+
+@mutant(killer=f"{_MOMENT}[after_a_busy_snapshot]")
+def restores_no_reservations(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a database node that restores a snapshot frees the copies of prepared orders."""
+    create = Keyspace.__init__
+    patch.setattr(Keyspace, "__init__", lambda self, stored, _held, position_of: create(self, stored, (), position_of))
+
+
+@mutant(killer=f"{_MOMENT}[before_a_late_decision]")
+def records_the_decision_of_any_epoch(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a deposed Bully leader commits an attempt that its successor has already replaced."""
+    record = FencedLog.record
+    patch.setattr(FencedLog, "record", lambda self, _epoch, commands: record(self, self.epoch, commands))
+
+
+@mutant(killer="tests/faults/system/test_aimed.py::test_a_replica_that_restarts_from_its_snapshot_equals_its_peers")
+def restores_no_request_ids(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a restarted database node would apply a retried write twice. Until then, only its digest differs."""
+    restore = DatabaseMachine.restore
+
+    def restore_without_requests(self: DatabaseMachine, snapshot: bytes) -> None:
+        restore(self, snapshot)
+        self._requests.clients.clear()
+
+    patch.setattr(DatabaseMachine, "restore", restore_without_requests)
+
+
+@mutant(killer=f"{_MOMENT}[after_a_busy_snapshot]")
+def activates_the_previous_level(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a new shop sells, and its replicas agree, but it never reaches the newest format level."""
+    activation = log_format.activation
+    patch.setattr(log_format, "activation", lambda level: activation(min(level, NEWEST_LEVEL - 1)))
+
+
+@mutant(killer=f"{_MOMENT}[at_a_full_queue]")
+def takes_a_refused_retry_for_final(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a customer is told that the queue is full, but the request's first delivery is stored and charged."""
+
+    def trusts_a_refusal(error: ServiceError) -> bool:
+        if isinstance(error, ResourceExhausted):
+            error.outcome_unknown = False
+        return _is_worth_retrying(error)
+
+    patch.setattr("utils.rpc.cluster._is_worth_retrying", trusts_a_refusal)

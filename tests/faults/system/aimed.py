@@ -9,18 +9,28 @@ from typing import Final
 from tests.faults.system import faults
 from tests.faults.system.customers import ACKNOWLEDGED
 from tests.faults.system.faults import Fault
+from tests.faults.system.run import Scenario
 from tests.faults.system.shop import Shop
 from tests.faults.system.world.host import Host
 from tests.faults.system.world.network import LinkFault
-from tests.faults.system.world.system import DATABASE, PAYMENT, QUEUE
+from tests.faults.system.world.patches import FENCED
+from tests.faults.system.world.system import DATABASE, EXECUTORS, PAYMENT, QUEUE
+from utils.cluster.node_status import ask_each
+from utils.pb.raft_pb2 import TakeSnapshotRequest
+from utils.pb.raft_pb2_grpc import RaftAdminServiceStub
+from utils.rpc.channel import StubChannel
 
+REBUILD_WAITS: Final = "the rebuild waits for orders that are undecided or are being refunded"
 _REGISTERED: Final = "order registered"
+_HANDED_OUT: Final = "orders handed out"
+_VOTED: Final = "answered a prepare"
+_DECIDED: Final = "decided"
 # A process logs each of these when it has done something that another process does not know yet.
 STEPS: Final = (
     _REGISTERED,
-    "orders handed out",
-    "answered a prepare",
-    "decided",
+    _HANDED_OUT,
+    _VOTED,
+    _DECIDED,
     "carried out a decision",
     "order completed",
     "orders recorded",
@@ -90,8 +100,7 @@ async def along_an_order(shop: Shop) -> None:
 
 async def before_a_vote(shop: Shop) -> None:
     """One participant votes late, so the other is in doubt. Meanwhile, larger orders overtake smaller ones."""
-    participant = shop.clusters[shop.rng.choice((DATABASE, PAYMENT))]
-    with faults.together(map(faults.disk_hung, participant)):
+    with _disks_hung(shop, shop.rng.choice((DATABASE, PAYMENT))):
         for copies in (1, 1, 2, 3):
             shop.customers.add_hasty_visitor(deadline_s=_WAIT_S_MAX, copies=copies)
             await asyncio.sleep(shop.rng.uniform(0.05, 0.25))
@@ -129,15 +138,96 @@ async def beside_a_deposed_leader(shop: Shop, cluster: str = "") -> None:
         await asyncio.gather(asyncio.sleep(shop.rng.uniform(0.2, 1)), *reads)
 
 
-ALL: Final = (
-    after_a_step,
-    after_an_acknowledgement,
-    before_a_response,
-    along_an_order,
-    before_a_vote,
-    during_a_rush,
-    beside_a_deposed_leader,
-)
+async def between_the_votes(shop: Shop) -> None:
+    """Payment loses its journal after its vote, and rebuilds it while the order is still undecided."""
+    payment = shop.leader(PAYMENT)
+    with _disks_hung(shop, DATABASE):
+        shop.customers.add_visitor()
+        if await shop.events.next(_VOTED, within_s=_WAIT_S_MAX) is None:
+            return
+        await _until_delivered(shop)
+        with faults.dead(payment), faults.disk_deleted(payment):
+            pass
+        if await shop.events.next(REBUILD_WAITS, within_s=_WAIT_S_MAX) is not None:
+            shop.events.add("simulator", "AIMS AT a lost vote")
+
+
+async def after_a_busy_snapshot(shop: Shop) -> None:
+    """Clusters restart from snapshots in which one order is decided but unacknowledged, and another is prepared."""
+    late = shop.rng.choice((DATABASE, PAYMENT)) if PAYMENT in shop.replicated else PAYMENT
+    nodes = [node for cluster in shop.raft_clusters if cluster != late for node in shop.clusters[cluster]]
+    shop.customers.add_visitor()
+    if await shop.events.next(_DECIDED, within_s=_WAIT_S_MAX) is None:
+        return
+    with _disks_hung(shop, late):
+        shop.customers.add_visitor()
+        if await shop.events.next(_VOTED, within_s=_WAIT_S_MAX / 4) is not None:
+            shop.events.add("simulator", "AIMS AT a busy snapshot")
+        await ask_each([node.address for node in nodes], _take_snapshot)
+        with faults.together(map(faults.silent, nodes)):
+            pass
+
+
+async def before_a_late_decision(shop: Shop) -> None:
+    """A Bully leader's decision reaches the database only while its successor prepares the same order again."""
+    shop.customers.add_visitor()
+    for _ in (DATABASE, PAYMENT):
+        if await shop.events.next(_VOTED, within_s=_WAIT_S_MAX) is None:
+            return
+    old = shop.leader(EXECUTORS)
+    with contextlib.ExitStack() as until_the_end:
+        with faults.together(faults.link(shop, old, node, LinkFault.HUNG) for node in shop.clusters[DATABASE]):
+            await _until_delivered(shop)
+            until_the_end.enter_context(faults.hung(old))
+            await _until_replaced(shop, EXECUTORS, old)
+            await shop.events.next(_HANDED_OUT, within_s=_WAIT_S_MAX)
+            # The first decision wins even without fencing, so the successor must not get payment's vote yet.
+            until_the_end.enter_context(_disks_hung(shop, PAYMENT))
+            await shop.events.next(_VOTED, within_s=_WAIT_S_MAX / 4)
+        await shop.events.next(FENCED, within_s=_WAIT_S_MAX / 4)
+
+
+async def at_a_full_queue(shop: Shop) -> None:
+    """A full queue refuses the channel's retry, although the first delivery is in its log, behind a completion."""
+    place_order = partial(shop.customers.add_hasty_visitor, deadline_s=2 * _WAIT_S_MAX)
+    # A refusal needs a read barrier, which one fast follower confirms before the slow majority commits.
+    majority = [shop.leader(QUEUE), *shop.followers(QUEUE)[1:]]
+    with contextlib.ExitStack() as until_the_end:
+        with _disks_hung(shop, PAYMENT):
+            for _ in range(_capacity(shop) - 1):
+                place_order()
+            await _until_delivered(shop)
+            until_the_end.enter_context(faults.together(map(faults.disk_slow, majority)))
+            # The disks' first write fills the queue. Their second has the completions, and then the last order.
+            place_order()
+        await asyncio.sleep(0.7 * faults.SLOW_DISK_S)
+        place_order()
+        if await shop.events.next(_REGISTERED, within_s=_WAIT_S_MAX) is None:
+            return
+        shop.events.add("simulator", "AIMS AT a full queue")
+        faults.reset_connections(shop.orchestrator)
+        await asyncio.sleep(faults.SLOW_DISK_S)
+
+
+def possible_in(shop: Shop) -> list[Scenario]:
+    """Returns the aimed faults whose moment can come with the shop's setup."""
+    plots: list[Scenario] = [
+        after_a_step,
+        after_an_acknowledgement,
+        before_a_response,
+        along_an_order,
+        before_a_vote,
+        during_a_rush,
+        beside_a_deposed_leader,
+        after_a_busy_snapshot,
+    ]
+    if PAYMENT not in shop.replicated:
+        plots.append(between_the_votes)
+    if shop.setup.bully:
+        plots.append(before_a_late_decision)
+    if _capacity(shop) > 1:
+        plots.append(at_a_full_queue)
+    return plots
 
 
 async def _strike_after(shop: Shop, steps: list[str], within_s: float) -> None:
@@ -160,12 +250,30 @@ async def _until_replaced(shop: Shop, cluster: str, old: Host) -> None:
                 await asyncio.sleep(_POLL_S)
 
 
+async def _until_delivered(shop: Shop) -> None:
+    """Waits for the messages that are on their way."""
+    await asyncio.sleep(_POLL_S + _round_trip_s(shop))
+
+
+async def _take_snapshot(node: StubChannel) -> None:
+    await RaftAdminServiceStub(node).TakeSnapshot(TakeSnapshotRequest(), timeout=_WAIT_S_MAX)
+
+
 async def _a_while(shop: Shop) -> None:
     await asyncio.sleep(shop.rng.uniform(0, shop.rng.choice(_FAULT_S_MAX)))
 
 
+def _capacity(shop: Shop) -> int:
+    """Returns how many pending orders fill the queue, or 0 if it has ample room."""
+    return int(shop.setup.environment.get("QUEUE_WAITING_MAX", 0))
+
+
 def _round_trip_s(shop: Shop) -> float:
     return 0.001 + 2 * shop.setup.latency_us / 1e6
+
+
+def _disks_hung(shop: Shop, cluster: str) -> Fault:
+    return faults.together(map(faults.disk_hung, shop.clusters[cluster]))
 
 
 def _orchestrator_reset(shop: Shop) -> Fault:

@@ -1,17 +1,21 @@
-"""Checks the README's guarantees 1 to 5, by comparing the stores with what the customers were told."""
+"""Checks the README's guarantees 1 to 5, by comparing the stores with what the customers were told.
+
+It also compares the replicas with each other, and checks the format level.
+"""
 
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from bookstore.shop.checks import clusters
+from bookstore.shop.checks import clusters, replicas
 from shop_rules.convert import order_record_to_proto
 from tests.faults.system.customers import FRAUD, QUEUE_FULL, STOCK, Order
 from tests.faults.system.shop import Shop
 from tests.faults.system.thresholds import CAPACITIES
 from tests.faults.system.world.postgres import POSTGRES
-from tests.faults.system.world.system import PAYMENT
+from tests.faults.system.world.releases import CURRENT, is_from_earlier_release
+from tests.faults.system.world.system import PAYMENT, QUEUE
 from utils.db_client.keys import stock_key
 from utils.domain.order import BRAND_TEST_DECLINED
 from utils.pb.order_queue_pb2 import OrderRecord
@@ -42,6 +46,8 @@ async def check_guarantees(shop: Shop) -> None:
     # An aborted attempt may hold copies or money until its participant asks for the decision.
     for check in (_check_stock, _check_payments, _check_records):
         await _eventually(shop, check)
+    await _eventually(shop, _check_replicas)
+    await _eventually(shop, _check_format_level)
     await until_status_is_clear(shop)
 
 
@@ -163,6 +169,24 @@ async def _check_records(shop: Shop) -> None:
         assert found == told, f"PostgreSQL has {found} for {order.order_id}, not {told}"
     refused = [order.order_id for order in shop.customers.refused if order.order_id in records]
     assert not refused, f"guarantee 4: PostgreSQL has {refused}, which ordered nothing"
+
+
+async def _check_replicas(shop: Shop) -> None:
+    found = await replicas.compare({cluster: shop.addresses(cluster) for cluster in shop.raft_clusters})
+    if found.mismatches:
+        # This is never retried, because a later entry or snapshot could hide the difference.
+        shop.events.fail("\n".join(found.mismatches))
+    # The audit cannot compare nodes of different releases.
+    if not any(is_from_earlier_release(node.main) for node in shop.nodes):
+        assert not found.notes, f"some replicas cannot be compared: {found.notes}"
+
+
+async def _check_format_level(shop: Shop) -> None:
+    release = CURRENT if shop.has_finished_upgrade else shop.setup.release
+    level = await shop.format_level()
+    if level is None and any(is_from_earlier_release(node.main) for node in shop.clusters[QUEUE]):
+        return
+    assert level in release.levels, f"the format level is {level}, not {' or '.join(map(str, release.levels))}"
 
 
 async def _check_status(shop: Shop) -> None:

@@ -22,7 +22,6 @@ _FAULT_S_MAX: Final = (0.1, 1.0, 3.0, 7.0)
 _FAILOVERS: Final = 3
 _ORDER_INTERVAL_S: Final = 1.5
 _AIMED_SHARES: Final = (0.0, 0.2, 0.5)
-_AIMED_IN_STORMS: Final = (*aimed.ALL, *[aimed.after_a_step] * 5)
 _CLEAN_FAULTS: Final = (faults.dead, faults.silent, faults.stopped, faults.hung)
 _LIMPING_FAULTS: Final = (faults.slow, faults.erroring, faults.disk_slow, faults.disk_hung)
 _WRITE_FAULTS: Final = (faults.disk_erroring, faults.disk_full, faults.torn_write)
@@ -33,7 +32,8 @@ def plan(seed: int) -> tuple[Scenario, Setup]:
     """Ten consecutive seeds have every plot."""
     plot = _PLOTS[seed % len(_PLOTS)]
     rng = random.Random(f"setup {seed}")
-    bully = rng.random() < 0.25
+    # One of the aimed faults needs Bully.
+    bully = rng.random() < (0.5 if plot is _aimed_faults else 0.25)
     environment = {}
     if not bully and plot is _storm and rng.random() < 0.3:
         environment["LEADERSHIP_ROTATION"] = "every:5"
@@ -63,7 +63,7 @@ async def _storm(shop: Shop) -> None:
 
 async def _aimed_faults(shop: Shop) -> None:
     """Each aimed fault meets a working shop, because in a storm its moment often never comes."""
-    plots = [*aimed.ALL, aimed.after_a_step]
+    plots = [*aimed.possible_in(shop), aimed.after_a_step]
     shop.rng.shuffle(plots)
     for plot in plots:
         await recover_from(plot, shop)
@@ -134,13 +134,14 @@ class _Storm:
         kinds = self._rng.sample(self._kinds(), self._rng.randint(2, 8))
         interval_s = self._rng.choice((0.7, 2.0))
         aimed_share = self._rng.choice(_AIMED_SHARES)
+        aimed_faults = [*aimed.possible_in(self._shop), *[aimed.after_a_step] * 5]
         end_s = self._shop.now_s + duration_s
         async with asyncio.TaskGroup() as group:
             group.create_task(aimed.after_a_rare_step(self._shop, duration_s))
             while self._shop.now_s < end_s:
                 group.create_task(self._inject(self._rng.choice(kinds)))
                 if self._rng.random() < aimed_share:
-                    group.create_task(self._rng.choice(_AIMED_IN_STORMS)(self._shop))
+                    group.create_task(self._rng.choice(aimed_faults)(self._shop))
                 await asyncio.sleep(min(self._rng.expovariate(1 / interval_s), duration_s / 3))
 
     async def _inject(self, kind: Callable[[], Fault]) -> None:

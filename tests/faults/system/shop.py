@@ -15,8 +15,10 @@ from tests.faults.system.customers import STOCK, Customers
 from tests.faults.system.world.postgres import POSTGRES
 from tests.faults.system.world.system import DATABASE, QUEUE, System
 from utils.cluster.node_status import ask_each, is_serving
+from utils.cluster.upgrades import CHECK_TIMEOUT_S, active_level
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import stock_key
+from utils.pb.upgrade_pb2_grpc import UpgradeServiceStub
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 
@@ -33,6 +35,8 @@ class Shop(System):
 
     customers: Customers
     database: DatabaseClient
+    # A scenario sets this after `upgrade finish`.
+    has_finished_upgrade = False
 
     async def open(self) -> None:
         """Starts every process, stocks the books, and sells the first one."""
@@ -67,6 +71,11 @@ class Shop(System):
         """Yields a generated stub that calls the cluster's leader."""
         async with contextlib.aclosing(ClusterChannel(self.addresses(cluster))) as channel:
             yield stub_type(channel)
+
+    async def format_level(self) -> int | None:
+        """Returns None if the queue runs a release without levels."""
+        async with self.stub(UpgradeServiceStub, QUEUE) as queue:
+            return await active_level(queue, timeout_s=CHECK_TIMEOUT_S)
 
     async def status(self) -> str:
         """Returns the unhealthy processes and the warnings that `bookstore status` would show, one on each line."""

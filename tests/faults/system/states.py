@@ -5,6 +5,7 @@ from typing import Final
 
 from tests.faults.system import aimed
 from tests.faults.system.world.events import Event
+from tests.faults.system.world.patches import FENCED
 
 # Each state, with the text of the event that shows it.
 LOGGED: Final = {
@@ -23,6 +24,7 @@ _OBSERVED: Final = {
     "the queue restores a paged snapshot": "READS A PAGED SNAPSHOT",
     "payment evicts payments": "FINDS A PAYMENT EVICTED",
     "the queue refuses an order": "FINDS THE QUEUE FULL",
+    "a reset meets a full queue": "AIMS AT a full queue",
     "the queue records a rejection": "IS REJECTED BY VERIFICATION",
     "a customer without a key has ordered nothing": "LEAVES WITHOUT AN ORDER",
     "a customer repeats an unconfirmed order": "REPEATS AN UNCONFIRMED ORDER",
@@ -31,6 +33,9 @@ _OBSERVED: Final = {
     "the power fails after an acknowledgement": "AIMS AT an acknowledgement",
     "a reset loses a response": "AIMS AT a response",
     "a deposed leader runs beside its successor": "AIMS AT a deposed leader",
+    "a deposed Bully leader writes a decision": FENCED,
+    "payment rebuilds its journal between the votes": "AIMS AT a lost vote",
+    "a snapshot is taken in the middle of an order": "AIMS AT a busy snapshot",
 }
 _AIMED: Final = {f'a fault follows "{step}"': f"AIMS AT {step}" for step in (*aimed.STEPS, *aimed.RARE_STEPS)}
 STATES: Final = LOGGED | _OBSERVED | _AIMED

@@ -2,11 +2,11 @@
 
 import pytest
 
-from tests.faults.system import aimed, seeds
+from tests.faults.system import aimed, faults, seeds, states
 from tests.faults.system.guarantees import check_guarantees, until_repaired
 from tests.faults.system.run import Scenario, simulate
 from tests.faults.system.shop import Shop
-from tests.faults.system.world.system import QUEUE, Setup
+from tests.faults.system.world.system import DATABASE, QUEUE, Setup
 
 ROUNDS = 4
 SMALL_THRESHOLDS = Setup(
@@ -37,3 +37,36 @@ def test_the_shop_recovers_from_a_fault(plot: Scenario) -> None:
         await check_guarantees(shop)
 
     simulate(scenario, SMALL_THRESHOLDS)
+
+
+NARROW_MOMENTS = {
+    aimed.between_the_votes: (Setup(), "payment rebuilds its journal between the votes"),
+    aimed.after_a_busy_snapshot: (Setup(), "a snapshot is taken in the middle of an order"),
+    aimed.before_a_late_decision: (Setup(bully=True), "a deposed Bully leader writes a decision"),
+    aimed.at_a_full_queue: (Setup(environment={"QUEUE_WAITING_MAX": "2"}), "a reset meets a full queue"),
+}
+
+
+@pytest.mark.parametrize("plot", NARROW_MOMENTS)
+def test_a_fault_meets_its_moment_and_does_no_harm(plot: Scenario) -> None:
+    setup, state = NARROW_MOMENTS[plot]
+
+    async def scenario(shop: Shop) -> None:
+        assert plot in aimed.possible_in(shop)
+        for _ in range(2):
+            await until_repaired(shop)
+            await seeds.recover_from(plot, shop)
+        await check_guarantees(shop)
+
+    assert state in states.reached(simulate(scenario, setup).events)
+
+
+def test_a_replica_that_restarts_from_its_snapshot_equals_its_peers() -> None:
+    async def scenario(shop: Shop) -> None:
+        await until_repaired(shop)
+        await shop.cluster("snapshot", DATABASE)
+        with faults.dead(shop.leader(DATABASE)):
+            pass
+        await check_guarantees(shop)
+
+    simulate(scenario)

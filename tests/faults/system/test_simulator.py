@@ -54,7 +54,7 @@ def test_a_run_fails_if_its_threshold_does_not_exist() -> None:
 def test_the_services_still_log_the_events_that_the_simulator_waits_for() -> None:
     root = Path(__file__).parents[3]
     source = "".join(file.read_text() for package in CURRENT.packages for file in (root / package).rglob("*.py"))
-    texts = (*aimed.STEPS, *aimed.RARE_STEPS, *states.LOGGED.values())
+    texts = (*aimed.STEPS, *aimed.RARE_STEPS, aimed.REBUILD_WAITS, *states.LOGGED.values())
     missing = [text for text in texts if not re.search(rf'log\.\w+\(\s*"{text}"', source)]
     assert not missing
 

@@ -75,7 +75,7 @@ async def _play(shop: Shop) -> None:
         await switch(shop, nodes, rng.choice((CURRENT, CURRENT, earlier)))
         with contextlib.suppress(ServiceError):
             await erase(shop, await erasable_order(shop))
-        fault = _crash if rng.random() < 0.6 else rng.choice(aimed.ALL)
+        fault = _crash if rng.random() < 0.6 else rng.choice(aimed.possible_in(shop))
         await fault(shop)
         await until_repaired(shop)
     if rng.random() < 0.5:
@@ -83,6 +83,7 @@ async def _play(shop: Shop) -> None:
     else:
         await switch(shop, shop.nodes, CURRENT)
         await upgrade.finish(shop.addresses(QUEUE))
+        shop.has_finished_upgrade = True
         order = await erasable_order(shop)
         # A full queue refuses changes too.
         await retry(lambda: erase(shop, order), on=ResourceExhausted, within_s=RECOVERY_S_MAX)

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import dataclasses
+import math
 import random
 import secrets
 import sqlite3
@@ -30,12 +31,17 @@ from utils.raft.io import failure, storage
 from utils.raft.io.disk_thread import DiskThread
 from utils.raft.io.node import RaftNode
 from utils.storage.disk_watcher import CHECK_PAUSE_S, DiskWatcher
-from utils.two_phase_commit.decision_log import DecisionLog
+from utils.two_phase_commit.decision_log import DecisionLog, RecordDecision
+from utils.two_phase_commit.fenced_log import Epoch, FencedLog
 from utils.two_phase_commit.io.journal import IN_MEMORY
 
+# The event of a database node that refuses the decision of a deposed Bully leader.
+FENCED: Final = "FENCES A LATE DECISION"
 _BEGINS_AT_S: Final = 1_800_000_000
 # Small log files roll over within a run, and are cheap to copy.
 _FILE_SIZES: Final = {"space_bytes": 4_096, "file_bytes_max": 65_536}
+# Hashing pauses after this much real time, which no seed decides.
+_UNSLICED_DIGESTS: Final = {"utils.cluster.digest_service._SLICE_S": math.inf}
 
 
 def install(system: System, patch: pytest.MonkeyPatch) -> None:
@@ -141,7 +147,7 @@ def _replace_processes(system: System, patch: pytest.MonkeyPatch, release: Relea
 def _replace_thresholds(setup: Setup, patch: pytest.MonkeyPatch, release: Release) -> None:
     """An earlier release may lack a constant. If this checkout does, the run fails."""
     tolerated = () if release is CURRENT else (ModuleNotFoundError, AttributeError)
-    for full_name, value in setup.constants.items():
+    for full_name, value in {**_UNSLICED_DIGESTS, **setup.constants}.items():
         module, _, name = full_name.rpartition(".")
         with contextlib.suppress(*tolerated):
             patch.setattr(release.module(module), name, value)
@@ -153,6 +159,7 @@ def _replace_thresholds(setup: Setup, patch: pytest.MonkeyPatch, release: Releas
 def _observe_unlogged_states(system: System, patch: pytest.MonkeyPatch) -> None:
     """Adds the events that states.py needs and the services do not log."""
     record = DecisionLog.record
+    record_fenced = FencedLog.record
     encode_paged = snapshot_format.CapturedState.encode_paged
     decode = snapshot_format.decode
 
@@ -161,6 +168,12 @@ def _observe_unlogged_states(system: System, patch: pytest.MonkeyPatch) -> None:
         result = record(decisions, command)
         if decisions.evicted_count > evicted_before:
             system.events.add(current_process().name, "COLLECTS DECISIONS", below=decisions.finished_below)
+        return result
+
+    def observed_record_fenced(log: FencedLog, epoch: Epoch, commands: Any) -> object:
+        result = record_fenced(log, epoch, commands)
+        if isinstance(result, Epoch) and any(isinstance(command, RecordDecision) for command in commands):
+            system.events.add(current_process().name, FENCED, writer=epoch.node_id)
         return result
 
     def observed_encode(state: snapshot_format.CapturedState) -> bytes:
@@ -173,6 +186,7 @@ def _observe_unlogged_states(system: System, patch: pytest.MonkeyPatch) -> None:
         return decode(snapshot)
 
     patch.setattr(DecisionLog, "record", observed_record)
+    patch.setattr(FencedLog, "record", observed_record_fenced)
     patch.setattr(snapshot_format.CapturedState, "encode_paged", observed_encode)
     patch.setattr(snapshot_format, "decode", observed_decode)
 

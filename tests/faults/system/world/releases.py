@@ -19,6 +19,7 @@ from typing import Any, Final
 from google.protobuf.descriptor_pool import DescriptorPool
 
 from tests.support.released import released_code
+from utils.storage.format_levels import NEWEST_LEVEL
 
 _PACKAGES: Final = ("utils", "order_queue", "order_executor", "db_node", "payment")
 
@@ -33,6 +34,8 @@ class Release:
     packages: tuple[str, ...] = field(default=(*_PACKAGES, "shop_rules"), repr=False)
     # The release's names for today's packages.
     moved: Mapping[str, str] = field(default_factory=dict, repr=False)
+    # The format levels that a shop founded by this release may have, until its owner finishes an upgrade.
+    levels: tuple[int, ...] = field(kw_only=True, repr=False)
 
     def module(self, name: str) -> Any:
         for today, then in self.moved.items():
@@ -46,11 +49,16 @@ class Release:
         return getattr(self.module(current.__module__), current.__name__)
 
 
-CURRENT: Final = Release("current")
-RELEASE_1_2: Final = Release("1.2", "73c8774")
-RELEASE_1_1: Final = Release("1.1", "a8c005e")
+CURRENT: Final = Release("current", levels=(NEWEST_LEVEL,))
+RELEASE_1_2: Final = Release("1.2", "73c8774", levels=(17,))
+# Only its payment starts at level 16. The queue follows once all its nodes are upgraded.
+RELEASE_1_1: Final = Release("1.1", "a8c005e", levels=(15, 16))
 RELEASE_1_0: Final = Release(
-    "1.0", "3636c48", _PACKAGES, {"order_queue.shop.": "order_queue.", "shop_rules.record.": "utils.domain."}
+    "1.0",
+    "3636c48",
+    _PACKAGES,
+    {"order_queue.shop.": "order_queue.", "shop_rules.record.": "utils.domain."},
+    levels=(15,),
 )
 EARLIER: Final = {release.name: release for release in (RELEASE_1_0, RELEASE_1_1, RELEASE_1_2)}
 
