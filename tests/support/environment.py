@@ -2,6 +2,8 @@
 
 A shop would otherwise use the user's Google key, Stripe account, mail server or database. This module is a pytest
 plugin, and every other program that starts services calls `isolate` first. docs/develop/tests.md lists what stays.
+
+PYTEST_DONT_REWRITE: the mutation runners import this module before they start pytest, which would otherwise fail.
 """
 
 import os
