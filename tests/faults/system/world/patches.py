@@ -110,7 +110,9 @@ def _replace_disks(patch: pytest.MonkeyPatch, release: Release) -> None:
     # The loop runs an executor's calls itself.
     patch.setattr(release.own(DiskThread), "__init__", _nothing)
     patch.setattr(release.own(DiskThread), "shutdown", _nothing)
-    patch.setattr(DiskWatcher, "until_file_is_lost", _until_file_is_lost)
+    # Releases up to 1.1 have no watcher.
+    with contextlib.suppress(ModuleNotFoundError):
+        patch.setattr(release.own(DiskWatcher), "until_file_is_lost", _until_file_is_lost)
 
 
 async def _until_file_is_lost(_watcher: DiskWatcher, check_exists: Callable[[], object]) -> OSError:
