@@ -19,7 +19,7 @@ import contextlib
 import gc
 import tempfile
 import traceback
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -33,7 +33,7 @@ from tests.faults.system.world.system import Setup
 from utils.raft.errors import RaftError
 from utils.rpc.errors import ServiceError
 
-Scenario = Callable[[Shop], Awaitable[None]]
+Scenario = Callable[[Shop], Coroutine[object, None, None]]
 _LIMIT_S: Final = 600.0
 
 
