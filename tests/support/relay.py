@@ -44,6 +44,10 @@ class Relay:
         return self
 
     async def __aexit__(self, *_: object) -> None:
+        # asyncio passes an accepted socket to `_accept` two iterations later, and leaks it if the server has closed.
+        asyncio.get_running_loop().remove_reader(self._server.sockets[0].fileno())
+        for _ in range(2):
+            await asyncio.sleep(0)
         self._server.close()
         await self._tasks.close()
         for end in self._ends:
