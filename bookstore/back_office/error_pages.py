@@ -1,6 +1,5 @@
 """The pages for errors that a view does not handle itself."""
 
-import traceback
 from typing import Final
 
 from flask import Flask, g, render_template, request
@@ -10,6 +9,7 @@ from werkzeug.exceptions import HTTPException, RequestEntityTooLarge
 
 from bookstore.back_office import forms
 from bookstore.shop.errors import ShopError
+from utils.observe import bugs
 from utils.observe.logging import get_logger
 
 log = get_logger()
@@ -45,9 +45,8 @@ def _http_error(error: HTTPException) -> ResponseReturnValue:
 
 def _defect(error: Exception) -> ResponseReturnValue:
     # The exception's message is left out, because it may quote customer data.
-    stack = "".join(traceback.format_tb(error.__traceback__))
-    kind = type(error).__name__
-    log.error("a page failed", endpoint=request.endpoint, error=kind, exception=stack + kind)
+    stack = bugs.traceback_without_message(error)
+    log.error("a page failed", endpoint=request.endpoint, error=type(error).__name__, exception=stack)
     return _page(500, "Something went wrong in the back office. Its log has the details.", may_retry=True)
 
 

@@ -13,14 +13,9 @@ from typing import Final
 import msgspec
 
 from utils.cluster.topology import PARTICIPANTS
+from utils.source import PACKAGES, ROOT
 from utils.version import VERSION
 
-ROOT: Final = Path(__file__).parents[2]
-# The root of an installed shop also holds its dependencies, and that of a clone holds tests and data.
-PACKAGES: Final = (
-    "bookstore", "db_node", "fraud_detection", "frontend", "lab", "orchestrator", "order_executor", "order_queue",
-    "payment", "shop_rules", "suggestions", "transaction_verification", "utils",
-)  # fmt: skip
 # This includes a participant that a developer has added.
 SOURCE_PACKAGES: Final = frozenset({*PACKAGES, *PARTICIPANTS.values()})
 _NEVER_LOADED: Final = (".md", ".proto", ".pyi", "~")

@@ -5,9 +5,10 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import Final
 
-from bookstore.launcher.code import ROOT, SOURCE_PACKAGES, is_code
+from bookstore.launcher.code import SOURCE_PACKAGES, is_code
 from bookstore.launcher.supervisor import Supervised, Supervisor
 from bookstore.launcher.system import BACK_OFFICE, POSTGRES
+from utils.source import ROOT
 
 _SHARED: Final = ("utils", "shop_rules")
 _OF_BACK_OFFICE: Final = ("bookstore", "orchestrator", "payment", "transaction_verification")

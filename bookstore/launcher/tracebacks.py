@@ -4,8 +4,9 @@ import re
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from bookstore.launcher.code import ROOT, SOURCE_PACKAGES
+from bookstore.launcher.code import SOURCE_PACKAGES
 from utils.observe import log_text
+from utils.source import ROOT
 
 _CHAIN: Final = re.compile(r"^(?:During handling of the above|The above exception was the direct).*", re.MULTILINE)
 # An exception group draws a margin beside its members, and a rule after each of them.

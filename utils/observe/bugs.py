@@ -3,19 +3,15 @@
 Logging an exception as an error records it. Only its type and place are kept, because its message may quote a customer.
 """
 
+import sys
 import time
 import traceback
-from pathlib import Path
 from typing import Final
+
+from utils.source import PACKAGES, ROOT
 
 RECENT_MINUTES: Final = 5
 _LISTED_MAX: Final = 5
-_ROOT: Final = Path(__file__).parents[2]
-# In an installed shop, the libraries are below the same root as these packages.
-_PACKAGES: Final = frozenset({
-    "bookstore", "db_node", "examples", "fraud_detection", "frontend", "lab", "orchestrator", "order_executor",
-    "order_queue", "payment", "shop_rules", "suggestions", "transaction_verification", "utils",
-})  # fmt: skip
 
 # The keys name lines of the source, so their number is bounded.
 _last_seen_at: dict[str, float] = {}
@@ -39,11 +35,19 @@ def problems() -> list[str]:
     ]
 
 
+def traceback_without_message(error: BaseException) -> str:
+    """Returns the `exception` field of a log line, for an error that may quote private data."""
+    stack = "".join(traceback.format_tb(error.__traceback__))
+    return f"Traceback (most recent call last):\n{stack}{type(error).__name__}"
+
+
 def _innermost_own_place(error: BaseException) -> str:
+    # The running program may be a participant that a developer has added.
+    own_packages = {*PACKAGES, sys.modules["__main__"].__package__}
     place = ""
     for frame, line in traceback.walk_tb(error.__traceback__):
         module = frame.f_globals.get("__spec__")
-        if module and module.name.partition(".")[0] in _PACKAGES:
-            file = frame.f_code.co_filename.removeprefix(f"{_ROOT}/")
+        if module and module.name.partition(".")[0] in own_packages:
+            file = frame.f_code.co_filename.removeprefix(f"{ROOT}/")
             place = f"{file}:{line}"
     return place

@@ -10,7 +10,6 @@
 import io
 import secrets
 import threading
-import traceback
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Literal
@@ -26,6 +25,7 @@ from bookstore.shop.books import imports
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from bookstore.shop.settings import read_settings
+from utils.observe import bugs
 from utils.observe.logging import get_logger
 
 log = get_logger()
@@ -138,9 +138,8 @@ class ImportJob:
                 self.error = error
             except Exception as error:  # noqa: BLE001
                 # The exception's message is left out, because it may quote the file.
-                stack = "".join(traceback.format_tb(error.__traceback__))
-                kind = type(error).__name__
-                log.error("an import failed", step=self.step, error=kind, exception=stack + kind)  # noqa: TRY400
+                stack = bugs.traceback_without_message(error)
+                log.error("an import failed", step=self.step, error=type(error).__name__, exception=stack)  # noqa: TRY400
                 self.error = ShopError("something went wrong in the back office. Its log has the details")
             finally:
                 self.is_idle.set()

@@ -2,7 +2,6 @@
 
 import asyncio
 import secrets
-import traceback
 from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, Final
@@ -124,10 +123,8 @@ class Mailer:
             about.error("email waits", why="no key in DELIVERY_KEY or ORDER_ID_KEY decrypts the customer's address")
         except Exception as error:  # noqa: BLE001 - one message must not stop the others
             # The exception's text is left out, because it may quote the customer's data.
-            where = "".join(traceback.format_tb(error.__traceback__))
-            name = type(error).__name__
-            exception = f"Traceback (most recent call last):\n{where}{name}"
-            about.error("alarm: an email cannot be prepared", error=name, exception=exception)
+            stack = bugs.traceback_without_message(error)
+            about.error("alarm: an email cannot be prepared", error=type(error).__name__, exception=stack)
             bugs.record(error)
         else:
             self._monitor.note_sent()

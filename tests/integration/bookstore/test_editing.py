@@ -15,7 +15,6 @@ import pytest
 
 from bookstore.cli import up
 from bookstore.launcher import reloading, tracebacks
-from bookstore.launcher.code import ROOT
 from bookstore.launcher.handover import serve_handovers
 from bookstore.launcher.logged_errors import QUIET_S, LoggedErrors
 from bookstore.launcher.state import lock
@@ -24,6 +23,7 @@ from bookstore.launcher.system import POSTGRES, ProcessSpec
 from tests.integration.bookstore.fake_prober import WAIT_S, FakeProber
 from tests.support.command import bookstore
 from tests.unit.bookstore.runners import unstarted
+from utils.source import ROOT
 from utils.tasks import background
 
 ORDER = "f1059860" + "a" * 24

@@ -14,6 +14,7 @@ from bookstore.launcher.ports import reserve_ports
 from bookstore.launcher.versions import version_by_process
 from tests.support.command import output_of
 from utils.rpc import server as rpc_server
+from utils.source import PACKAGES
 from utils.version import VERSION
 
 WARNING = "Warning: The code has changed since the shop started"
@@ -81,7 +82,7 @@ def test_only_files_that_the_shop_loads_count(tmp_path: Path) -> None:
 
 def test_every_installed_package_is_watched() -> None:
     project = tomllib.loads((code.ROOT / "pyproject.toml").read_text())
-    assert set(code.PACKAGES) == set(project["tool"]["hatch"]["build"]["only-include"])
+    assert set(PACKAGES) == set(project["tool"]["hatch"]["build"]["only-include"])
 
 
 @pytest.mark.parametrize(("reported", "shown"), [("7.0.0", "7.0.0"), ("", "<=1.1")])

@@ -1,4 +1,5 @@
 import json
+import os
 import re
 import signal
 import subprocess
@@ -177,3 +178,16 @@ log.info("later", problems=bugs.problems())
         r"raised an unexpected AttributeError at utils/retries.py:\d+ in the last 5 minutes. See its log.", problem
     )
     assert later["problems"] == []
+
+
+def test_a_bug_in_an_added_participant_is_a_problem(tmp_path: Path) -> None:
+    program = tmp_path / "loyalty" / "__main__.py"
+    program.parent.mkdir()
+    program.write_text("""from utils.observe import bugs
+try: 1 / 0
+except ZeroDivisionError as error: bugs.record(error)
+print(*bugs.problems())
+""")
+    environment = os.environ | {"PYTHONPATH": str(tmp_path)}
+    printed = subprocess.check_output([sys.executable, "-m", "loyalty"], env=environment, text=True)
+    assert printed.startswith(f"raised an unexpected ZeroDivisionError at {program}:2 ")
