@@ -80,6 +80,7 @@ class Connection(psycopg.AsyncConnection[Any]):
 
     # Identifies the running server. It differs after a restart, and between a primary and its standby.
     server = ""
+    is_behind_pooler = False
 
     def require_writable(self) -> None:
         """Raises psycopg.OperationalError if the server was read-only at the last query. Its data may be stale."""
@@ -172,6 +173,7 @@ async def _connect_to(parameters: dict[str, Any]) -> Connection:
         raise
     if not has_options:
         log.warning(_POOLER, host=_name(parameters))
+        connection.is_behind_pooler = True
         connection.prepare_threshold = None
     return connection
 

@@ -141,7 +141,8 @@ class Pool:
             connection.prepare_threshold = None
             # An invalid statement leaves the connection intact, but may mean that `set_up` must create a table again.
             is_intact = isinstance(error, psycopg.ProgrammingError | psycopg.DataError)
-            await self._release(connection, is_healthy=is_intact and self._set_up is None)
+            is_reusable = is_intact and self._set_up is None and not connection.is_behind_pooler
+            await self._release(connection, is_healthy=is_reusable)
             return
         await self._release(connection, is_healthy=True)
         for job, result in zip(jobs, results, strict=True):
@@ -206,6 +207,10 @@ async def _execute(connection: Connection, jobs: Sequence[_Job]) -> list[Any]:
             with metrics.timed("db.client.operation.duration", {"db.system.name": "postgresql"}):
                 async with connection.pipeline() if jobs[0].is_pipelined else contextlib.nullcontext():
                     results = [await job.work(connection) for job in jobs]
+            if connection.is_behind_pooler:
+                # psycopg ends a pipeline with a Flush, which gets no response. If it arrives after the results,
+                # PgBouncer reserves a server connection for this client until its next statement ends.
+                await connection.execute("")
         finally:
             _raise_if_cancelled()
     connection.require_writable()

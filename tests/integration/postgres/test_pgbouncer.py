@@ -14,7 +14,8 @@ from tests.support.needs import needs
 from tests.support.postgres import running_postgres
 from tests.support.waiting import eventually
 from utils import portability
-from utils.storage.postgres import connect
+from utils.storage.postgres import Connection, connect
+from utils.storage.postgres_pool import Pool
 
 pytestmark = [
     pytest.mark.not_in_ci,
@@ -67,3 +68,17 @@ async def test_clients_that_share_a_session_work_and_are_warned() -> None:
                 await writer.write_marks("shop", 1, index, index)
                 assert (await reader.marks(term=1)).queue_index == index
     assert "a connection pooler" in lines[0]["event"]
+
+
+async def test_a_flush_that_arrives_after_the_results_does_not_block_other_clients() -> None:
+    async def flush(connection: Connection) -> None:
+        connection.pgconn.send_flush_request()
+        connection.pgconn.flush()
+
+    with pgbouncer(ignored="options") as dsn:
+        first, second = (Pool(lambda: connect(dsn, "test"), connections_max=1) for _ in range(2))
+        async with contextlib.AsyncExitStack() as stack:
+            for pool in (first, second):
+                stack.push_async_callback(pool.close)
+            await first.run(flush, timeout_s=10)
+            assert await second.fetch("SELECT 1", None, timeout_s=10) == [(1,)]
