@@ -59,17 +59,19 @@ function fillIn({ card, contact }) {
 }
 
 function keepGrouped(input) {
-  const moveCaret = (position) => input.setSelectionRange(position, position);
-  // A deleted space would come back, so Backspace and Delete skip it and remove the next digit.
-  input.addEventListener("beforeinput", ({ inputType }) => {
-    const { value, selectionStart: caret, selectionEnd } = input;
-    if (caret !== selectionEnd) {
+  let previous = "";
+  input.addEventListener("beforeinput", () => (previous = input.value));
+  // A deleted space would come back, so Backspace and Delete also remove the next digit. Moving the caret in advance
+  // would not work, because WebKit chooses what to delete before it sends `beforeinput`.
+  input.addEventListener("input", ({ inputType }) => {
+    const { value, selectionStart: caret } = input;
+    if (previous !== `${value.slice(0, caret)} ${value.slice(caret)}`) {
       return;
     }
-    if (inputType === "deleteContentBackward" && value[caret - 1] === " ") {
-      moveCaret(caret - 1);
-    } else if (inputType === "deleteContentForward" && value[caret] === " ") {
-      moveCaret(caret + 1);
+    if (inputType === "deleteContentBackward" && caret > 0) {
+      input.setRangeText("", caret - 1, caret, "start");
+    } else if (inputType === "deleteContentForward") {
+      input.setRangeText("", caret, caret + 1, "start");
     }
   });
   const regroup = ({ isComposing }) => {
@@ -77,7 +79,7 @@ function keepGrouped(input) {
     if (!isComposing) {
       const beforeCaret = groupedCardNumber(input.value.slice(0, input.selectionStart));
       input.value = groupedCardNumber(input.value);
-      moveCaret(beforeCaret.length);
+      input.setSelectionRange(beforeCaret.length, beforeCaret.length);
     }
   };
   input.addEventListener("input", regroup);
