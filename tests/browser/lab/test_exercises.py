@@ -12,6 +12,7 @@ from playwright.sync_api import Browser, Locator, Page, expect
 
 from assignments.marking.mistakes import MISTAKES
 from assignments.marking.watchdog import mark_in_child
+from bookstore.launcher.system import QUEUE_NODES
 from bookstore.testing.running import RunningSystem
 from tests.browser.lab.saved import opened, save, steps_of
 from tests.faults.model.rules import Rule
@@ -86,7 +87,9 @@ def test_exercise_1(page: Page, browser: Browser, tmp_path: Path) -> None:
     expect(node.locator(".role")).to_have_text(f"leader, term {term + 1}")
     expect(save_button).to_be_visible()
     with opened(browser, save(page, tmp_path)) as replay:
-        assert sentences_between(replay, "run out by force", "is asked to start").count(f"sends {refused}") == 2
+        pre_vote = sentences_between(replay, "run out by force", "is asked to start")
+        responses = set(re.findall(rf"(\S+) sends (PreVoteResponse .*) to {name}", pre_vote))
+        assert responses == {(peer, refused) for peer in QUEUE_NODES if peer != name}
         election = sentences_between(replay, "is asked to start", f"{name} becomes leader")
         assert f"{name} receives {timeout_now}" in election
         assert f"{name} receives {granted}" in election
