@@ -16,6 +16,7 @@ shows that it is done. Steps are idempotent and late events are harmless, so a d
 
 import asyncio
 import time
+from collections import defaultdict
 from collections.abc import Mapping
 from functools import partial
 from typing import Final
@@ -51,6 +52,8 @@ _PROVIDER_TIMEOUT_S: Final = 16.0
 _EVENTS_KEPT_MS: Final = 30 * 86_400_000
 # Each listing overlaps the previous one, because an event can be listed late and clocks differ.
 _EVENTS_OVERLAP_MS: Final = 5 * 60_000
+# In a busy shop, that overlap holds too many events to report them one at a time.
+_REPORTS_MAX: Final = 8
 
 _Answer = pb.ReportBillResponse | ServiceError
 
@@ -194,11 +197,10 @@ class Bills:
         while True:
             page = await self._page_of_events(request)
             self._unread.page_arrived(has_events=bool(page.entries or page.next))
-            for entry in page.entries:
-                report = pb.ReportBillRequest(order_id=entry.order_id, event=entry.event)
+            for report, answer in await self._report_page(page):
                 found = True
                 # An unknown order is normal here, because other shops may use the same account.
-                if isinstance(answer := await self._report(report), FailedPrecondition):
+                if isinstance(answer, FailedPrecondition):
                     early.append(report)
                 is_ignored |= _is_ignored(report, answer)
             if not page.next:
@@ -212,6 +214,23 @@ class Bills:
         if is_ignored:
             log.warning("the queue's leader is too old for an event of the provider, which will be read again")
         return found and not is_ignored
+
+    async def _report_page(self, page: pb.ListProviderEventsResponse) -> list[tuple[pb.ReportBillRequest, _Answer]]:
+        """Reports each order's events in sequence, and different orders concurrently."""
+        by_order: defaultdict[str, list[pb.ReportBillRequest]] = defaultdict(list)
+        for entry in page.entries:
+            by_order[entry.order_id].append(pb.ReportBillRequest(order_id=entry.order_id, event=entry.event))
+        answered: list[tuple[pb.ReportBillRequest, _Answer]] = []
+        slots = asyncio.Semaphore(_REPORTS_MAX)
+
+        async def report_in_sequence(reports: list[pb.ReportBillRequest]) -> None:
+            async with slots:
+                answered.extend([(report, await self._report(report)) for report in reports])
+
+        async with asyncio.TaskGroup() as tasks:
+            for reports in by_order.values():
+                tasks.create_task(report_in_sequence(reports))
+        return answered
 
     async def _page_of_events(self, request: pb.ListProviderEventsRequest) -> pb.ListProviderEventsResponse:
         """Retries this page alone. Starting over after each failure might never reach the oldest events."""

@@ -135,7 +135,7 @@ class BillServicer(billing_pb2_grpc.BillServiceServicer):
         return pb.BillTask(record=self._replica.message_of(record), step=fields_of(step), clock=clock)
 
     async def _apply_report(self, order_id: str, event: bill_events.Report, context: CallContext) -> None:
-        """The executor repeats a report while it gets Unavailable, and reads no later event meanwhile."""
+        """The executor repeats a report while it gets Unavailable, and reads no further page meanwhile."""
         if self._machine.queue.pending_record(order_id) is not None:
             # Only a restored shop hears of an order this early. The event must wait for the bill.
             raise Unavailable(f"order {order_id} has no bill yet")

@@ -18,7 +18,7 @@ from order_executor.failing_steps import FailingSteps
 from order_executor.shop.bills import Bills
 from shop_rules.billing import bill_events as events
 from shop_rules.billing.bill_steps import next_step
-from shop_rules.convert import event_to_proto
+from shop_rules.convert import event_from_proto, event_to_proto
 from shop_rules.record.bill import BillState, Closing, DisputeState, RefundState
 from tests.support.order_queue import stub_of
 from tests.unit.order_queue import words
@@ -172,6 +172,27 @@ async def test_the_owner_is_warned_if_the_queue_does_not_take_an_event() -> None
         assert warning.startswith("Stripe's latest events are still unread")
 
 
+async def test_a_slow_queue_takes_a_busy_shops_events_without_an_alarm_and_each_orders_in_sequence() -> None:
+    orders = [words.order_id(number) for number in range(500)]
+    refund = events.RefundReported(RefundState.SUCCEEDED, "", "re_1", 500)
+    provider = listing(*((order_id, event) for order_id in orders for event in (PAID, refund)))
+    taken = {order_id: [] for order_id in orders}
+
+    async def take_slowly(request: pb.ReportBillRequest, _context: object) -> pb.ReportBillResponse:
+        event = event_from_proto(request.event)
+        await asyncio.sleep(0.2 if event == PAID else 0.1)
+        taken[request.order_id].append(event)
+        return pb.ReportBillResponse()
+
+    queue = Queue()
+    queue.bills.ReportBill = take_slowly
+    alarms = counters().get("executor.alarms", 0)
+    async with executing(queue, provider):
+        pass
+    assert counters().get("executor.alarms", 0) == alarms
+    assert taken == {order_id: [PAID, refund] for order_id in orders}
+
+
 def listing(*entries: tuple[str, events.BillEvent]) -> Peer:
     provider = Peer({"open": OPENED})
     provider.pages[0].entries.extend(
@@ -224,7 +245,10 @@ async def test_an_event_about_an_evicted_order_is_skipped_only_if_postgresql_has
     queue.evict(2)
     queue.archive.records, queue.archive.failure = {}, failure
     queue.commit(replace(words.enqueue(1), order=words.billed(1)), words.complete(words.approved(1)))
-    async with executing(queue, listing((words.order_id(2), dispute), (FIRST, dispute))):
+    provider = listing((words.order_id(2), dispute))
+    provider.pages[0].next = "1"
+    provider.pages += listing((FIRST, dispute)).pages
+    async with executing(queue, provider):
         pass
     assert len(queue.record.bill.notices) == notices
 
