@@ -82,7 +82,7 @@ def pages_a_snapshot_without_evicted_ids(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(CapturedState, "encode_paged", lambda self: encode(replace(self, evicted=[])))
 
 
-@mutant(killer=f"{_ONE_AIM}[before_a_response]")
+@mutant(killer=f"{_ONE_AIM}[before_the_first_response]")
 def trusts_an_unanswered_stream(patch: pytest.MonkeyPatch) -> None:
     """Mutant: the first request on a connection counts as not delivered if its response is lost."""
     close = Stream.close
@@ -132,15 +132,16 @@ def does_not_sync_the_journal(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_CELL}[raft/link/order_executor.leader-payment.leader/cut]")
 def takes_only_one_detour(patch: pytest.MonkeyPatch) -> None:
     """Mutant: routes are never compared again after a detour, so the link's second failure stops the shop."""
-    use = Route._use
+    find = Route._fastest_relay
 
-    def use_and_stop(self: Route, relay: str) -> None:
-        had_detour = bool(self._health.relay)
-        use(self, relay)
-        if had_detour and not relay:
-            raise asyncio.CancelledError
+    async def find_and_stop(self: Route) -> str:
+        relay = await find(self)
+        if self._health.relay and not relay:
+            self._health.relay = ""
+            await asyncio.Event().wait()
+        return relay
 
-    patch.setattr(Route, "_use", use_and_stop)
+    patch.setattr(Route, "_fastest_relay", find_and_stop)
 
 
 @mutant(killer="tests/faults/system/test_services.py::test_the_shop_recovers_in_time_from_a_long_outage")

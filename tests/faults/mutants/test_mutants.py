@@ -25,6 +25,13 @@ def test_every_mutant_names_an_existing_test() -> None:
         mutation.run_mutants([moved])
 
 
+def test_every_mutant_patches_code_that_exists() -> None:
+    for mutant in (*in_raft.MUTANTS, *in_orders.MUTANTS):
+        with pytest.MonkeyPatch.context() as patch:
+            # This raises AttributeError if its target was renamed.
+            mutant.apply(patch)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("part", range(PARTS))
 @pytest.mark.parametrize(

@@ -74,10 +74,10 @@ async def after_an_acknowledgement(shop: Shop) -> None:
         await asyncio.sleep(_POLL_S)
 
 
-async def before_a_response(shop: Shop) -> None:
+async def before_a_response(shop: Shop, *, worst_case: bool = False) -> None:
     """The queue stores an order, but the connection is reset, and stays down until about the customer's deadline."""
     deadline_s = shop.rng.uniform(0.4, 1)
-    if shop.rng.random() < 0.5:
+    if worst_case or shop.rng.random() < 0.5:
         # The request will be the first on its connection.
         faults.reset_connections(shop.orchestrator)
         await asyncio.sleep(_POLL_S)
@@ -86,7 +86,7 @@ async def before_a_response(shop: Shop) -> None:
         return
     shop.events.add("simulator", "AIMS AT a response")
     with _orchestrator_reset(shop):
-        await asyncio.sleep(deadline_s * shop.rng.uniform(0.7, 1.5))
+        await asyncio.sleep(deadline_s * (1.5 if worst_case else shop.rng.uniform(0.7, 1.5)))
 
 
 async def along_an_order(shop: Shop) -> None:

@@ -19,11 +19,16 @@ async def beside_a_deposed_queue_leader(shop: Shop) -> None:
     await aimed.beside_a_deposed_leader(shop, QUEUE)
 
 
+async def before_the_first_response(shop: Shop) -> None:
+    await aimed.before_a_response(shop, worst_case=True)
+
+
 @pytest.mark.parametrize(
     "plot",
     [
         aimed.after_an_acknowledgement,
         aimed.before_a_response,
+        before_the_first_response,
         aimed.along_an_order,
         aimed.before_a_vote,
         beside_a_deposed_queue_leader,
