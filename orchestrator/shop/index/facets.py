@@ -9,9 +9,9 @@ from typing import Final
 from babel import Locale
 from babel.core import get_global
 
-from orchestrator.shop.index.authors import authors_of, natural_order
 from orchestrator.shop.index.words import folded
 from shop_rules.catalogue import CatalogueBook
+from shop_rules.catalogue.authors import authors_of, natural_order
 from shop_rules.catalogue.works import is_one_off
 from shop_rules.text.editions import english_term
 from utils.domain import spelling

@@ -7,10 +7,10 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
-from orchestrator.shop.index.authors import authors_of
 from orchestrator.shop.index.facets import language_code, languages_of
 from orchestrator.shop.responses import non_empty
 from shop_rules.catalogue.attributes import ATTRIBUTES, TEXT_FIELDS
+from shop_rules.catalogue.authors import authors_of
 from shop_rules.catalogue.works import is_one_off
 from shop_rules.settings.schema import ShopSettings
 from shop_rules.text.editions import edition_text, english_term, term_text

@@ -7,11 +7,11 @@ import pytest
 from orchestrator.clients.database import Stock
 from orchestrator.shop.catalogue.catalogue_cache import CatalogueCache, Listing
 from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
-from orchestrator.shop.index.authors import authors_of
 from orchestrator.shop.index.book_index import BookIndex, Offer
 from orchestrator.shop.index.book_query import BookQuery, Sort
 from orchestrator.shop.index.facets import Facet, language_code
 from shop_rules.catalogue import CatalogueBook, load_catalogue
+from shop_rules.catalogue.authors import authors_of
 from shop_rules.catalogue.details import own_book_id
 from tests.unit.orchestrator.fakes import FakeDatabase
 
