@@ -21,6 +21,7 @@ with no_garbage_collection():
     from suggestions.indexer import Indexer
     from suggestions.query_encoder import QueryEncoder, find_model, open_encoder
     from suggestions.recommender import Recommender
+    from suggestions.sales import SalesWatcher
     from suggestions.searcher import Searcher
     from suggestions.servicer import DiscoveryServicer, SuggestionsServicer
     from suggestions.stock import StockWatcher
@@ -61,7 +62,9 @@ class Suggestions(Service):
         stock = StockWatcher(database, backlog.restock)
         encoder = QueryEncoder(find_files, partial(open_encoder, config.embedder, model=model))
         ai = open_generative_ai(config)
-        recommender = Recommender(store, catalogue.listings, stock.sold_out, Chooser(ai) if ai is not None else None)
+        chooser = Chooser(ai) if ai is not None else None
+        sales = SalesWatcher(store, catalogue.listings)
+        recommender = Recommender(store, catalogue.listings, stock.sold_out, chooser, sales.sales)
         verification = VerificationPeer(SUGGESTIONS)
         server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
         if ai is not None:
@@ -114,7 +117,8 @@ class Suggestions(Service):
         await searcher.set_vectors(False)
         await writer.open()
         server.stay_ready()
-        await stack.enter_async_context(background(indexer.run(), vectoriser.run(), stock.run(), load_encoder()))
+        tasks = background(indexer.run(), vectoriser.run(), stock.run(), sales.run(), load_encoder())
+        await stack.enter_async_context(tasks)
 
 
 async def main(stopping: asyncio.Event) -> None:

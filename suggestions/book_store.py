@@ -1,20 +1,26 @@
-"""Searches the books and their vectors in PostgreSQL (pgvector), and reads purchase histories."""
+"""Searches the books and their vectors in PostgreSQL (pgvector), and reads what customers have bought."""
 
 from collections.abc import Collection, Sequence
 from typing import Any, Final
 
 from pgvector import Vector
+from psycopg.rows import TupleRow
 
 from suggestions import queries
 from suggestions.book_rows import plain_sku, plain_title
 from suggestions.encoder import ENGLISH, Model
-from suggestions.listings import Listing
+from suggestions.listings import Candidate, Listing
 from suggestions.postgres import Postgres, TableMissingError
 from utils.domain.order import Book
 from utils.domain.spelling import without_accents
 
 # Recommendations use only this many of a customer's latest orders, because older orders barely improve them.
 _ORDERS_MAX: Final = 50
+# Sales are counted in this many of the shop's latest orders, and for this many of their books.
+_SALES_ORDERS_MAX: Final = 5_000
+_SALES_BOOKS_MAX: Final = 1_000
+# The cosine similarity below which a book has little to do with a basket.
+_RELATED_SIMILARITY_MIN: Final = 0.35
 # Spelling correction assumes that at least this many letters at the start of a word are correct, because typos there
 # are rare.
 _PREFIX_LENGTH_MIN: Final = 3
@@ -29,14 +35,32 @@ class BookStore(Postgres):
         super().__init__(database_url, connections_max=2, session=queries.SESSION)
 
     async def nearest_to_taste(
-        self, basket: Collection[str], bought: Collection[str], limit: int, *, timeout_s: float
-    ) -> tuple[Listing, ...]:
-        """Returns the books nearest to the mean vector of the books in `basket` and `bought`.
+        self,
+        basket: Collection[str],
+        bought: Collection[str],
+        limit: int,
+        *,
+        also: Collection[str] = (),
+        timeout_s: float,
+    ) -> list[Candidate]:
+        """Returns the `limit` books nearest to the mean vector of the books in `basket` and `bought`, nearest first.
 
-        The books in `basket` and `bought` are excluded. The result is empty if none of them has a vector.
+        The books whose ids are in `also` are added if they are related to that vector. The books in `basket` and
+        `bought` are excluded. The result is empty if none of them has a vector.
         """
-        parameters = {"model": self._model, "basket": list(basket), "bought": list(bought), "limit": limit}
-        return await self._listings(queries.NEAREST_TO_TASTE, parameters, timeout_s)
+        parameters = {
+            "model": self._model,
+            "basket": list(basket),
+            "bought": list(bought),
+            "limit": limit,
+            "also": list(also),
+            "also_similarity_min": _RELATED_SIMILARITY_MIN,
+        }
+        rows = await self.fetch(queries.NEAREST_TO_TASTE, parameters, timeout_s)
+        return [
+            Candidate(Listing(key, book_id, title, author, isbn, tuple(subjects)), similarity)
+            for key, book_id, title, author, isbn, subjects, similarity in rows
+        ]
 
     async def nearest_to_vector(
         self, vector: Sequence[float], limit: int, *, distance_max: float, timeout_s: float
@@ -54,7 +78,7 @@ class BookStore(Postgres):
     async def exactly(self, text: str, isbn: str = "", *, timeout_s: float) -> tuple[Listing, ...]:
         """Returns exact matches: first by SKU, then by ISBN, then by title."""
         parameters = {"sku": plain_sku(text), "isbn": isbn, "title": plain_title(text)}
-        return await self._listings(queries.EXACTLY, parameters, timeout_s)
+        return tuple(Listing(*row) for row in await self.fetch(queries.EXACTLY, parameters, timeout_s))
 
     async def by_name(self, text: str, limit: int, *, timeout_s: float) -> tuple[Book, ...]:
         """Returns the books whose title, author and ISBN together contain every word of `text`."""
@@ -84,14 +108,19 @@ class BookStore(Postgres):
         Orders that are not in PostgreSQL yet are left out.
         """
         parameters = {"customer_hash": customer_hash, "orders": _ORDERS_MAX}
+        return frozenset(key for (key,) in await self._from_orders(queries.BOUGHT, parameters, timeout_s))
+
+    async def orders_by_book(self, *, timeout_s: float) -> dict[str, int]:
+        """Returns the keys of the books that sold best lately, best first, each with its number of paid orders."""
+        parameters = {"orders": _SALES_ORDERS_MAX, "books": _SALES_BOOKS_MAX}
+        return dict(await self._from_orders(queries.ORDERS_BY_BOOK, parameters, timeout_s))
+
+    async def _from_orders(self, query: str, parameters: dict[str, Any], timeout_s: float) -> list[TupleRow]:
         try:
-            return frozenset(key for (key,) in await self.fetch(queries.BOUGHT, parameters, timeout_s))
+            return await self.fetch(query, parameters, timeout_s)
         except TableMissingError:
             # The table does not exist until the order queue records the shop's first completed order.
-            return frozenset()
+            return []
 
     async def _books(self, query: str, parameters: dict[str, Any], timeout_s: float) -> tuple[Book, ...]:
         return tuple(Book(*row) for row in await self.fetch(query, parameters, timeout_s))
-
-    async def _listings(self, query: str, parameters: dict[str, Any], timeout_s: float) -> tuple[Listing, ...]:
-        return tuple(Listing(*row) for row in await self.fetch(query, parameters, timeout_s))

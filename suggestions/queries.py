@@ -24,6 +24,7 @@ FEW_BOOKS: Final = 400
 
 # MATERIALIZED computes the centre once, so that PostgreSQL can use the index. The basket has twice the weight of past
 # purchases. The sum is not normalised, because cosine distance ignores length. A NULL centre gives no rows.
+# The books in `also` join the nearest ones if they are similar enough.
 NEAREST_TO_TASTE: Final = """
     WITH owned AS MATERIALIZED (
         SELECT book_id, coalesce(key, title) AS key,
@@ -43,9 +44,15 @@ NEAREST_TO_TASTE: Final = """
             AND (SELECT vector IS NOT NULL FROM centre)
         ORDER BY distance
         LIMIT %(limit)s
+    ), also AS MATERIALIZED (
+        SELECT book_id, embedding <=> (SELECT vector FROM centre) AS distance
+        FROM book_embeddings
+        WHERE model = %(model)s AND book_id = ANY(%(also)s::text[])
+            AND book_id <> ALL(ARRAY(SELECT book_id FROM owned))
     )
-    SELECT coalesce(key, title), book_id, title, author, isbn
-    FROM near JOIN books USING (book_id)
+    SELECT coalesce(key, title), book_id, title, author, isbn, subjects, 1 - distance
+    FROM (SELECT * FROM near UNION SELECT * FROM also WHERE 1 - distance >= %(also_similarity_min)s) AS found
+        JOIN books USING (book_id)
     ORDER BY distance, book_id
 """
 
@@ -157,4 +164,19 @@ BOUGHT: Final = """
         ORDER BY ended_index DESC
         LIMIT %(orders)s
     ) AS latest, jsonb_array_elements(items) AS item
+"""
+
+# An order has the status 'approved' once it is paid. It counts once, however many copies it has, so that one school's
+# order makes no best seller.
+ORDERS_BY_BOOK: Final = """
+    SELECT item ->> 'title' AS key, count(DISTINCT position) AS orders
+    FROM (
+        SELECT position, items FROM order_records
+        WHERE status = 'approved'
+        ORDER BY position DESC
+        LIMIT %(orders)s
+    ) AS latest, jsonb_array_elements(items) AS item
+    GROUP BY 1
+    ORDER BY orders DESC, key
+    LIMIT %(books)s
 """

@@ -1,6 +1,9 @@
-"""Suggests books for a basket and a customer by vector similarity, or by subject if PostgreSQL is unavailable.
+"""Suggests books for a basket and a customer.
 
-If a generative model is configured, it reranks these candidates. All work fits within the caller's deadline:
+The candidates are the books by the same authors, and similar books: by vector, or by subject if PostgreSQL is
+unavailable. ranking.py sorts them. If a generative model is configured, it chooses among the best.
+
+All work fits within the caller's deadline:
 
 | peer | the caller gets | who is told |
 |---|---|---|
@@ -21,9 +24,10 @@ from shop_rules.catalogue import placeholders
 from suggestions.book_store import BookStore
 from suggestions.cache import LruCache, ReadThroughCache
 from suggestions.chooser import Chooser
-from suggestions.listings import Listing, Listings
+from suggestions.listings import Candidate, Listing, Listings
 from suggestions.postgres import StoreUnavailableError
-from suggestions.ranking import arranged
+from suggestions.ranking import arranged, ranked
+from suggestions.sales import Sales
 from utils.domain.order import Book
 from utils.generative_ai.config import AI_SHARE
 from utils.generative_ai.errors import GenerativeAiError
@@ -36,9 +40,10 @@ log = get_logger()
 # fetched than needed. If too few remain, the query is repeated with the next count.
 NEAR_COUNTS: Final = (40, 160, 640)
 ENTRIES_CACHED_MAX: Final = 4_096
-# There is a separate cache for each value in NEAR_COUNTS. Each cache holds at most this many books (about 10 MB).
+# There is a separate cache for each value in NEAR_COUNTS. Each cache holds the results of this many nearest books. The
+# authors' books and the best sellers can double that, to about 20 MB.
 NEAR_CACHED_MAX: Final = 25_600
-# Cached nearest-neighbour results expire, because another replica may have stored new vectors.
+# Cached nearest-neighbour results expire, because another replica may have stored new vectors, and sales change.
 NEAR_AGE_S_MAX: Final = 60.0
 # Cached purchase histories expire quickly, so that a customer's latest order soon affects suggestions.
 BOUGHT_AGE_S_MAX: Final = 10.0
@@ -80,6 +85,14 @@ class Taste:
         return self.basket | self.bought
 
 
+@dataclass(frozen=True)
+class _Near:
+    """The ranked candidates of a query by vector. `is_complete` means that a larger query would find no more."""
+
+    books: Sequence[Listing]
+    is_complete: bool
+
+
 class Recommender:
     """Caches query results. While PostgreSQL is unavailable, expired results are served too."""
 
@@ -89,11 +102,13 @@ class Recommender:
         listings: Listings,
         sold_out: Callable[[], Container[str]],
         chooser: Chooser | None = None,
+        sales: Callable[[], Sales] = Sales,
     ) -> None:
         self._store = store
         self._listings = listings
         self._sold_out = sold_out
         self._chooser = chooser
+        self._sales = sales
         self._near = {
             count: ReadThroughCache(
                 partial(self._query_near, count), entries_max=NEAR_CACHED_MAX // count, age_s_max=NEAR_AGE_S_MAX
@@ -179,26 +194,42 @@ class Recommender:
             return arranged(eligible, owned, self._sold_out(), limit)
 
         books: list[Listing] = []
-        for count, cache in self._near.items():
+        for cache in self._near.values():
             try:
                 near = await cache.get(taste, deadline=deadline)
             except (StoreUnavailableError, TimeoutError):
                 break
-            books = best_of(near)
-            if len(books) >= limit or len(near) < count:
+            books = best_of(near.books)
+            if len(books) >= limit or near.is_complete:
                 break
         if books:
             return books, "vectors"
         for count in NEAR_COUNTS:
             similar = self._listings.on_same_subjects(owned, self._sold_out(), count)
-            books = best_of(similar)
+            books = best_of(self._ranked(taste, similar))
             if len(books) >= limit or len(similar) < count:
                 break
         return books, "static"
 
-    async def _query_near(self, count: int, taste: Taste) -> tuple[Listing, ...]:
+    def _ranked(self, taste: Taste, similar: Sequence[Candidate]) -> list[Listing]:
+        """Ranks the similar books together with the other books by the same authors."""
+        basket = self._listings.of(sorted(taste.basket))
+        bought = self._listings.of(sorted(taste.bought))
+        candidates = {candidate.book.key: candidate for candidate in similar}
+        # An author's book that is not among the similar ones can be at most as similar as the last of them.
+        least = min((candidate.similarity for candidate in similar), default=0.0)
+        for book in self._listings.by_same_authors([*basket, *bought], self._sold_out()):
+            candidates.setdefault(book.key, Candidate(book, least))
+        return ranked(candidates.values(), basket, bought, self._sales())
+
+    async def _query_near(self, count: int, taste: Taste) -> _Near:
+        best_sellers = [book.book_id for book in self._sales().best_sellers]
         with self._pause_after_failure():
-            return await self._store.nearest_to_taste(taste.basket, taste.bought, count, timeout_s=QUERY_TIMEOUT_S)
+            similar = await self._store.nearest_to_taste(
+                taste.basket, taste.bought, count, also=best_sellers, timeout_s=QUERY_TIMEOUT_S
+            )
+        books = self._ranked(taste, similar) if similar else []
+        return _Near(books[: 2 * count], is_complete=len(similar) < count)
 
     async def _query_bought(self, customer_hash: str) -> frozenset[str]:
         with self._pause_after_failure():

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from shop_rules.catalogue import load_catalogue
 from suggestions.book_store import BookStore
 from suggestions.chooser import Chooser
-from suggestions.listings import Listing, Listings, listing_of
+from suggestions.listings import Candidate, Listings, listing_of
 from suggestions.postgres import StoreUnavailableError
 from suggestions.recommender import Recommender
 from tests.integration.generative_ai.real_client import client
@@ -27,11 +27,11 @@ class Store(BookStore):
         self.unavailable = unavailable
 
     async def nearest_to_taste(
-        self, basket: Collection[str], bought: Collection[str], limit: int, *, timeout_s: float
-    ) -> tuple[Listing, ...]:
+        self, basket: Collection[str], bought: Collection[str], limit: int, **_: object
+    ) -> list[Candidate]:
         if self.unavailable:
             raise StoreUnavailableError("simulated outage")
-        return tuple(map(listing_of, CATALOGUE[30:50]))[:limit]
+        return [Candidate(listing_of(book), 0.5) for book in CATALOGUE[30:50]][:limit]
 
     async def bought(self, customer_hash: str, *, timeout_s: float) -> frozenset[str]:
         return frozenset({NEAR[0].title})

@@ -35,7 +35,7 @@ async def save(writer: BookWriter, *books: CatalogueBook) -> None:
 
 
 async def titles_near(store: BookStore, *basket: str, bought: str = "", limit: int = 3) -> list[str]:
-    return [book.title for book in await store.nearest_to_taste(basket, [bought], limit, timeout_s=5)]
+    return [book.title for book, _ in await store.nearest_to_taste(basket, [bought], limit, timeout_s=5)]
 
 
 def completed(number: int, customer_hash: str, *titles: str, approved: bool = True) -> OrderRecord:

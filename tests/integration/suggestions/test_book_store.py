@@ -13,6 +13,7 @@ from shop_rules.catalogue.details import BookDetails, book_of
 from suggestions.book_rows import digest_of, text_of
 from suggestions.book_store import BookStore
 from suggestions.book_writer import BookWriter
+from suggestions.listings import listing_of
 from suggestions.postgres import StoreUnavailableError
 from tests.integration.suggestions.examples import BOOKS, VECTORS, A, B, C, D, direction, save, seed, titles_near
 from tests.support.postgres import PostgresServer
@@ -119,9 +120,20 @@ async def test_a_basket_names_books_by_key_and_results_have_the_title(store: Boo
     await seed(writer, *BOOKS)
     await save(writer, *BOOKS)
     await writer.write_books([msgspec.structs.replace(book, title="Same") for book in (A, B)])
-    (near,) = await store.nearest_to_taste([A.key], (), 1, timeout_s=5)
+    [(near, _)] = await store.nearest_to_taste([A.key], (), 1, timeout_s=5)
     assert (near.key, near.book_id, near.title) == (B.key, B.book_id, "Same")
     assert await titles_near(store, "Same") == []
+
+
+async def test_best_sellers_join_the_nearest_books_only_if_they_are_related(
+    store: BookStore, writer: BookWriter
+) -> None:
+    await seed(writer, *BOOKS)
+    vectors = [direction(1, 0), direction(0.8, 0.6), direction(0.6, 0.8), direction(0.28, 0.96)]
+    await writer.save_vectors({book.book_id: text_of(book) for book in BOOKS}, vectors)
+    found = await store.nearest_to_taste([A.key], (), 1, also=[book.book_id for book in BOOKS], timeout_s=5)
+    assert found == [(listing_of(B), pytest.approx(0.8)), (listing_of(C), pytest.approx(0.6))]
+    assert await store.nearest_to_taste(["no such book"], (), 1, also=[B.book_id], timeout_s=5) == []
 
 
 async def test_store_times_out_on_a_stopped_or_hung_server_and_reconnects(

@@ -91,28 +91,28 @@ async def test_search_is_semantic_after_indexing_and_again_after_an_outage(
 
 
 async def test_recommendations_match_the_basket(postgres: PostgresServer) -> None:
-    await store_vectors(postgres, a_line_of("Dune", "Emma", "Faust", "Solaris"))
+    await store_vectors(postgres, a_line_of("Dune", "Dracula", "Faust", "Momo"))
     async with running(postgres) as service:
         await service.eventually_healthy(SERVING, SEMANTIC_SEARCH)
         first = await service.recommend("Dune")
-        assert (first.source, [book.title for book in first.books]) == ("vectors", ["Emma", "Faust", "Solaris"])
-        second = await service.recommend("Dune", "Emma")
-        assert [book.title for book in second.books][:2] == ["Faust", "Solaris"]
+        assert (first.source, [book.title for book in first.books]) == ("vectors", ["Dracula", "Faust", "Momo"])
+        second = await service.recommend("Dune", "Dracula")
+        assert [book.title for book in second.books][:2] == ["Faust", "Momo"]
         assert len((await service.recommend("no such book")).books) == 3
 
 
 async def test_sold_out_books_are_not_suggested_until_restocked(postgres: PostgresServer, tmp_path: Path) -> None:
-    await store_vectors(postgres, a_line_of("Dune", "Emma", "Faust", "Solaris", "Beloved"))
+    await store_vectors(postgres, a_line_of("Dune", "Dracula", "Faust", "Momo", "Beloved"))
     async with database_processes(tmp_path) as nodes:
         client = DatabaseClient(nodes.addresses)
-        for title in ("Emma", "Faust", "Solaris", "Beloved"):
+        for title in ("Dracula", "Faust", "Momo", "Beloved"):
             await client.write(stock_key(title), 3, timeout_s=20)
         async with running(postgres, nodes.addresses) as service:
-            await expect_suggestions(service, "", ["Emma", "Faust", "Solaris"])
-            await client.write(stock_key("Emma"), 0, timeout_s=20)
-            await expect_suggestions(service, "", ["Faust", "Solaris", "Beloved"])
-            await client.write(stock_key("Emma"), 1, timeout_s=20)
-            await expect_suggestions(service, "", ["Emma", "Faust", "Solaris"])
+            await expect_suggestions(service, "", ["Dracula", "Faust", "Momo"])
+            await client.write(stock_key("Dracula"), 0, timeout_s=20)
+            await expect_suggestions(service, "", ["Faust", "Momo", "Beloved"])
+            await client.write(stock_key("Dracula"), 1, timeout_s=20)
+            await expect_suggestions(service, "", ["Dracula", "Faust", "Momo"])
         await client.close()
 
 
@@ -142,10 +142,10 @@ async def test_search_finds_a_corrected_title_and_every_copy(postgres: PostgresS
 
 
 async def test_customers_are_not_offered_what_they_bought(postgres: PostgresServer) -> None:
-    await store_vectors(postgres, a_line_of("Dune", "Emma", "Faust", "Solaris", "Beloved"))
-    await write(postgres, completed(1, ADA, "Emma", "Solaris"))
+    await store_vectors(postgres, a_line_of("Dune", "Dracula", "Faust", "Momo", "Beloved"))
+    await write(postgres, completed(1, ADA, "Dracula", "Momo"))
     async with running(postgres) as service:
-        await expect_suggestions(service, "b" * 32, ["Emma", "Faust", "Solaris"])
+        await expect_suggestions(service, "b" * 32, ["Dracula", "Faust", "Momo"])
         suggested = await service.suggest("Dune", customer_hash=ADA)
         assert [book.title for book in suggested.books][:2] == ["Faust", "Beloved"]
 

@@ -19,8 +19,9 @@ from tests.support.postgres import PostgresServer, running_postgres
 CATALOGUE = load_catalogue()
 BY_NEARNESS = "Index Scan using book_embeddings_by_nearness"
 VECTOR = str([1.0] * 2 + [0.0] * (DIMENSIONS - 2))
+ALSO = {"also": ["1984", "dune"], "also_similarity_min": 2.0}
 QUERIES: dict[str, tuple[str, dict[str, Any]]] = {
-    "taste": (NEAREST_TO_TASTE, {"model": MODEL, "basket": ["Dune"], "bought": ["Emma"], "limit": 40}),
+    "taste": (NEAREST_TO_TASTE, {"model": MODEL, "basket": ["Dune"], "bought": ["Emma"], "limit": 40, **ALSO}),
     "vector": (NEAREST_TO_VECTOR, {"model": MODEL, "vector": VECTOR, "limit": 20, "distance_max": 2.0}),
 }
 # Adds 4,000 books, each with a distinct vector.
@@ -84,7 +85,7 @@ def test_few_books_are_scanned_sequentially_and_the_index_agrees(
         found = connection.execute(query, named).fetchall()
     # The vector index is approximate, so its results may differ from an exact search by a few books.
     assert len(found) == len(exact)
-    assert len({*found} & {*exact}) >= 0.9 * len(exact)
+    assert sum(row in exact for row in found) >= 0.9 * len(exact)
 
 
 @pytest.mark.parametrize(

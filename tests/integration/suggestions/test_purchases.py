@@ -1,15 +1,20 @@
-"""BookStore finds a customer's past purchases in the order queue's PostgreSQL records."""
+"""BookStore finds a customer's past purchases and the shop's sales in the order queue's PostgreSQL records."""
 
 import psycopg
 import pytest
+from msgspec.structs import replace
 
 from order_queue.shop.records.record_store import STEPS
+from shop_rules.record.bill import Bill
 from shop_rules.record.order_record import OrderRecord, OrderState
 from suggestions import book_store as module
 from suggestions.book_store import BookStore
 from tests.integration.suggestions.examples import ADA, BOB, completed, write
+from tests.integration.suggestions.service_process import NOT_SERVING, running
 from tests.support.postgres import PostgresServer
+from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
+from utils.domain.order import PricedItem
 
 
 def rejected_by_verification(number: int) -> OrderRecord:
@@ -37,6 +42,43 @@ async def test_only_the_latest_orders_are_read(
     monkeypatch.setattr(module, "_ORDERS_MAX", 2)
     await write(postgres, completed(1, ADA, "Dune"), completed(3, ADA, "Emma"), completed(2, ADA, "1984"))
     assert await store.bought(ADA, timeout_s=5) == {"Emma", "1984"}
+
+
+async def test_the_latest_paid_orders_count_once_for_each_of_their_books(
+    store: BookStore, postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert await store.orders_by_book(timeout_s=5) == {}
+    for_a_school = replace(completed(4, BOB), order=words.order_of(4, PricedItem("Faust", 120, 999)))
+    await write(
+        postgres,
+        completed(1, ADA, "Hamlet"),
+        completed(2, ADA, "Emma", "Dune"),
+        completed(3, BOB, "Emma"),
+        for_a_school,
+        completed(5, ADA, "1984", approved=False),
+        replace(completed(6, ADA), order=words.billed(6), bill=Bill()),
+        rejected_by_verification(7),
+    )
+    monkeypatch.setattr(module, "_SALES_ORDERS_MAX", 3)
+    assert [*(await store.orders_by_book(timeout_s=5)).items()] == [("Emma", 2), ("Dune", 1), ("Faust", 1)]
+
+
+async def test_the_service_counts_the_sales_once_postgresql_has_started(postgres: PostgresServer) -> None:
+    await write(postgres, completed(1, ADA, "1984"))
+    postgres.stop()
+    async with running(postgres) as service:
+
+        async def first_suggestion() -> str:
+            # Nothing resembles an unknown book, so only the sales decide.
+            return (await service.recommend("no such book")).books[0].title
+
+        async def suggests_the_best_seller() -> bool:
+            return await first_suggestion() == "1984"
+
+        await service.eventually_healthy(NOT_SERVING)
+        assert await first_suggestion() == "Harry Potter"
+        postgres.start()
+        await eventually_async(suggests_the_best_seller, "the sales are counted")
 
 
 async def test_table_of_an_earlier_version_gets_its_index(postgres: PostgresServer) -> None:

@@ -35,7 +35,7 @@ async def store(postgres: PostgresServer, relay: DistantPostgres) -> AsyncIterat
 
 async def test_a_burst_of_orders_shares_its_round_trips(store: BookStore, relay: DistantPostgres) -> None:
     found = await asyncio.gather(*(store.nearest_to_taste(["Dune"], [], 1, timeout_s=TIMEOUT_S) for _ in range(80)))
-    assert [listing.title for (listing,) in found] == ["Emma"] * 80
+    assert [near.book.title for (near,) in found] == ["Emma"] * 80
     # The second connection opens meanwhile, and its round trips are counted too.
     assert relay.round_trips < 10
 

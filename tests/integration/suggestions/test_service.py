@@ -18,6 +18,7 @@ from bookstore.launcher.ports import reserve_ports
 from shop_rules.catalogue import load_catalogue
 from suggestions.book_rows import text_of
 from suggestions.encoder import DIMENSIONS
+from suggestions.ranking import SUBJECT_BONUS
 from tests.integration.suggestions.service_process import NOT_SERVING, SERVING, running, store_vectors
 from tests.support.model import encoder
 from tests.support.postgres import PostgresServer
@@ -40,9 +41,14 @@ async def test_books_come_from_vectors_after_every_other_event(postgres: Postgre
     basket = [position["Dune"], position["Foundation"]]
     vectors[basket] += vectors[missing]
     scores = vectors @ vectors[basket].mean(axis=0)
+    scores /= np.linalg.norm(vectors[basket].mean(axis=0))
+    subjects = {subject for index in basket for subject in catalogue[index].subjects}
+    scores += [SUBJECT_BONUS * (not subjects.isdisjoint(book.subjects)) for book in catalogue]
+    # The author of "Foundation" has this other book.
+    scores[position["I, Robot"]] = np.inf
     scores[basket] = -np.inf
     nearest = [catalogue[index].title for index in np.argsort(-scores)[:3]]
-    assert nearest[0] == "Solaris"
+    assert nearest[:2] == ["I, Robot", "Solaris"]
 
     stored = {book.title: vector for book, vector in zip(catalogue, vectors.tolist(), strict=True)}
     del stored["Solaris"]

@@ -2,6 +2,8 @@
 
 from collections.abc import Container
 
+import msgspec
+
 from shop_rules.catalogue import CatalogueBook
 from suggestions import listings as module
 from suggestions.listings import Listings
@@ -15,7 +17,7 @@ CATALOGUE = (book("Cooking", "food"), book("Mars", "space", "war"), book("Moon",
 
 
 def similar(listings: Listings, *keys: str, sold_out: Container[str] = ()) -> list[str]:
-    return [found.title for found in listings.on_same_subjects(listings.of(keys), sold_out, 40)]
+    return [found.book.title for found in listings.on_same_subjects(listings.of(keys), sold_out, 40)]
 
 
 def test_books_that_share_most_subjects_come_first() -> None:
@@ -39,6 +41,14 @@ def test_edits_and_removals_change_the_suggestions() -> None:
     assert listings.remove("Moon")
     assert not listings.remove("Moon")
     assert similar(listings, "War") == ["Cooking", "Mars"]
+
+
+def test_an_author_s_books_follow_edits_and_removals() -> None:
+    listings = Listings(CATALOGUE)
+    listings.put(msgspec.structs.replace(CATALOGUE[0], author="Somebody Else"))
+    listings.remove("Moon")
+    assert [found.title for found in listings.by_same_authors(listings.of(["War"]), {"War"})] == ["Mars"]
+    assert [found.title for found in listings.by_same_authors(listings.of(["Cooking"]), ())] == ["Cooking"]
 
 
 def test_a_rare_subject_is_found_among_many_books_with_bounded_work() -> None:

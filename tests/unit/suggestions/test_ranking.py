@@ -20,20 +20,21 @@ def numbers(books: Sequence[Listing]) -> list[int]:
     return [int(book.book_id) for book in books]
 
 
-def test_a_third_book_by_an_author_comes_after_those_by_others() -> None:
-    assert numbers(arranged(by("A", "A", "A", "B", "A"), (), ())) == [0, 1, 3, 2, 4]
+def test_a_fourth_book_by_an_author_comes_after_those_by_others() -> None:
+    assert numbers(arranged(by("A", "A", "A", "A", "B", "A"), (), ())) == [0, 1, 2, 4, 3, 5]
 
 
 def test_each_of_several_authors_counts() -> None:
-    assert numbers(arranged(by("A", "A and B", "B", "C, A and D", "B", "D"), (), ())) == [0, 1, 2, 5, 3, 4]
+    books = by("Al Ash", "Al Ash; Bo Bay", "Al Ash and Bo Bay", "Bo Bay", "Cy Cox, Al Ash", "Bo Bay", "Cy Cox")
+    assert numbers(arranged(books, (), ())) == [0, 1, 2, 3, 6, 4, 5]
 
 
 def test_unknown_authors_are_not_one_author() -> None:
-    assert numbers(arranged(by("", "", "", "B"), (), ())) == [0, 1, 2, 3]
+    assert numbers(arranged(by("", "", "", "", "B"), (), ())) == [0, 1, 2, 3, 4]
 
 
 def test_sold_out_books_are_dropped_and_do_not_count_towards_the_author_limit() -> None:
-    assert numbers(arranged(by("A", "A", "A", "B"), (), {"key 0", "key 1"})) == [2, 3]
+    assert numbers(arranged(by("A", "A", "A", "A", "B"), (), {"key 0", "key 1"})) == [2, 3, 4]
 
 
 @pytest.mark.parametrize(
@@ -69,6 +70,8 @@ def _counts(books: Sequence[Listing]) -> Counter[str]:
     return Counter(book.author for book in books)
 
 
-@pytest.mark.parametrize(("limit", "expected"), [(0, []), (3, [0, 1, 3]), (4, [0, 1, 3, 2]), (9, [0, 1, 3, 2, 4])])
+@pytest.mark.parametrize(
+    ("limit", "expected"), [(0, []), (4, [0, 1, 2, 4]), (5, [0, 1, 2, 4, 3]), (9, [0, 1, 2, 4, 3, 5])]
+)
 def test_a_limit_gives_the_beginning_of_the_whole_list(limit: int, expected: list[int]) -> None:
-    assert numbers(arranged(by("A", "A", "A", "B", "A"), (), (), limit)) == expected
+    assert numbers(arranged(by("A", "A", "A", "A", "B", "A"), (), (), limit)) == expected

@@ -11,7 +11,7 @@ from shop_rules.catalogue.details import own_book_id
 from suggestions import recommender as module
 from suggestions.book_store import BookStore
 from suggestions.chooser import Chooser
-from suggestions.listings import Listing, Listings
+from suggestions.listings import Candidate, Listing, Listings
 from suggestions.postgres import StoreUnavailableError
 from suggestions.recommender import Recommender, Source, Suggestions
 from utils.domain.order import Book
@@ -37,12 +37,14 @@ class FakeStore(BookStore):
         self.may_respond.set()
 
     async def nearest_to_taste(
-        self, basket: Collection[str], bought: Collection[str], limit: int, *, timeout_s: float
-    ) -> tuple[Listing, ...]:
+        self, basket: Collection[str], bought: Collection[str], limit: int, **_: object
+    ) -> list[Candidate]:
         self.queries.append((set(basket), set(bought)))
         self.limits.append(limit)
         await self._respond()
-        return tuple(Listing(book.title, book.book_id, book.title, book.author) for book in self.books[:limit])
+        return [
+            Candidate(Listing(book.title, book.book_id, book.title, book.author), 0.5) for book in self.books[:limit]
+        ]
 
     async def bought(self, customer_hash: str, *, timeout_s: float) -> frozenset[str]:
         self.customers.append(customer_hash)
@@ -165,7 +167,7 @@ async def test_a_cached_basket_is_served_during_an_outage() -> None:
 async def test_expired_results_are_served_throughout_an_outage(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    store = FakeStore((Book("y", "Emma", "Jane Austen"), *NEAREST), bought=["Emma"])
+    store = FakeStore((Book("y", "Dracula", "Bram Stoker"), *NEAREST), bought=["Dracula"])
     recommender = of(store)
     before = await recommender.suggest(["Dune"], 3, customer_hash=CUSTOMER)
     assert before == Suggestions(NEAREST, "vectors")
@@ -228,21 +230,21 @@ async def test_a_limit_of_zero_makes_no_query() -> None:
 
 
 async def test_past_purchases_influence_suggestions_and_are_excluded() -> None:
-    store = FakeStore((Book("y", "Emma", "Jane Austen"), *NEAREST), bought=["Emma", "Dune"])
+    store = FakeStore((Book("y", "Dracula", "Bram Stoker"), *NEAREST), bought=["Dracula", "Dune"])
     recommender = of(store)
     result = await recommender.suggest(["Dune"], 3, customer_hash=CUSTOMER)
     assert result.books == NEAREST
-    assert store.queries == [({"Dune"}, {"Emma", "Dune"})]
+    assert store.queries == [({"Dune"}, {"Dracula", "Dune"})]
     await recommender.suggest(["1984"], 3, customer_hash=CUSTOMER)
     assert store.customers == [CUSTOMER]
 
 
 async def test_the_purchase_history_is_reloaded_after_it_expires(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "BOUGHT_AGE_S_MAX", 0.0)
-    store = FakeStore((Book("y", "Emma", "Jane Austen"), *NEAREST))
+    store = FakeStore((Book("y", "Dracula", "Bram Stoker"), *NEAREST))
     recommender = of(store)
     assert len((await recommender.suggest(["Dune"], 3, customer_hash=CUSTOMER)).books) == 2
-    store.titles_bought = frozenset({"Emma"})
+    store.titles_bought = frozenset({"Dracula"})
     assert (await recommender.suggest(["Dune"], 3, customer_hash=CUSTOMER)).books == NEAREST
 
 
@@ -263,7 +265,7 @@ async def test_sold_out_books_are_not_suggested() -> None:
 
 @pytest.mark.parametrize(("gone", "limits"), [(37, [40]), (38, [40, 160]), (600, [40, 160, 640])])
 async def test_more_candidates_are_read_only_if_too_few_are_in_stock(gone: int, limits: list[int]) -> None:
-    books = tuple(Book(str(number), f"Title {number}", f"Author {number}") for number in range(1_000))
+    books = tuple(Book(str(number), f"Title {number}", "") for number in range(1_000))
     store = FakeStore(books)
     result = await of(store, sold_out={book.title for book in books[:gone]}).suggest(["Dune"], 3)
     assert (result.books, store.limits) == (books[gone : gone + 3], limits)

@@ -1,0 +1,67 @@
+"""Recognises an author despite initials, middle names, titles and the order of the names."""
+
+import re
+from difflib import SequenceMatcher
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+from shop_rules.catalogue.authors import authors_of, natural_order
+from utils.domain import spelling
+
+_WORD: Final = re.compile(r"[^\W\d_]+")
+_REMARK: Final = re.compile(r"\(.*?\)|['’]")
+_TITLES: Final = frozenset({"dr", "sir", "dame", "prof", "jr", "sr", "ii", "iii", "iv", "phd", "md"})
+# Lists write "Le Guin" and "LeGuin", so a particle is joined to the surname.
+_PARTICLES: Final = frozenset({"da", "de", "del", "der", "di", "du", "la", "le", "mac", "mc", "st", "van", "von"})
+# These stand in the author field of unrelated books.
+_NOBODY: Final = frozenset(
+    {"anon", "anonymous", "unknown", "unknownauthor", "various", "variousauthors", "na", "unbekannt", "diverse"}
+)
+# The least similarity (difflib) of two spellings of a surname, such as "Dostoevsky" and "Dostojewski".
+_SIMILARITY_MIN: Final = 0.65
+
+
+class Person(NamedTuple):
+    """The names are in lower case and without accents. `given` is the first given name, an initial, or empty."""
+
+    given: str
+    surname: str
+
+    @property
+    def key(self) -> str:
+        """A person's spellings share this key, but other people may have it too."""
+        return f"{self.surname} {self.given[:1]}"
+
+    def is_same(self, other: "Person") -> bool:
+        """True for "Jeff Deaver" and "Jeffery Deaver", but not for "Jane Heller" and "Joseph Heller"."""
+        return self.key == other.key and (self.given.startswith(other.given) or other.given.startswith(self.given))
+
+    def may_be(self, other: "Person") -> bool:
+        """A looser test than `is_same`, for the authors of two books that have the same title."""
+        if (self.given, self.surname) == (other.surname, other.given):
+            return True
+        if self.given and other.given and self.given[0] != other.given[0]:
+            # "Bernard Shaw" is "George Bernard Shaw", so only a different surname rules a person out.
+            return self.surname == other.surname
+        return SequenceMatcher(None, self.surname, other.surname).ratio() >= _SIMILARITY_MIN
+
+
+@lru_cache(maxsize=4_096)
+def people_of(author: str) -> tuple[Person, ...]:
+    """Returns the people in a book's author field. The result is empty if the author is unknown."""
+    if spelling.key(author) in _NOBODY:
+        return ()
+    names = (_words_of(natural_order(name)) for name in authors_of(author))
+    return tuple(_person(words) for words in names if words)
+
+
+def _words_of(name: str) -> list[str]:
+    plain = spelling.without_accents(_REMARK.sub("", name)).casefold()
+    return [word for word in _WORD.findall(plain) if word not in _TITLES]
+
+
+def _person(words: list[str]) -> Person:
+    *given_names, surname = words
+    while len(given_names) > 1 and given_names[-1] in _PARTICLES:
+        surname = given_names.pop() + surname
+    return Person(given_names[0] if given_names else "", surname)
