@@ -1,10 +1,10 @@
-"""Measures the quality of the storefront's search and of the suggestions, with each embedding model.
+"""Measures the quality of the storefront's search with each embedding model. hit_rates.py measures the suggestions.
 
 python -m benchmarks.suggestions
 
 The baselines are the word search alone, PostgreSQL's full-text search, and popularity, which ranks books by their
 initial stock. The benchmark exits with 1 unless the default model beats every baseline on the English queries for a
-meaning and on the baskets. The last line of output is a JSON summary.
+meaning. The last line of output is a JSON summary.
 """
 
 import asyncio
@@ -23,11 +23,10 @@ from suggestions.encoder import ENGLISH, MULTILINGUAL
 from tests.support.environment import isolate
 from utils.observe.logging import configure_logging
 
-BASKETS: Final = "baskets"
 _MODELS: Final = {"default model": ENGLISH, "multilingual model": MULTILINGUAL}
 _WORDS: Final = "words only"
 
-Ranking = Callable[[Any], Awaitable[Sequence[str]]]
+Ranking = Callable[[str], Awaitable[Sequence[str]]]
 
 
 @dataclass
@@ -42,30 +41,25 @@ class Results:
         return {**asdict(quality(self.lists)), "p50_ms": cuts[9], "p95_ms": cuts[18]}
 
 
-async def _run(cases: Cases, search: Ranking, recommend: Ranking | None) -> dict[str, Results]:
+async def _run(cases: Cases, search: Ranking) -> dict[str, Results]:
     """Runs each case only once, to avoid cache hits."""
-    runs: list[tuple[str, Ranking, Any, list[str]]] = [
-        (query.kind, search, query.query, query.expected) for query in cases.queries
-    ]
-    if recommend:
-        runs += [(BASKETS, recommend, basket.basket, basket.expected) for basket in cases.baskets]
     by_kind: dict[str, Results] = defaultdict(Results)
-    for kind, ranking, case, expected in runs:
+    for case in cases.queries:
         started_at = time.perf_counter()
-        found = await ranking(case)
+        found = await search(case.query)
         took_ms = (time.perf_counter() - started_at) * 1_000
         # "meaning, German" also counts as "meaning".
-        for name in dict.fromkeys((kind.partition(",")[0], kind)):
-            by_kind[name].lists.append((found, expected))
+        for name in dict.fromkeys((case.kind.partition(",")[0], case.kind)):
+            by_kind[name].lists.append((found, case.expected))
             by_kind[name].took_ms.append(took_ms)
     return by_kind
 
 
-def _baselines(rankings: Rankings) -> dict[str, tuple[Ranking, Ranking | None]]:
+def _baselines(rankings: Rankings) -> dict[str, Ranking]:
     return {
-        _WORDS: (rankings.search_by_words, None),
-        "full text": (rankings.search_by_full_text, rankings.recommend_by_full_text),
-        "popularity": (rankings.search_by_popularity, rankings.recommend_by_popularity),
+        _WORDS: rankings.search_by_words,
+        "full text": rankings.search_by_full_text,
+        "popularity": rankings.search_by_popularity,
     }
 
 
@@ -74,10 +68,10 @@ async def measure(name: str, cases: Cases) -> dict[str, Any]:
     off_topic: dict[str, int] = {}
     for way, model in _MODELS.items():
         async with rankings_of(cases.books, model) as rankings:
-            ways[way] = await _run(cases, rankings.search_as_storefront, rankings.recommend_by_vectors)
+            ways[way] = await _run(cases, rankings.search_as_storefront)
             off_topic[way] = sum([not await rankings.search_as_storefront(query) for query in cases.off_topic])
             if model is MULTILINGUAL:
-                ways |= {baseline: await _run(cases, *methods) for baseline, methods in _baselines(rankings).items()}
+                ways |= {baseline: await _run(cases, search) for baseline, search in _baselines(rankings).items()}
     print(f"\n{name}: {len(cases.books)} books")
     print(f"{'':<17} {'':>3} {'ranking':<19} {'recall@5':>8} {'MRR':>6} {'p50 ms':>7} {'p95 ms':>7}")
     summary = {kind: _report(kind, ways) for kind in ways["default model"]}
@@ -96,7 +90,7 @@ def _report(kind: str, ways: dict[str, dict[str, Results]]) -> dict[str, Any]:
             f"{kind:<17} {len(default):>3} {way:<19} {row['recall_at_5']:>8.3f} {row['mrr']:>6.3f} "
             f"{row['p50_ms']:>7.1f} {row['p95_ms']:>7.1f}"
         )
-    if kind in {MEANING, BASKETS}:
+    if kind == MEANING:
         for label, metric in ("recall@5", recall_at_5), ("MRR", reciprocal_rank):
             mean, low, high = paired_difference([metric(*each) for each in other], [metric(*each) for each in default])
             summary[f"{label} difference"] = [round(value, 3) for value in (mean, low, high)]
@@ -111,11 +105,10 @@ async def main() -> None:
     configure_logging("benchmark", "benchmark")
     summary = {name: await measure(name, cases) for name, cases in (("English", english()), ("other", multilingual()))}
     print(json.dumps(summary))
-    for kind in MEANING, BASKETS:
-        rankings = summary["English"][kind]["rankings"]
-        for metric in "recall_at_5", "mrr":
-            if rankings["default model"][metric] <= max(rankings[way][metric] for way in rankings.keys() - _MODELS):
-                raise SystemExit(1)
+    rankings = summary["English"][MEANING]["rankings"]
+    for metric in "recall_at_5", "mrr":
+        if rankings["default model"][metric] <= max(rankings[way][metric] for way in rankings.keys() - _MODELS):
+            raise SystemExit(1)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The two sets of books, with their queries and baskets. A language model wrote them without seeing any ranking."""
+"""The two sets of books, with their queries. A language model wrote them without seeing any ranking."""
 
 from pathlib import Path
 from typing import Any, Final
@@ -17,17 +17,11 @@ class Query(msgspec.Struct, frozen=True):
     expected: list[str]
 
 
-class Basket(msgspec.Struct, frozen=True):
-    basket: list[str]
-    expected: list[str]
-
-
 class Cases(msgspec.Struct, frozen=True):
     books: list[CatalogueBook]
     queries: list[Query]
     # Queries for which a bookshop should find nothing.
     off_topic: list[str]
-    baskets: list[Basket] = []
 
 
 def english() -> Cases:

@@ -1,8 +1,8 @@
-"""The ranking methods to compare. They use the shop's own code, PostgreSQL indexes and numpy encoder."""
+"""The search methods to compare. They use the shop's own code, PostgreSQL indexes and numpy encoder."""
 
 import asyncio
 import tempfile
-from collections.abc import AsyncIterator, Collection, Sequence
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
@@ -18,9 +18,7 @@ from suggestions.book_rows import text_of
 from suggestions.book_store import BookStore
 from suggestions.book_writer import BookWriter
 from suggestions.encoder import Model
-from suggestions.listings import Listings
 from suggestions.query_encoder import QueryEncoder, find_model, open_encoder
-from suggestions.recommender import Recommender
 from suggestions.searcher import Found, Searcher
 from suggestions.vectors import VectorWorker
 from utils.db_client.client import DatabaseEntry
@@ -32,14 +30,12 @@ TIMEOUT_S: Final = 10.0
 
 
 class Rankings:
-    """Each method takes a query or the ids in a basket, and returns book ids."""
+    """Each method takes a query, and returns book ids."""
 
     def __init__(self, books: Sequence[CatalogueBook], store: BookStore, searcher: Searcher) -> None:
-        self._books = {book.book_id: book for book in books}
-        self._popular = sorted(self._books, key=lambda book_id: -self._books[book_id].stock)
+        self._popular = [book.book_id for book in sorted(books, key=lambda book: -book.stock)]
         self._store = store
         self._searcher = searcher
-        self._recommender = Recommender(store, Listings(books), frozenset)
         self._catalogue = Catalogue(books)
         for book in books:
             self._catalogue.apply(DatabaseEntry(price_key(book.key), book.price_cents, 1))
@@ -64,21 +60,6 @@ class Rankings:
 
     async def search_by_popularity(self, _query: str) -> Sequence[str]:
         return self._popular[:LIMIT]
-
-    async def recommend_by_vectors(self, basket: Collection[str]) -> Sequence[str]:
-        suggestions = await self._recommender.recommend([self._books[book_id].key for book_id in basket], LIMIT)
-        if suggestions.source != "vectors":
-            raise SystemExit("PostgreSQL timed out: the machine is too busy to measure anything")
-        return [book.book_id for book in suggestions.books]
-
-    async def recommend_by_full_text(self, basket: Collection[str]) -> Sequence[str]:
-        """Runs a full-text search with the texts of the basket's books as the query."""
-        text = " ".join(text_of(book) for book_id, book in self._books.items() if book_id in basket)
-        found = await self._store.by_words(text, LIMIT + len(basket), timeout_s=TIMEOUT_S)
-        return [book.book_id for book in found if book.book_id not in basket][:LIMIT]
-
-    async def recommend_by_popularity(self, basket: Collection[str]) -> Sequence[str]:
-        return [book_id for book_id in self._popular if book_id not in basket][:LIMIT]
 
     async def _semantic(self, query: str, limit: int) -> Found:
         async with asyncio.timeout(TIMEOUT_S):

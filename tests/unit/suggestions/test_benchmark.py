@@ -4,20 +4,20 @@ from collections.abc import Callable
 
 import pytest
 
+from benchmarks.suggestions.baselines import baselines
 from benchmarks.suggestions.cases import Cases, english, multilingual
 from benchmarks.suggestions.metrics import Quality, paired_difference, precision, quality, recall_at_5, reciprocal_rank
+from benchmarks.suggestions.readers import Reader, Score, score, split
 
 
 @pytest.mark.parametrize("load", [english, multilingual])
-def test_every_expected_book_is_in_the_catalogue_and_none_is_in_its_basket(load: Callable[[], Cases]) -> None:
+def test_every_expected_book_is_in_the_catalogue(load: Callable[[], Cases]) -> None:
     cases = load()
     known = {book.book_id for book in cases.books}
     assert len({query.query for query in cases.queries}) == len(cases.queries) >= 60
-    for case in (*cases.queries, *cases.baskets):
-        basket = getattr(case, "basket", [])
+    for case in cases.queries:
         assert case.expected
-        assert known >= {*case.expected, *basket}
-        assert not {*case.expected} & {*basket}
+        assert known >= {*case.expected}
 
 
 @pytest.mark.parametrize(
@@ -48,3 +48,28 @@ def test_precision_is_the_share_of_expected_books() -> None:
 def test_the_interval_of_a_difference_agrees_with_the_normal_approximation() -> None:
     # The differences are 0 and 1 equally often, so the standard error of 100 is 0.05.
     assert paired_difference([1, 1] * 50, [0, 1] * 50) == pytest.approx((0.5, 0.402, 0.598), abs=0.011)
+
+
+# "a" and "A" are two editions of one work.
+WORK_OF = {book: book.lower() for book in "aAbcdef"}
+
+
+def test_a_hit_is_another_work_of_the_reader_and_another_edition_is_a_duplicate() -> None:
+    readers = [Reader(["a", "b"], frozenset("ab")), Reader(["c"], frozenset("cd"))]
+    lists = {"a": ["A", "e", "f"], "b": ["a", "A", "e"], "c": ["d", "e"]}
+    assert score(lists, readers, WORK_OF) == Score(hits=[0.5, 1], duplicates=2 / 3, commonest=1)
+
+
+def test_no_tested_reader_has_a_basket_among_the_past_sales() -> None:
+    past, readers = split([("1", "a b"), ("1", "c"), ("4", "d"), ("4", "e"), ("5", "a A")], WORK_OF)
+    assert sorted(past) == [["a", "b"], ["c"]]
+    assert [reader.works for reader in readers] == [{"d", "e"}]
+    with pytest.raises(ValueError, match="reader 4 has the unknown SKU x"):
+        split([("4", "a x")], WORK_OF)
+
+
+def test_the_baselines_rank_by_sales_and_suggest_no_edition_of_the_basket() -> None:
+    author_of = {book: "Ada Marsh" if book in "aAf" else f"{book} {book}" for book in WORK_OF}
+    lists = baselines(["a"], author_of, WORK_OF, ["Abcd", "Abc", "Ab"])
+    assert lists["best sellers"] == {"a": ["b", "c", "d"]}
+    assert lists["same author"] == {"a": ["f", "b", "c"]}

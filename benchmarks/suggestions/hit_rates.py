@@ -1,0 +1,158 @@
+"""Measures how often a shop suggests another book that the same reader has read.
+
+python -m benchmarks.suggestions.hit_rates CATALOGUE BASKETS [--works FILE] [--sales N]
+
+| file | columns |
+|---|---|
+| CATALOGUE | those of `books import`, with an SKU for each book |
+| BASKETS | `reader`, and `SKUs` between spaces |
+| --works | `SKU` and `work`, which the editions of a work share; by default, title and author decide |
+
+A real shop imports the catalogue. It is asked for suggestions before its first sale, and again after it has sold the
+baskets of other readers.
+"""
+
+import argparse
+import json
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Collection, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from statistics import fmean
+from typing import Final
+
+import httpx
+import psycopg
+
+from benchmarks.drive import APPROVED, REQUEST_TIMEOUT_S
+from benchmarks.suggestions.baselines import baselines
+from benchmarks.suggestions.metrics import paired_difference
+from benchmarks.suggestions.readers import SUGGESTIONS, Lists, Reader, read_columns, score, split
+from bookstore.launcher import postgres
+from bookstore.launcher.system import POSTGRES
+from bookstore.testing.running import RunningSystem
+from shop_rules.catalogue.works import names_of_work
+from suggestions.recommender import NEAR_AGE_S_MAX
+from suggestions.sales import REFRESH_INTERVAL_S
+from tests.support.environment import isolate
+from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
+
+SALES: Final = 2_000
+_CLIENTS: Final = 4
+_INDEXING_S_MAX: Final = 3_600
+_TRIES_MAX: Final = 10
+_OURS: Final = "this shop"
+
+
+class Shop:
+    """A running shop that has imported a catalogue, and has computed its vectors. Books are named by their SKUs."""
+
+    def __init__(self, system: RunningSystem, client: httpx.Client, catalogue: Path) -> None:
+        self._system = system
+        self._client = client
+        export = system.data_directory / "books.json"
+        self._command("books", "import", str(catalogue.resolve()), "--yes")
+        self._command("books", "export", str(export))
+        self.books = {book["SKU"]: book for book in json.loads(export.read_bytes())}
+        self._sku_of = {book["Book id"]: sku for sku, book in self.books.items()}
+        eventually(lambda: self._vectors() >= len(self.books), "every book has a vector", _INDEXING_S_MAX)
+
+    def lists(self, books: Collection[str]) -> Lists:
+        return {book: self._suggestions(book) for book in books}
+
+    def sell(self, baskets: Sequence[Sequence[str]]) -> int:
+        """Returns the number of approved orders. The shop rejects a basket that has a sold-out book."""
+        with ThreadPoolExecutor(_CLIENTS) as clients:
+            approved = sum(clients.map(self._order, baskets))
+        # Nothing tells a client when the shop has counted its sales, and when its cached lists have expired.
+        time.sleep(REFRESH_INTERVAL_S + NEAR_AGE_S_MAX)
+        return approved
+
+    def _suggestions(self, book: str) -> list[str]:
+        query = {"id": self.books[book]["Book id"], "limit": SUGGESTIONS}
+        for _ in range(_TRIES_MAX):
+            response = self._client.get("/books/recommendations", params=query)
+            # On a busy machine, the shop may fall back to subjects.
+            found = response.json()
+            if response.is_success and (found["source"] == "vectors" or not found["books"]):
+                return [self._sku_of[each["bookId"]] for each in found["books"]]
+        raise SystemExit(f"The shop does not use its vectors for {book}: {response.text}")
+
+    def _order(self, basket: Sequence[str]) -> bool:
+        items = [{"bookId": self.books[book]["Book id"], "quantity": 1} for book in basket]
+        response = self._client.post("/checkout", json=order_body(items=items))
+        return bool(response.raise_for_status().json()["status"] == APPROVED)
+
+    def _command(self, *arguments: str) -> None:
+        command = [sys.executable, "-m", "bookstore", "--data-dir", str(self._system.data_directory), *arguments]
+        subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+
+    def _vectors(self) -> int:
+        url = postgres.database_url(self._system.data_directory, self._system.state.process(POSTGRES).port)
+        with psycopg.connect(url) as connection:
+            [(vectors,)] = connection.execute("SELECT count(*) FROM book_embeddings").fetchall()
+        return int(vectors)
+
+
+def measure(shop: Shop, baskets: Sequence[tuple[str, ...]], work_of: dict[str, str], sales: int) -> None:
+    """Raises ValueError."""
+    work_of = {sku: work_of.get(sku) or _work_of(sku, book) for sku, book in shop.books.items()}
+    author_of = {sku: book["Author"] for sku, book in shop.books.items()}
+    past_baskets, readers = split(baskets, work_of)
+    tried = sorted({book for reader in readers for book in reader.tried})
+    print(f"{len(shop.books):,} books and {len(readers):,} readers\n\nBefore the first sale:", flush=True)
+    _report({_OURS: shop.lists(tried), **baselines(tried, author_of, work_of, [])}, readers, work_of)
+
+    sold = past_baskets[:sales]
+    approved = shop.sell(sold)
+    print(f"\nAfter {len(sold):,} baskets, of which the shop approved {approved:,}:", flush=True)
+    _report({_OURS: shop.lists(tried), **baselines(tried, author_of, work_of, sold)}, readers, work_of)
+
+
+def _work_of(sku: str, book: dict[str, str]) -> str:
+    names = names_of_work(book["Title"], book["Author"], "")
+    return names[0] if names else sku
+
+
+def _report(methods: dict[str, Lists], readers: Sequence[Reader], work_of: dict[str, str]) -> None:
+    scores = {method: score(lists, readers, work_of) for method, lists in methods.items()}
+    print(f"{'':<14}{'hit rate@3':>11}{'duplicates':>12}{'commonest work':>16}   this shop's lead, in points")
+    for method, each in scores.items():
+        row = f"{method:<14}{fmean(each.hits):>11.1%}{each.duplicates:>12.1%}{each.commonest:>16.1%}"
+        if method != _OURS:
+            lead, low, high = (100 * share for share in paired_difference(scores[_OURS].hits, each.hits))
+            row += f"   {lead:+.1f} (95 % interval {low:+.1f} to {high:+.1f})"
+        print(row, flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(
+        prog="python -m benchmarks.suggestions.hit_rates",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("catalogue", type=Path, metavar="CATALOGUE")
+    parser.add_argument("baskets", type=Path, metavar="BASKETS")
+    parser.add_argument("--works", type=Path, metavar="FILE")
+    parser.add_argument("--sales", type=int, default=SALES, metavar="N", help="the number of baskets to sell")
+    arguments = parser.parse_args()
+    try:
+        baskets = read_columns(arguments.baskets, "reader", "SKUs")
+        works = read_columns(arguments.works, "SKU", "work") if arguments.works else []
+        with (
+            tempfile.TemporaryDirectory(prefix="bookstore-bench-") as directory,
+            RunningSystem(Path(directory), {"PAYMENT_CARD_SUCCESS_RATE": "1"}, is_empty=True) as system,
+            httpx.Client(base_url=system.orchestrator_url, trust_env=False, timeout=REQUEST_TIMEOUT_S) as client,
+        ):
+            measure(Shop(system, client, arguments.catalogue), baskets, dict(works), arguments.sales)
+    except (OSError, ValueError, subprocess.CalledProcessError) as error:
+        raise SystemExit(str(error)) from None
+
+
+if __name__ == "__main__":
+    isolate()
+    main()
