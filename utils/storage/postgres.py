@@ -16,6 +16,7 @@
 
 import asyncio
 import contextlib
+import functools
 import math
 import os
 import socket
@@ -81,6 +82,11 @@ class Connection(psycopg.AsyncConnection[Any]):
     # Identifies the running server. It differs after a restart, and between a primary and its standby.
     server = ""
     is_behind_pooler = False
+
+    @functools.cached_property
+    def prepared_reads(self) -> dict[tuple[bytes, tuple[int, ...]], bytes]:
+        """The names of the statements that postgres_pipeline.py has prepared, by query and parameter types."""
+        return {}
 
     def require_writable(self) -> None:
         """Raises psycopg.OperationalError if the server was read-only at the last query. Its data may be stale."""

@@ -2,8 +2,10 @@
 
 | what happens | the result |
 |---|---|
-| The server is far away. | All waiting reads are sent as one pipeline, so a burst costs one round trip. |
-| One read of a pipeline is invalid. | Each is repeated alone, so only its own caller gets the error. |
+| The server is far away. | The waiting reads are sent as pipelines, so a burst costs one round trip. |
+| The server is busy. | The idle connections share a burst, and each read returns as soon as its own rows arrive. |
+| A read fails, or breaks its connection. | Only its own caller gets the error. |
+| A read is slow. | After STALL_S, the reads behind it are also sent on another connection, if the pool may have one. |
 | A caller times out or is cancelled. | The connection stays open. Work that has not begun is dropped. |
 | The server hangs. | Callers time out. The connection is closed after the work's timeout, but not before SILENCE_S. |
 | The server is down. | Callers get the cause. Each new call connects again, however long the outage lasts. |
@@ -16,27 +18,42 @@ stay in its queue until it stops reconnecting.
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Sequence
+import math
+from collections import deque
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 import psycopg
 from psycopg.abc import Params, QueryNoTemplate
 
 from utils.observe import metrics
 from utils.storage.postgres import SILENCE_S, Connection
+from utils.storage.postgres_pipeline import NotRunError, Outcome, Read, outcomes_of
 from utils.tasks import Tasks
+
+# This is longer than a round trip to another region, and leaves time to repeat a read within a timeout of a second.
+STALL_S: Final = 0.25
 
 _T = TypeVar("_T")
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, kw_only=True)
 class _Job:
-    work: Callable[[Connection], Awaitable[Any]]
     timeout_s: float
-    # True if the work only sends a read and returns its cursor, so that it can share a pipeline.
-    is_pipelined: bool = False
     result: asyncio.Future[Any] = field(default_factory=asyncio.Future)
+    # True while a pipeline may still deliver the result.
+    is_sent: bool = False
+
+
+@dataclass(eq=False)
+class _ReadJob(_Job):
+    read: Read
+
+
+@dataclass(eq=False)
+class _WorkJob(_Job):
+    work: Callable[[Connection], Awaitable[Any]]
 
 
 class Pool:
@@ -83,20 +100,20 @@ class Pool:
         parameters: Params | None,
         timeout_s: float,
         *,
-        prepare: bool | None = None,
+        prepare: bool = True,
         binary: bool = False,
     ) -> list[Any]:
-        """Returns the rows of one statement. It must only read, because it shares a transaction and may be repeated."""
+        """Returns the rows of one statement. It must only read, because it may run more than once.
 
-        async def send(connection: Connection) -> psycopg.AsyncCursor[Any]:
-            return await connection.execute(query, parameters, prepare=prepare, binary=binary)
-
-        cursor: psycopg.AsyncCursor[Any] = await self._submit(_Job(send, timeout_s, is_pipelined=True))
-        return await cursor.fetchall()
+        Pass `prepare=False` unless the query is a constant.
+        """
+        read = Read(query, parameters, prepare=prepare, binary=binary)
+        rows: list[Any] = await self._submit(_ReadJob(read, timeout_s=timeout_s))
+        return rows
 
     async def run(self, work: Callable[[Connection], Awaitable[_T]], timeout_s: float) -> _T:
         """Runs `work` at most once, with a connection to itself. It may take effect although the call fails."""
-        result: _T = await self._submit(_Job(work, timeout_s))
+        result: _T = await self._submit(_WorkJob(work, timeout_s=timeout_s))
         return result
 
     async def _submit(self, job: _Job) -> Any:
@@ -126,48 +143,103 @@ class Pool:
         try:
             connection = await self._acquire()
         except Exception as error:  # noqa: BLE001 the callers raise it
-            _fail(self._take(), error)
+            _fail((job for job in self._take(shares=1) if not job.is_sent), error)
             return
-        jobs = self._take()
+        jobs = self._take(shares=1 + len(self._idle))
         try:
-            results = await _execute(connection, jobs) if jobs else []
+            if jobs and isinstance(jobs[0], _WorkJob):
+                is_healthy = await self._work(connection, jobs[0])
+            else:
+                is_healthy = await self._read(connection, deque(job for job in jobs if isinstance(job, _ReadJob)))
         except asyncio.CancelledError:
             _fail(jobs, psycopg.OperationalError("the pool was closed"))
             await connection.close()
             raise
-        except Exception as error:  # noqa: BLE001 the callers raise it
-            self._repeat_or_fail(jobs, error)
-            # psycopg takes a statement for prepared even if the pipeline failed before that.
-            connection.prepare_threshold = None
-            # An invalid statement leaves the connection intact, but may mean that `set_up` must create a table again.
-            is_intact = isinstance(error, psycopg.ProgrammingError | psycopg.DataError)
-            is_reusable = is_intact and self._set_up is None and not connection.is_behind_pooler
-            await self._release(connection, is_healthy=is_reusable)
-            return
-        await self._release(connection, is_healthy=True)
-        for job, result in zip(jobs, results, strict=True):
-            if not job.result.done():
-                job.result.set_result(result)
-                # The caller now converts its rows. All callers together would block the event loop for too long.
-                await asyncio.sleep(0)
+        await self._release(connection, is_healthy=is_healthy)
 
-    def _take(self) -> list[_Job]:
-        """Removes the oldest job from the queue, with all those that can share its pipeline."""
+    def _take(self, shares: int) -> list[_Job]:
+        """Removes the oldest job from the queue or, if that is a read, one of `shares` equal parts of the reads."""
+        self._waiting = [job for job in self._waiting if not job.result.done()]
         if not self._waiting:
             return []
-        if not self._waiting[0].is_pipelined:
+        if isinstance(self._waiting[0], _WorkJob):
             return [self._waiting.pop(0)]
-        reads = [job for job in self._waiting if job.is_pipelined]
-        self._waiting = [job for job in self._waiting if not job.is_pipelined]
-        return reads
+        reads: list[_Job] = [job for job in self._waiting if isinstance(job, _ReadJob)]
+        taken = reads[: math.ceil(len(reads) / shares)]
+        self._waiting = [job for job in self._waiting if job not in taken]
+        return taken
 
-    def _repeat_or_fail(self, jobs: Sequence[_Job], error: Exception) -> None:
-        if len(jobs) == 1 or isinstance(error, psycopg.OperationalError | TimeoutError):
-            _fail(jobs, error)
-            return
-        for job in jobs:
-            job.is_pipelined = False
-        self._waiting[:0] = [job for job in jobs if not job.result.done()]
+    async def _work(self, connection: Connection, job: _WorkJob) -> bool:
+        """Returns True if the connection can be used again."""
+        try:
+            async with _operation(job):
+                result = await job.work(connection)
+                if connection.is_behind_pooler:
+                    # psycopg ends a pipeline with a Flush, which gets no response. If it arrives after the results,
+                    # PgBouncer reserves a server connection for this client until its next statement ends.
+                    await connection.execute("")
+            connection.require_writable()
+        except Exception as error:  # noqa: BLE001 the caller raises it
+            _fail([job], error)
+            # psycopg takes a statement for prepared even if its pipeline failed before that.
+            connection.prepare_threshold = None
+            return self._is_harmless(error) and not connection.is_behind_pooler
+        if not job.result.done():
+            job.result.set_result(result)
+        return True
+
+    async def _read(self, connection: Connection, unanswered: deque[_ReadJob]) -> bool:
+        """Runs the reads as one pipeline. Returns True if the connection can be used again."""
+        for job in unanswered:
+            job.is_sent = True
+        is_healthy = True
+        skipped: list[_ReadJob] = []
+        try:
+            async with contextlib.aclosing(outcomes_of(connection, [job.read for job in unanswered])) as outcomes:
+                while unanswered:
+                    outcome = await self._next_outcome(outcomes, unanswered)
+                    job = unanswered.popleft()
+                    if isinstance(outcome, NotRunError):
+                        skipped.append(job)
+                    elif isinstance(outcome, Exception):
+                        _fail([job], outcome)
+                        is_healthy = is_healthy and self._is_harmless(outcome)
+                    elif not job.result.done():
+                        job.result.set_result(outcome)
+                    if unanswered:
+                        # Converting the rows of all reads in one go would block the event loop for too long.
+                        await asyncio.sleep(0)
+                await anext(outcomes, None)
+        except Exception as error:  # noqa: BLE001 the caller raises it
+            # The read that was running may be the cause, so it is not repeated.
+            if unanswered:
+                _fail([unanswered.popleft()], error)
+            is_healthy = False
+        repeated = [*skipped, *unanswered]
+        for job in repeated:
+            job.is_sent = False
+        self._requeue(repeated)
+        return is_healthy
+
+    async def _next_outcome(self, outcomes: AsyncIterator[Outcome], unanswered: deque[_ReadJob]) -> Outcome:
+        def hedge() -> None:
+            """A pipeline runs in order, so the reads behind a slow one are sent again. The first result wins."""
+            self._requeue(list(unanswered)[1:])
+            self.open()
+
+        stall = asyncio.get_running_loop().call_later(STALL_S, hedge)
+        try:
+            async with _operation(unanswered[0]):
+                return await anext(outcomes)
+        finally:
+            stall.cancel()
+
+    def _requeue(self, jobs: Iterable[_Job]) -> None:
+        self._waiting[:0] = [job for job in jobs if not job.result.done() and job not in self._waiting]
+
+    def _is_harmless(self, error: Exception) -> bool:
+        """An invalid statement leaves the connection intact, but may mean that `set_up` must create a table again."""
+        return isinstance(error, psycopg.ProgrammingError | psycopg.DataError) and self._set_up is None
 
     async def _acquire(self) -> Connection:
         while self._idle:
@@ -201,20 +273,15 @@ class Pool:
             await self._idle.pop().close()
 
 
-async def _execute(connection: Connection, jobs: Sequence[_Job]) -> list[Any]:
-    async with asyncio.timeout(max(SILENCE_S, *(job.timeout_s for job in jobs))):
+@contextlib.asynccontextmanager
+async def _operation(job: _Job) -> AsyncIterator[None]:
+    """Limits and measures the time for which a connection waits for the job."""
+    async with asyncio.timeout(max(SILENCE_S, job.timeout_s)):
         try:
             with metrics.timed("db.client.operation.duration", {"db.system.name": "postgresql"}):
-                async with connection.pipeline() if jobs[0].is_pipelined else contextlib.nullcontext():
-                    results = [await job.work(connection) for job in jobs]
-            if connection.is_behind_pooler:
-                # psycopg ends a pipeline with a Flush, which gets no response. If it arrives after the results,
-                # PgBouncer reserves a server connection for this client until its next statement ends.
-                await connection.execute("")
+                yield
         finally:
             _raise_if_cancelled()
-    connection.require_writable()
-    return results
 
 
 def _raise_if_cancelled() -> None:
@@ -235,7 +302,7 @@ def _is_open(connection: Connection) -> bool:
     return True
 
 
-def _fail(jobs: Sequence[_Job], error: Exception) -> None:
+def _fail(jobs: Iterable[_Job], error: Exception) -> None:
     for job in jobs:
         if not job.result.done():
             job.result.set_exception(error)

@@ -1,5 +1,6 @@
 """The order records behind a real PgBouncer in transaction mode."""
 
+import asyncio
 import contextlib
 import shutil
 import subprocess
@@ -82,3 +83,30 @@ async def test_a_flush_that_arrives_after_the_results_does_not_block_other_clien
                 stack.push_async_callback(pool.close)
             await first.run(flush, timeout_s=10)
             assert await second.fetch("SELECT 1", None, timeout_s=10) == [(1,)]
+
+
+async def test_the_reads_of_clients_that_share_a_session_fail_alone() -> None:
+    with pgbouncer(ignored="options") as dsn:
+        pools = [Pool(lambda: connect(dsn, "test"), connections_max=2) for _ in range(2)]
+        async with contextlib.AsyncExitStack() as stack:
+            for pool in pools:
+                stack.push_async_callback(pool.close)
+            # PgBouncer forwards a long read in several parts.
+            query = "SELECT 60 / %s, length(%s)"
+            reads = (pool.fetch(query, [number % 4, "x" * 50_000], 30) for pool in pools for number in range(12))
+            found = await asyncio.gather(*reads, return_exceptions=True)
+            assert all(isinstance(error, psycopg.errors.DivisionByZero) for error in found[::4])
+            del found[::4]
+            assert found == [[(60, 50_000)], [(30, 50_000)], [(20, 50_000)]] * 6
+
+
+async def test_a_read_returns_while_a_later_one_of_its_pipeline_still_runs() -> None:
+    with pgbouncer(ignored="options") as dsn:
+        pool = Pool(lambda: connect(dsn, "test"), connections_max=1)
+        first, endless = (
+            asyncio.create_task(pool.fetch(query, None, 30)) for query in ("SELECT 1", "SELECT pg_sleep(99)")
+        )
+        assert await first == [(1,)]
+        await pool.close()
+        with pytest.raises(psycopg.OperationalError, match="the pool was closed"):
+            await endless
