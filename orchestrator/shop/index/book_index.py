@@ -25,8 +25,6 @@ CHOICES_MAX: Final = 30
 _KEPT_MAX: Final = 64
 # A price limit is one of these numbers, times a power of ten.
 _ROUND_PRICES: Final = (10, 15, 20, 30, 50, 100)
-# This exceeds any score of words.
-_EXACT_SCORE: Final = 100
 # Titles are sorted by their first bytes.
 _TITLE_BYTES: Final = 64
 
@@ -65,7 +63,7 @@ class BookIndex:
     def search(
         self, query: BookQuery, part: range, *, exact: list[int], candidates: list[int], with_counts: bool
     ) -> Results[int]:
-        """Returns a `part` of the results. The `exact` rows match the text whatever their words, and come first."""
+        """Returns a `part` of the results. The `exact` rows match the text whatever their words."""
         key = query, part, tuple(exact), tuple(candidates)
         with self._lock:
             self._catch_up()
@@ -84,7 +82,8 @@ class BookIndex:
         shown = self._is_listed & (self._in_stock | ~self._is_one_off)
         scores, corrected = np.zeros(len(shown), np.uint8), ""
         if query.text:
-            scores, corrected = self._scores(query.text, exact, shown)
+            exact = [row for row in exact if row < len(shown) and shown[row]]
+            scores, corrected = self._words.match(query.text, shown, exact)
         matches = scores > 0 if query.text else shown
         filters = self._filters(query)
         allowed = _passing(shown, filters)
@@ -96,15 +95,6 @@ class BookIndex:
             self._counts(query, matches, filters) if with_counts else Counts({}, 0, {}),
             [row for row in candidates if row < len(shown) and allowed[row] and not matches[row]],
         )
-
-    def _scores(self, text: str, exact: list[int], shown: Mask) -> tuple[NDArray[np.uint8], str]:
-        exact = [row for row in exact if row < len(shown) and shown[row]]
-        scores, corrected = self._words.match(text, shown)
-        if exact and corrected:
-            # What looked like a typo is a book's code, or its title in another spelling.
-            scores, corrected = np.zeros_like(scores), ""
-        scores[exact] = _EXACT_SCORE
-        return scores, corrected
 
     def _filters(self, query: BookQuery) -> dict[str, Mask]:
         filters: dict[str, Mask] = {}

@@ -2,7 +2,7 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 import numpy as np
@@ -10,8 +10,9 @@ from numpy.typing import NDArray
 from rapidfuzz import process
 from rapidfuzz.distance import OSA
 
+from orchestrator.shop.index.name_words import name_words, prefixed_names
 from orchestrator.shop.index.postings import Mask, Postings
-from orchestrator.shop.index.words import folded, indexed_words, query_words
+from orchestrator.shop.index.words import folded, indexed_words, query_words, words_in_order
 from shop_rules.catalogue import CatalogueBook
 
 # Further words of a query are ignored, because each takes a scan of the index.
@@ -21,14 +22,24 @@ _MISSPELT_MAX: Final = 4
 _CORRECTIONS_MAX: Final = 12
 # A word may have one typo from the first length, and two from the second.
 _TYPO_LENGTHS: Final = (4, 8)
-# The scores of a word in the subjects, the author and the title.
-_WEIGHTS: Final = (1, 2, 3)
+# A row has one bit for each of its fields that has a word.
+_SUBJECTS, _GIVEN_NAMES, _SURNAMES, _TITLE = _FIELDS = (1, 2, 4, 8)
+_AUTHOR: Final = _GIVEN_NAMES | _SURNAMES
+# The score of a word for each combination of these bits.
+_WEIGHTS: Final = np.array([3 if bits & _TITLE else 2 if bits & _AUTHOR else bits for bits in range(16)], np.uint8)
+# This exceeds any score of words. It is added for the books of an author whom the query names.
+_AUTHOR_BONUS: Final = 3 * WORDS_MAX + 1
+_EXACT_SCORE: Final = 2 * _AUTHOR_BONUS
+# A surname alone beats a whole title, such as "Babbitt", if it has this many books for each edition of that title.
+_BOOKS_PER_EDITION: Final = 3
 # If no book has every word, these are not required, so that "Dune by Frank Herbert" finds Dune.
 _STOP_WORDS: Final = frozenset(
     "a an and by of the s das der die und von d de du et l la le les par el las los por y".split()  # noqa: SIM905
 )
 
 Scores = NDArray[np.uint8]
+# The bits of the fields in which each row has a word.
+_Hits = NDArray[np.uint8]
 
 
 class WordIndex:
@@ -37,19 +48,35 @@ class WordIndex:
     def __init__(self) -> None:
         self._terms: dict[str, int] = {}
         self._words_by_length: defaultdict[int, list[str]] = defaultdict(list)
-        self._fields = [Postings() for _ in _WEIGHTS]
+        self._fields = {field: Postings() for field in _FIELDS}
 
     def put(self, row: int, book: CatalogueBook, *, replaces: bool) -> None:
-        texts = " ".join(book.subjects), book.author, " ".join((book.title, *book.also_called))
-        for field, text in zip(self._fields, texts, strict=True):
-            field.put(row, [self._term(word) for word in indexed_words(text)], replaces=replaces)
+        author = name_words(book.author)
+        words = {
+            _SUBJECTS: indexed_words(" ".join(book.subjects)),
+            _GIVEN_NAMES: author.others,
+            _SURNAMES: author.surnames,
+            _TITLE: indexed_words(" ".join((book.title, *book.also_called))),
+        }
+        for field, postings in self._fields.items():
+            postings.put(row, [self._term(word) for word in words[field]], replaces=replaces)
 
-    def match(self, query: str, shown: Mask) -> tuple[Scores, str]:
+    def match(self, query: str, shown: Mask, exact: Sequence[int] = ()) -> tuple[Scores, str]:
         """Returns each row's score, which is 0 for no match, and the corrected query if it had a typo.
 
         Only the `shown` rows are searched. If one of them has each word of the query, no word is taken for a typo.
+        The `exact` rows match whatever their words. Only the books of an author whom the query names can precede them.
         """
-        words = {spellings[0]: self._scores(spellings, shown) for spellings in query_words(query)[:WORDS_MAX]}
+        scores, corrected = self._match(query, shown, exact)
+        if not scores.any() and (respaced := self._respaced(query, shown)):
+            other_scores, other_corrected = self._match(respaced, shown, ())
+            # Only a name justifies two guesses. Otherwise "la mer" would become "later".
+            if (other_scores > _AUTHOR_BONUS).any():
+                return other_scores, other_corrected or respaced
+        return scores, corrected
+
+    def _match(self, query: str, shown: Mask, exact: Sequence[int]) -> tuple[Scores, str]:
+        words = self._hits_by_word(query, shown)
         required = list(words)
         if not _having(words.values(), shown).any():
             required = [word for word in words if word not in _STOP_WORDS] or required
@@ -60,23 +87,53 @@ class WordIndex:
             if not corrections and len(suspects) <= _MISSPELT_MAX:
                 rows = _having((words[word] for word in required if word not in suspects), shown)
                 corrections = self._corrections(suspects, rows, is_alone=len(required) == 1)
-        words |= {word: self._scores((correction,), shown) for word, correction in corrections.items()}
-        total = sum(words.values(), np.zeros(len(shown), np.uint8))
-        scores = total * _having((words[word] for word in required), shown)
+        if exact and corrections:
+            # What looked like a typo is a book's code, or its title in another spelling.
+            corrections = {}
+        words |= {word: self._hits((correction,), shown) for word, correction in corrections.items()}
+        scores = _ranked(words.values(), [words[word] for word in required], shown, exact)
         if not corrections:
             return scores, ""
         return scores, re.sub(r"\w+", lambda word: corrections.get(word[0], word[0]), folded(query))
+
+    def _hits_by_word(self, query: str, shown: Mask) -> dict[str, _Hits]:
+        words = {spellings[0]: self._hits(spellings, shown) for spellings in query_words(query)[:WORDS_MAX]}
+        # The author DeLillo has both words of "de lillo".
+        for parts in prefixed_names(words_in_order(query)[:WORDS_MAX]):
+            joined = self._hits(("".join(parts),), shown, _AUTHOR)
+            for part in words.keys() & parts:
+                words[part] |= joined
+        return words
+
+    def _respaced(self, query: str, shown: Mask) -> str:
+        """Returns "garcia marquez" for "garciamarquez", and "mcewen" for "mc ewen". Returns "" if nothing changes."""
+        words = words_in_order(query)
+        if len(words) > _MISSPELT_MAX:
+            return ""
+        text = " ".join(self._split_name(word, shown) for word in words)
+        for parts in prefixed_names(words):
+            text = re.sub(rf"\b{' '.join(parts)}\b", "".join(parts), text)
+        return text if text != " ".join(words) else ""
+
+    def _split_name(self, word: str, shown: Mask) -> str:
+        """Inserts a space into an unknown word, if one book's author has both parts."""
+        for position in range(1, len(word)) if word not in self._terms else ():
+            parts = word[:position], word[position:]
+            is_known = all(part in self._terms for part in parts)
+            if is_known and _having((self._hits((part,), shown, _AUTHOR) for part in parts), shown).any():
+                return " ".join(parts)
+        return word
 
     def _corrections(self, suspects: list[str], rows: Mask, *, is_alone: bool) -> dict[str, str]:
         """Returns the nearest word for each suspect, such that one of the rows has them all. Otherwise returns {}."""
         near = {word: self._near(word, is_alone=is_alone) for word in suspects}
         for others in near.values():
-            rows = rows & (self._scores(others, rows) > 0)
+            rows = rows & (self._hits(others, rows) > 0)
         corrections = {}
         for word, others in near.items():
             if not rows.any():
                 return {}
-            having = {other: self._scores((other,), rows) > 0 for other in others}
+            having = {other: self._hits((other,), rows) > 0 for other in others}
             counts = {other: np.count_nonzero(mask) for other, mask in having.items()}
             _, _, best = min((others[other], -count, other) for other, count in counts.items() if count)
             corrections[word], rows = best, having[best]
@@ -99,12 +156,13 @@ class WordIndex:
         near.sort(key=lambda pair: (pair[0], pair[1][0] != word[0], pair[1]))
         return {other: distance for distance, other in near[:_CORRECTIONS_MAX]}
 
-    def _scores(self, spellings: Iterable[str], rows: Mask) -> Scores:
-        scores = np.zeros(len(rows), np.uint8)
+    def _hits(self, spellings: Iterable[str], rows: Mask, fields: int = sum(_FIELDS)) -> _Hits:
+        hits = np.zeros(len(rows), np.uint8)
         if terms := [self._terms[word] for word in spellings if word in self._terms]:
-            for field, weight in zip(self._fields, _WEIGHTS, strict=True):
-                scores[field.rows_with(terms)] = weight
-        return scores * rows
+            for field, postings in self._fields.items():
+                if field & fields:
+                    hits[postings.rows_with(terms)] |= field
+        return hits * rows
 
     def _term(self, word: str) -> int:
         if (term := self._terms.get(word)) is None:
@@ -113,7 +171,38 @@ class WordIndex:
         return term
 
 
-def _having(words: Iterable[Scores], rows: Mask) -> Mask:
-    for scores in words:
-        rows = rows & (scores > 0)
+def _ranked(words: Iterable[_Hits], required: Collection[_Hits], shown: Mask, exact: Sequence[int]) -> Scores:
+    """Scores the rows that have the `required` words. An author's books come before books about that author."""
+    scores = np.zeros(len(shown), np.uint8)
+    scores[list(exact)] = _EXACT_SCORE
+    if not required:
+        return scores
+    rows = np.flatnonzero(_having(required, shown))
+    word_scores = sum(_WEIGHTS.take(hits[rows]) for hits in words)
+    fields = np.array([hits[rows] for hits in required])
+    has_surname = (fields & _SURNAMES) > 0
+    has_whole_name = (fields & _AUTHOR).all(axis=0) & has_surname.any(axis=0)
+
+    # One word may be an ordinary one, such as "stone". Several words of one author's name hardly are.
+    is_by_author = has_surname[[_is_mostly_surname(hits) for hits in required]].any(axis=0)
+    if len(required) > 1:
+        is_by_author |= has_whole_name
+    scores[rows] = np.maximum(scores[rows], word_scores + is_by_author * np.uint8(_AUTHOR_BONUS))
+
+    # A biography's whole title may be the name. An exact row without the words in its title has matched by a code.
+    namesakes = rows[(scores[rows] == _EXACT_SCORE) & (fields & _TITLE).all(axis=0) & ~has_whole_name]
+    books_min = len(namesakes) * (1 if len(required) > 1 else _BOOKS_PER_EDITION)
+    if np.count_nonzero(is_by_author & has_whole_name) >= books_min:
+        scores[namesakes] = _AUTHOR_BONUS
+    return scores
+
+
+def _is_mostly_surname(hits: _Hits) -> bool:
+    """Compares the books by authors of that surname with the books by others that have the word in their title."""
+    return bool(np.count_nonzero(hits & _SURNAMES) >= np.count_nonzero((hits & (_TITLE | _AUTHOR)) == _TITLE))
+
+
+def _having(words: Iterable[_Hits], rows: Mask) -> Mask:
+    for hits in words:
+        rows = rows & (hits > 0)
     return rows

@@ -47,6 +47,10 @@ def query_words(text: str) -> list[tuple[str, ...]]:
     return list(dict.fromkeys(tuple(dict.fromkeys(pair)) for pair in spellings))
 
 
+def words_in_order(text: str) -> list[str]:
+    return list(_split(folded(text)))
+
+
 def _split(text: str) -> Iterator[str]:
     for unspaced, word in _WORD.findall(text):
         yield from _pairs(unspaced) or (word or unspaced,)

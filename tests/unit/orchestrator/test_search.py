@@ -127,6 +127,108 @@ def test_a_whole_title_comes_before_words_in_titles_authors_and_subjects() -> No
     assert shop.titles("rose") == ["The Rose", "One Rose", "A Rose Garden", "Beds", "About Roses"]
 
 
+def shop_of(*books: tuple[str, str]) -> Shop:
+    """Each book is a title and its author."""
+    shop = Shop()
+    for number, (title, author) in enumerate(books):
+        shop.add(f"{title} [{number}]", title=title, author=author)
+    return shop
+
+
+@pytest.mark.parametrize("text", ["tolkien", "Tolkein", "jrr tolkien", "J. R. R. Tolkien", "by tolkien"])
+def test_an_authors_books_come_before_books_about_the_author(text: str) -> None:
+    shop = shop_of(
+        ("A Guide to J.R.R. Tolkien", "Ann Bell"),
+        ("The Hobbit", "J. R. R. Tolkien"),
+        ("The Silmarillion", "Tolkien, J.R.R., 1892-1973"),
+    )
+    assert shop.titles(text) == ["The Hobbit", "The Silmarillion", "A Guide to J.R.R. Tolkien"]
+
+
+def test_a_whole_name_finds_the_author_first_however_many_titles_have_it() -> None:
+    about = ["Jane Austen", "At Home with Jane Austen", "Jane Austen's Gardens"]
+    shop = shop_of(*((title, "Ann Bell") for title in about), ("Persuasion", "Jane Austen"))
+    assert shop.titles("jane austen") == ["Persuasion", *about]
+
+
+def test_an_author_and_a_title_find_the_work_before_a_guide_to_it() -> None:
+    shop = shop_of(("Notes on Austen's Persuasion", "Ann Bell"), ("Persuasion", "Jane Austen"))
+    assert shop.titles("austen persuasion") == ["Persuasion", "Notes on Austen's Persuasion"]
+
+
+@pytest.mark.parametrize(
+    "author", ["Kurt Vonnegut Jr.", "Vonnegut, Kurt, Jr.", "Kurt Vonnegut (Editor)", "Kurt Vonnegut and Ann Bell"]
+)
+def test_a_surname_is_recognised_wherever_it_stands(author: str) -> None:
+    shop = shop_of(("Reading Vonnegut", "Cy Dale"), ("Slapstick", author))
+    assert shop.titles("vonnegut") == ["Slapstick", "Reading Vonnegut"]
+
+
+@pytest.mark.parametrize(
+    ("title", "editions", "author", "books", "first"),
+    [
+        ("Emma", 1, "Emma Bell", 9, "Emma"),
+        ("Emma at Sea", 1, "Emma Bell", 9, "Emma at Sea"),
+        ("Babbitt", 1, "Natalie Babbitt", 2, "Babbitt"),
+        ("Tolkien", 1, "J. R. R. Tolkien", 3, "Tale 0"),
+        ("David Copperfield", 2, "David Copperfield", 1, "David Copperfield"),
+    ],
+)
+def test_a_title_that_is_also_a_name_yields_only_to_a_likelier_author(
+    title: str, editions: int, author: str, books: int, first: str
+) -> None:
+    shop = shop_of(*[(title, "Cy Dale")] * editions, *((f"Tale {number}", author) for number in range(books)))
+    assert shop.titles(title.removesuffix(" at Sea"))[0] == first
+
+
+def test_a_code_comes_before_an_author_of_that_name() -> None:
+    shop = shop_of(*((f"Tale {number}", "Ann Bell") for number in range(3)))
+    shop.add("Moss", sku="BELL")
+    assert shop.titles("bell")[0] == "Moss"
+
+
+@pytest.mark.parametrize(
+    "spellings",
+    [
+        ("Ursula Le Guin", "Ursula LeGuin"),
+        ("DeLillo", "De Lillo"),
+        ("le Carré", "LECARRE"),
+        ("Daphne du Maurier", "Daphne DuMaurier"),
+        ("McEwan", "Mc Ewan"),
+        ("O'Brien", "O Brien", "OBrien"),
+        ("de la Mare", "Delamare", "De LaMare", "Dela Mare"),
+    ],
+    ids=lambda spellings: spellings[0],
+)
+def test_a_name_is_the_same_written_together_or_apart(spellings: tuple[str, ...]) -> None:
+    shop = shop_of(*((f"Tale {number}", author) for number, author in enumerate(spellings)))
+    for text in spellings:
+        found = shop.search(text)
+        assert (found.total, found.corrected) == (len(spellings), ""), text
+
+
+@pytest.mark.parametrize(
+    ("text", "author", "corrected"),
+    [
+        ("ursula leguin", "Ursula K. Le Guin", ""),
+        ("dumaurier", "Maurier, Daphne du", ""),
+        ("lecare", "John le Carré", "lecarre"),
+        ("mc ewen", "Ian McEwan", "mcewan"),
+        ("garciamarquez", "Gabriel García Márquez", "garcia marquez"),
+        ("conandoyle tale", "Arthur Conan Doyle", "conan doyle tale"),
+    ],
+)
+def test_a_name_is_found_with_other_spaces_and_typos(text: str, author: str, corrected: str) -> None:
+    found = shop_of(("A Tale", author)).search(text)
+    assert (found.total, found.corrected) == (1, corrected)
+
+
+def test_ordinary_words_are_not_joined_into_a_name() -> None:
+    shop = shop_of(("A Good Man Abroad", "Cy Dale"), ("Later", "Ann Goodman"))
+    assert shop.titles("good man") == ["A Good Man Abroad"]
+    assert shop.titles("la mer") == []
+
+
 def test_the_placeholder_books_come_last() -> None:
     titles = Shop(*load_catalogue()[:30]).titles()
     assert (titles[0], titles[24:]) == ("Harry Potter", [f"Book {letter}" for letter in "ABCDEF"])
