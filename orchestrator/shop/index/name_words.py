@@ -18,6 +18,7 @@ _PREFIXES: Final = frozenset(
 )
 # The most prefixes that a surname has, as in "van der Post".
 _PREFIXES_MAX: Final = 2
+_TWO_WORDS: Final = re.compile(r"([a-z]+) ([a-z]{2,})")
 # A role in brackets, a title or the years of a life may follow a name.
 _AFTER_SURNAME: Final = re.compile(r"(?i)[ ,]+(?:(?:[JS]n?r|II|III|IV|Ph\.? ?D|et al)\b|[(\[\d]).*")
 
@@ -27,9 +28,16 @@ class NameWords(NamedTuple):
     others: tuple[str, ...]
 
 
-@functools.lru_cache(maxsize=4_096)
 def name_words(author: str) -> NameWords:
     """Returns every word by which a book's author field can be found."""
+    # Most names are this simple, and parsing them would double the time that the index takes to build.
+    if (plain := _TWO_WORDS.fullmatch(author.lower())) and plain[1] not in _PREFIXES:
+        return NameWords(surnames=(plain[2],), others=(plain[1],))
+    return _parsed(author)
+
+
+@functools.lru_cache(maxsize=1_024)
+def _parsed(author: str) -> NameWords:
     surnames: set[str] = set()
     for name in authors_of(author):
         surnames.update(word for word in indexed_words(_surname(name)) if len(word) > 1)
