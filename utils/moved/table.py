@@ -102,7 +102,7 @@ MOVED: Final = {
     "orchestrator.mail.replies": "orchestrator.shop.mail.replies",
     "orchestrator.mail.smtp": "orchestrator.shop.mail.smtp",
     "orchestrator.mail.smtp_url": "orchestrator.shop.mail.smtp_url",
-    "orchestrator.model.authors": "orchestrator.shop.index.authors",
+    "orchestrator.model.authors": "shop_rules.catalogue.authors",
     "orchestrator.model.book_index": "orchestrator.shop.index.book_index",
     "orchestrator.model.book_query": "orchestrator.shop.index.book_query",
     "orchestrator.model.catalogue": "orchestrator.shop.index.catalogue",

@@ -5,8 +5,8 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from orchestrator.shop.index.authors import authors_of, natural_order
 from orchestrator.shop.index.words import indexed_words, words_in_order
+from shop_rules.catalogue.authors import authors_of, natural_order
 
 # People write these both apart from the rest of a surname and joined to it. Other words are not joined, because
 # "good man" does not mean Goodman.
