@@ -3,17 +3,20 @@
 python -m benchmarks.fraud [--seed N]
 
 The behaviours in benchmarks/fraud_behaviours.py do not depend on the rules. The rules' weights were tuned on the
-default seed, so other seeds are a fairer test. The output has the outcome for each behaviour, then precision and
-recall, and a JSON summary as its last line.
+default seed, so other seeds are a fairer test. The output has the outcome for each behaviour and for each scenario of
+benchmarks/fraud_scenarios.py, both in a demonstration and in a live shop, which sees no card. Precision and recall
+follow, and a JSON summary is the last line.
 """
 
 import argparse
 import json
 from collections import Counter
-from dataclasses import dataclass, field
+from collections.abc import Iterable
+from dataclasses import dataclass, field, replace
 from typing import Final
 
-from benchmarks.fraud_behaviours import Behaviours
+from benchmarks.fraud_behaviours import Behaviours, Labelled
+from benchmarks.fraud_scenarios import Scenarios
 from fraud_detection.config import FraudDetectionConfig
 from fraud_detection.detector import Detector
 from fraud_detection.fingerprint import Fingerprints
@@ -47,6 +50,12 @@ class Measurement:
         """The fraction of fraudulent orders that were rejected."""
         return _fraud(self.rejected) / max(1, _fraud(self.orders))
 
+    def stopped_share(self, *, fraudulent: bool) -> float:
+        """The fraction of fraudulent or of honest orders that were rejected or flagged for review."""
+        kinds = [kind for kind in self.orders if kind[1] == fraudulent]
+        stopped = sum(self.rejected[kind] + self.reviewed[kind] for kind in kinds)
+        return stopped / max(1, sum(self.orders[kind] for kind in kinds))
+
     def table(self) -> str:
         lines = [f"{'behaviour':<16} {'':<6} {'orders':>7} {'rejected':>9} {'to review':>10}"]
         for kind, count in self.orders.items():
@@ -59,16 +68,25 @@ def _fraud(counts: Counter[Kind]) -> int:
     return sum(count for (_, fraudulent), count in counts.items() if fraudulent)
 
 
-def measure(seed: int) -> Measurement:
+def measure(seed: int, *, is_live: bool = False) -> Measurement:
+    return _judge(Behaviours(seed, load_catalogue()).orders(), is_live=is_live)
+
+
+def measure_scenarios(seed: int, *, is_live: bool = False) -> Measurement:
+    return _judge(Scenarios(seed).orders(), is_live=is_live)
+
+
+def _judge(orders: Iterable[Labelled], *, is_live: bool) -> Measurement:
     """Uses the default rules, without generative AI and without a list of card issuers."""
     detector = Detector(FraudDetectionConfig(), Fingerprints("a key of the benchmark"))
     measurement = Measurement()
-    for order in Behaviours(seed, load_catalogue()).orders():
+    for order in orders:
+        facts = replace(order.facts, instrument=None) if is_live else order.facts
         if order.mistyped:
             # Only event D sees the order. It is not counted as an outcome, because event C rejects it anyway.
-            detector.check_user(order.facts, order.at_s)
+            detector.check_user(facts, order.at_s)
             continue
-        assessment = detector.judge(order.facts, order.at_s)
+        assessment = detector.judge(facts, order.at_s)
         kind = (order.behaviour, order.fraudulent)
         measurement.orders[kind] += 1
         measurement.rejected[kind] += bool(assessment.user_reasons or assessment.payment_reasons)
@@ -81,8 +99,19 @@ def main() -> None:
     parser.add_argument("--seed", type=int, default=USUAL_SEED, help="the random seed for generating the orders")
     seed = parser.parse_args().seed
     measurement = measure(seed)
-    print(measurement.table())
-    print(f"\nprecision {measurement.precision:.3f}, recall {measurement.recall:.3f}")
+    live = measure(seed, is_live=True)
+    tables = {
+        "Two weeks in a demonstration": measurement,
+        "Two weeks in a live shop": live,
+        "Scenarios in a demonstration": measure_scenarios(seed),
+        "Scenarios in a live shop": measure_scenarios(seed, is_live=True),
+    }
+    for heading, measured in tables.items():
+        print(f"{heading}\n{measured.table()}\n")
+    fraud_stopped = live.stopped_share(fraudulent=True)
+    honest_stopped = live.stopped_share(fraudulent=False)
+    print(f"demonstration: precision {measurement.precision:.3f}, recall {measurement.recall:.3f}")
+    print(f"live shop: rejects or holds {fraud_stopped:.3f} of fraudulent and {honest_stopped:.3f} of honest orders")
     summary = {
         "seed": seed,
         "orders": measurement.orders.total(),
@@ -91,6 +120,8 @@ def main() -> None:
         "to_review": measurement.reviewed.total(),
         "precision": round(measurement.precision, 4),
         "recall": round(measurement.recall, 4),
+        "live_fraud_stopped": round(fraud_stopped, 4),
+        "live_honest_stopped": round(honest_stopped, 4),
     }
     print(json.dumps(summary))
 

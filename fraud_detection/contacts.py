@@ -11,6 +11,8 @@ from utils.domain.spelling import without_accents
 _FREE_MAIL: Final = re.compile(
     r"(aol|gmail|gmx|googlemail|hotmail|live|mail|outlook|proton|protonmail|web|yahoo|yandex|zoho)\.[a-z]{2,3}(\.[a-z]{2})?"
 )
+# Gmail has two domains, and ignores the dots in an address.
+_GMAIL: Final = frozenset({"gmail.com", "googlemail.com"})
 
 _LETTERS: Final = re.compile(r"[a-z]+")
 # The pattern _CONSONANTS counts y as a consonant, while _VOWELLESS counts y as a vowel, as is usual in names.
@@ -33,6 +35,14 @@ def local_part(contact: str) -> str:
     """Returns the lower-case part of an email address before the @ and any +tag, or "" for a phone number."""
     local, at, _ = contact.strip().lower().rpartition("@")
     return local.partition("+")[0] if at else ""
+
+
+def mailbox(contact: str) -> str:
+    """Returns one text for all spellings of an email address, such as with a +tag. A phone number is unchanged."""
+    local, domain = local_part(contact), domain_of(contact)
+    if domain in _GMAIL:
+        return f"{local.replace('.', '')}@gmail.com"
+    return f"{local}@{domain}" if domain else contact
 
 
 def looks_random(contact: str, name: str) -> bool:

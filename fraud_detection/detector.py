@@ -1,7 +1,8 @@
 """Compares an order with recent ones and applies the fraud rules.
 
 Repeating an order never makes it look safer. Whatever counted against it is kept until its window has passed: the
-card's position among the cards of its contact and address, the customer's highest pace, and the model's worst opinion.
+card's position among the cards of its contact and address, the contact's position among those of its address, the
+customer's highest pace, and the model's worst opinion.
 
 This module does no I/O: the caller passes the time, which must be monotonic.
 """
@@ -14,9 +15,12 @@ from typing import Final
 import msgspec
 
 from fraud_detection.config import FraudDetectionConfig
+from fraud_detection.contacts import mailbox
 from fraud_detection.fingerprint import Fingerprints
 from fraud_detection.links import LinkWindow
 from fraud_detection.rules import (
+    BURST_WINDOW_S,
+    CARDS_OF_TESTERS,
     LINKS_MAX,
     Assessment,
     OrderFacts,
@@ -27,6 +31,7 @@ from fraud_detection.rules import (
     assess_user,
 )
 from fraud_detection.velocity import Pace, VelocityWindow
+from utils.domain.order import TEST_CARDS, Address
 from utils.domain.spelling import compact
 
 # An order is retried while its request is in flight, and an orchestrator has at most 1,024 such requests.
@@ -45,14 +50,22 @@ class Detector:
         self._instruments = VelocityWindow(config.fraud_window_s, config.fraud_window_keys_max)
         self._customer_links = LinkWindow(config.fraud_link_window_s, config.fraud_link_keys_max, LINKS_MAX)
         self._address_links = LinkWindow(config.fraud_link_window_s, config.fraud_link_keys_max, LINKS_MAX)
+        self._address_contacts = LinkWindow(BURST_WINDOW_S, config.fraud_link_keys_max, LINKS_MAX)
+        # Maps the address of a card tester to the time at which it stops counting as one.
+        self._testers: OrderedDict[bytes, float] = OrderedDict()
         self._recent: OrderedDict[tuple[str, bytes], Pace] = OrderedDict()
         # Maps the fingerprint of an order to the model's worst signal for it, and the time at which that expires.
         self._opinions: OrderedDict[bytes, tuple[Signal, float]] = OrderedDict()
 
     def check_user(self, facts: OrderFacts, now_s: float, order_id: str = "") -> Assessment:
         """Event D: counts the customer's order, and scores everything but the payment."""
-        pace = self._pace(self._customers, self._fingerprints.of("customer", facts.customer.contact), now_s, order_id)
-        suspect = Suspect(**vars(facts), customer_orders=pace.orders, interval_s=pace.interval_s)
+        pace = self._pace(self._customers, self._customer(facts), now_s, order_id)
+        suspect = Suspect(
+            **vars(facts),
+            customer_orders=pace.orders,
+            interval_s=pace.interval_s,
+            address_new_contacts=self._new_contacts(facts, now_s),
+        )
         return assess_user(suspect, self.thresholds)
 
     def check_payment(self, facts: OrderFacts, user: Assessment, now_s: float, order_id: str = "") -> Assessment:
@@ -61,14 +74,20 @@ class Detector:
             return user
         number = compact(facts.instrument.number)
         instrument = self._fingerprints.of(facts.instrument.kind, number)
-        customer = self._fingerprints.of("customer", facts.customer.contact)
-        address = self._fingerprints.of("address", _place(facts))
+        customer_position = address_position = 0
+        has_tester = False
+        if not _has_test_card(facts):
+            customer_position = self._customer_links.observe(self._customer(facts), instrument, now_s)
+            if place := self._place(facts.billing_address):
+                address_position = self._address_links.observe(place, instrument, now_s)
+                has_tester = self._has_tester(place, min(customer_position, address_position), now_s)
         suspect = Suspect(
             **vars(facts),
             instrument_country=_country(facts.instrument.kind, number, self._card_countries),
             instrument_orders=self._pace(self._instruments, instrument, now_s, order_id).orders,
-            customer_new_instruments=self._customer_links.observe(customer, instrument, now_s),
-            address_new_instruments=self._address_links.observe(address, instrument, now_s),
+            customer_new_instruments=customer_position,
+            address_new_instruments=address_position,
+            address_has_tester=has_tester,
         )
         return assess_payment(suspect, user)
 
@@ -94,6 +113,37 @@ class Detector:
                 self._opinions.popitem(last=False)
         return signal
 
+    def _customer(self, facts: OrderFacts) -> bytes:
+        return self._fingerprints.of("customer", mailbox(facts.customer.contact))
+
+    def _place(self, address: Address | None) -> bytes | None:
+        """Identifies an address by its street and postal code, or its city if it has no code. Ignores punctuation.
+
+        Returns None without a street. Customers who collect their books need not give one, and are not neighbours.
+        """
+        if address is None or not address.street.strip():
+            return None
+        written = f"{address.street} {address.zip or address.city}"
+        return self._fingerprints.of("address", "".join(filter(str.isalnum, written)))
+
+    def _new_contacts(self, facts: OrderFacts, now_s: float) -> int:
+        """Counts the contact at both addresses, because a fraudster may vary the billing address."""
+        if _has_test_card(facts):
+            return 0
+        # Here each +tag counts as a new contact. A live shop sees no cards, and would otherwise miss a burst of tags.
+        contact = self._fingerprints.of("contact", facts.customer.contact)
+        places = (self._place(facts.billing_address), self._place(facts.shipping_address))
+        return max((self._address_contacts.observe(place, contact, now_s) for place in places if place), default=0)
+
+    def _has_tester(self, place: bytes, cards: int, now_s: float) -> bool:
+        """Remembers the address if this order's contact has used too many `cards` there."""
+        if cards >= CARDS_OF_TESTERS:
+            self._testers[place] = now_s + self._config.fraud_link_window_s
+            self._testers.move_to_end(place)
+            if len(self._testers) > self._config.fraud_link_keys_max:
+                self._testers.popitem(last=False)
+        return now_s < self._testers.get(place, now_s)
+
     def _pace(self, window: VelocityWindow, key: bytes, now_s: float, order_id: str) -> Pace:
         """Counts a recent `order_id` only once.
 
@@ -109,10 +159,9 @@ class Detector:
         return pace
 
 
-def _place(facts: OrderFacts) -> str:
-    """Identifies an address by its street and postal code, or its city if it has no code. Ignores punctuation."""
-    address = facts.billing_address
-    return "".join(filter(str.isalnum, f"{address.street} {address.zip or address.city}"))
+def _has_test_card(facts: OrderFacts) -> bool:
+    """Nobody can steal a published test card. Students try them all, and load clients use them with many contacts."""
+    return facts.instrument is not None and compact(facts.instrument.number) in TEST_CARDS
 
 
 def _country(kind: str, number: str, card_countries: Mapping[str, str]) -> str:

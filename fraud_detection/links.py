@@ -1,4 +1,4 @@
-"""Counts the distinct cards recently used by each contact or address. Memory is bounded: counts stop at `links_max`."""
+"""Counts the distinct cards or contacts recently used with a key, such as an address. Counts stop at `links_max`."""
 
 from collections import OrderedDict
 

@@ -2,16 +2,20 @@
 
 The rules compute a risk score from 0 to 100, with reasons.
 
-A *decisive* signal rejects an order by itself. The other signals fall into six kinds, and each kind's contribution to
+A *decisive* signal rejects an order by itself. The other signals fall into seven kinds, and each kind's contribution to
 the score is capped. A rejection therefore normally needs signals of several kinds, and it always needs a *strong*
-signal (marked *). Signals that honest customers also trigger, such as a company address, a large order or a foreign
-browser, cause at most a manual review.
+signal (marked *). Signals that honest customers also trigger, such as a company address or a large order, cause at most
+a manual review.
 
-PACE raises the score, but never decides a rejection. Load clients order quickly, and a fraudster could simply wait.
+A live shop sees no card or account, so it has only guesses: the look of a name or an email address, and the model's
+opinion of them. There, only a decisive signal rejects an order, and any other high score holds it for review.
+
+PACE and BURST raise the score, but never decide a rejection. Load clients order quickly, and so do the students of one
+hall of residence. BURST alone reaches the default threshold for a review.
 
 LINKS goes by a card's position among the new cards and accounts of its contact or address: card testers use a new card
-each time, while frequent customers do not. The seventh card remains the seventh if it is used again within a day. With
-a real payment method, the shop sees no card or account, so the rules of event E find nothing.
+each time, while frequent customers do not. The seventh card remains the seventh if it is used again within a day.
+Neither LINKS nor BURST counts an order that is paid with one of the published test cards.
 
 The shop has no exchange rates. The amount therefore counts only in currencies whose unit is worth about a euro.
 
@@ -26,14 +30,15 @@ The shop has no exchange rates. The amount therefore counts only in currencies w
 | BASKET (40) | amount from 400.00 EUR, CHF, GBP or USD; with 8 copies or more of one title | 20; 30 | D |
 | | more than 20 copies of one title | 10 | D |
 | | 50 books or more in all | 5 | D |
-| PLACE (45) | the browser's region is not the billing country | 10 | D |
-| | the card's or account's country, where known, is not the billing country | 35 | E |
+| PLACE (45) | the card's or account's country, where known, is not the billing country | 35 | E |
 | PACE (10) | the customer ordered more than 10 times in the window; more than 100 | 5; 10 | D |
 | | two of the customer's orders were less than 2 s apart | 5 | D |
 | | the card or account was used more than 10 times in the window; more than 100 | 5; 10 | E |
+| BURST (60) | an address's 5th new contact within 15 minutes | 60 | D |
 | LINKS (80) | a contact's 5th, 6th new card or account within a day * | 40; 65 | E |
 | | a contact's 2nd, 3rd, if the email address looks random * | 15; 30 | E |
-| | an address's 4th, 7th * new card or account within a day | 10; 30 | E |
+| | an address's 4th, 7th * new card or account within a day | 10; 25 | E |
+| | instead, any card or account at an address where one contact has used its 7th * | 55 | E |
 | MODEL | the generative model's score *, at most FRAUD_AI_WEIGHT_MAX | 0 to 30 | E |
 """
 
@@ -60,10 +65,17 @@ _INTERVAL_S_MIN: Final = 2.0
 _CUSTOMER_LINK_WEIGHTS: Final = ((6, 65), (5, 40))
 # Honest customers try another card after a decline, so two or three cards add risk only if the email looks random.
 _RANDOM_CONTACT_LINK_WEIGHTS: Final = (*_CUSTOMER_LINK_WEIGHTS, (3, 30), (2, 15))
-_ADDRESS_LINK_WEIGHTS: Final = ((7, 30), (4, 10))
+# A random-looking email address scores 50. In a hall of residence, the many cards must not raise that to a rejection.
+_ADDRESS_LINK_WEIGHTS: Final = ((7, 25), (4, 10))
+# A card tester who changes their contact is still at the same address.
+CARDS_OF_TESTERS: Final = 7
+_TESTED_ADDRESS_WEIGHT: Final = 55
+# Four people of one household may well order together.
+_BURST_WEIGHTS: Final = ((5, 60),)
+BURST_WINDOW_S: Final = 900.0
 # The European Union uses these codes in place of those of ISO 3166.
 _ISO_CODES: Final = {"UK": "GB", "EL": "GR"}
-# The detector stops counting cards per contact or address at this value, because no rule needs a higher count.
+# The detector stops counting a contact's or an address's links at this value, because no rule needs a higher count.
 LINKS_MAX: Final = 16
 
 
@@ -75,6 +87,7 @@ class SignalKind(enum.Enum):
     PACE = 4
     LINKS = 5
     MODEL = 6
+    BURST = 7
 
 
 # The maximum score for each kind of signal. Apart from DECISIVE, only LINKS can reach the default rejection threshold
@@ -88,13 +101,15 @@ CAPS: Final = {
     SignalKind.PACE: 10,
     SignalKind.LINKS: 80,
     SignalKind.MODEL: 50,
+    SignalKind.BURST: 60,
 }
 
 
+_KINDS_THAT_NEVER_REJECT: Final = frozenset({SignalKind.PACE, SignalKind.BURST})
 _STRONG_KINDS: Final = frozenset({SignalKind.DECISIVE, SignalKind.MODEL})
 # Each of these signals counts as strong from the given weight upwards. An address reaches its threshold with seven new
 # cards, which is more than a family would use.
-_STRONG_WEIGHTS: Final = {"random_contact": 1, "random_name": 1, "many_cards": 1, "many_cards_at_address": 30}
+_STRONG_WEIGHTS: Final = {"random_contact": 1, "random_name": 1, "many_cards": 1, "many_cards_at_address": 25}
 
 
 @dataclass(frozen=True)
@@ -127,8 +142,11 @@ class OrderFacts:
     amount_cents: int
     # None with a real payment method.
     instrument: Instrument | None
+    # No rule reads this field, because people in every country use browsers in American English.
     device_language: str = ""
     currency: str = CURRENCY_CODE
+    # None unless the parcel goes to an address other than the billing address.
+    shipping_address: Address | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -145,6 +163,10 @@ class Suspect(OrderFacts):
     # The position of this order's card or account among those recently used with this contact, and with this address.
     customer_new_instruments: int = 0
     address_new_instruments: int = 0
+    # The position of this order's contact among those that used one of its addresses within BURST_WINDOW_S.
+    address_new_contacts: int = 0
+    # Whether one contact has recently used CARDS_OF_TESTERS new cards or accounts at the billing address.
+    address_has_tester: bool = False
 
 
 @dataclass(frozen=True)
@@ -160,9 +182,11 @@ class Assessment:
     payment_signals: tuple[Signal, ...]
     thresholds: Thresholds
     score: int = field(init=False)
+    # Whether the order has a real payment method.
+    is_live: bool = False
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "score", _score(self.signals, self.thresholds.reject_score))
+        object.__setattr__(self, "score", self._score(self.signals))
 
     @property
     def signals(self) -> tuple[Signal, ...]:
@@ -171,29 +195,54 @@ class Assessment:
     @property
     def review(self) -> bool:
         """Whether the order passes but needs a manual review."""
-        return self.thresholds.review_score <= self.score < self.thresholds.reject_score
+        review_score, reject_score = self.thresholds.review_score, self.thresholds.reject_score
+        if self.is_live:
+            # A score that is capped in place of a rejection must be reviewed, however the thresholds are set.
+            review_score = min(review_score, reject_score - 1)
+        return review_score <= self.score < reject_score
 
     @property
     def user_reasons(self) -> tuple[Reason, ...]:
         """Returns the reasons for failing the user check (event D). The result is empty if the check passes."""
-        return _reasons(self.user_signals, self.thresholds.reject_score)
+        return self._reasons(self.user_signals)
 
     @property
     def payment_reasons(self) -> tuple[Reason, ...]:
         """Returns the reasons for failing the payment check (event E), if any. The score includes event D's signals."""
         if not self.payment_signals or self.user_reasons:
             return ()
-        return _reasons(self.signals, self.thresholds.reject_score)
+        return self._reasons(self.signals)
 
     def with_payment_signal(self, signal: Signal) -> "Assessment":
         assert signal.weight >= 0, "a signal never lowers the risk"
         return replace(self, payment_signals=(*self.payment_signals, signal))
 
+    def _score(self, signals: Sequence[Signal]) -> int:
+        """Returns the sum of the capped weights, which stays below the rejection threshold unless they may reject."""
+        reject_score = self.thresholds.reject_score
+        weights = _capped_weights(signals)
+        deciding = sum(weight for kind, weight in weights.items() if kind not in _KINDS_THAT_NEVER_REJECT)
+        has_grounds = SignalKind.DECISIVE in weights if self.is_live else any(signal.strong for signal in signals)
+        rejects = has_grounds and deciding >= reject_score
+        return min(sum(weights.values()), 100 if rejects else reject_score - 1)
+
+    def _reasons(self, signals: Sequence[Signal]) -> tuple[Reason, ...]:
+        """Returns the reasons for a rejection: the decisive signals if any, otherwise the strong ones."""
+        if self._score(signals) < self.thresholds.reject_score:
+            return ()
+        decisive = [signal for signal in signals if signal.kind is SignalKind.DECISIVE]
+        return tuple(
+            Reason(f"fraud_{signal.reason.code}", f"We suspect fraud: {signal.reason.message}.", signal.reason.field)
+            for signal in decisive or signals
+            if signal.strong
+        )
+
 
 def assess_user(suspect: Suspect, thresholds: Thresholds) -> Assessment:
     """Applies the rules of event D."""
     basket = _basket_signals(suspect, thresholds.copies_max)
-    return Assessment((*_contact_signals(suspect), *basket, *_user_pace_signals(suspect)), (), thresholds)
+    signals = (*_contact_signals(suspect), *basket, *_user_pace_signals(suspect))
+    return Assessment(signals, (), thresholds, is_live=suspect.instrument is None)
 
 
 def assess_payment(suspect: Suspect, user: Assessment) -> Assessment:
@@ -246,9 +295,9 @@ def _basket_signals(suspect: Suspect, copies_max: int) -> Iterator[Signal]:
 
 
 def _user_pace_signals(suspect: Suspect) -> Iterator[Signal]:
-    if _differ(_region(suspect.device_language), suspect.billing_address.country):
-        message = "the browser region differs from the billing country"
-        yield _signal(SignalKind.PLACE, "region_mismatch", message, 10)
+    if weight := _step(suspect.address_new_contacts, _BURST_WEIGHTS):
+        message = "many different email addresses or phone numbers ordered for this address within minutes"
+        yield _signal(SignalKind.BURST, "many_contacts_at_address", message, weight)
     if weight := _step(suspect.customer_orders - 1, _PACE_WEIGHTS):
         yield _signal(SignalKind.PACE, "customer_velocity", "this customer orders very often", weight, "/user/contact")
     if suspect.interval_s is not None and suspect.interval_s < _INTERVAL_S_MIN:
@@ -276,6 +325,8 @@ def _link_signals(suspect: Suspect) -> Iterator[Signal]:
         message = "this contact paid with many different cards or accounts"
         yield _signal(SignalKind.LINKS, "many_cards", message, contact_weight, "/user/contact")
     address_weight = _step(suspect.address_new_instruments, _ADDRESS_LINK_WEIGHTS)
+    if suspect.address_has_tester:
+        address_weight = _TESTED_ADDRESS_WEIGHT
     if address_weight:
         message = "many different cards or accounts were used with this address"
         yield _signal(SignalKind.LINKS, "many_cards_at_address", message, address_weight, "/billingAddress")
@@ -289,31 +340,11 @@ def _step(value: int, weights: Sequence[tuple[int, int]]) -> int:
     return next((weight for least, weight in weights if value >= least), 0)
 
 
-def _score(signals: Sequence[Signal], reject_score: int) -> int:
+def _capped_weights(signals: Sequence[Signal]) -> dict[SignalKind, int]:
     by_kind: dict[SignalKind, int] = {}
     for signal in signals:
         by_kind[signal.kind] = by_kind.get(signal.kind, 0) + signal.weight
-    capped = {kind: min(CAPS[kind], weight) for kind, weight in by_kind.items()}
-    total = sum(capped.values())
-    rejects = any(signal.strong for signal in signals) and total - capped.get(SignalKind.PACE, 0) >= reject_score
-    return min(total, 100 if rejects else reject_score - 1)
-
-
-def _reasons(signals: Sequence[Signal], reject_score: int) -> tuple[Reason, ...]:
-    """Returns the rejection reasons to show the customer: the decisive signals if any, otherwise the strong ones."""
-    if _score(signals, reject_score) < reject_score:
-        return ()
-    decisive = [signal for signal in signals if signal.kind is SignalKind.DECISIVE]
-    return tuple(
-        Reason(f"fraud_{signal.reason.code}", f"We suspect fraud: {signal.reason.message}.", signal.reason.field)
-        for signal in decisive or signals
-        if signal.strong
-    )
-
-
-def _region(language: str) -> str:
-    """Returns "EE" for "et-EE", and "" if the language tag (RFC 5646) names no country."""
-    return next((part.upper() for part in language.split("-")[1:] if len(part) == 2 and part.isalpha()), "")
+    return {kind: min(CAPS[kind], weight) for kind, weight in by_kind.items()}
 
 
 def _differ(code: str, country: str) -> bool:

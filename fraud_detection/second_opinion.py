@@ -52,7 +52,6 @@ def features(facts: OrderFacts, assessment: Assessment) -> dict[str, Any]:
     """
     customer = facts.customer
     country = facts.billing_address.country.strip().upper()
-    region = facts.device_language.rpartition("-")[2].upper()
     return {
         "amount_cents": facts.amount_cents,
         "amount": f"{format_cents(facts.amount_cents, facts.currency)} {facts.currency}",
@@ -66,7 +65,6 @@ def features(facts: OrderFacts, assessment: Assessment) -> dict[str, Any]:
         "name_is_odd": odd_name(customer.name),
         # Customers can type anything in this field, so only a two-letter country code is passed to the model.
         "country": country if len(country) == 2 and country.isascii() and country.isalpha() else "unknown",
-        "browser_region": region if len(region) == 2 and region.isascii() and region.isalpha() else "unknown",
         "rules_score": assessment.score,
         "rules_signals": [signal.reason.code for signal in assessment.signals],
     }

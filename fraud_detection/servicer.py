@@ -125,5 +125,13 @@ def _facts(request: pb.DetectFraudRequest) -> OrderFacts:
         instrument = Instrument("card", convert.card_from_proto(request.card).number)
     elif method is PaymentMethod.BANK_TRANSFER:
         instrument = Instrument("iban", convert.bank_account_from_proto(request.bank_account).iban)
-    currency = request.currency or CURRENCY_CODE
-    return OrderFacts(customer, address, items, request.amount_cents, instrument, request.device_language, currency)
+    has_shipping_address = request.HasField("shipping_address")
+    return OrderFacts(
+        customer=customer,
+        billing_address=address,
+        items=items,
+        amount_cents=request.amount_cents,
+        instrument=instrument,
+        currency=request.currency or CURRENCY_CODE,
+        shipping_address=convert.address_from_proto(request.shipping_address) if has_shipping_address else None,
+    )

@@ -11,8 +11,7 @@ from typing import Final
 from stdnum import iban, luhn
 
 from utils.domain.order import (
-    BRAND_TEST_APPROVED,
-    BRAND_TEST_DECLINED,
+    TEST_CARDS,
     BankAccount,
     PaymentCard,
     PaymentInstrument,
@@ -44,16 +43,6 @@ _BRANDS: Final = {
     "discover": re.compile(r"6(011|5[0-9]{2}|4[4-9][0-9])[0-9]{12}"),
     "unionpay": re.compile(r"62[0-9]{14,17}"),
     "maestro": re.compile(r"(50|5[6-8]|6[0-9])[0-9]{10,17}"),
-}
-
-# Payment providers publish these test card numbers. None of them belongs to a real card.
-_TEST_CARDS: Final = {
-    "4111111111111111": BRAND_TEST_APPROVED,
-    "4242424242424242": BRAND_TEST_APPROVED,
-    "5555555555554444": BRAND_TEST_APPROVED,
-    "378282246310005": BRAND_TEST_APPROVED,
-    "6200000000000005": BRAND_TEST_APPROVED,
-    "4000000000000002": BRAND_TEST_DECLINED,
 }
 
 _NUMBER_FIELD = "/creditCard/number"
@@ -107,7 +96,7 @@ def brand_of(number: str) -> str:
 def card_instrument(card: PaymentCard) -> PaymentInstrument:
     """Returns the only card details that the shop stores: the brand and the last four digits."""
     number = compact(card.number)
-    return PaymentInstrument(PaymentMethod.CARD, _TEST_CARDS.get(number) or brand_of(number), number[-4:])
+    return PaymentInstrument(PaymentMethod.CARD, TEST_CARDS.get(number) or brand_of(number), number[-4:])
 
 
 def bank_instrument(account: BankAccount) -> PaymentInstrument:

@@ -33,7 +33,6 @@ from utils.observe.logging import get_logger
 from utils.pb import (
     fraud_detection_pb2,
     fraud_detection_pb2_grpc,
-    order_pb2,
     suggestions_pb2,
     suggestions_pb2_grpc,
     transaction_verification_pb2,
@@ -297,7 +296,6 @@ class VerificationClient:
     async def _verify_transaction(
         self, channel: Channel, order: PricedCheckout, start: RunStart, run: VerificationRun
     ) -> Finding:
-        delivery = order.request.delivery
         stub = transaction_verification_pb2_grpc.TransactionVerificationServiceStub(channel)
         response = await stub.VerifyTransaction(
             transaction_verification_pb2.VerifyTransactionRequest(
@@ -305,8 +303,7 @@ class VerificationClient:
                 **self._order_fields(order, Service.TRANSACTION_VERIFICATION),
                 unknown_titles=order.unknown_titles,
                 terms_accepted=order.request.terms_accepted,
-                shipping_address=order_pb2.Address(**asdict(delivery.address)) if delivery.billing_address else None,
-                collect=delivery.collect,
+                collect=order.request.delivery.collect,
             ),
             timeout=run.timeout_s,
         )
@@ -322,7 +319,6 @@ class VerificationClient:
                 **self._order_fields(order, Service.FRAUD_DETECTION),
                 amount_cents=order.amount_cents,
                 currency=order.currency,
-                device_language=order.request.device_language,
             ),
             timeout=run.timeout_s,
         )
@@ -357,6 +353,7 @@ class VerificationClient:
         return {
             "customer": asdict(request.customer),
             "billing_address": asdict(request.billing_address),
+            "shipping_address": asdict(request.delivery.address) if request.delivery.billing_address else None,
             "items": [asdict(item) for item in order.requested],
             "payment_method": convert.payment_method_to_proto(request.payment_method),
             "card": convert.card_to_proto(request.card, with_cvv=with_cvv) if by_card else None,

@@ -55,7 +55,6 @@ class CheckoutRequest(msgspec.Struct, frozen=True):
     # The total that the customer saw, or None if the client did not send it.
     shown_total_cents: int | None
     shipping_method: str
-    device_language: str
     delivery: Delivery
     # The currency that the customer saw, or empty.
     shown_currency: str = ""

@@ -182,7 +182,6 @@ def read_checkout(body: Mapping[str, Any], settings: ShopSettings) -> CheckoutDr
         shipping_method=option.name,
         option=option,
         country=country or "",
-        device_language=checkout.line("deviceLanguage"),
         delivery=Delivery(
             customer=customer,
             address=address,
@@ -324,7 +323,7 @@ def _check_unused(checkout: _Object) -> None:
         (preferences, preferences.members),
         (device, ("type", "model", "os")),
         (browser, ("name", "version")),
-        (checkout, ("appVersion", "screenResolution", "referrer")),
+        (checkout, ("appVersion", "screenResolution", "referrer", "deviceLanguage")),
     ):
         for name in names:
             part.line(name)

@@ -22,9 +22,10 @@ from utils.verification.events import SERVICES
 pytestmark = pytest.mark.system
 
 TITLE = "To Kill a Mockingbird"
+# Fraud detection does not count the test cards of the API's description, so these are others.
 CARDS = (
-    "4111111111111111", "4242424242424242", "4012888888881881", "5555555555554444", "5105105105105100",
-    "4000056655665556", "5200828282828210",
+    "4012888888881881", "5105105105105100", "4000056655665556", "5200828282828210", "2223003122003222",
+    "6011111111111117", "6011000990139424",
 )  # fmt: skip
 
 

@@ -801,7 +801,7 @@ components:
                 Spaces, dashes and full stops are allowed. The bank is simulated and declines one card payment in
                 twenty. It never declines the test cards 4111111111111111, 4242424242424242, 5555555555554444,
                 378282246310005 and 6200000000000005, and always 4000000000000002, unless `PAYMENT_CARD_SUCCESS_RATE`
-                is set.
+                is set. Fraud detection does not count these six among a customer's many cards.
               type: string
               maxLength: 64
             expirationDate:

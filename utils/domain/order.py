@@ -129,6 +129,15 @@ class BankAccount(Confidential, frozen=True):
 # declines. A brand is needed because the payment service never sees card numbers.
 BRAND_TEST_APPROVED: Final = "test-approved"
 BRAND_TEST_DECLINED: Final = "test-declined"
+# Payment providers publish these test card numbers. None of them belongs to a real card.
+TEST_CARDS: Final = {
+    "4111111111111111": BRAND_TEST_APPROVED,
+    "4242424242424242": BRAND_TEST_APPROVED,
+    "5555555555554444": BRAND_TEST_APPROVED,
+    "378282246310005": BRAND_TEST_APPROVED,
+    "6200000000000005": BRAND_TEST_APPROVED,
+    "4000000000000002": BRAND_TEST_DECLINED,
+}
 
 
 class PaymentInstrument(msgspec.Struct, frozen=True, gc=False):

@@ -15,9 +15,10 @@ _FRAUD: Final = "fraud_"
 _SAFE_SIGNALS: Final = (
     "random_contact", "unlike_name", "random_name", "odd_name",
     "bulk_order", "many_copies", "high_amount", "many_books",
+    # Fraud detection up to release 1.3 reports "region_mismatch".
     "region_mismatch", "payment_country_mismatch",
     "customer_velocity", "quick_repeat", "payment_velocity",
-    "many_cards", "many_cards_at_address", "second_opinion",
+    "many_cards", "many_cards_at_address", "many_contacts_at_address", "second_opinion",
 )  # fmt: skip
 _SAFE_CODES: Final = frozenset({
     "items_missing", "title_missing", "quantity_invalid",

@@ -16,7 +16,7 @@ const CUSTOMER = {
   country: "EE",
 };
 const APPROVED_CARD = "4111 1111 1111 1111";
-// The cards are in transaction_verification/payment_rules.py, and the domains in fraud_detection/domains.py.
+// The cards are in utils/domain/order.py, and the domains in fraud_detection/domains.py.
 const TEST_DATA = [
   { label: _("Approved"), card: APPROVED_CARD, contact: CUSTOMER.contact },
   { label: _("Declined card"), card: "4000 0000 0000 0002", contact: CUSTOMER.contact },

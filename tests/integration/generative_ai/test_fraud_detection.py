@@ -20,8 +20,7 @@ HONEST = says('{"risk": 0, "concern": "none"}')
 # The rules give this order a score of 60, which is below the rejection threshold.
 ODD: dict[str, Any] = {
     "customer": order_pb2.Customer(name="Mari", contact="x7k2qp9d@gmail.com"),
-    "billing_address": order_pb2.Address(street="Narva mnt 18", city="Tartu", zip="51009", country="EE"),
-    "device_language": "en-US",
+    "items": [order_pb2.OrderItem(title="1984", quantity=21)],
 }
 SUSPICIOUS = {"customer": order_pb2.Customer(name="Mari", contact="mari@suspicious.ru")}
 

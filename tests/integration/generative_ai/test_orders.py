@@ -93,7 +93,7 @@ async def test_books_that_were_chosen_early_are_discarded_if_event_e_fails(fake:
 
     fake.reply = by_prompt(fraud=rejects_after_the_choice, books=like_a_model(0))
     async with client(fake.url) as ai, verifier(ai, ai, timeout_s=30) as verify:
-        verdict = await verify(user={"name": "Mari", "contact": "x7k2qp9d@gmail.com"}, deviceLanguage="ja-JP")
+        verdict = await verify(user={"name": "Mari", "contact": "x7k2qp9d@gmail.com"})
     assert "fraud_second_opinion" in {reason.code for reason in verdict.reasons}
     assert (events(verdict), verdict.books) == ("ABDC", ())
 

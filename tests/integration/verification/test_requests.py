@@ -50,6 +50,20 @@ async def test_a_real_method_needs_no_card_and_collection_no_address(
     assert (list(verified.outcome.reasons), detected.outcome.stopped, detected.risk_score) == ([], False, 0)
 
 
+async def test_a_burst_of_contacts_with_one_shipping_address_is_held(services: VerificationServices) -> None:
+    flat = order_pb2.Address(street="Lai 1", city="Tartu", zip="51005", country="EE")
+    held = []
+    for number in range(5):
+        fields = {
+            "customer": order_pb2.Customer(name="Mari", contact=f"mari{number}@example.com"),
+            "billing_address": order_pb2.Address(street=f"Riia {number}", city="Tartu", zip="51010", country="EE"),
+            "shipping_address": flat,
+        }
+        _, detected = await outcomes(services, fields, fields)
+        held.append(detected.review)
+    assert held == [False, False, False, False, True]
+
+
 async def test_a_shipping_address_is_checked_like_the_billing_address(services: VerificationServices) -> None:
     address = order_pb2.Address(city="Austin", zip="787", country="US")
     verified, _ = await outcomes(services, {"shipping_address": address}, {})

@@ -1,6 +1,8 @@
 """Fraud detection meets its precision and recall targets with the default seed and with random seeds."""
 
-from benchmarks.fraud import PRECISION_MIN, RECALL_MIN, USUAL_SEED, Measurement, measure
+import pytest
+
+from benchmarks.fraud import PRECISION_MIN, RECALL_MIN, USUAL_SEED, Measurement, measure, measure_scenarios
 from benchmarks.fraud_behaviours import Behaviours
 from shop_rules.catalogue import load_catalogue
 
@@ -22,6 +24,32 @@ def test_seeds_that_the_rules_were_not_tuned_on() -> None:
         together.rejected += measurement.rejected
     assert together.precision >= PRECISION_MIN, together.table()
     assert together.recall >= RECALL_MIN, together.table()
+
+
+# Each scenario's rejected and flagged orders, in a demonstration and in a live shop.
+OUTCOMES = {
+    "school": ((1, 0), (1, 0)),
+    "forwarding": ((1, 0), (1, 0)),
+    "association": ((1, 0), (0, 1)),
+    "american_browser": ((0, 0), (0, 0)),
+    "test_cards": ((0, 0), (0, 0)),
+    "one_card_family": ((0, 2), (0, 2)),
+    "hall": ((0, 36), (0, 36)),
+    "launch": ((0, 0), (0, 0)),
+    "relays": ((0, 0), (0, 0)),
+    "unusual_names": ((0, 0), (0, 0)),
+    "demo_order": ((0, 0), (0, 0)),
+    "tagged_contacts": ((24, 2), (0, 26)),
+    "new_contacts": ((0, 26), (0, 26)),
+    "one_destination": ((0, 26), (0, 26)),
+}
+
+
+@pytest.mark.parametrize("is_live", [False, True])
+def test_each_scenario_has_its_outcome(is_live: bool) -> None:
+    measured = measure_scenarios(USUAL_SEED, is_live=is_live)
+    outcomes = {kind[0]: (measured.rejected[kind], measured.reviewed[kind]) for kind in measured.orders}
+    assert outcomes == {name: both[is_live] for name, both in OUTCOMES.items()}
 
 
 def test_there_are_enough_honest_and_fraudulent_orders() -> None:

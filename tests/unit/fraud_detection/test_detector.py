@@ -1,5 +1,6 @@
 """Tests how the detector uses earlier orders: ordering often is fine, but using a new card each time is suspicious."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -27,7 +28,7 @@ def facts(number: str = CARD.number, **changes: Any) -> OrderFacts:
 
 
 def card(number: int) -> str:
-    return f"4{number:015d}"
+    return f"51{number:014d}"
 
 
 def detector(**settings: str) -> Detector:
@@ -43,7 +44,7 @@ def test_a_load_client_with_the_same_few_cards_and_customers_is_never_rejected(c
     ours = detector()
     for number in range(2_000):
         customer = Customer(f"User {number % 3}", f"user{number % 3}@example.com")
-        order = facts(card(number // 3 % cards), customer=customer, device_language="en-US")
+        order = facts(card(number // 3 % cards), customer=customer)
         assert not rejected(ours.judge(order, number / 20))
 
 
@@ -52,6 +53,66 @@ def test_somebody_who_tests_stolen_cards_is_soon_rejected() -> None:
     verdicts = [rejected(ours.judge(facts(card(number)), 60.0 * number)) for number in range(20)]
     assert verdicts[:6] == [False] * 6
     assert all(verdicts[8:])
+
+
+def codes(assessment: Assessment) -> set[str]:
+    return {signal.reason.code for signal in assessment.signals}
+
+
+@pytest.mark.parametrize("contact", ["joe+{}@example.com", "JOE+shop{}@Example.com", "j{dots}oe@googlemail.com"])
+def test_the_spellings_of_one_mailbox_are_one_contact(contact: str) -> None:
+    ours = detector()
+    customers = [Customer("Joe", contact.format(number, dots="." * number)) for number in range(20)]
+    verdicts = [rejected(ours.judge(facts(card(n), customer=one), 60.0 * n)) for n, one in enumerate(customers)]
+    assert verdicts == [False] * 6 + [True] * 14
+
+
+def test_a_card_testers_next_contact_is_rejected_at_the_same_address_for_a_day() -> None:
+    ours = detector()
+    for number in range(7):
+        ours.judge(facts(card(number)), 0.0)
+    bot = Customer("John Doe", "x7k2qp9d@gmail.com")
+    assert rejected(ours.judge(facts(card(7), customer=bot), 3_600.0))
+    assert not rejected(ours.judge(facts(card(8), customer=Customer("Mary", "kassike@example.com")), 3_600.0))
+    assert not rejected(ours.judge(facts(card(7), customer=bot), 86_400.0))
+
+
+def neighbour(number: int, **changes: Any) -> OrderFacts:
+    return facts(card(number), customer=Customer("Mary", f"mary{number}@example.com"), **changes)
+
+
+def test_a_random_looking_contact_in_a_hall_of_residence_is_not_rejected() -> None:
+    ours = detector()
+    for number in range(20):
+        ours.judge(neighbour(number), float(number))
+    assessment = ours.judge(facts(card(20), customer=Customer("Mary", "x7k2qp9d@gmail.com")), 20.0)
+    assert (assessment.review, rejected(assessment)) == (True, False)
+
+
+@pytest.mark.parametrize(("pause_s", "held"), [(200.0, [False] * 4 + [True] * 6), (230.0, [False] * 10)])
+def test_a_live_shop_holds_the_fifth_new_contact_at_an_address_within_15_minutes(
+    pause_s: float, held: list[bool]
+) -> None:
+    ours = detector()
+    assert [ours.judge(neighbour(number, instrument=None), pause_s * number).review for number in range(10)] == held
+
+
+def test_a_retry_does_not_change_a_contacts_place_in_a_burst() -> None:
+    ours = detector()
+    orders = [neighbour(number, instrument=None) for number in range(5)]
+    assert [ours.judge(order, 1.0).review for order in orders * 2] == [False, False, False, False, True] * 2
+
+
+def test_a_load_client_with_a_test_card_is_no_burst() -> None:
+    ours = detector()
+    orders = [replace(neighbour(number), instrument=CARD) for number in range(50)]
+    assert not any(ours.judge(order, 0.0).review for order in orders)
+
+
+def test_customers_without_an_address_are_not_neighbours() -> None:
+    ours = detector()
+    for number in range(10):
+        assert not codes(ours.judge(neighbour(number, billing_address=Address("", "", "", "", "EE")), 0.0))
 
 
 def test_a_rejected_card_stays_rejected_until_the_window_has_passed_however_often_it_is_tried() -> None:
@@ -72,7 +133,6 @@ ORDERS = st.builds(
     customer=st.sampled_from(CUSTOMERS),
     billing_address=st.sampled_from([Address(street, "Tartu", "", "51009", "EE") for street in ("Lai 1", "Riia 2")]),
     amount_cents=st.sampled_from([2_598, 50_000]),
-    device_language=st.sampled_from(["et-EE", "en-US"]),
 )
 # Each step is a pause, and an order. Together, the pauses of two such lists are much shorter than the link window.
 STEPS = st.lists(st.tuples(st.sampled_from([0.1, 1.0, 3.0, 50.0, 200.0]), ORDERS), max_size=40)
@@ -124,10 +184,10 @@ def test_cards_of_earlier_days_do_not_count() -> None:
 
 def test_cards_and_addresses_are_the_same_however_they_are_written() -> None:
     ours = detector()
-    written = ("4111-1111-1111-1111", "4111 1111 1111 1111", "4111111111111111")
+    written = ("4012-8888-8888-1881", "4012 8888 8888 1881", "4012888888881881")
     for street, number in zip(("Narva mnt 18", "narva mnt  18,", "NARVA MNT 18"), written, strict=True):
         assessment = ours.judge(facts(number, billing_address=Address(street, "Tartu", "", "51009", "EE")), 100.0)
-        assert not {"many_cards", "many_cards_at_address"} & {signal.reason.code for signal in assessment.signals}
+        assert not {"many_cards", "many_cards_at_address"} & codes(assessment)
 
 
 def test_a_street_without_a_postal_code_is_another_one_in_each_city() -> None:

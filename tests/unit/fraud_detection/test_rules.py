@@ -133,14 +133,14 @@ def test_all_velocity_together_is_capped() -> None:
         ({"items": [OrderItem(title, 10) for title in "ABCDE"]}, "many_books", 5),
         ({"customer": Customer("Mari 2", "mari@example.com")}, "odd_name", 10),
         ({"customer": Customer("Mari Maasikas", "kassike@example.com")}, "unlike_name", 10),
-        ({"device_language": "en-US"}, "region_mismatch", 10),
-        ({"device_language": "zh-Hans-CN"}, "region_mismatch", 10),
         ({"instrument_country": "DE"}, "payment_country_mismatch", 35),
         ({"interval_s": 1.0}, "quick_repeat", 5),
         ({"customer_new_instruments": 5}, "many_cards", 40),
         ({"customer_new_instruments": 6}, "many_cards", 65),
         ({"address_new_instruments": 4}, "many_cards_at_address", 10),
-        ({"address_new_instruments": 7}, "many_cards_at_address", 30),
+        ({"address_new_instruments": 7}, "many_cards_at_address", 25),
+        ({"address_has_tester": True}, "many_cards_at_address", 55),
+        ({"address_new_contacts": 5}, "many_contacts_at_address", 60),
     ],
 )
 def test_each_signal_has_its_weight_and_does_not_reject_alone(changes: dict[str, Any], code: str, score: int) -> None:
@@ -165,7 +165,6 @@ def test_a_random_address_is_also_unlike_the_name_and_no_more_than_that() -> Non
 )  # fmt: skip
 def test_signals_of_honest_customers_cause_a_review_but_no_rejection(name: str, address: str) -> None:
     moved: dict[str, Any] = {
-        "device_language": "en-US",
         "instrument_country": "DE",
         "interval_s": 1.0,
         "address_new_instruments": 5,
@@ -186,30 +185,28 @@ def test_a_large_order_from_a_random_address_is_reviewed_unless_it_is_for_resale
     assert "please use another one" in reason.message
 
 
-@pytest.mark.parametrize(
-    ("country", "language"),
-    [("中国", "zh-CN"), ("日本", "ja-JP"), ("香港", "zh-HK"), ("UK", "en-GB"), ("EL", "el-GR")],
-)
-def test_a_country_is_the_same_in_each_usual_form(country: str, language: str) -> None:
+@pytest.mark.parametrize(("country", "code"), [("中国", "CN"), ("日本", "JP"), ("UK", "GB"), ("EL", "GR")])
+def test_a_country_is_the_same_in_each_usual_form(country: str, code: str) -> None:
     address = Address("1 High St", "Town", "", "", country)
-    assert assessed(billing_address=address, device_language=language).score == 0
+    assert assessed(billing_address=address, instrument_country=code).score == 0
 
 
-@pytest.mark.parametrize("language", ["", "en", "et-EE", "-", "en-", "es-419", "x" * 50])
-def test_a_language_without_another_country_raises_no_signal(language: str) -> None:
+@pytest.mark.parametrize("language", ["", "en-US", "zh-Hans-CN"])
+def test_the_browsers_language_raises_no_signal(language: str) -> None:
     assert assessed(device_language=language).score == 0
 
 
 def test_a_countrys_name_is_not_compared_with_a_code() -> None:
     address = Address("Narva mnt 18", "Tartu", "", "51009", "Estonia")
-    assert assessed(billing_address=address, device_language="en-US", instrument_country="DE").score == 0
+    assert assessed(billing_address=address, instrument_country="DE").score == 0
 
 
 # For each kind of fraud signal, this table holds the order fields that maximise the signal's risk score.
 WORST: dict[SignalKind, dict[str, Any]] = {
     SignalKind.CONTACT: {"customer": Customer("7uicll 91vfmuv", "x7k2qp9d@gmail.com")},
     SignalKind.BASKET: {"items": [OrderItem("A", 99), OrderItem("B", 99)], "amount_cents": 10**9},
-    SignalKind.PLACE: {"device_language": "en-US", "instrument_country": "DE"},
+    SignalKind.PLACE: {"instrument_country": "DE"},
+    SignalKind.BURST: {"address_new_contacts": 16},
     SignalKind.PACE: {"customer_orders": 10**6, "instrument_orders": 10**6, "interval_s": 0.0},
 }
 
@@ -218,19 +215,19 @@ WORST: dict[SignalKind, dict[str, Any]] = {
 def test_no_single_kind_of_signal_rejects(kind: SignalKind) -> None:
     assessment = assessed(**WORST[kind])
     assert {signal.kind for signal in assessment.signals} == {kind}
-    assert assessment.score == CAPS[kind] < 80
+    assert assessment.score == min(CAPS[kind], sum(signal.weight for signal in assessment.signals)) < 80
     assert not assessment.user_reasons
     assert not assessment.payment_reasons
 
 
 def test_a_load_client_with_a_big_basket_abroad_is_not_rejected() -> None:
     changes = WORST[SignalKind.PACE] | {
-        "device_language": "en-US",
+        "instrument_country": "DE",
         "items": [OrderItem("A", 20)],
         "amount_cents": 90_000,
     }
     assessment = assessed(customer=Customer("User 1", "user1@example.com"), **changes)
-    assert assessment.score == 60
+    assert assessment.score == 79
     assert not assessment.user_reasons
     assert not assessment.payment_reasons
 
@@ -241,6 +238,13 @@ def test_several_kinds_together_reject_with_reasons() -> None:
     # Weak signals, such as a large order, are not shown to the customer.
     assert {reason.code for reason in assessment.user_reasons} == {"fraud_random_contact", "fraud_random_name"}
     assert all("fraud" in reason.message for reason in assessment.user_reasons)
+
+
+@pytest.mark.parametrize("reject_score", [80, 50])
+def test_in_a_live_shop_guesses_hold_an_order_and_never_reject_it(reject_score: int) -> None:
+    assessment = assessed(reject_score, instrument=None, **WORST[SignalKind.CONTACT], **WORST[SignalKind.BASKET])
+    assessment = assessment.with_payment_signal(Signal(SignalKind.MODEL, Reason("second_opinion", "it is odd"), 30))
+    assert (assessment.review, assessment.user_reasons, assessment.payment_reasons) == (True, (), ())
 
 
 def test_payment_signals_fail_event_e() -> None:
@@ -262,7 +266,7 @@ def test_a_few_cards_raise_a_signal_only_for_a_random_address(cards: int, usual:
 
 def test_an_order_between_the_thresholds_passes_for_review() -> None:
     assert not assessed(amount_cents=300_000).review
-    assert assessed(customer=contact("x7k2qp9d@gmail.com"), device_language="en-US").review
+    assert assessed(customer=contact("x7k2qp9d@gmail.com"), amount_cents=40_000).review
     assert not assessed(**WORST[SignalKind.CONTACT], **WORST[SignalKind.BASKET]).review
 
 
@@ -276,13 +280,15 @@ SUSPECTS = st.builds(
     billing_address=st.builds(Address, *[st.text(max_size=10)] * 4, st.sampled_from(["EE", "DE", "Estonia"])),
     items=st.lists(st.builds(OrderItem, st.sampled_from("AB"), st.integers(0, 10_000)), max_size=5),
     amount_cents=st.integers(0, 10**12),
-    device_language=st.sampled_from(["", "et-EE", "en-US"]) | st.text(max_size=20),
+    instrument=st.sampled_from([None, GOOD["instrument"]]),
     instrument_country=st.sampled_from(["", "EE", "DE"]),
     customer_orders=st.integers(0, 1000),
     instrument_orders=st.integers(0, 1000),
     interval_s=st.none() | st.floats(0, 100),
     customer_new_instruments=st.integers(0, 16),
     address_new_instruments=st.integers(0, 16),
+    address_new_contacts=st.integers(0, 16),
+    address_has_tester=st.booleans(),
 )
 
 

@@ -29,7 +29,7 @@ def test_the_model_gets_no_personal_data() -> None:
     for secret in ("Mari", "mari", "Maasikas", "secret-domain", "Narva", "Tartu", "51009", "4012", "1881", "ignore"):
         assert secret not in output
     assert json.loads(output)["country"] == "unknown"
-    assert json.loads(output)["browser_region"] == "EE"
+    assert "EE" not in output, "the browser's region is no sign of fraud"
     assert len(json.loads(output)["items"]) == 20
 
 
