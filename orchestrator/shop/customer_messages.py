@@ -16,8 +16,22 @@ from utils.i18n.translation import ENGLISH, N_, _, language_of, use_locale
 _QUOTED_TITLE: Final = re.compile("“(.+)”")
 # The database has one code for too few copies and for none. Only its message tells them apart.
 _SOLD_OUT: Final = re.compile("“(.+)” is sold out[.]")
-SUSPECTED_FRAUD: Final = N_("We cannot accept this order, because we suspect fraud. Please contact the shop.")
+_SUSPECTED_FRAUD: Final = N_("We cannot accept this order, because we suspect fraud. Please contact the shop.")
 _UNAVAILABLE: Final = N_("The shop is temporarily unavailable. Please try again in a moment.")
+
+# A live shop reports every fraud rule with this code, and accuses nobody: most of these customers are honest.
+_LIVE_FRAUD_CODE: Final = "fraud_suspected"
+_FIELDS_OF_FRAUD_RULES: Final = {
+    "fraud_bulk_order": "/items",
+    "fraud_disposable_contact": "/user/contact",
+    "fraud_suspicious_contact": "/user/contact",
+}
+# The advice for each of those fields. No other rule is revealed, because that would show a fraudster what to change.
+_LIVE_FRAUD_ADVICE: Final = {
+    "/items": N_("This many copies of one book cannot be ordered online. Please call us or write to us."),
+    "/user/contact": N_("We cannot accept this email address. Please use another one, or give a phone number."),
+    "": N_("We cannot accept this order online. Please contact the shop."),
+}
 
 _REASONS: Final = {
     "name_missing": N_("Tell us your name."),
@@ -80,8 +94,10 @@ _PROBLEMS: Final[dict[type[problems.Problem], str]] = {
 
 def advice(reason: Reason) -> str:
     """Returns what the customer should know or do, in the current language. Every code gets a message."""
+    if reason.code == _LIVE_FRAUD_CODE and reason.field in _LIVE_FRAUD_ADVICE:
+        return _(_LIVE_FRAUD_ADVICE[reason.field])
     if reason.code.startswith("fraud_"):
-        return _(SUSPECTED_FRAUD)
+        return _(_SUSPECTED_FRAUD)
     if reason.code == "field_invalid":
         return _field_advice(reason.field)
     if reason.code == "out_of_stock" and (title := _SOLD_OUT.fullmatch(reason.message)):
@@ -95,6 +111,14 @@ def advice(reason: Reason) -> str:
     return _("We cannot accept this order. Please check it, or contact the shop.")
 
 
+def without_accusation(reason: Reason) -> Reason:
+    """Returns the reason as a live shop reports it, in English."""
+    if not reason.code.startswith("fraud_"):
+        return reason
+    field = _FIELDS_OF_FRAUD_RULES.get(reason.code, "")
+    return Reason(_LIVE_FRAUD_CODE, _LIVE_FRAUD_ADVICE[field], field)
+
+
 def translated_reasons(reasons: Iterable[Reason], settings: ShopSettings | None) -> tuple[Reason, ...]:
     if settings is None or language_of(settings.locale) == ENGLISH:
         return tuple(reasons)
@@ -103,7 +127,7 @@ def translated_reasons(reasons: Iterable[Reason], settings: ShopSettings | None)
 
 
 def problem_message(problem: problems.Problem, settings: ShopSettings | None) -> str:
-    # Clients look for the word "fraud" in a rejection's message. The storefront shows its reasons instead.
+    # Clients look for the word "fraud" in a demonstration's rejection. The storefront shows its reasons instead.
     if settings is None or language_of(settings.locale) == ENGLISH or isinstance(problem, problems.OrderRejected):
         return problem.message
     with use_locale(settings.locale):

@@ -12,6 +12,7 @@ from zoneinfo import ZoneInfo
 import msgspec
 
 from orchestrator.shop.customer_messages import advice
+from orchestrator.shop.responses import public_reasons
 from shop_rules.accounts.ledger import country_of
 from shop_rules.billing.bill_terms import payee_of
 from shop_rules.record.bill import Bill, Closing, DisputeState, RefundState
@@ -91,7 +92,7 @@ class OrderWords:
             case PaymentState.PENDING:
                 return _("We are processing your order"), _("This usually takes a few seconds.")
             case PaymentState.REJECTED:
-                reasons = dict.fromkeys(map(advice, record.reasons))
+                reasons = dict.fromkeys(map(advice, public_reasons(record, self._shop)))
                 return _("We could not accept your order"), *reasons, _("You have not been charged.")
             case _ if record.is_test:
                 return _("This order is not valid"), _("It was only a test, and will not be sent.")

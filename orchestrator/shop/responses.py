@@ -8,7 +8,7 @@ import msgspec
 from flask import Response
 
 from orchestrator.model.problems import BookAmbiguous, Problem, TotalRaised
-from orchestrator.shop.customer_messages import SUSPECTED_FRAUD, pause_notice, problem_message, translated_reasons
+from orchestrator.shop.customer_messages import pause_notice, problem_message, translated_reasons, without_accusation
 from shop_rules.billing.bill_terms import payee_of
 from shop_rules.record.bill import Bill, BillState
 from shop_rules.record.order_record import OrderRecord, OrderState, WholeRefund
@@ -25,8 +25,6 @@ STATUSES: Final = {
     OrderState.APPROVED: "Order Approved",
     OrderState.REJECTED: "Order Rejected",
 }
-# A live shop does not say which fraud rule has applied, because that would show a fraudster what to change.
-_FRAUD: Final = Reason("fraud_suspected", SUSPECTED_FRAUD)
 
 
 def json_response(value: object, *, status: int = 200, headers: dict[str, str] | None = None) -> Response:
@@ -54,7 +52,7 @@ def shows_internals(settings: ShopSettings | None, record: OrderRecord | None = 
 def public_reasons(record: OrderRecord, settings: ShopSettings | None) -> tuple[Reason, ...]:
     if shows_internals(settings, record):
         return record.reasons
-    return tuple(dict.fromkeys(_FRAUD if reason.code.startswith("fraud_") else reason for reason in record.reasons))
+    return tuple(dict.fromkeys(map(without_accusation, record.reasons)))
 
 
 def order_response(record: OrderRecord, settings: ShopSettings | None = DEMONSTRATION) -> dict[str, Any]:

@@ -12,7 +12,7 @@ info:
 
     A shop that offers a real payment method is live. There, "Order Approved" means that the copies are reserved, and
     `bill.state` says whether they are paid. A live shop shows no risk score, vector clock, event history, node name,
-    fraud rule or refund reason.
+    fraud rule or refund reason. Its fraud checks report the code `fraud_suspected`, with advice for the customer.
 
     A checkout is safe to retry with the same `Idempotency-Key`. The same body gives the same order and the same
     response, and a different body gives 422. After a 503, the retry is processed again. Without a key, each request is

@@ -9,7 +9,9 @@ from msgspec.structs import replace
 
 from db_node.keyspace import Keyspace, Stored
 from orchestrator.shop.customer_messages import advice
+from orchestrator.shop.order_summary import summary_of
 from orchestrator.verification import Verdict
+from shop_rules.settings.schema import ShopSettings
 from tests.unit.orchestrator.fakes import fail_first
 from tests.unit.orchestrator.shop import FRAUD, PAUSED, SETTINGS, LiveShop
 from utils.clocks.vector_clock import VectorClock
@@ -73,6 +75,35 @@ def test_a_refusal_is_translated(shop: LiveShop, changes: dict[str, Any], words:
     assert all(text.startswith("[") and words in text for text in messages(shop.order(**changes)))
 
 
+@pytest.mark.parametrize("locale", ["en-GB", "de"])
+@pytest.mark.parametrize(
+    ("code", "field", "words"),
+    [
+        ("fraud_bulk_order", "/items", "cannot be ordered online. Please call us"),
+        ("fraud_disposable_contact", "/user/contact", "email address. Please use another one"),
+        ("fraud_suspicious_contact", "/user/contact", "email address. Please use another one"),
+    ],
+)
+def test_a_live_shop_says_what_to_do_and_accuses_nobody(locale: str, code: str, field: str, words: str) -> None:
+    shop = LiveShop(replace(SETTINGS, locale=locale))
+    shop.verifier.verdict = Verdict((Reason(code, "We suspect fraud.", field),), 100, VectorClock(), None, ())
+    refused = shop.order(path="/v2/checkout").get_json()
+    [reason] = refused["error"]["reasons"]
+    assert (reason["code"], reason["field"]) == ("fraud_suspected", field)
+    assert reason["message"].startswith("[") == (locale == "de")
+    assert shop.state(refused["orderId"])["reasons"] == [reason]
+    summary = summary_of(shop.queue.records[refused["orderId"]], replace(SETTINGS, locale=locale))
+    for text in (refused["error"]["message"], reason["message"], summary.paragraphs[0]):
+        assert words in text
+        assert "fraud" not in text
+
+
+def test_a_demonstration_says_fraud_in_every_language() -> None:
+    shop = LiveShop(ShopSettings(locale="de"))
+    shop.verifier.verdict = FRAUD
+    assert all("suspect fraud" in text for text in messages(shop.post(path="/v2/checkout")))
+
+
 def test_the_check_and_the_quote_are_translated(shop: LiveShop) -> None:
     [reason] = shop.order(path="/v2/checkout/check").get_json()["reasons"]
     assert reason["message"].startswith("[Enter a valid postal code for this country, for example EC1Y")
@@ -89,8 +120,7 @@ def test_what_other_services_refuse_is_translated(shop: LiveShop) -> None:
     assert all(text.startswith("[This amount cannot be paid by card.") for text in messages(shop.order()))
     shop.verifier.verdict = FRAUD
     for_clients, for_customers = messages(shop.order(path="/v2/checkout"))
-    assert for_clients.startswith("Order Rejected: ")
-    assert "fraud" in for_clients
+    assert for_clients.startswith("Order Rejected: We cannot accept")
     assert for_customers.startswith("[We cannot accept")
 
 

@@ -459,5 +459,5 @@ def test_a_live_shop_shows_no_internals_even_of_its_test_orders() -> None:
 def test_a_live_shop_does_not_say_which_fraud_rule_applied(shop: LiveShop, path: str) -> None:
     shop.verifier.verdict = FRAUD
     text = shop.order(path=path).text
-    assert "suspect fraud" in text
-    assert [word for word in ("fraud_domain", "/user/contact", "riskScore") if word in text] == []
+    assert "We cannot accept this order online. Please contact the shop." in text
+    assert [word for word in ("suspect fraud", "fraud_domain", "/user/contact", "riskScore") if word in text] == []
