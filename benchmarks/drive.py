@@ -74,15 +74,18 @@ class LoadPhase:
         }
 
 
-def drive(port: int, clients: int, seconds: float, host: str = HOST) -> LoadPhase:
-    """Runs `clients` concurrent clients for `seconds`. Each client waits for a response before it orders again."""
+def drive(port: int, clients: int, seconds: float, host: str = HOST, **fields: Any) -> LoadPhase:
+    """Runs `clients` concurrent clients for `seconds`. Each client waits for a response before it orders again.
+
+    `fields` are added to each order.
+    """
     phase = LoadPhase()
     started_at = time.monotonic()
 
     def client(_: int) -> None:
         connection = http.client.HTTPConnection(host, port, timeout=REQUEST_TIMEOUT_S)
         while (ordered_at := time.monotonic()) < started_at + seconds:
-            body = json.dumps(order_body((random.choice(TITLES), 1), user=random.choice(CUSTOMERS)))
+            body = json.dumps(order_body((random.choice(TITLES), 1), user=random.choice(CUSTOMERS), **fields))
             headers = {"Content-Type": "application/json", "Idempotency-Key": uuid.uuid4().hex}
             try:
                 connection.request("POST", "/checkout", body, headers)

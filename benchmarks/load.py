@@ -72,6 +72,11 @@ def figures_of(phase: LoadPhase) -> dict[str, float]:
     return {"approved": approved, "rejected": len(phase.latencies_ms) - approved, **phase.summary()}
 
 
+def buy(host: str, port: int, clients: int, seconds: float) -> LoadPhase:
+    """Unlike a benchmark's own shop, this one may have a Google key, whose quota the orders must not spend."""
+    return drive(port, clients, seconds, host, simulatedCustomer=True)
+
+
 def _keep_buying(host: str, port: int, clients: int) -> None:
     nodes = from_environment(Config).database_nodes
     if not nodes:
@@ -80,7 +85,7 @@ def _keep_buying(host: str, port: int, clients: int) -> None:
         while True:
             if nodes:
                 _restock_with_retries(shop)
-            print(json.dumps(figures_of(drive(port, clients, ROUND_S, host))), flush=True)
+            print(json.dumps(figures_of(buy(host, port, clients, ROUND_S))), flush=True)
 
 
 def main() -> None:

@@ -62,7 +62,7 @@ class FraudDetectionServicer(pb_grpc.FraudDetectionServiceServicer):
             nonlocal assessment
             checked = self._detector.check_payment(facts, assessment, self._now_s(), order_id)
             # The model is asked last, so that the shop does not pay for orders with typos or for certain rejections.
-            if self._ai is not None and not checked.payment_reasons:
+            if self._ai is not None and not checked.payment_reasons and not request.start.without_model:
                 self._verification.announce_model(request.start)
                 checked = await self._with_second_opinion(facts, checked, deadline)
             assessment = checked

@@ -149,7 +149,8 @@ class Customers:
         return purchase
 
     async def _buy(self, purchase: Purchase, card: str) -> None:
-        body = order_body((purchase.title, purchase.copies))
+        # A stream of orders would spend a day's quota of the user's Google key in two minutes.
+        body = order_body((purchase.title, purchase.copies), simulatedCustomer=True)
         body["creditCard"]["number"] = card
         headers = {"Idempotency-Key": secrets.token_hex(16)}
         while purchase.state == "asking":

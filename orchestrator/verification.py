@@ -136,6 +136,7 @@ class Verification:
             clock=clock,
             timeout_s=timeout_s,
             suggestions_wait_s=SUGGESTIONS_S,
+            without_model=order.request.is_simulated_customer,
         )
 
 

@@ -88,6 +88,8 @@ class VerificationRun(msgspec.Struct, frozen=True):
     ended: Future[None] = msgspec.field(default_factory=Future)
     # See `SuggestBooksRequest.wait_ms`.
     suggestions_wait_s: float = 0.0
+    # See `RunStart.without_model`.
+    without_model: bool = False
 
     def cancel_calls(self) -> None:
         """Cancels the RPCs that have no response yet, including any that a thread is about to start."""
@@ -371,6 +373,7 @@ class VerificationClient:
                 for name, channel in run.replicas.items()
             },
             over=over,
+            without_model=run.without_model,
         )
 
 

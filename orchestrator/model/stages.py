@@ -62,6 +62,8 @@ class CheckoutRequest(msgspec.Struct, frozen=True):
     option: DeliveryOption = DeliveryOption("Standard")
     # The ISO 3166 code of the parcel's destination. Empty for collection, and in a shop without settings.
     country: str = ""
+    # True if a program, such as the lab, says that it has placed the order. Never true with a real payment method.
+    is_simulated_customer: bool = False
 
     @property
     def discount_code(self) -> str:

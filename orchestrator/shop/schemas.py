@@ -182,6 +182,8 @@ def read_checkout(body: Mapping[str, Any], settings: ShopSettings) -> CheckoutDr
         shipping_method=option.name,
         option=option,
         country=country or "",
+        # A live shop's customer must not be able to switch off the model's fraud check.
+        is_simulated_customer=checkout.flag("simulatedCustomer") and payment_method.is_simulated,
         delivery=Delivery(
             customer=customer,
             address=address,

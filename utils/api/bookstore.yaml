@@ -892,6 +892,9 @@ components:
         screenResolution: {$ref: "#/components/schemas/Line"}
         referrer: {$ref: "#/components/schemas/Line"}
         deviceLanguage: {$ref: "#/components/schemas/Line"}
+        simulatedCustomer:
+          description: Set it in a load test. The order then sends no prompt to Google's model. A live shop ignores it.
+          type: boolean
       example:
         user: {name: Ada Lovelace, contact: ada@example.com}
         creditCard: {number: "4111111111111111", expirationDate: 12/99, cvv: "123"}

@@ -105,6 +105,18 @@ async def test_an_order_that_fails_event_c_sends_no_prompt(fake: FakeGenerativeA
     assert not [name for name in counters() if name.startswith("generative_ai")]
 
 
+async def test_simulated_customers_send_no_prompt_and_a_person_still_does(fake: FakeGenerativeAi) -> None:
+    fake.reply = like_a_model(0, risk=50)
+    async with client(fake.url) as ai, verifier(ai, ai, timeout_s=30) as verify:
+        simulated = await verify(simulatedCustomer=True)
+        assert not fake.received
+        person = await verify()
+    assert not simulated.reasons
+    assert simulated.risk_score == 0
+    assert len(fake.received) == 2
+    assert book_ids(person) == chosen(fake)
+
+
 async def test_a_hung_model_leaves_time_for_the_fallback_and_then_delays_no_order(fake: FakeGenerativeAi) -> None:
     """AI_TIMEOUT_S is far beyond the order's deadline here."""
     fake.reply = hangs
