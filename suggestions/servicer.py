@@ -46,6 +46,10 @@ class SuggestionsServicer(pb_grpc.SuggestionsServiceServicer):
             nonlocal suggestions
             # A prompt costs money, so it waits for a valid form. Without a model, the news of C arrives with that of E.
             await run.wait_for(Event.C)
+            if request.start.without_model:
+                deadline = _deadline(run, request.wait_ms)
+                suggestions = await self._recommender.recommend(request.titles, request.limit, deadline=deadline)
+                return
             suggestions = await self._recommender.suggest(
                 request.titles,
                 request.limit,
