@@ -161,7 +161,9 @@ def _buy(browser: Browser, system: RunningSystem, name: str, basket: dict[str, i
         page.locator("#book-list .book", has_text=title).get_by_role("button").click(click_count=copies)
     follow(page.get_by_role("link", name=f"Basket {sum(basket.values())}"))
     contact = f"{name.lower().replace(' ', '.')}@example.org"
-    address = {"Street": "12 High Street", "Postal code": "SY1 1SP", "City": "Shrewsbury"}
+    # Five customers at one address would cause a fraud review.
+    street = f"12 {name.rsplit(maxsplit=1)[-1]} Street"
+    address = {"Street": street, "Postal code": "SY1 1SP", "City": "Shrewsbury"}
     for label, value in {"Name": name, "Email or phone": contact, **address}.items():
         page.get_by_label(label, exact=True).fill(value)
     page.get_by_label("Country").first.select_option(label="United Kingdom")

@@ -131,6 +131,8 @@ def _body(purchase: Purchase) -> dict[str, Any]:
         del body["creditCard"]
         body["paymentMethod"] = purchase.means
     body["user"] = {"name": "Ada Lovelace", "contact": purchase.contact}
+    # A live shop would hold the orders of many new contacts at one address.
+    body["billingAddress"]["street"] = f"1 {purchase.key} Street"
     collects = purchase.means is PaymentMethod.ON_COLLECTION
     body["shippingMethod"] = COLLECTION if collects else SHIPPING_METHODS[purchase.shipping_cents]
     return body
