@@ -143,12 +143,13 @@ def main() -> None:
     try:
         baskets = read_columns(arguments.baskets, "reader", "SKUs")
         works = read_columns(arguments.works, "SKU", "work") if arguments.works else []
+        work_of = {row[0]: row[1] for row in works}
         with (
             tempfile.TemporaryDirectory(prefix="bookstore-bench-") as directory,
             RunningSystem(Path(directory), {"PAYMENT_CARD_SUCCESS_RATE": "1"}, is_empty=True) as system,
             httpx.Client(base_url=system.orchestrator_url, trust_env=False, timeout=REQUEST_TIMEOUT_S) as client,
         ):
-            measure(Shop(system, client, arguments.catalogue), baskets, dict(works), arguments.sales)
+            measure(Shop(system, client, arguments.catalogue), baskets, work_of, arguments.sales)
     except (OSError, ValueError, subprocess.CalledProcessError) as error:
         raise SystemExit(str(error)) from None
 
