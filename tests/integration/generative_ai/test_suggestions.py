@@ -31,7 +31,8 @@ class Store(BookStore):
     ) -> list[Candidate]:
         if self.unavailable:
             raise StoreUnavailableError("simulated outage")
-        return [Candidate(listing_of(book), 0.5) for book in CATALOGUE[30:50]][:limit]
+        # The steps are too large for a shared subject to change the order.
+        return [Candidate(listing_of(book), 1 - rank) for rank, book in enumerate(CATALOGUE[30:50])][:limit]
 
     async def bought(self, customer_hash: str, *, timeout_s: float) -> frozenset[str]:
         return frozenset({NEAR[0].title})

@@ -143,11 +143,11 @@ async def test_search_finds_a_corrected_title_and_every_copy(postgres: PostgresS
 
 async def test_customers_are_not_offered_what_they_bought(postgres: PostgresServer) -> None:
     await store_vectors(postgres, a_line_of("Dune", "Dracula", "Faust", "Momo", "Beloved"))
-    await write(postgres, completed(1, ADA, "Dracula", "Momo"))
+    await write(postgres, completed(1, ADA, "Dracula", "Faust"))
     async with running(postgres) as service:
         await expect_suggestions(service, "b" * 32, ["Dracula", "Faust", "Momo"])
         suggested = await service.suggest("Dune", customer_hash=ADA)
-        assert [book.title for book in suggested.books][:2] == ["Faust", "Beloved"]
+        assert [book.title for book in suggested.books][:2] == ["Momo", "Beloved"]
 
 
 async def test_malformed_requests_are_refused(postgres: PostgresServer) -> None:

@@ -43,8 +43,8 @@ async def test_a_burst_of_orders_shares_its_round_trips(store: BookStore, relay:
 async def test_reads_that_fail_cost_their_neighbours_no_round_trips(store: BookStore, relay: DistantPostgres) -> None:
     """A new shop has no table of orders yet."""
     histories = (store.bought("customer", timeout_s=TIMEOUT_S) for _ in range(40))
-    *bought, (listing,) = await asyncio.gather(*histories, store.nearest_to_taste(["Dune"], [], 1, timeout_s=TIMEOUT_S))
-    assert (bought, listing.title) == ([frozenset()] * 40, "Emma")
+    *bought, (near,) = await asyncio.gather(*histories, store.nearest_to_taste(["Dune"], [], 1, timeout_s=TIMEOUT_S))
+    assert (bought, near.book.title) == ([frozenset()] * 40, "Emma")
     assert relay.round_trips < 10
 
 
