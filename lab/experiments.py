@@ -9,7 +9,6 @@ import msgspec
 
 from lab.board import Board
 from lab.customers import Customers
-from lab.faults.fault import FaultKind, unavailable_faults
 from lab.faults.injector import Faults
 from lab.promises import Promises
 from lab.scenarios import bully, commit, services
@@ -75,8 +74,6 @@ class Experiments:
         self._task: asyncio.Task[None] | None = None
         self._progress = ExperimentProgress("", "done", 0)
         self.actions = dict(SCENARIOS)
-        if FaultKind.PARTITION in unavailable_faults():
-            del self.actions["partitioned-leader"]
 
     def start(self, name: str) -> None:
         """Starts an experiment, after stopping any that is running."""

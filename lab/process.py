@@ -22,6 +22,10 @@ class Process(Protocol):
     @property
     def port(self) -> int: ...
 
+    @property
+    def protocol(self) -> str:
+        """What the process serves: "grpc", "http" or "postgres"."""
+
     def send_signal(self, number: signal.Signals) -> None:
         """Does nothing if the process is not running."""
 

@@ -12,6 +12,7 @@ import msgspec
 
 from lab.board import Board
 from lab.faults.injector import Faults
+from lab.faults.links import Links
 from lab.live_shop import serve_unless_live
 from lab.process import Process
 from utils.cluster.topology import HOST, ORCHESTRATOR, PAYMENT, ProcessState, cluster_of
@@ -25,14 +26,21 @@ _PAUSE_AFTER_ERROR_S: Final = 1.0
 
 
 class Lab:
-    """The lab's server. As soon as the object is created, it listens for connections at the URL in `link`."""
+    """The lab's server. As soon as the object is created, it listens for connections at the URL in `link`.
+
+    Create it before the processes start, because it gives them the hooks for network faults.
+    """
 
     def __init__(
         self, processes: Mapping[str, Process], *, on_free_port: bool, recording_file: Path | None = None
     ) -> None:
         self._processes = processes
         self._board = Board(recording_file)
-        self._faults = Faults(processes, self.changed, self._board.timeline)
+        links = Links(recording_file.parent) if recording_file else None
+        self._hooks = contextlib.ExitStack()
+        if links:
+            self._hooks.enter_context(links.hooked(processes.values()))
+        self._faults = Faults(processes, self.changed, self._board.timeline, links=links)
         self._listening = _listen(on_free_port=on_free_port)
         self._token = secrets.token_urlsafe(16)
         self.link = f"http://localhost:{self._listening.getsockname()[1]}/{self._token}/"
@@ -68,6 +76,7 @@ class Lab:
             self._listening.close()
             raise
         self._listening.close()
+        self._hooks.close()
         self.link = ""
         on_change(self.link)
 

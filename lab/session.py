@@ -16,7 +16,6 @@ from lab.board import Audience, Board
 from lab.clusters import watch_if_etcd, watch_queue
 from lab.customers import Customers
 from lab.experiments import Experiments
-from lab.faults.fault import unavailable_faults
 from lab.faults.injector import Faults
 from lab.promises import Promises
 from utils.db_client.client import DatabaseClient
@@ -51,7 +50,6 @@ async def run(
 ) -> None:
     """Serves the page until SIGTERM. `watches` are extra tasks that run only while a page is open."""
     board.put("limits", faults.limits)
-    board.put("unavailable", unavailable_faults())
     board.put("clusters", {cluster: list(nodes) for cluster, nodes in addresses.nodes.items()})
     database = DatabaseClient(list(addresses.nodes["db_node"].values()))
     shop_url = f"http://{addresses.orchestrator}"

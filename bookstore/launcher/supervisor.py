@@ -69,6 +69,10 @@ class Supervised:
     def port(self) -> int:
         return self.spec.port
 
+    @property
+    def protocol(self) -> str:
+        return self.spec.probe
+
     def send_signal(self, number: signal.Signals) -> None:
         """Does nothing if the process is not running."""
         if self.process is not None:

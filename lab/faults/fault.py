@@ -12,7 +12,6 @@ import msgspec
 from lab.faults import in_process
 from lab.faults.in_protocols import messages_of
 from lab.timeline import Timeline
-from utils import portability
 from utils.cluster.topology import NODE_PREFIXES, cluster_of
 
 DURATION_S_MAX: Final = 60
@@ -53,16 +52,8 @@ class Fault(msgspec.Struct, frozen=True):
     message: str = ""
 
 
-def unavailable_faults() -> dict[FaultKind, str]:
-    """Returns the faults that cannot be injected on this operating system, each with the reason."""
-    reason = portability.why_no_packet_loss()
-    return dict.fromkeys((FaultKind.PARTITION, FaultKind.ONE_WAY_PARTITION, FaultKind.SLOW), reason) if reason else {}
-
-
 def check(fault: Fault) -> None:
     """Raises ValueError if the fault cannot be applied to its process."""
-    if reason := unavailable_faults().get(fault.kind):
-        raise ValueError(f"this fault is unavailable: {reason}")
     cluster = cluster_of(fault.process)
     points = [str(point) for point in in_process.points_of(cluster)]
     if fault.kind is FaultKind.DISK and not points:

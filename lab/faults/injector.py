@@ -11,9 +11,9 @@ from typing import Any, Final
 
 import psutil
 
-from lab.faults import in_process, momentary
+from lab.faults import in_process, momentary, packet_loss
 from lab.faults.fault import Fault, FaultKind, FaultRun
-from lab.faults.packet_loss import PacketLoss
+from lab.faults.links import Links
 from lab.faults.restarts import KeptHooks, kill, restart, restarted_with_hooks
 from lab.process import Process
 from lab.timeline import Timeline
@@ -24,9 +24,7 @@ from utils.tasks import Tasks
 ARMED_S_MAX: Final = 60.0
 # A DIE_AT or PAUSE_AT fault shows this text as its `effect` until an order reaches the crash point.
 WAITS: Final = "waiting for an order to reach the crash point"
-LOST_PACKETS_WHEN_SLOW: Final = 0.25
-# How often a packet-loss fault looks for new connections to filter.
-_SPREAD_INTERVAL_S: Final = 0.005
+LOST_PERCENT_WHEN_SLOW: Final = 25
 
 
 class Faults:
@@ -42,8 +40,9 @@ class Faults:
         timeline: Timeline | None = None,
         *,
         limits: str = "",
+        links: Links | None = None,
     ) -> None:
-        """A non-empty `limits` means that fault injection is disabled, and explains why."""
+        """A non-empty `limits` says why fault injection is disabled. Network faults need `links`."""
         self.processes = processes
         self.limits = limits
         self._on_change = on_change
@@ -59,9 +58,9 @@ class Faults:
             FaultKind.KILL: _kill,
             FaultKind.DOWN: _keep_down,
             FaultKind.PAUSE: _pause,
-            FaultKind.PARTITION: _partition,
-            FaultKind.ONE_WAY_PARTITION: partial(_lose, share=1, both_ways=False),
-            FaultKind.SLOW: partial(_lose, share=LOST_PACKETS_WHEN_SLOW, both_ways=True),
+            FaultKind.PARTITION: partial(_partition, links),
+            FaultKind.ONE_WAY_PARTITION: partial(_lose, links, percent=packet_loss.ALL, both_ways=False),
+            FaultKind.SLOW: partial(_lose, links, percent=LOST_PERCENT_WHEN_SLOW, both_ways=True),
             FaultKind.DISK: _slow_disk,
             FaultKind.DIE_AT: partial(_end_at, signal.SIGKILL),
             FaultKind.PAUSE_AT: partial(_end_at, signal.SIGSTOP),
@@ -168,29 +167,27 @@ def _pid(process: Process) -> int:
     return process.pid
 
 
-async def _lose(process: Process, others: list[Process], run: FaultRun, *, share: float, both_ways: bool) -> None:
-    pids = [other.pid for other in others if other.pid is not None]
+async def _lose(
+    links: Links | None, process: Process, others: list[Process], run: FaultRun, *, percent: int, both_ways: bool
+) -> None:
+    if links is None:
+        raise OSError("this lab has no network hooks")
     is_at_point = bool(run.fault.point)
-    with (
-        PacketLoss(_pid(process), pids if both_ways else (), share=share) as loss,
-        run.in_effect(is_noted=is_at_point),
-    ):
+    with links.losing(process, percent, both_ways=both_ways), run.in_effect(is_noted=is_at_point):
         if is_at_point:
             process.send_signal(signal.SIGCONT)
-        what = "packets" if share == 1 else f"{share:.0%} of the packets"
-        run.show(f"the kernel drops {what} on {loss.connections} sockets", for_s=run.fault.duration_s)
-        while True:
-            await asyncio.sleep(_SPREAD_INTERVAL_S)
-            loss.spread()
+        packets = "packets" if both_ways else "incoming packets"
+        run.show(f"process {process.pid} loses {percent}% of its {packets}", for_s=run.fault.duration_s)
+        await asyncio.Event().wait()
 
 
-async def _partition(process: Process, others: list[Process], run: FaultRun) -> None:
+async def _partition(links: Links | None, process: Process, others: list[Process], run: FaultRun) -> None:
     """With a crash point, the process pauses there until its packets are dropped, and then goes on with its order."""
     async with contextlib.AsyncExitStack() as stack:
         if run.fault.point:
             folder = await stack.enter_async_context(restarted_with_hooks(process, others, run, must_lead=True))
             await _reach_point(process, folder, signal.SIGSTOP, run)
-        await _lose(process, others, run, share=1, both_ways=True)
+        await _lose(links, process, others, run, percent=packet_loss.ALL, both_ways=True)
 
 
 async def _slow_disk(process: Process, others: list[Process], run: FaultRun) -> None:

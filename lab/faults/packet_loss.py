@@ -1,134 +1,97 @@
-"""Simulates a bad network by making the kernel drop packets of a supervised process.
+"""Simulates packet loss on a process's network link, without privileges and on any operating system.
 
-Linux can filter a socket's incoming packets (SO_ATTACH_FILTER), though newer kernels need CAP_NET_ADMIN. The supervisor
-attaches filters to duplicates of its children's sockets (pidfd_getfd(2)), so the children need no special code. TCP
-retransmits lost packets, so data in flight arrives after the fault ends.
+Each process maps a small file into its memory, in which the lab sets the share of lost packets for each direction. The
+hooks of in_network.py hold a lost message back until TCP would have retransmitted it. A partition loses every packet,
+so nothing is refused or closed, and the messages in flight arrive after it ends. The file takes effect atomically, even
+while the process is paused.
+
+| what happens | result |
+|---|---|
+| The process restarts during a fault. | The fault continues. |
+| The launcher is killed during a fault. | Its processes die with it, and the next launcher deletes their files. |
+| The process cannot create its file. | It runs without hooks, and a fault reports that it has no effect. |
+| The process runs under `bookstore run`. | The same. |
 """
 
+import asyncio
 import contextlib
-import ctypes
-import errno
-import itertools
+import math
+import mmap
 import os
-import socket
+import random
 import struct
-from collections.abc import Iterable, Iterator
+import time
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Final, Self
+from typing import Final
 
-from utils import portability
+# The file has a percentage for each direction, and then the id of the process that obeys them.
+_INCOMING: Final = 0
+_OUTGOING: Final = 1
+_PID_OFFSET: Final = 2
+_PID: Final = struct.Struct("q")
+ALL: Final = 100
+# TCP's retransmission timeout starts at Linux's minimum, and doubles (RFC 6298, section 5.5).
+_RETRANSMISSION_S_FIRST: Final = 0.2
+# gRPC gives a connection up after 2 s without an acknowledgement (utils/rpc/transport.py).
+_RETRANSMISSION_S_MAX: Final = 1.6
+# The messages that have queued up behind a lost one arrive together with it, which takes at most this long.
+_BACKLOG_S: Final = 0.02
 
-_PIDFD_GETFD: Final = 438
-_SO_DETACH_FILTER: Final = 27
-# These classic BPF opcodes (linux/filter.h) load a word, jump if greater, and return.
-_LOAD, _SKIP_IF_GREATER, _RETURN = 0x20, 0x25, 0x06
-_RANDOM_NUMBER: Final = 0xFFFFF000 + 56
-_ALL: Final = 0xFFFFFFFF
 
-
-class PacketLoss:
-    """Drops packets sent to process `pid`, and packets that it sends to `others`. `share` is the fraction to drop."""
-
-    def __init__(self, pid: int, others: Iterable[int], *, share: float) -> None:
-        self._pid = pid
-        self._others = others
-        self._share = share
-        self._known: set[str] = set()
-        self._sockets: list[socket.socket] = []
-
-    def __enter__(self) -> Self:
-        """Starts dropping packets. Raises OSError if the system forbids packet filters."""
-        if reason := portability.why_no_packet_loss():
-            raise OSError(reason)
+@contextlib.contextmanager
+def losing(file: Path, pid: int, *, incoming_percent: int, outgoing_percent: int) -> Iterator[None]:
+    """The lab's side. Raises OSError if process `pid` does not obey `file`."""
+    if not file.exists() or file.read_bytes()[_PID_OFFSET:] != _PID.pack(pid):
+        raise OSError(f"process {pid} runs without the lab's network hooks")
+    with file.open("r+b", buffering=0) as link:
+        os.pwrite(link.fileno(), bytes((incoming_percent, outgoing_percent)), 0)
         try:
-            self.spread()
-            far_ends = {(there, here) for here, there in map(_ports, self._sockets) if there}
-            for end in itertools.chain.from_iterable(_tcp_sockets(other, set()) for other in self._others):
-                if _ports(end) in far_ends:
-                    self._take(end)
-                else:
-                    end.close()
-        except OSError:
-            self.__exit__()
-            raise
-        return self
+            yield
+        finally:
+            os.pwrite(link.fileno(), bytes(_PID_OFFSET), 0)
 
-    def __exit__(self, *_: object) -> None:
-        # Detach the filter from new sockets too, because an accepted connection inherits its listener's filter.
-        for end in itertools.chain(self._sockets, _tcp_sockets(self._pid, self._known)):
-            with contextlib.suppress(OSError):
-                end.setsockopt(socket.SOL_SOCKET, _SO_DETACH_FILTER, 0)
-            end.close()
+
+class Direction:
+    """One direction of one connection."""
+
+    def __init__(self, percentages: mmap.mmap, index: int) -> None:
+        self._percentages = percentages
+        self._index = index
+        self._retransmitted_at = -math.inf
 
     @property
-    def connections(self) -> int:
-        """The number of connected sockets that drop packets."""
-        return sum(_ports(end)[1] != 0 for end in self._sockets)
+    def loss_percent(self) -> int:
+        return self._percentages[self._index]
 
-    def spread(self) -> None:
-        """Attaches the filter to the sockets that the process has opened since the last call."""
-        for end in _tcp_sockets(self._pid, self._known):
-            self._take(end)
-
-    def _take(self, end: socket.socket) -> None:
-        self._sockets.append(end)
-        drop_incoming(end, self._share)
-
-
-def drop_incoming(end: socket.socket, share: float) -> None:
-    """Drops a `share` of the packets that reach the socket, before TCP can acknowledge them. Only Linux can."""
-    portability.attach_filter(end, _filter(share))
-
-
-def _filter(share: float) -> bytes:
-    """Returns a BPF program that drops a random `share` of packets. Returning 0 from a filter drops the packet."""
-    instructions = (
-        (_LOAD, 0, 0, _RANDOM_NUMBER),
-        (_SKIP_IF_GREATER, 1, 0, min(_ALL, int(share * (_ALL + 1)))),
-        (_RETURN, 0, 0, 0),
-        (_RETURN, 0, 0, _ALL),
-    )
-    return b"".join(struct.pack("HBBI", *instruction) for instruction in instructions)
-
-
-def _tcp_sockets(pid: int, known: set[str]) -> Iterator[socket.socket]:
-    """Yields a duplicate of each TCP socket that the process has open.
-
-    Skips the sockets that are already in `known`, and adds the others to it.
-    """
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        process = portability.open_pidfd(pid)
-        try:
-            for file in Path(f"/proc/{pid}/fd").iterdir():
-                with contextlib.suppress(FileNotFoundError):
-                    name = str(file.readlink())
-                    if name.startswith("socket:") and name not in known:
-                        known.add(name)
-                        yield from _duplicate(process, int(file.name))
-        finally:
-            os.close(process)
-
-
-def _duplicate(process: int, descriptor: int) -> Iterator[socket.socket]:
-    libc = ctypes.CDLL(None, use_errno=True)
-    duplicate = libc.syscall(_PIDFD_GETFD, process, descriptor, 0)
-    if duplicate < 0:
-        error = ctypes.get_errno()
-        if error in {errno.EBADF, errno.ESRCH}:
-            # The socket was closed, or the process exited, after the descriptors were listed.
+    async def deliver(self) -> None:
+        """Waits until a message that is sent now would arrive."""
+        if self.loss_percent < ALL and time.monotonic() - self._retransmitted_at < _BACKLOG_S:
             return
-        raise OSError(error, os.strerror(error))
-    found = socket.socket(fileno=duplicate)
-    if found.type is socket.SOCK_STREAM and found.family in {socket.AF_INET, socket.AF_INET6}:
-        yield found
-    else:
-        found.close()
+        timeout_s = _RETRANSMISSION_S_FIRST
+        while self.loss_percent and random.randrange(ALL) < self.loss_percent:
+            await asyncio.sleep(timeout_s)
+            self._retransmitted_at = time.monotonic()
+            timeout_s = min(2 * timeout_s, _RETRANSMISSION_S_MAX)
 
 
-def _ports(end: socket.socket) -> tuple[int, int]:
-    """Returns the local and the remote port. The remote port is 0 if the socket is not connected."""
-    here = int(end.getsockname()[1])
-    try:
-        return here, int(end.getpeername()[1])
-    except OSError:
-        return here, 0
+class Link:
+    """The process's side."""
+
+    def __init__(self, file: Path) -> None:
+        """Creates the file if it is missing, and tells the lab that this process obeys it. Raises OSError."""
+        file.parent.mkdir(mode=0o700, exist_ok=True)
+        descriptor = os.open(file, os.O_RDWR | os.O_CREAT, 0o600)
+        try:
+            # The first write gives the file its length. The real id follows only once the file is mapped.
+            os.pwrite(descriptor, _PID.pack(0), _PID_OFFSET)
+            self._percentages = mmap.mmap(descriptor, _PID_OFFSET, access=mmap.ACCESS_READ)
+            os.pwrite(descriptor, _PID.pack(os.getpid()), _PID_OFFSET)
+        finally:
+            os.close(descriptor)
+
+    def incoming(self) -> Direction:
+        return Direction(self._percentages, _INCOMING)
+
+    def outgoing(self) -> Direction:
+        return Direction(self._percentages, _OUTGOING)

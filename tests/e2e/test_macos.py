@@ -11,7 +11,7 @@ import httpx
 import psutil
 import pytest
 
-from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, PORTS
+from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, PORTS, QUEUE_NODES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import CLUSTERS, order_body
 from tests.e2e.shop_http import shop_http
@@ -38,6 +38,7 @@ def test_the_bookstore_runs_on_macos(mac: RunningSystem, tmp_path: Path) -> None
     every_sync_is_full_and_no_linux_feature_is_used(tmp_path / "events")
     the_limit_of_open_files_is_raised(mac)
     linux_only_features_are_reported_as_unavailable(mac)
+    the_lab_partitions_a_leader(mac)
     no_process_outlives_a_killed_supervisor(mac)
 
 
@@ -61,13 +62,19 @@ def the_limit_of_open_files_is_raised(mac: RunningSystem) -> None:
 
 def linux_only_features_are_reported_as_unavailable(mac: RunningSystem) -> None:
     assert "ANSWER_TIMEOUT_S is not enforced" in (mac.data_directory / "logs" / f"{ORCHESTRATOR}.log").read_text()
-    with httpx.Client(base_url=mac.state.lab, timeout=60, trust_env=False) as lab:
-        refused = lab.post("faults", json={"kind": "cut", "process": "order_queue_1", "duration_s": 3})
-        assert refused.status_code == 400
-        assert "only Linux" in refused.json()["error"]
-        with lab.stream("GET", "events") as events:
-            parts = json.loads(next(line for line in events.iter_lines() if line).removeprefix("data: "))
-        assert parts["unavailable"]["cut"].startswith("only Linux")
+
+
+def the_lab_partitions_a_leader(mac: RunningSystem) -> None:
+    with httpx.Client(base_url=mac.state.lab, timeout=60, trust_env=False) as lab, lab.stream("GET", "events") as page:
+        parts = (json.loads(line.removeprefix("data: ")) for line in page.iter_lines() if line.startswith("data: "))
+        events = (event for part in parts for event in part.get("recorded", ()))
+        states = (event for event in events if event["kind"] == "state" and event["node"] in QUEUE_NODES)
+        old = next(state for state in states if state["role"] == "leader")
+        assert lab.post("faults", json={"kind": "cut", "process": old["node"], "duration_s": 60}).status_code == 202
+        outcome = next(event for event in events if event.get("what", "").startswith("fault"))
+        assert outcome["what"] == "fault began"
+        next(state for state in states if state["role"] == "leader" and state["node"] != old["node"])
+        assert mac.state.process(old["node"]).restarts == 0
 
 
 def no_process_outlives_a_killed_supervisor(mac: RunningSystem) -> None:

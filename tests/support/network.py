@@ -15,8 +15,8 @@ import itertools
 from collections.abc import Callable, Collection, Coroutine, Mapping
 from typing import Any
 
-from lab.faults.packet_loss import drop_incoming
 from tests.support import inside
+from utils import portability
 from utils.rpc.blocking import BlockingRuntime
 
 _CHUNK_BYTES = 64 * 1024
@@ -66,7 +66,7 @@ class _Tunnel:
         for pump in self.pumps:
             pump.cancel()
         if not survivor.is_closing():
-            drop_incoming(survivor.get_extra_info("socket"), 1.0)
+            portability.drop_incoming(survivor.get_extra_info("socket"))
         (self.far if survivor is self.near else self.near).transport.abort()
 
 

@@ -41,7 +41,6 @@ const EXPERIMENTS = {
     "With Bully, the highest node that responds leads, and no majority is needed. A partition can therefore leave two leaders. Each leader first raises an epoch in the database, which then refuses the decisions of earlier epochs.",
     "order_executor"],
 };
-const NEEDS_PARTITIONS = "partitioned-leader";
 const prefersStillness = matchMedia("(prefers-reduced-motion: reduce)");
 
 // The experiment that the teacher has chosen, the latest run that the lab has reported, and the step that is shown.
@@ -110,13 +109,6 @@ export function shownRun() {
   const steps = run.steps.filter((step) => isRecorded(step.events.at(-1)));
   const isWhole = run.state !== "running" && steps.length === run.steps.length;
   return isWhole ? run : steps.length ? { ...run, steps, state: "failed", failure: "This recording has only a part of the experiment." } : null;
-}
-
-/** `reasons` maps each fault that this operating system lacks to an explanation. */
-export function showUnavailableExperiments(reasons) {
-  const choice = byId(`experiment-${NEEDS_PARTITIONS}`);
-  choice.disabled = Boolean(reasons.cut);
-  setText(choice, EXPERIMENTS[NEEDS_PARTITIONS][0] + (reasons.cut ? ` (unavailable: ${reasons.cut})` : ""));
 }
 
 function choose(name) {

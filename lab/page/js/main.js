@@ -3,11 +3,11 @@
 import { drawClusters, showClusters } from "./clusters.js";
 import { drawOrders, showCompleted, showCustomers } from "./customers.js";
 import { drawEvents } from "./event_list.js";
-import { showExperiment, showUnavailableExperiments } from "./experiments.js";
+import { showExperiment } from "./experiments.js";
 import { drawMessages } from "./messages.js";
 import { byId, post, setText } from "./page.js";
 import { drawPlayback } from "./playback.js";
-import { drawServices, showFaults, showLimits, showProcesses, showUnavailable } from "./processes.js";
+import { drawServices, showFaults, showLimits, showProcesses } from "./processes.js";
 import { drawProgress } from "./progress.js";
 import { setProjector } from "./projector.js";
 import { showPromise, showQueue } from "./promises.js";
@@ -18,10 +18,6 @@ import { save } from "./saving.js";
 
 const VIEWS = {
   limits: showLimits,
-  unavailable(reasons) {
-    showUnavailable(reasons);
-    showUnavailableExperiments(reasons);
-  },
   processes: showProcesses,
   faults: showFaults,
   customers: showCustomers,

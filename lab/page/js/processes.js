@@ -58,17 +58,6 @@ export function showLimits(value) {
   for (const part of document.querySelectorAll(".limits")) setText(part, limits);
 }
 
-/** Disables the faults that the bookstore's operating system cannot cause. `reasons` has one reason for each fault. */
-export function showUnavailable(reasons) {
-  for (const [list, kinds] of Object.entries(LISTS)) {
-    for (const [kind, [, effect]] of Object.entries(kinds)) {
-      const description = byId(`${list}-${kind}`);
-      description.previousElementSibling.disabled = kind in reasons;
-      setText(description, kind in reasons ? `Unavailable: ${reasons[kind]}.` : effect);
-    }
-  }
-}
-
 export function showProcesses(value) {
   for (const process of value) {
     processes[process.name] = process;
@@ -111,6 +100,8 @@ function choose(name) {
   byId("inner").hidden = !points.length;
   // With Bully or etcd, a node has no log on its own disk.
   byId("faults-disk").parentElement.hidden = !points.length || ["bully", "etcd"].includes(engine);
+  // The hooks that lose packets are Python code.
+  for (const kind of ["cut", "deafen", "slow"]) byId(`faults-${kind}`).parentElement.hidden = name === "postgres";
   byId("faults-of-elections").hidden = engine !== "raft";
   byId("faults-of-messages").hidden = byId("message").parentElement.hidden = !messages.length;
   showChosen();

@@ -12,7 +12,6 @@ from playwright.sync_api import Browser, Page, expect
 
 from bookstore.testing.running import RunningSystem
 from lab.experiments import SCENARIOS
-from lab.faults.fault import FaultKind, unavailable_faults
 from tests.browser.lab.diagram import check_paths
 from tests.browser.lab.invariants import check_frames
 from tests.browser.lab.logs import Logs
@@ -62,9 +61,6 @@ def page(browser: Browser, system: RunningSystem) -> Iterator[Page]:
 def test_an_experiment_draws_and_says_only_what_happened(
     page: Page, system: RunningSystem, name: str, tmp_path: Path
 ) -> None:
-    if name == "partitioned-leader" and (reason := unavailable_faults().get(FaultKind.PARTITION)):
-        expect(page.locator(f"#experiment-{name}")).to_be_disabled()
-        pytest.skip(reason)
     page.locator(f"#experiment-{name}").click()
     page.get_by_role("button", name="Run it").click()
     state = page.locator("#experiment-state")

@@ -3,17 +3,15 @@
 import pytest
 from playwright.sync_api import Page, expect
 
-from lab.faults.fault import Fault, FaultKind, check, unavailable_faults
+from lab.faults.fault import Fault, FaultKind, check
 from lab.faults.in_protocols import messages_of
 from tests.browser.lab_page.conftest import SCREENS, go_to, show_last
 from tests.support.chromium import needs_chromium, save_screenshot, violations
-from tests.support.inside.macos import DARWIN
 from tests.support.waiting import eventually
 from tests.unit.lab import scenes
 from tests.unit.lab.conftest import CLUSTERS, FakeLab
 from tests.unit.lab.scenes import NEW, OLD, VOTER
-from utils import portability
-from utils.cluster.topology import cluster_of
+from utils.cluster.topology import ProcessState, cluster_of
 from utils.observe.recording import NodeState
 
 pytestmark = needs_chromium
@@ -73,24 +71,15 @@ def test_a_process_is_offered_its_own_crash_points(page: Page) -> None:
     expect(page.get_by_role("button", name="Let it die there")).to_have_count(0)
 
 
-def test_faults_that_need_linux_are_shown_as_unavailable(
-    page: Page, lab: FakeLab, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(portability, "sys", DARWIN)
-    lab.put({"unavailable": unavailable_faults()})
-    page.locator("#order_queue_2").click()
-    disabled = page.get_by_role("dialog").get_by_role("button", disabled=True)
-    expect(disabled).to_have_text(["Partition it", "One-way partition", "Slow network", "Partition it there"])
-    expect(disabled.first).to_have_accessible_description("Unavailable: only Linux can drop the packets of a process.")
-    save_screenshot(page, "lab-unavailable-faults")
-    assert violations(page) == []
+def test_postgresql_is_offered_no_network_fault(page: Page, lab: FakeLab) -> None:
+    lab.put({"processes": [ProcessState("postgres", 15432, 4712, healthy=True, restarts=0)]})
+    page.locator("#postgres").click()
+    expect(page.get_by_role("dialog").get_by_role("button")).to_have_text(
+        ["Kill it", "Keep it down", "Pause it", "Close"]
+    )
 
 
-def test_everything_works_by_keyboard_and_only_changes_are_drawn(
-    page: Page, lab: FakeLab, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    # The fake lab injects nothing, so it can accept a partition on any system.
-    monkeypatch.setattr(portability, "why_no_packet_loss", lambda: "")
+def test_everything_works_by_keyboard_and_only_changes_are_drawn(page: Page, lab: FakeLab) -> None:
     page.locator("#db-node1").press("Enter")
     page.get_by_label("The fault lasts").select_option("30 s")
     page.get_by_role("button", name="Pause it").press("Enter")

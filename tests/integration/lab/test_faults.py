@@ -18,9 +18,6 @@ from lab.faults.injector import Faults
 from lab.timeline import Timeline
 from tests.integration.bookstore.fake_prober import WAIT_S, FakeProber
 from tests.support.waiting import eventually_async
-from utils.portability import why_no_packet_loss
-
-needs_packet_loss = pytest.mark.skipif(bool(why_no_packet_loss()), reason=why_no_packet_loss())
 
 NAME = "echo"
 POINT = "queue-dequeue-before-service"
@@ -123,28 +120,20 @@ async def test_a_process_is_kept_down_for_the_duration(echo: Echo) -> None:
     assert not echo.faults.active
 
 
-@pytest.mark.parametrize(
-    "kind",
-    [
-        FaultKind.PAUSE,
-        *(pytest.param(kind, marks=needs_packet_loss) for kind in (FaultKind.PARTITION, FaultKind.ONE_WAY_PARTITION)),
-    ],
-)
-async def test_a_paused_or_partitioned_process_responds_after_the_fault(echo: Echo, kind: FaultKind) -> None:
+async def test_a_paused_process_responds_after_the_fault(echo: Echo) -> None:
     with await echo.connect() as connection:
         assert echoes(connection, WAIT_S)
-        fault = await echo.begin(kind, 1.5)
-        assert "stopped" in fault.effect if kind is FaultKind.PAUSE else "drops packets" in fault.effect
+        fault = await echo.begin(FaultKind.PAUSE, 1.5)
+        assert "stopped" in fault.effect
         assert not echoes(connection, 0.3)
         await echo.until(lambda: not echo.faults.active)
         assert echoes(connection, WAIT_S)
 
 
-@needs_packet_loss
 async def test_the_next_fault_replaces_the_last_one_and_heal_ends_all(echo: Echo) -> None:
     await echo.begin(FaultKind.PAUSE, 60)
-    await echo.begin(FaultKind.PARTITION, 60)
-    assert echo.faults.active[NAME].kind is FaultKind.PARTITION
+    await echo.begin(FaultKind.DOWN, 60)
+    assert echo.faults.active[NAME].kind is FaultKind.DOWN
     echo.faults.heal()
     await echo.until(lambda: not echo.faults.active)
     with await echo.connect() as connection:
