@@ -46,7 +46,8 @@ class SameSiteOnly:
             host = headers.get("Host", "")
             origin = headers.get("Origin")
             if not _LOCAL_HOST.fullmatch(host) or origin not in (None, f"http://{host}"):
-                await Response("Open the link that `make up` prints.", 403)(scope, receive, send)
+                refusal = Response("Open the link that `make up` or `docker compose up` prints.", 403)
+                await refusal(scope, receive, send)
                 return
         await self._app(scope, receive, send)
 

@@ -9,20 +9,21 @@ from typing import Final
 
 import httpx
 
-from lab import session
+from lab import containers, session
 from lab.board import Board
+from lab.faults.fault import FaultKind
 from lab.faults.injector import Faults
 from lab.live_shop import CLOSED, serve_unless_live
-from utils.cluster.topology import ORCHESTRATOR, PARTICIPANTS, VERIFICATION_SERVICES, ProcessState
+from utils.cluster.topology import ORCHESTRATOR, PARTICIPANTS, PAYMENT, VERIFICATION_SERVICES, ProcessState
 from utils.config import from_environment, variable
 from utils.observe.logging import configure_logging
-from utils.retries import repeat
+from utils.retries import keep_running, repeat
 from utils.rpc.service import run_service
 from utils.tasks import background
 
 _PROBE_INTERVAL_S: Final = 2.0
 # The lab has no access to the container engine, so it cannot stop other containers.
-_LIMITS: Final = "In containers, the lab cannot inject faults: it has no access to other containers. Use make up."
+_LIMITS: Final = "In containers, you kill or pause a process by a command. Experiments and other faults need make up."
 
 
 @dataclass(frozen=True)
@@ -43,6 +44,7 @@ async def main(stopping: asyncio.Event) -> None:
     token = secrets.token_urlsafe(16)
     nodes = {cluster: getattr(config, cluster) for cluster in session.CLUSTERS}
     board = Board(Path(config.recording_file) if config.recording_file else None)
+    board.put("commands", _commands(config))
 
     async def watch_services() -> None:
         async with httpx.AsyncClient(base_url=f"http://{config.orchestrator}", trust_env=False) as shop:
@@ -50,7 +52,12 @@ async def main(stopping: asyncio.Event) -> None:
             async def probe() -> None:
                 board.put("processes", await _processes(shop))
 
-            await repeat("probe the services", probe, every_s=_PROBE_INTERVAL_S)
+            exits = [
+                keep_running(containers.watch_exits, board.timeline, name, address)
+                for name, address in _reachable(config).items()
+            ]
+            async with background(*exits):
+                await repeat("probe the services", probe, every_s=_PROBE_INTERVAL_S)
 
     addresses = session.Addresses(nodes, config.orchestrator, config.payment)
     faults = Faults({}, lambda: None, board.timeline, limits=_LIMITS)
@@ -80,6 +87,15 @@ async def _processes(shop: httpx.AsyncClient) -> list[ProcessState]:
     healthy = {name: bool(components.get(part, {}).get("ready")) for name, part in parts.items()}
     healthy[ORCHESTRATOR] = bool(components)
     return [ProcessState(name, 0, None, is_healthy, 0) for name, is_healthy in healthy.items()]
+
+
+def _reachable(config: Config) -> dict[str, str]:
+    """Returns the gRPC addresses by process. The lab shares no network with the verification services."""
+    return {**config.order_queue, **config.order_executor, **config.db_node, PAYMENT: config.payment}
+
+
+def _commands(config: Config) -> dict[str, dict[FaultKind, containers.Commands]]:
+    return containers.commands([*_reachable(config), *PARTICIPANTS, *VERIFICATION_SERVICES, ORCHESTRATOR])
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 // Dispatches each part of the lab's state to its view, from the event stream or a saved file, and draws the frames.
 
 import { drawClusters, showClusters } from "./clusters.js";
+import { setCommands } from "./commands.js";
 import { drawOrders, showCompleted, showCustomers } from "./customers.js";
 import { drawEvents } from "./event_list.js";
 import { showExperiment } from "./experiments.js";
@@ -18,6 +19,7 @@ import { save } from "./saving.js";
 
 const VIEWS = {
   limits: showLimits,
+  commands: setCommands,
   processes: showProcesses,
   faults: showFaults,
   customers: showCustomers,

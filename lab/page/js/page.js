@@ -52,7 +52,7 @@ export async function post(path, body) {
     const response = await fetch(path, { method: "POST", body: body && JSON.stringify(body), referrerPolicy: "strict-origin" });
     showProblem(response.ok ? "" : (await response.json()).error);
   } catch {
-    showProblem("The lab is not responding. Open the link that `make up` prints.");
+    showProblem("The lab is not responding. Open the link that `make up` or `docker compose up` prints.");
   }
 }
 

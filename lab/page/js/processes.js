@@ -1,5 +1,6 @@
 // Shows each process as a button with its condition. The button opens a dialog for injecting faults.
 
+import { showCommandsOf } from "./commands.js";
 import { clusterOf, emptyFrame, engineOf } from "./frames.js";
 import { byId, clockTime, count, make, post, setData, setText } from "./page.js";
 import { isOpen, phaseOf, standingsOf } from "./participants.js";
@@ -104,6 +105,7 @@ function choose(name) {
   for (const kind of ["cut", "deafen", "slow"]) byId(`faults-${kind}`).parentElement.hidden = name === "postgres";
   byId("faults-of-elections").hidden = engine !== "raft";
   byId("faults-of-messages").hidden = byId("message").parentElement.hidden = !messages.length;
+  showCommandsOf(name);
   showChosen();
   byId("process").showModal();
 }

@@ -3,6 +3,7 @@
 import pytest
 from playwright.sync_api import Page, expect
 
+from lab import containers
 from lab.faults.fault import Fault, FaultKind, check
 from lab.faults.in_protocols import messages_of
 from tests.browser.lab_page.conftest import SCREENS, go_to, show_last
@@ -77,6 +78,31 @@ def test_postgresql_is_offered_no_network_fault(page: Page, lab: FakeLab) -> Non
     expect(page.get_by_role("dialog").get_by_role("button")).to_have_text(
         ["Kill it", "Keep it down", "Pause it", "Close"]
     )
+
+
+@pytest.mark.parametrize("page", ["phone"], indirect=True)
+def test_in_containers_a_fault_gives_its_command_and_the_one_that_undoes_it(page: Page, lab: FakeLab) -> None:
+    lab.put({"limits": "No experiments.", "commands": containers.commands(["db-node1", "db-node2"])})
+    expect(page.locator("#experiments .limits")).to_have_text("No experiments.")
+    dialog = page.get_by_role("dialog")
+    page.locator("#db-node2").click()
+    expect(dialog.get_by_role("button")).to_have_text(["Keep it down", "Pause it", "Close"])
+    dialog.get_by_role("button", name="Pause it").click()
+    expect(dialog.get_by_role("code")).to_have_text(
+        ["docker compose pause db-node2", "docker compose unpause db-node2"]
+    )
+    dialog.get_by_role("button", name="Keep it down").click()
+    assert violations(page, "#process") == []
+    page.context.grant_permissions(["clipboard-read", "clipboard-write"])
+    for place, command in enumerate(["docker compose kill db-node2", "docker compose start db-node2"]):
+        dialog.get_by_role("button", name="Copy").nth(place).click()
+        expect(dialog).to_have_count(0)
+        assert page.evaluate("navigator.clipboard.readText()") == command
+        page.locator("#db-node2").click()
+    page.keyboard.press("Escape")
+    page.locator("#db-node1").click()
+    expect(dialog.get_by_role("code")).to_have_count(0)
+    assert lab.requests == []
 
 
 def test_everything_works_by_keyboard_and_only_changes_are_drawn(page: Page, lab: FakeLab) -> None:
