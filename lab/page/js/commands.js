@@ -45,6 +45,7 @@ function showChosen(process) {
 async function copy(command) {
   try {
     await navigator.clipboard.writeText(command);
+    showProblem("");
     announce(`Copied ${command}`);
   } catch {
     showProblem(`The browser did not allow copying. The command is: ${command}`);
