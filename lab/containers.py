@@ -38,7 +38,7 @@ def _commands_of(service: str) -> dict[FaultKind, Commands]:
 async def watch_exits(timeline: Timeline, name: str, address: str) -> None:
     """Notes the process's exits and restarts, which the supervisor would report outside containers.
 
-    A process that exits closes its connections, so the exit is noted before the election that it causes. A paused
+    A process that exits closes its connections, so the exit is noted as soon as its peers can notice it. A paused
     process keeps them, and the timeline reports it as silent.
     """
     has_exited = False

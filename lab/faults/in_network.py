@@ -18,8 +18,8 @@ from lab.faults.packet_loss import Direction, Link
 from utils.imports import no_garbage_collection
 
 # The variables that name the link's file, and the protocol of the process's server: "grpc" or "http".
-LINK_FILE: Final = "LAB_LINK_FILE"
-PROTOCOL: Final = "LAB_LINK_PROTOCOL"
+LINK_FILE: Final = "LAB_NETWORK_FILE"
+PROTOCOL: Final = "LAB_NETWORK_PROTOCOL"
 
 _Handler = Callable[..., Any]
 

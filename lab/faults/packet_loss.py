@@ -33,8 +33,8 @@ _PID: Final = struct.Struct("q")
 ALL: Final = 100
 # TCP's retransmission timeout starts at Linux's minimum, and doubles (RFC 6298, section 5.5).
 _RETRANSMISSION_S_FIRST: Final = 0.2
-# gRPC gives a connection up after 2 s without an acknowledgement (utils/rpc/transport.py).
-_RETRANSMISSION_S_MAX: Final = 1.6
+# On a real network, gRPC soon gives the connection up (utils/rpc/transport.py), and tries a new one about this often.
+_RETRANSMISSION_S_MAX: Final = 0.8
 # The messages that have queued up behind a lost one arrive together with it, which takes at most this long.
 _BACKLOG_S: Final = 0.02
 
