@@ -23,7 +23,7 @@ _DOWNLOADS: Final = (
 )  # fmt: skip
 _SWITCHES: Final = (
     "MUST_RUN", "SCREENSHOTS", "WORKER_SESSIONS", "POSTGRES_BIN", "LAST_COPY_ROUNDS", "HOSTILE_EXAMPLES", "BACKUPS",
-    "CI", "PYTEST_*", "COVERAGE_*",
+    "OLD_COMPOSE", "CI", "PYTEST_*", "COVERAGE_*",
 )  # fmt: skip
 # A user may tune the shop of a benchmark or fault run. None of these settings names a server, a file or a secret.
 _TUNING: Final = (

@@ -1,5 +1,6 @@
 """Runs the production Compose file under a separate project name for tests."""
 
+import functools
 import json
 import os
 import shutil
@@ -35,14 +36,13 @@ SETTINGS = {"GRPC_PORT_PREFIX": "160", **FIXED_PAYMENT_OUTCOMES}
 
 
 class Compose:
-    """Runs `docker compose` with `options`, or `docker-compose` if the plugin is not installed."""
+    """Runs Compose with `options`."""
 
     page_url = "http://127.0.0.1:8080"
 
     def __init__(self, *options: str, files: Sequence[str] = FILES) -> None:
         self._files = files
-        plugin = subprocess.run(["docker", "compose", "version"], capture_output=True, check=False)
-        self._command = ["docker", "compose"] if plugin.returncode == 0 else ["docker-compose"]
+        self._command = list(_compose_command())
         for file in files:
             self._command += ["--file", file]
         self._command += options
@@ -94,7 +94,8 @@ class Compose:
         assert outcome.returncode == 0, (
             f"compose {' '.join(arguments)}:\n{outcome.stdout[-3000:]}\n{outcome.stderr[-3000:]}"
         )
-        return outcome.stdout
+        # Compose 2.26 starts each log line with a terminal code, even in a pipe.
+        return outcome.stdout.replace("\x1b[2K", "")
 
     def build(self) -> None:
         subprocess.run(["bash", "docker/base-image.sh"], cwd=ROOT, check=True, timeout=BUILD_TIMEOUT_S)
@@ -114,6 +115,7 @@ class Compose:
         self.start_log = self("logs", "--no-color", "--no-log-prefix").splitlines()
         self._become_operator()
         self.figures = [
+            f"Compose {self('version', '--short').strip()}",
             f"images built, not counting cached layers, in {built - began:.0f} s",
             f"ready {time.monotonic() - built:.0f} s after that, with {len(self.start_log)} log lines",
             *_images(),
@@ -202,6 +204,22 @@ def is_ready() -> bool:
         return httpx.get(f"{ORCHESTRATOR_URL}/readyz", timeout=5, trust_env=False).status_code == 200
     except httpx.HTTPError:
         return False
+
+
+@functools.cache
+def _compose_command() -> tuple[str, ...]:
+    """Prefers Compose 2, which users have. It is fetched if the machine has only 1.29, unless OLD_COMPOSE is set."""
+    plugin = subprocess.run(["docker", "compose", "version"], capture_output=True, check=False)
+    if plugin.returncode == 0:
+        return ("docker", "compose")
+    version = subprocess.check_output(["docker-compose", "version", "--short"], text=True)
+    if version.startswith("1.") and not os.environ.get("OLD_COMPOSE"):
+        folder = ROOT / "build/compose"
+        fetched = subprocess.run([Path(__file__).with_name("fetch_compose.sh"), folder], check=False)
+        if fetched.returncode == 0:
+            # docker/rolling-upgrade.sh has to find the same program.
+            os.environ["PATH"] = f"{folder}:{os.environ['PATH']}"
+    return ("docker-compose",)
 
 
 def _images() -> list[str]:
