@@ -8,7 +8,9 @@ from utils.pb.witness_pb2 import KnownOrder, Marks
 
 # The table is no step of the schema, so an earlier version keeps working. It is in no backup: the queue fills it again.
 TABLE: Final = "shop_marks"
+# The lock's id is arbitrary. Without it, concurrent CREATE ... IF NOT EXISTS statements of two nodes race.
 _CREATE: Final = """
+SELECT pg_advisory_xact_lock(7402116);
 CREATE TABLE IF NOT EXISTS shop_marks (
     is_only_row    boolean PRIMARY KEY DEFAULT true CHECK (is_only_row),
     identity       text NOT NULL,

@@ -4,7 +4,6 @@ Never edit a released migration step; add a new one. If the schema is newer than
 treat PostgreSQL as unavailable. Customers can still place orders in that case.
 """
 
-import contextlib
 from collections.abc import Sequence
 from typing import Any, Final
 
@@ -23,6 +22,16 @@ CREATE TABLE IF NOT EXISTS schema_versions (
     PRIMARY KEY (component, version)
 )
 """
+# PostgreSQL would log an error for a query on a missing table, so the same request creates the table first.
+_CURRENT_VERSIONS: Final = f"""
+DO $$ BEGIN
+    IF to_regclass('schema_versions') IS NULL THEN
+        PERFORM pg_advisory_xact_lock({_LOCK});
+        {_VERSIONS};
+    END IF;
+END $$;
+SELECT component, max(version) FROM schema_versions GROUP BY component
+"""  # noqa: S608 - it contains only constants
 
 
 async def migrate(connection: psycopg.AsyncConnection[Any], component: str, steps: Sequence[bytes]) -> None:
@@ -33,12 +42,10 @@ async def migrate(connection: psycopg.AsyncConnection[Any], component: str, step
     """
     # Every new connection checks its schema, so the usual case takes one round trip and no lock. Without autocommit,
     # this query would begin a transaction that nobody commits.
-    with contextlib.suppress(psycopg.errors.UndefinedTable):
-        if connection.autocommit and await _version(connection, component) == len(steps):
-            return
+    if connection.autocommit and await _version(connection, component) == len(steps):
+        return
     async with connection.transaction(), connection.cursor() as cursor:
         await cursor.execute("SELECT pg_advisory_xact_lock(%s)", (_LOCK,))
-        await cursor.execute(_VERSIONS)
         version = await _version(connection, component)
         if version > len(steps):
             where = "table schema_versions in PostgreSQL"
@@ -50,6 +57,7 @@ async def migrate(connection: psycopg.AsyncConnection[Any], component: str, step
 
 async def _version(connection: psycopg.AsyncConnection[Any], component: str) -> int:
     async with connection.cursor(row_factory=tuple_row) as cursor:
-        await cursor.execute("SELECT coalesce(max(version), 0) FROM schema_versions WHERE component = %s", (component,))
-        ((version,),) = await cursor.fetchall()
-    return int(version)
+        await cursor.execute(_CURRENT_VERSIONS, prepare=False)
+        cursor.nextset()
+        versions: dict[str, int] = dict(await cursor.fetchall())
+    return versions.get(component, 0)

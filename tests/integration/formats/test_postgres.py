@@ -9,6 +9,7 @@ import pytest
 
 from order_queue.shop.records import record_store
 from order_queue.shop.records.record_store import RecordStore
+from order_queue.witnesses.marks_store import MarksStore
 from suggestions import book_writer
 from suggestions.book_writer import BookWriter
 from suggestions.postgres import StoreUnavailableError
@@ -62,6 +63,19 @@ async def test_concurrent_connections_run_each_migration_step_once(postgres: Pos
     with psycopg.connect(postgres.dsn) as connection:
         assert connection.execute("SELECT n FROM t").fetchall() == [(1,)]
     assert versions(postgres) == [("steps", 1), ("steps", 2)]
+
+
+async def test_nodes_that_start_together_cause_no_error_in_the_servers_log(postgres: PostgresServer) -> None:
+    log = postgres.directory / "postgres.log"
+    earlier = log.read_text()
+    stores = [MarksStore(postgres.dsn) for _ in range(8)]
+    try:
+        # Connect first, so that the stores then create the table of the marks at the same time.
+        await asyncio.gather(*(store.incarnation() for store in stores))
+        await asyncio.gather(*(store.marks(term=1) for store in stores))
+    finally:
+        await asyncio.gather(*(store.close() for store in stores))
+    assert "ERROR" not in log.read_text().removeprefix(earlier)
 
 
 async def test_a_step_that_fails_leaves_the_version_before_it(postgres: PostgresServer) -> None:
