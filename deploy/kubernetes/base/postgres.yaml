@@ -21,7 +21,7 @@ spec:
       containers:
         - name: postgres
           image: bookstore-postgres
-          # PostgreSQL's own lock file relies on process ids, so it cannot detect a server in another container.
+          # This lock also keeps out a server of release 1.3 or earlier, whose postgres.sh takes no lock of its own.
           command: [flock, --verbose, --nonblock, --no-fork, /data/lock, postgres.sh]
           ports: [{name: postgres, containerPort: 5432}]
           env:

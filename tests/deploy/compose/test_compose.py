@@ -118,6 +118,20 @@ def test_the_load_generator_buys_even_if_its_books_were_sold_out(compose: Compos
     assert figures["errors"] == 0
 
 
+@pytest.mark.parametrize(
+    ("service", "refusal"),
+    [
+        ("postgres", "Another PostgreSQL server is using this volume"),
+        ("payment-service", "database is locked"),
+        ("db-node1", "is in use by another process"),
+    ],
+)
+def test_a_second_container_on_a_volume_refuses_to_start(compose: Compose, service: str, refusal: str) -> None:
+    """`--scale` starts such a container too."""
+    with pytest.raises(AssertionError, match=refusal):
+        compose("run", "--rm", "--no-deps", "-T", service)
+
+
 def test_a_killed_node_of_each_cluster_is_survived(compose: Compose) -> None:
     for node in ("order_queue_1", "order_executor_1", "db-node1"):
         compose("kill", node)
