@@ -467,9 +467,10 @@ services:
       BACK_OFFICE_URL: http://localhost:8083
     networks: [page]
     ports: ["${PAGE_ADDRESS:-8080}:80"]
-    depends_on: &after-orchestrator
+    # The storefront waits for the orchestrator by itself. Compose would give up on a slow machine.
+    depends_on:
       orchestrator:
-        condition: service_healthy
+        condition: service_started
     healthcheck:
       <<: *healthcheck
       interval: 5s
@@ -569,7 +570,9 @@ services:
     environment: {<<: [*log-settings, *database-client]}
     volumes: [operator_identity:/run/identity:ro]
     networks: [page, stock]
-    depends_on: *after-orchestrator
+    depends_on: &after-orchestrator
+      orchestrator:
+        condition: service_healthy
 
   # The lab page, a live view of the system. `docker compose logs lab` shows its URL.
   lab:

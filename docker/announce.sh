@@ -1,6 +1,5 @@
 #!/bin/sh
 # Waits until the storefront and the services respond, and then tells the user of Compose where the shop is.
-# While it waits, it is silent: the services report what they are waiting for.
 set -eu
 
 # PAGE_ADDRESS is the published `port` or `host:port`.
@@ -10,9 +9,18 @@ case $PAGE_ADDRESS in
 *) address=localhost:$PAGE_ADDRESS ;;
 esac
 
-# Compose starts this container last, but Docker ignores that order after a reboot.
+is_ready() {
+    probe.sh 5000 /readyz orchestrator && probe.sh 80 /
+} >/dev/null 2>&1
+
+failures=0
 # The pause comes first, because docker-compose 1.29 only now prints what the other containers have logged.
-until sleep 2 && probe.sh 5000 /readyz orchestrator && probe.sh 80 /; do :; done >/dev/null 2>&1
+until sleep 2 && is_ready; do
+    failures=$((failures + 1))
+    if [ "$failures" = 15 ]; then
+        echo 'Waiting for the other services. `docker compose up` starts them all, and `docker compose logs` shows why they wait.'
+    fi
+done
 
 cat <<END
 The shop is ready: open ${SHOP_URL:-http://$address}

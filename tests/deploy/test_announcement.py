@@ -8,8 +8,20 @@ import pytest
 
 from deploy.compose_file import ROOT, read_compose
 
-# The first two probes fail.
-PROBE = 'echo "$*" >>probes; [ $(wc -l <probes) -gt 2 ]'
+
+def announce(folder: Path, *, failures: int = 0, **settings: str) -> list[str]:
+    """Returns the lines of the script. The first `failures` probes fail, and the file `probes` lists them all."""
+    probe = f'echo "$*" >>probes; [ $(wc -l <probes) -gt {failures} ]'
+    for name, script in {"probe.sh": probe, "sleep": ""}.items():
+        (folder / name).write_text(f"#!/bin/sh\n{script}\n")
+        (folder / name).chmod(0o755)
+    environment = {
+        "PATH": f"{folder}:{os.environ['PATH']}",
+        "PAGE_ADDRESS": "8080",
+        "BACK_OFFICE_URL": "http://localhost:8083",
+        **settings,
+    }
+    return subprocess.check_output([ROOT / "docker/announce.sh"], cwd=folder, env=environment, text=True).splitlines()
 
 
 @pytest.mark.parametrize(
@@ -25,18 +37,15 @@ PROBE = 'echo "$*" >>probes; [ $(wc -l <probes) -gt 2 ]'
 def test_the_address_is_printed_once_the_shop_is_ready(
     tmp_path: Path, published: str, shop_url: str, shown: str
 ) -> None:
-    for name, script in {"probe.sh": PROBE, "sleep": ""}.items():
-        (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
-        (tmp_path / name).chmod(0o755)
-    environment = {
-        "PATH": f"{tmp_path}:{os.environ['PATH']}",
-        "PAGE_ADDRESS": published,
-        "SHOP_URL": shop_url,
-        "BACK_OFFICE_URL": "http://localhost:8083",
-    }
-    output = subprocess.check_output([ROOT / "docker/announce.sh"], cwd=tmp_path, env=environment, text=True)
-    assert output.splitlines()[0] == f"The shop is ready: open {shown}"
+    lines = announce(tmp_path, failures=2, PAGE_ADDRESS=published, SHOP_URL=shop_url)
+    assert lines[0] == f"The shop is ready: open {shown}"
     assert (tmp_path / "probes").read_text().splitlines() == [*["5000 /readyz orchestrator"] * 3, "80 /"]
+
+
+def test_a_long_wait_is_explained_once(tmp_path: Path) -> None:
+    waiting, ready, *_ = announce(tmp_path, failures=40)
+    assert waiting.startswith("Waiting for the other services. `docker compose up` starts them all")
+    assert ready.startswith("The shop is ready")
 
 
 def test_swarm_gets_no_advice_that_is_meant_for_compose() -> None:
