@@ -42,7 +42,6 @@ RUN apt-get update \
 WORKDIR /app
 ENV PATH=/opt/venv/bin:$PATH PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 OPENBLAS_NUM_THREADS=1 \
     GRPC_VERBOSITY=ERROR GRPC_EXPERIMENTS=-event_engine_client,-event_engine_listener BIND_HOST=0.0.0.0
-VOLUME /data
 
 FROM runtime AS services
 # The covers in link previews need fonts, and FriBiDi for Arabic and Hebrew.

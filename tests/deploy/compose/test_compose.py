@@ -53,6 +53,12 @@ def test_a_second_build_recreates_no_container(compose: Compose) -> None:
     assert {service: container["Id"] for service, container in compose.inspect().items()} == before
 
 
+def test_no_container_has_an_anonymous_volume_that_down_would_leave_behind(compose: Compose) -> None:
+    mounts = [mount for container in compose.inspect().values() for mount in container["Mounts"]]
+    volumes = [mount["Name"] for mount in mounts if mount["Type"] == "volume"]
+    assert [name for name in volumes if not name.startswith(compose.project)] == []
+
+
 def test_a_shopkeeper_sells_a_new_book_and_packs_it_from_the_host(
     compose: Compose, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -40,8 +40,7 @@ def test_the_backups_break_only_the_rules_that_the_hosts_folder_needs(compose: C
         "no capability is left",
         "it is not root",
     ]
-    # The image declares /data as a volume.
-    assert _writable(container) == {"/backups", "/data"}
+    assert _writable(container) == {"/backups"}
     added = {name.removeprefix("CAP_") for name in container["HostConfig"]["CapAdd"]}
     assert added == {"DAC_OVERRIDE", "SETGID", "SETUID"}
 
