@@ -403,23 +403,23 @@ services:
     build:
       <<: *build
       target: suggestions
-      args:
+      args: &model
         EMBEDDER_MODEL: ${EMBEDDER_MODEL:-all-MiniLM-L6-v2}
         # Settings of the model hub's client. The defaults are its own.
         HF_ENDPOINT: ${HF_ENDPOINT:-https://huggingface.co}
         HF_HUB_DISABLE_XET: ${HF_HUB_DISABLE_XET:-0}
         HF_HUB_DOWNLOAD_TIMEOUT: ${HF_HUB_DOWNLOAD_TIMEOUT:-10}
         HF_HUB_ETAG_TIMEOUT: ${HF_HUB_ETAG_TIMEOUT:-10}
+    entrypoint: docker/with-model.sh
     command: python -m suggestions
     mem_limit: 1536m
     environment:
-      <<: [*addresses, *generative-ai]
+      <<: [*addresses, *generative-ai, *model]
       NODE_ID: suggestions
       PORT: 50053
       EMBEDDER: sentence-transformers
-      EMBEDDER_MODEL: ${EMBEDDER_MODEL:-all-MiniLM-L6-v2}
       DATABASE_URL_FILE: /run/secrets/database_url
-    volumes: [suggestions_secrets:/run/secrets:ro, suggestions_identity:/run/identity:ro, *recording]
+    volumes: [model:/data, suggestions_secrets:/run/secrets:ro, suggestions_identity:/run/identity:ro, *recording]
     networks: [verification, book_vectors, stock]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}53:50053"]
 
@@ -465,6 +465,8 @@ services:
       PAGE_ADDRESS: ${PAGE_ADDRESS:-8080}
       SHOP_URL: ${SHOP_URL:-}
       BACK_OFFICE_URL: http://localhost:8083
+      MODEL_MISSING_PATH: /run/model/missing
+    volumes: [model:/run/model:ro]
     networks: [page]
     ports: ["${PAGE_ADDRESS:-8080}:80"]
     # The storefront waits for the orchestrator by itself. Compose would give up on a slow machine.
@@ -645,6 +647,8 @@ volumes:
   lab_identity:
   back_office_identity:
   recording:
+  # The embedding model, if the image lacks it.
+  model:
   postgres:
   order_queue_1:
   order_queue_2:

@@ -19,8 +19,12 @@ def read_compose(*, on_etcd: bool = False) -> dict[str, Any]:
     compose: dict[str, Any] = yaml.safe_load((ROOT / "docker-compose.yaml").read_text())
     services = {name: service for name, service in compose["services"].items() if "profiles" not in service}
     del services["back_office"], services["backups"]
-    # Without this variable, the frontend does not print Compose's addresses and commands.
-    del services["frontend"]["environment"]["PAGE_ADDRESS"]
+    # Without these, the frontend does not print Compose's addresses and commands.
+    frontend = services["frontend"]
+    del frontend["environment"]["PAGE_ADDRESS"], frontend["environment"]["MODEL_MISSING_PATH"], frontend["volumes"]
+    # Only Compose downloads a model that the image lacks. A volume would tie the service to one machine.
+    del services["suggestions"]["entrypoint"]
+    services["suggestions"]["volumes"].remove("model:/data")
     for service in services.values():
         service.get("environment", {}).pop("RECORDING_FILE", None)
         if compose["x-recording"] in service.get("volumes", ()):

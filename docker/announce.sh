@@ -27,3 +27,7 @@ The shop is ready: open ${SHOP_URL:-http://$address}
 Back office: $BACK_OFFICE_URL/office/ (\`docker compose exec back_office python -m bookstore back-office link\` sets its password)
 Lab: \`docker compose --profile lab up --no-deps lab\` starts it and prints its link
 END
+if [ -e "${MODEL_MISSING_PATH:-}" ]; then
+    echo 'The build could not download the embedding model, so search matches only words until the shop has it.' \
+        'The shop tries every minute: see `docker compose logs suggestions`.'
+fi

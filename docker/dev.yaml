@@ -41,7 +41,9 @@ services:
   payment-service: *reloading
   transaction_verification: *reloading
   fraud_detection: *reloading
-  suggestions: *reloading
+  suggestions:
+    <<: *from-source
+    entrypoint: /app/docker/with-model.sh /app/docker/reload.sh
   orchestrator: *reloading
   back_office: *reloading
   lab: *reloading

@@ -60,7 +60,7 @@ COPY --from=requirements /app/suggestions.txt ./
 RUN uv venv --quiet --system-site-packages --python /usr/bin/python3 /opt/venv \
     && uv pip sync --quiet --require-hashes suggestions.txt
 
-# If the model hub is unreachable, the image has no model. Search then matches words only; orders are unaffected.
+# If the model hub is unreachable, /opt/hub stays empty, and docker/with-model.sh lets the service download the model.
 FROM packages AS model
 ARG EMBEDDER_MODEL
 ARG HF_ENDPOINT
@@ -69,9 +69,7 @@ ARG HF_HUB_DOWNLOAD_TIMEOUT
 ARG HF_HUB_ETAG_TIMEOUT
 ENV HF_HOME=/opt/hub
 COPY --from=source /app/suggestions/__init__.py /app/suggestions/encoder.py /app/suggestions/model.py suggestions/
-RUN mkdir /opt/hub \
-    && (/opt/venv/bin/python -m suggestions.model $EMBEDDER_MODEL \
-        || echo "The image gets no model: build it again with --no-cache.")
+RUN /opt/venv/bin/python -m suggestions.model $EMBEDDER_MODEL || { rm -rf /opt/hub && mkdir /opt/hub; }
 
 # Torch takes minutes to install, so its layer precedes those that change with the code or the lock file.
 FROM runtime AS runtime-torch

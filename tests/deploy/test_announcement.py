@@ -48,5 +48,11 @@ def test_a_long_wait_is_explained_once(tmp_path: Path) -> None:
     assert ready.startswith("The shop is ready")
 
 
+def test_a_missing_model_is_reported(tmp_path: Path) -> None:
+    assert "model" not in str(announce(tmp_path, MODEL_MISSING_PATH="missing"))
+    (tmp_path / "missing").touch()
+    assert "search matches only words" in announce(tmp_path, MODEL_MISSING_PATH="missing")[-1]
+
+
 def test_swarm_gets_no_advice_that_is_meant_for_compose() -> None:
     assert "PAGE_ADDRESS" not in read_compose()["services"]["frontend"]["environment"]

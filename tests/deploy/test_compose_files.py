@@ -72,4 +72,4 @@ def test_every_node_reloads_its_source_in_development() -> None:
     for name in NODES:
         package = SERVICES[name]["command"].removeprefix("python -m ").partition(".")[0]
         assert f"./{package}:/app/{package}:ro" in development[name]["volumes"]
-        assert development[name]["entrypoint"] == "/app/docker/reload.sh"
+        assert development[name]["entrypoint"].split()[-1] == "/app/docker/reload.sh"

@@ -90,6 +90,18 @@ def test_both_encoders_give_the_same_vectors(compose: Compose) -> None:
     assert float(difference) < 2e-6
 
 
+def test_an_image_without_the_model_downloads_it_once(compose: Compose) -> None:
+    def start(script: str) -> str:
+        # /tmp is empty, like the model's folder after a build without the hub.
+        without_model = ("run", "--rm", "--no-deps", "-T", "-e", "HF_HOME=/tmp", "suggestions")
+        return compose(*without_model, "sh", "-c", script, timeout_s=BUILD_TIMEOUT_S)
+
+    *files, model = start("ls /data && python -m suggestions.model").split()
+    assert "missing" in files
+    assert model.startswith("/data/hub/")
+    assert start("ls /data").split() == ["hub"]
+
+
 def test_torch_has_one_thread_for_its_one_cpu(compose: Compose) -> None:
     threads = compose("exec", "-T", "suggestions", "python", "-c", "import torch; print(torch.get_num_threads())")
     assert int(threads) == 1
