@@ -24,7 +24,7 @@ x-contained: &contained
 # Every service that uses the image must therefore depend on `secrets`, directly or not.
 x-service: &service
   <<: *contained
-  image: bookstore-services
+  image: ${IMAGE_PREFIX:-bookstore}-services
   mem_limit: 256m
   depends_on: &after-secrets
     secrets:
@@ -274,7 +274,7 @@ services:
 
   postgres:
     <<: *contained
-    image: bookstore-postgres
+    image: ${IMAGE_PREFIX:-bookstore}-postgres
     build:
       context: .
       dockerfile: docker/postgres.Dockerfile
@@ -399,7 +399,7 @@ services:
 
   suggestions:
     <<: *grpc-service
-    image: bookstore-suggestions
+    image: ${IMAGE_PREFIX:-bookstore}-suggestions
     build:
       <<: *build
       target: suggestions
@@ -437,7 +437,7 @@ services:
       SMTP_URL_FILE: /run/secrets/smtp_url
       CORS_ORIGINS: ${CORS_ORIGINS:-http://localhost:8080,http://127.0.0.1:8080}
       SHOP_URL: ${SHOP_URL:-}
-      BACK_OFFICE_URL: http://localhost:8083
+      BACK_OFFICE_URL: http://localhost:${BACK_OFFICE_PORT:-8083}
       TRUSTED_PROXIES: ${TRUSTED_PROXIES:-}
       WEB_SERVER: frontend
       VERIFICATION_TIMEOUT_S: ${VERIFICATION_TIMEOUT_S:-}
@@ -452,7 +452,7 @@ services:
 
   frontend:
     <<: *contained
-    image: bookstore-frontend
+    image: ${IMAGE_PREFIX:-bookstore}-frontend
     build:
       context: .
       dockerfile: docker/frontend.Dockerfile
@@ -464,7 +464,7 @@ services:
       # docker/announce.sh prints these addresses once the shop is ready.
       PAGE_ADDRESS: ${PAGE_ADDRESS:-8080}
       SHOP_URL: ${SHOP_URL:-}
-      BACK_OFFICE_URL: http://localhost:8083
+      BACK_OFFICE_URL: http://localhost:${BACK_OFFICE_PORT:-8083}
       MODEL_MISSING_PATH: /run/model/missing
     volumes: [model:/run/model:ro]
     networks: [page]
@@ -489,11 +489,11 @@ services:
       NODE_ID: back_office
       PORT: 8083
       ORDER_ID_KEY_FILE: /run/secrets/order_id_key
-      BACK_OFFICE_URL: http://localhost:8083
+      BACK_OFFICE_URL: http://localhost:${BACK_OFFICE_PORT:-8083}
       SHOP_URL: ${SHOP_URL:-http://localhost:8080}
     volumes: [back_office:/data, back_office_secrets:/run/secrets:ro, back_office_identity:/run/identity:ro]
     networks: [verification, core, payments]
-    ports: ["127.0.0.1:8083:8083"]
+    ports: ["127.0.0.1:${BACK_OFFICE_PORT:-8083}:8083"]
     healthcheck:
       <<: *healthcheck
       test: ["CMD", "timeout", "--signal=KILL", "8", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/8083"]
@@ -553,7 +553,7 @@ services:
   # Fault injection for tests. It keeps the volumes of docker/small-volumes.yaml mounted, and provides bad-network.sh.
   chaos:
     profiles: [chaos]
-    image: bookstore-chaos
+    image: ${IMAGE_PREFIX:-bookstore}-chaos
     pull_policy: never
     build:
       context: .
@@ -581,10 +581,14 @@ services:
     <<: *service
     profiles: [lab]
     command: python -m lab.in_containers
-    environment: {<<: *addresses, PORT: 8082, ORCHESTRATOR: "orchestrator:5000"}
+    environment:
+      <<: *addresses
+      # The lab's link has this port, so it is the same inside and outside.
+      PORT: ${LAB_PORT:-8082}
+      ORCHESTRATOR: orchestrator:5000
     volumes: [lab_identity:/run/identity:ro, *recording]
     networks: [page, core, payments]
-    ports: ["127.0.0.1:8082:8082"]
+    ports: ["127.0.0.1:${LAB_PORT:-8082}:${LAB_PORT:-8082}"]
     depends_on: *after-orchestrator
 
   # Grafana and its data stores. `--env-file docker/observability.env` starts it and sends all telemetry to it.

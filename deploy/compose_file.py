@@ -11,7 +11,7 @@ ROOT: Final = Path(__file__).resolve().parent.parent
 
 
 def read_compose(*, on_etcd: bool = False) -> dict[str, Any]:
-    """Returns the parsed compose file. `${NAME}` is not expanded.
+    """Returns the parsed compose file. `${NAME}` is expanded only in the names of images, to its default.
 
     Services that have a profile are omitted, and so are the back office, the backups and the lab's recording, which
     Swarm lacks. With `on_etcd`, docker/etcd.yaml is merged in, as Compose would merge it.
@@ -38,6 +38,8 @@ def read_compose(*, on_etcd: bool = False) -> dict[str, Any]:
             "environment": {**usual["environment"], **service["environment"]},
             "networks": [*usual["networks"], *service["networks"]],
         }
+    for service in services.values():
+        service["image"] = with_defaults(service["image"])
     networks = {**compose["networks"], **added.get("networks", {})}
     return {**compose, "services": services, "networks": networks}
 

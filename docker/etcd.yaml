@@ -3,7 +3,7 @@
 # The members share a network only with the nodes that use them, and accept only clients with a certificate.
 
 x-etcd: &etcd
-  image: bookstore-etcd
+  image: ${IMAGE_PREFIX:-bookstore}-etcd
   pull_policy: never
   init: true
   restart: unless-stopped

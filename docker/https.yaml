@@ -7,7 +7,7 @@ x-trusted: &trusted
 
 services:
   caddy:
-    image: bookstore-caddy
+    image: ${IMAGE_PREFIX:-bookstore}-caddy
     pull_policy: never
     build:
       context: .

@@ -19,7 +19,7 @@ def read(file: str) -> dict[str, Any]:
 
 # The overrides contribute only the services that they add.
 SERVICES = read("docker/etcd.yaml") | read("docker/https.yaml") | read("docker-compose.yaml")
-OURS = {name: service for name, service in SERVICES.items() if service["image"].startswith("bookstore-")}
+OURS = {name: service for name, service in SERVICES.items() if with_defaults(service["image"]).startswith("bookstore-")}
 NODES = [name for name, service in read("docker-compose.yaml").items() if "NODE_ID" in service.get("environment", {})]
 
 
@@ -39,6 +39,11 @@ def test_each_image_is_built_by_one_service() -> None:
 
 def test_starting_any_single_service_builds_its_image() -> None:
     assert [name for name, service in OURS.items() if service["image"] not in images_built_for(name)] == []
+
+
+def test_a_second_clone_can_have_its_own_images_and_ports() -> None:
+    assert [name for name, service in OURS.items() if not service["image"].startswith("${IMAGE_PREFIX:-")] == []
+    assert [port for service in OURS.values() for port in service.get("ports", ()) if "${" not in port] == []
 
 
 def test_none_of_our_images_is_pulled() -> None:

@@ -149,7 +149,7 @@ def test_each_container_has_the_same_limits_and_secrets_as_in_compose(directory:
         memory = COMPOSE["order_executor_1"]["mem_limit"] if pod.workload == "payment" else service["mem_limit"]
         assert limits["memory"] == f"{memory}i".replace("mi", "Mi"), pod.workload
         assert float(limits["cpu"]) == service["cpus"]
-        assert pod.container["image"].rpartition("/")[2].partition(":")[0] == service["image"]
+        assert pod.container["image"].rpartition("/")[2].partition(":")[0] == with_defaults(service["image"])
         assert _bytes(requests["memory"]) < _bytes(limits["memory"])
         assert {name for name in pod.environment if name.endswith("_FILE")} == {
             name for name in service["environment"] if name.endswith("_FILE") and name != "RECORDING_FILE"
