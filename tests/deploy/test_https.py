@@ -218,6 +218,13 @@ def test_the_page_is_served_with_a_certificate_from_acme_and_may_call_only_its_o
     assert site.request("/config.json").json() == {"orchestratorPort": site.https_port}
 
 
+def test_responses_are_compressed(site: Site) -> None:
+    script = max(PAGE.glob("js/*.js"), key=lambda path: path.stat().st_size)
+    response = site.request(f"/js/{script.name}", **{"Accept-Encoding": "gzip"})
+    assert response.content == script.read_bytes()
+    assert response.num_bytes_downloaded < len(response.content) / 2
+
+
 def test_http_redirects_to_https(site: Site) -> None:
     url = f"http://127.0.0.1:{site.http_port}/book/dune?x=1"
     response = httpx.get(url, headers={"Host": DOMAIN}, timeout=60, trust_env=False)
