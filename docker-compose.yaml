@@ -206,7 +206,8 @@ x-operator: &operator
     # The Today page names the folder as it is on the host.
     BACKUP_DIR_ON_HOST: ${BACKUP_DIR:-./backups}
   volumes:
-    - ${BACKUP_DIR:-./backups}:/backups
+    # With SELinux, a container may use a folder of the host only if `z` has relabelled it.
+    - ${BACKUP_DIR:-./backups}:/backups:z
     - operator_secrets:/run/secrets:ro
     # /shop has the layout of a local data directory.
     - operator_secrets:/shop/secrets:ro
@@ -227,6 +228,8 @@ services:
     user: root
     # Needed to read the files of the owner's secrets, which belong to a user of the host.
     cap_add: [DAC_OVERRIDE]
+    # SELinux would deny those files. Relabelling them would open them to every container.
+    security_opt: ["no-new-privileges:true", "label:disable"]
     restart: "no"
     network_mode: none
     depends_on: {}
@@ -531,7 +534,7 @@ services:
       DATABASE_URL_FILE: /run/secrets/database_url
       SAMPLE_BOOKS: ${SAMPLE_BOOKS:-on}
     volumes:
-      - ${BACKUP_DIR:-./backups}:/backups:ro
+      - ${BACKUP_DIR:-./backups}:/backups:ro,z
       - operator_secrets:/run/secrets:ro
       - secrets:/shop/secrets
       - order_queue_1:/shop/order_queue_1
@@ -601,9 +604,9 @@ services:
     networks: [verification, core, payments]
     ports: ["127.0.0.1:3000:3000", "127.0.0.1:4317:4317", "127.0.0.1:4318:4318"]
     volumes:
-      - ./docker/grafana:/otel-lgtm/bookstore:ro
-      - ./docker/grafana/dashboards.yaml:/otel-lgtm/grafana/conf/provisioning/dashboards/bookstore.yaml:ro
-      - ./docker/grafana/alerts.yaml:/otel-lgtm/grafana/conf/provisioning/alerting/bookstore.yaml:ro
+      - ./docker/grafana:/otel-lgtm/bookstore:ro,z
+      - ./docker/grafana/dashboards.yaml:/otel-lgtm/grafana/conf/provisioning/dashboards/bookstore.yaml:ro,z
+      - ./docker/grafana/alerts.yaml:/otel-lgtm/grafana/conf/provisioning/alerting/bookstore.yaml:ro,z
 
 # Internal networks have no external access. The others need it for published ports or outgoing calls.
 networks:

@@ -5,23 +5,23 @@ x-text-log: &text-log
   environment:
     LOG_FORMAT: ${LOG_FORMAT:-text}
 
-# The packages are mounted one by one, because the checkout may also hold .env and backups.
+# The packages are mounted one by one, because the checkout may also hold .env and backups. `z` is for SELinux.
 x-from-source: &from-source
   <<: *text-log
   volumes:
-    - ./bookstore:/app/bookstore:ro
-    - ./db_node:/app/db_node:ro
-    - ./fraud_detection:/app/fraud_detection:ro
-    - ./frontend:/app/frontend:ro
-    - ./lab:/app/lab:ro
-    - ./orchestrator:/app/orchestrator:ro
-    - ./order_executor:/app/order_executor:ro
-    - ./order_queue:/app/order_queue:ro
-    - ./payment:/app/payment:ro
-    - ./suggestions:/app/suggestions:ro
-    - ./transaction_verification:/app/transaction_verification:ro
-    - ./shop_rules:/app/shop_rules:ro
-    - ./utils:/app/utils:ro
+    - ./bookstore:/app/bookstore:ro,z
+    - ./db_node:/app/db_node:ro,z
+    - ./fraud_detection:/app/fraud_detection:ro,z
+    - ./frontend:/app/frontend:ro,z
+    - ./lab:/app/lab:ro,z
+    - ./orchestrator:/app/orchestrator:ro,z
+    - ./order_executor:/app/order_executor:ro,z
+    - ./order_queue:/app/order_queue:ro,z
+    - ./payment:/app/payment:ro,z
+    - ./suggestions:/app/suggestions:ro,z
+    - ./transaction_verification:/app/transaction_verification:ro,z
+    - ./shop_rules:/app/shop_rules:ro,z
+    - ./utils:/app/utils:ro,z
 
 x-reloading: &reloading
   <<: *from-source
@@ -56,4 +56,4 @@ services:
   demonstration_backups: *text-log
 
   frontend:
-    volumes: [./frontend/page:/srv/page:ro]
+    volumes: ["./frontend/page:/srv/page:ro,z"]

@@ -76,5 +76,5 @@ def test_every_node_reloads_its_source_in_development() -> None:
     development = read("docker/dev.yaml")
     for name in NODES:
         package = SERVICES[name]["command"].removeprefix("python -m ").partition(".")[0]
-        assert f"./{package}:/app/{package}:ro" in development[name]["volumes"]
+        assert f"./{package}:/app/{package}:ro,z" in development[name]["volumes"]
         assert development[name]["entrypoint"].split()[-1] == "/app/docker/reload.sh"
