@@ -1,4 +1,4 @@
-"""Runs the lab in a container (the `lab` profile in docker-compose.yaml), without fault injection."""
+"""Runs the lab in a container (the `lab` service in docker-compose.yaml), without fault injection."""
 
 import asyncio
 import secrets
@@ -36,11 +36,14 @@ class Config:
     order_executor: dict[str, str] = variable("ORDER_EXECUTOR")
     db_node: dict[str, str] = variable("DB_NODES")
     recording_file: str = variable("RECORDING_FILE", default="")
+    # The lab writes its link to this file, or the reason why it is off. Compose's banner shows that line.
+    link_file: str = variable("LAB_LINK_PATH", default="")
 
 
 async def main(stopping: asyncio.Event) -> None:
     config = from_environment(Config)
     configure_logging("lab", "lab")
+    _publish(config, "")
     token = secrets.token_urlsafe(16)
     nodes = {cluster: getattr(config, cluster) for cluster in session.CLUSTERS}
     board = Board(Path(config.recording_file) if config.recording_file else None)
@@ -64,17 +67,25 @@ async def main(stopping: asyncio.Event) -> None:
 
     async def serve() -> None:
         with socket.create_server((config.host, config.port)) as listening:
-            print(f"Watch the bookstore at work: http://localhost:{config.port}/{token}/", flush=True)
+            link = f"http://localhost:{config.port}/{token}/"
+            print(f"Watch the bookstore at work: {link}", flush=True)
+            _publish(config, link)
             await session.run(board, addresses, faults, listening, token, watches=[watch_services])
 
     async def run() -> None:
         if await serve_unless_live(list(config.db_node.values()), serve):
             print(CLOSED, flush=True)
+            _publish(config, CLOSED)
             # Stay idle, because the container would be restarted if the process exited.
             await stopping.wait()
 
     async with background(run(), stopping.wait()) as tasks:
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+
+
+def _publish(config: Config, line: str) -> None:
+    if config.link_file:
+        Path(config.link_file).write_text(line)
 
 
 async def _processes(shop: httpx.AsyncClient) -> list[ProcessState]:
