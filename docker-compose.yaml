@@ -469,7 +469,8 @@ services:
       SHOP_URL: ${SHOP_URL:-}
       BACK_OFFICE_URL: http://localhost:${BACK_OFFICE_PORT:-8083}
       MODEL_MISSING_PATH: /run/model/missing
-    volumes: [model:/run/model:ro]
+      LAB_LINK_PATH: /run/lab/link
+    volumes: [lab:/run/lab:ro, model:/run/model:ro]
     networks: [page]
     ports: ["${PAGE_ADDRESS:-8080}:80"]
     # The storefront waits for the orchestrator by itself. Compose would give up on a slow machine.
@@ -575,24 +576,26 @@ services:
     environment: {<<: [*log-settings, *database-client]}
     volumes: [operator_identity:/run/identity:ro]
     networks: [page, stock]
-    depends_on: &after-orchestrator
+    depends_on:
       orchestrator:
         condition: service_healthy
 
-  # The lab page, a live view of the system. `docker compose logs lab` shows its URL.
+  # The lab page, a live view of the system. In a live shop, it stays idle and does not listen.
   lab:
     <<: *service
-    profiles: [lab]
     command: python -m lab.in_containers
     environment:
       <<: *addresses
       # The lab's link has this port, so it is the same inside and outside.
       PORT: ${LAB_PORT:-8082}
       ORCHESTRATOR: orchestrator:5000
-    volumes: [lab_identity:/run/identity:ro, *recording]
+      LAB_LINK_PATH: /data/link
+    volumes: [lab:/data, lab_identity:/run/identity:ro, *recording]
     networks: [page, core, payments]
     ports: ["127.0.0.1:${LAB_PORT:-8082}:${LAB_PORT:-8082}"]
-    depends_on: *after-orchestrator
+    healthcheck:
+      <<: *healthcheck
+      test: ["CMD", "timeout", "--signal=KILL", "8", "test", "-s", "/data/link"]
 
   # Grafana and its data stores. `--env-file docker/observability.env` starts it and sends all telemetry to it.
   grafana:
@@ -654,6 +657,8 @@ volumes:
   lab_identity:
   back_office_identity:
   recording:
+  # The lab's link, for docker/announce.sh.
+  lab:
   # The embedding model, if the image lacks it.
   model:
   postgres:

@@ -13,15 +13,16 @@ ROOT: Final = Path(__file__).resolve().parent.parent
 def read_compose(*, on_etcd: bool = False) -> dict[str, Any]:
     """Returns the parsed compose file. `${NAME}` is expanded only in the names of images, to its default.
 
-    Services that have a profile are omitted, and so are the back office, the backups and the lab's recording, which
+    Services that have a profile are omitted, and so are the back office, the backups and the lab, which
     Swarm lacks. With `on_etcd`, docker/etcd.yaml is merged in, as Compose would merge it.
     """
     compose: dict[str, Any] = yaml.safe_load((ROOT / "docker-compose.yaml").read_text())
     services = {name: service for name, service in compose["services"].items() if "profiles" not in service}
-    del services["back_office"], services["backups"]
+    del services["back_office"], services["backups"], services["lab"]
     # Without these, the frontend does not print Compose's addresses and commands.
-    frontend = services["frontend"]
-    del frontend["environment"]["PAGE_ADDRESS"], frontend["environment"]["MODEL_MISSING_PATH"], frontend["volumes"]
+    for variable in ("PAGE_ADDRESS", "LAB_LINK_PATH", "MODEL_MISSING_PATH"):
+        del services["frontend"]["environment"][variable]
+    del services["frontend"]["volumes"]
     # Only Compose downloads a model that the image lacks. A volume would tie the service to one machine.
     del services["suggestions"]["entrypoint"]
     services["suggestions"]["volumes"].remove("model:/data")

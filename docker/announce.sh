@@ -13,6 +13,27 @@ is_ready() {
     probe.sh 5000 /readyz orchestrator && probe.sh 80 /
 } >/dev/null 2>&1
 
+# Prints the lab's link, or the reason why the lab is off. It fails while the file is empty or from an earlier start.
+lab_line() {
+    line=$(cat "$LAB_LINK_PATH" 2>/dev/null) && [ -n "$line" ] || return 1
+    case $line in
+    http://*)
+        port_and_path=${line##*:}
+        probe.sh "${port_and_path%%/*}" "/${port_and_path#*/}" lab >/dev/null 2>&1 || return 1
+        echo "Lab, to watch an election: $line"
+        ;;
+    *) echo "$line" ;;
+    esac
+}
+
+await_lab() {
+    for _ in $(seq 20); do
+        if lab_line; then return; fi
+        sleep 1
+    done
+    echo 'The lab does not respond yet. `docker compose logs lab` shows its link when it does.'
+}
+
 failures=0
 # The pause comes first, because docker-compose 1.29 only now prints what the other containers have logged.
 until sleep 2 && is_ready; do
@@ -22,11 +43,12 @@ until sleep 2 && is_ready; do
     fi
 done
 
-cat <<END
-The shop is ready: open ${SHOP_URL:-http://$address}
-Back office: $BACK_OFFICE_URL/office/ (\`docker compose exec back_office python -m bookstore back-office link\` sets its password)
-Lab: \`docker compose --profile lab up --no-deps lab\` starts it and prints its link
-END
+lab=${LAB_LINK_PATH:+$(await_lab)}
+
+echo "The shop is ready: open ${SHOP_URL:-http://$address}"
+[ -z "$lab" ] || echo "$lab"
+echo "Back office: $BACK_OFFICE_URL/office/" \
+    '(`docker compose exec back_office python -m bookstore back-office link` sets its password)'
 if [ -e "${MODEL_MISSING_PATH:-}" ]; then
     echo 'The build could not download the embedding model, so search matches only words until the shop has it.' \
         'The shop tries every minute: see `docker compose logs suggestions`.'

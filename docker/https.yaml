@@ -60,6 +60,7 @@ services:
       <<: *trusted
       BACK_OFFICE_URL: https://${SHOP_DOMAIN}
       SHOP_URL: https://${SHOP_DOMAIN}
+      LAB_LINK_PATH: ""
     networks: [proxy]
     ports: ["${PAGE_ADDRESS:?set it to 127.0.0.1:8080, as in docker/https.env}:80"]
 
@@ -70,6 +71,10 @@ services:
       SHOP_URL: https://${SHOP_DOMAIN}
       TLS_PROXY: caddy:443
     networks: [proxy]
+
+  # A shop on the internet has no lab. Unlike a profile, this also removes a lab that is already running.
+  lab:
+    deploy: {replicas: 0}
 
 networks:
   internet:

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from deploy.compose_file import ROOT, read_compose
+from lab.live_shop import CLOSED
 
 
 def announce(folder: Path, *, failures: int = 0, **settings: str) -> list[str]:
@@ -46,6 +47,23 @@ def test_a_long_wait_is_explained_once(tmp_path: Path) -> None:
     waiting, ready, *_ = announce(tmp_path, failures=40)
     assert waiting.startswith("Waiting for the other services. `docker compose up` starts them all")
     assert ready.startswith("The shop is ready")
+
+
+def test_the_labs_link_is_printed_if_it_works(tmp_path: Path) -> None:
+    (tmp_path / "link").write_text("http://localhost:9082/token/")
+    assert announce(tmp_path, LAB_LINK_PATH="link")[1] == "Lab, to watch an election: http://localhost:9082/token/"
+    assert (tmp_path / "probes").read_text().splitlines()[-1] == "9082 /token/ lab"
+
+
+def test_a_live_shop_says_that_it_has_no_lab(tmp_path: Path) -> None:
+    (tmp_path / "link").write_text(CLOSED)
+    assert announce(tmp_path, LAB_LINK_PATH="link")[1] == CLOSED
+
+
+def test_a_lab_that_does_not_start_does_not_hold_back_the_shops_address(tmp_path: Path) -> None:
+    ready, lab, *_ = announce(tmp_path, LAB_LINK_PATH="link")
+    assert ready.startswith("The shop is ready")
+    assert lab.startswith("The lab does not respond yet. `docker compose logs lab`")
 
 
 def test_a_missing_model_is_reported(tmp_path: Path) -> None:

@@ -7,8 +7,8 @@ from utils.cluster.topology import NODE_PREFIXES, PAYMENT, VERIFICATION_SERVICES
 
 # The certificate authority has no network. It writes each service's certificate to that service's volume.
 AUTHORITY = "authority"
-# These services record events for the lab, on a volume that they share. No web server is among them.
-RECORDING = {*NODE_PREFIXES, *VERIFICATION_SERVICES, PAYMENT}
+# These services record events for the lab, on a volume that they share. No public web server is among them.
+RECORDING = {*NODE_PREFIXES, *VERIFICATION_SERVICES, PAYMENT, "lab"}
 
 
 def _environment(container: dict[str, Any]) -> dict[str, str]:

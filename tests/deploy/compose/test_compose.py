@@ -1,6 +1,7 @@
 """The Compose deployment approves orders, and loses none when containers are stopped or killed."""
 
 import json
+import re
 import subprocess
 import sys
 from collections import Counter
@@ -36,7 +37,9 @@ def test_the_smoke_tests_pass(compose: Compose) -> None:
 def test_the_start_says_where_the_shop_is_and_logs_no_warning(compose: Compose) -> None:
     assert compose.start_log.count("The shop is ready: open http://localhost:8080") == 1
     assert any(line.startswith("Back office: http://localhost:8083/office/") for line in compose.start_log)
-    assert any(line.startswith("Lab: `docker compose --profile lab") for line in compose.start_log)
+    assert any(line.startswith("Lab, to watch an election: http://localhost:8082/") for line in compose.start_log)
+    # These are PostgreSQL's levels.
+    assert [line for line in compose.start_log if re.search(r"\b(WARNING|ERROR|FATAL|PANIC): ", line)] == []
     entries = [json.loads(line) for line in compose.start_log if line.startswith("{")]
     assert [entry for entry in entries if entry["level"] != "info"] == []
     assert any(entry.get("role") == "leader" for entry in entries)

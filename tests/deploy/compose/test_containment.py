@@ -21,7 +21,7 @@ BACKUPS = "backups"
 def containers(compose: Compose) -> dict[str, dict[str, Any]]:
     """The `docker inspect` output of each long-running production container, by service."""
     running = compose.inspect()
-    assert len(running) == 22
+    assert len(running) == 23
     for name in (*MAKE_SECRETS, CHAOS, BACKUPS):
         del running[name]
     return running

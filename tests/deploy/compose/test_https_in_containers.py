@@ -44,13 +44,13 @@ def https_port(compose: Compose) -> Iterator[int]:
     }
     compose(*OVERRIDE, "build", "caddy", settings=settings, timeout_s=1_000)
     try:
-        compose(*OVERRIDE, "up", "--detach", "--no-deps", *BEHIND, "caddy", settings=settings)
+        compose(*OVERRIDE, "up", "--detach", "--no-deps", *BEHIND, "caddy", "lab", settings=settings)
         eventually(is_ready, "the orchestrator has restarted", 240)
         eventually(lambda: "certificate obtained" in compose(*OVERRIDE, "logs", "caddy", settings=settings), "TLS")
         yield https
     finally:
         compose(*OVERRIDE, "rm", "--stop", "--force", "caddy", settings=settings)
-        compose("up", "--detach", "--no-deps", *BEHIND)
+        compose("up", "--detach", "--no-deps", *BEHIND, "lab")
         eventually(is_ready, "the orchestrator has restarted", 240)
         # The network's addresses are fixed, so a leftover would keep another project from starting.
         docker("network", "rm", f"{compose.project}_proxy")
@@ -98,6 +98,13 @@ def test_caddy_is_contained_and_the_servers_behind_it_are_published_only_on_loop
     for container in behind:
         (bindings,) = container["HostConfig"]["PortBindings"].values()
         assert [binding["HostIp"] for binding in bindings] == ["127.0.0.1"]
+
+
+@pytest.mark.usefixtures("https_port")
+def test_the_lab_is_gone(compose: Compose) -> None:
+    assert container_of(compose, "lab") == ""
+    banner = eventually(lambda: docker("logs", container_of(compose, "frontend")), "the shop is announced", 240)
+    assert "lab" not in banner.lower()
 
 
 @pytest.mark.usefixtures("https_port")
