@@ -1,6 +1,17 @@
 # The whole bookstore in containers: run `docker compose up --build` and open http://localhost:8080.
-# If no image registry is reachable, run docker/base-image.sh first.
-# GRPC_PORT_PREFIX=250 moves the published gRPC ports from 500xx to 250xx. docker/https.yaml puts the shop on the internet.
+# docs/operate/containers.md explains the settings and the variants.
+#
+# After the shared settings, the services follow the path of an order:
+#
+#   frontend -> orchestrator -> transaction_verification, fraud_detection, suggestions
+#                            -> order_queue_1..3 -> order_executor_1..3 -> db-node1..3, payment-service
+#
+# Then come the others:
+#
+#   postgres, lab, back_office          the records, the live view, and the owner's pages
+#   secrets, certificates, authority    keys and mutual TLS
+#   operator, backups, restore          the owner's commands
+#   load, grafana, chaos                optional tools
 
 # Hardening and resource limits for every container.
 x-contained: &contained
@@ -91,136 +102,308 @@ x-generative-ai: &generative-ai
 # The volume on which services record their events for the lab (docs/learn/lab.md).
 x-recording: &recording recording:/run/recording
 
-# The certificate authority. It writes each process's certificate to a separate volume, that process's TLS_DIR.
-x-authority: &authority
-  <<: *service
-  network_mode: none
-  mem_limit: 128m
-  environment:
-    <<: *log-settings
-    AUTHORITY_DIR: /data
-    GRANTED_DIR: /granted
-    IDENTITIES: >-
-      orchestrator/orchestrator
-      transaction_verification/transaction_verification fraud_detection/fraud_detection suggestions/suggestions
-      order_queue/order_queue_1 order_queue/order_queue_2 order_queue/order_queue_3
-      order_executor/order_executor_1 order_executor/order_executor_2 order_executor/order_executor_3
-      order_executor/order_executor_4
-      db_node/db-node1 db_node/db-node2 db_node/db-node3
-      payment/payment-service
-      etcd/etcd_1 etcd/etcd_2 etcd/etcd_3
-      operator/operator
-      lab/lab
-      back_office/back_office
-  volumes:
-    - authority:/data
-    - orchestrator_identity:/granted/orchestrator
-    - transaction_verification_identity:/granted/transaction_verification
-    - fraud_detection_identity:/granted/fraud_detection
-    - suggestions_identity:/granted/suggestions
-    - order_queue_1_identity:/granted/order_queue_1
-    - order_queue_2_identity:/granted/order_queue_2
-    - order_queue_3_identity:/granted/order_queue_3
-    - order_executor_1_identity:/granted/order_executor_1
-    - order_executor_2_identity:/granted/order_executor_2
-    - order_executor_3_identity:/granted/order_executor_3
-    - order_executor_4_identity:/granted/order_executor_4
-    - db-node1_identity:/granted/db-node1
-    - db-node2_identity:/granted/db-node2
-    - db-node3_identity:/granted/db-node3
-    - payment-service_identity:/granted/payment-service
-    - etcd_1_identity:/granted/etcd_1
-    - etcd_2_identity:/granted/etcd_2
-    - etcd_3_identity:/granted/etcd_3
-    - operator_identity:/granted/operator
-    - lab_identity:/granted/lab
-    - back_office_identity:/granted/back_office
-
 # A node whose volume is empty or damaged recovers from its peers. RAFT_JOIN is only for an additional member.
 x-raft: &raft
   RAFT_RECOVERY: "on"
   RAFT_JOIN: ${RAFT_JOIN:-}
 
-x-order-queue: &order-queue
-  <<: *grpc-service
-  command: python -m order_queue
-  # Change QUEUE_MEMORY_MIB together with this limit.
-  mem_limit: 1024m
-  networks: [core, order_records]
-
-x-order-queue-environment: &order-queue-environment
-  <<: [*addresses, *raft]
-  PORT: 50054
-  QUEUE_MEMORY_MIB: 1024
-  BILL_READ_INTERVAL_S: ${BILL_READ_INTERVAL_S:-}
-  DATABASE_URL_FILE: /run/secrets/database_url
-  TEXT_KEY_FILE: /run/secrets/text_key
-  # This file is empty without QUEUE_READS_OLD_TEXTS=on (docs/operate/security.md).
-  ORDER_ID_KEY_FILE: /run/secrets/old_text_key
-  RAFT_PEERS: order_queue_1=order_queue_1:50054,order_queue_2=order_queue_2:50054,order_queue_3=order_queue_3:50054
-
-x-order-executor: &order-executor
-  <<: *grpc-service
-  command: python -m order_executor
-  mem_limit: 512m
-  networks: [core, payments]
-
-x-order-executor-environment: &order-executor-environment
-  <<: [*addresses, *raft]
-  PORT: 50051
-  EXECUTOR_ELECTION: ${EXECUTOR_ELECTION:-raft}
-  LEADERSHIP_ROTATION: ${LEADERSHIP_ROTATION:-never}
-  PROVIDER_EVENTS_INTERVAL_S: ${PROVIDER_EVENTS_INTERVAL_S:-}
-  RAFT_PEERS: ${EXECUTOR_PEERS:-order_executor_1=order_executor_1:50051,order_executor_2=order_executor_2:50051,order_executor_3=order_executor_3:50051}
-
-x-db-node: &db-node
-  <<: *grpc-service
-  command: python -m db_node
-  # Change DB_MEMORY_MIB with this limit.
-  mem_limit: 1024m
-  networks: [core, stock]
-
-x-db-node-environment: &db-node-environment
-  <<: [*addresses, *raft]
-  DB_PORT: 50052
-  DB_PEERS: db-node1=db-node1:50052,db-node2=db-node2:50052,db-node3=db-node3:50052
-  DB_NODE_COUNT: 3
-  DB_MEMORY_MIB: 1024
-
-# Runs the command `bookstore` in the host's folder ./backups (docs/operate/containers.md).
-x-operator: &operator
-  <<: *service
-  entrypoint: /app/docker/operator.sh
-  working_dir: /backups
-  user: root
-  # Needed to become the folder's owner, and to read the files of the services' user nevertheless.
-  cap_add: [DAC_OVERRIDE, SETGID, SETUID]
-  mem_limit: 1024m
-  environment:
-    <<: *addresses
-    REMOTE_SHOP: "on"
-    ORCHESTRATOR: orchestrator:5000
-    ORDER_ID_KEY_FILE: /run/secrets/order_id_key
-    DATABASE_URL_FILE: /run/secrets/database_url
-    BACKUP_ENCRYPT_TO: ${BACKUP_ENCRYPT_TO:-}
-    # The Today page names the folder as it is on the host.
-    BACKUP_DIR_ON_HOST: ${BACKUP_DIR:-./backups}
-  volumes:
-    # With SELinux, a container may use a folder of the host only if `z` has relabelled it.
-    - ${BACKUP_DIR:-./backups}:/backups:z
-    - operator_secrets:/run/secrets:ro
-    # /shop has the layout of a local data directory.
-    - operator_secrets:/shop/secrets:ro
-    - back_office:/shop/back_office:ro
-    - operator_identity:/run/identity:ro
-  networks: [verification, core, payments, order_records]
-
 services:
+  # 1. The storefront. Its container also prints the links once the shop is ready (docker/announce.sh).
+  frontend:
+    <<: *contained
+    image: ${IMAGE_PREFIX:-bookstore}-frontend
+    build:
+      context: .
+      dockerfile: docker/frontend.Dockerfile
+    mem_limit: 64m
+    # Lets an unprivileged user listen on port 80. Docker sets this by default, but Podman does not.
+    sysctls: {net.ipv4.ip_unprivileged_port_start: "0"}
+    environment:
+      TRUSTED_PROXIES: ${TRUSTED_PROXIES:-}
+      # docker/announce.sh prints these addresses once the shop is ready.
+      PAGE_ADDRESS: ${PAGE_ADDRESS:-8080}
+      SHOP_URL: ${SHOP_URL:-}
+      BACK_OFFICE_URL: http://localhost:${BACK_OFFICE_PORT:-8083}
+      MODEL_MISSING_PATH: /run/model/missing
+      LAB_LINK_PATH: /run/lab/link
+    volumes: [lab:/run/lab:ro, model:/run/model:ro]
+    networks: [page]
+    ports: ["${PAGE_ADDRESS:-8080}:80"]
+    # The storefront waits for the orchestrator by itself. Compose would give up on a slow machine.
+    depends_on:
+      orchestrator:
+        condition: service_started
+    healthcheck:
+      <<: *healthcheck
+      interval: 5s
+      test: ["CMD", "timeout", "--signal=KILL", "8", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/80"]
+
+  # 2. The REST API. It prices an order, has the next three services verify it, and enqueues it.
+  orchestrator:
+    <<: *service
+    command: python -m orchestrator
+    # The orchestrator uses one thread per request, and up to 192 for verification.
+    pids_limit: 1280
+    mem_limit: 768m
+    environment:
+      <<: *addresses
+      NODE_ID: orchestrator
+      PORT: 5000
+      ORDER_ID_KEY_FILE: /run/secrets/order_id_key
+      SMTP_URL_FILE: /run/secrets/smtp_url
+      CORS_ORIGINS: ${CORS_ORIGINS:-http://localhost:8080,http://127.0.0.1:8080}
+      SHOP_URL: ${SHOP_URL:-}
+      BACK_OFFICE_URL: http://localhost:${BACK_OFFICE_PORT:-8083}
+      TRUSTED_PROXIES: ${TRUSTED_PROXIES:-}
+      WEB_SERVER: frontend
+      VERIFICATION_TIMEOUT_S: ${VERIFICATION_TIMEOUT_S:-}
+    volumes: [orchestrator_secrets:/run/secrets:ro, orchestrator_identity:/run/identity:ro]
+    # The orchestrator calls the payment service only for /readyz, an order's event history and Stripe's status.
+    networks: [page, verification, core, payments]
+    ports: ["${API_ADDRESS:-8081}:5000"]
+    healthcheck:
+      <<: *healthcheck
+      interval: 5s
+      test: ["CMD", "timeout", "--signal=KILL", "8", "docker/probe.sh", "5000", "/readyz"]
+
+  # 3. Validates the items, the customer and the card.
+  transaction_verification:
+    <<: *grpc-service
+    command: python -m transaction_verification
+    environment: {<<: *addresses, NODE_ID: transaction_verification, PORT: 50052}
+    volumes: [transaction_verification_identity:/run/identity:ro, *recording]
+    networks: [verification]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}52:50052"]
+
+  # 4. Scores the risk.
+  fraud_detection:
+    <<: *grpc-service
+    command: python -m fraud_detection
+    environment:
+      <<: [*addresses, *generative-ai]
+      NODE_ID: fraud_detection
+      PORT: 50051
+      FRAUD_KEY_FILE: /run/secrets/fraud_key
+    volumes: [fraud_detection_secrets:/run/secrets:ro, fraud_detection_identity:/run/identity:ro, *recording]
+    networks: [verification]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}51:50051"]
+
+  # 5. Recommends books. Only this image has torch.
+  suggestions:
+    <<: *grpc-service
+    image: ${IMAGE_PREFIX:-bookstore}-suggestions
+    build:
+      context: .
+      dockerfile: docker/services.Dockerfile
+      target: suggestions
+      args: &model
+        EMBEDDER_MODEL: ${EMBEDDER_MODEL:-all-MiniLM-L6-v2}
+        # Settings of the model hub's client. The defaults are its own.
+        HF_ENDPOINT: ${HF_ENDPOINT:-https://huggingface.co}
+        HF_HUB_DISABLE_XET: ${HF_HUB_DISABLE_XET:-0}
+        HF_HUB_DOWNLOAD_TIMEOUT: ${HF_HUB_DOWNLOAD_TIMEOUT:-10}
+        HF_HUB_ETAG_TIMEOUT: ${HF_HUB_ETAG_TIMEOUT:-10}
+    entrypoint: docker/with-model.sh
+    command: python -m suggestions
+    mem_limit: 1536m
+    environment:
+      <<: [*addresses, *generative-ai, *model]
+      NODE_ID: suggestions
+      PORT: 50053
+      EMBEDDER: sentence-transformers
+      DATABASE_URL_FILE: /run/secrets/database_url
+    volumes: [model:/data, suggestions_secrets:/run/secrets:ro, suggestions_identity:/run/identity:ro, *recording]
+    networks: [verification, book_vectors, stock]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}53:50053"]
+
+  # 6. The queue, a Raft cluster. In each cluster, the other nodes repeat the settings of the first.
+  order_queue_1: &order-queue
+    <<: *grpc-service
+    command: python -m order_queue
+    # Change QUEUE_MEMORY_MIB together with this limit.
+    mem_limit: 1024m
+    networks: [core, order_records]
+    environment: &order-queue-environment
+      <<: [*addresses, *raft]
+      NODE_ID: order_queue_1
+      PORT: 50054
+      QUEUE_MEMORY_MIB: 1024
+      BILL_READ_INTERVAL_S: ${BILL_READ_INTERVAL_S:-}
+      DATABASE_URL_FILE: /run/secrets/database_url
+      TEXT_KEY_FILE: /run/secrets/text_key
+      # This file is empty without QUEUE_READS_OLD_TEXTS=on (docs/operate/security.md).
+      ORDER_ID_KEY_FILE: /run/secrets/old_text_key
+      RAFT_PEERS: order_queue_1=order_queue_1:50054,order_queue_2=order_queue_2:50054,order_queue_3=order_queue_3:50054
+    volumes:
+      - order_queue_1:/data
+      - order_queue_secrets:/run/secrets:ro
+      - order_queue_1_identity:/run/identity:ro
+      - *recording
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}71:50054"]
+  order_queue_2:
+    <<: *order-queue
+    environment: {<<: *order-queue-environment, NODE_ID: order_queue_2}
+    volumes:
+      - order_queue_2:/data
+      - order_queue_secrets:/run/secrets:ro
+      - order_queue_2_identity:/run/identity:ro
+      - *recording
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}72:50054"]
+  order_queue_3:
+    <<: *order-queue
+    environment: {<<: *order-queue-environment, NODE_ID: order_queue_3}
+    volumes:
+      - order_queue_3:/data
+      - order_queue_secrets:/run/secrets:ro
+      - order_queue_3_identity:/run/identity:ro
+      - *recording
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}73:50054"]
+
+  # 7. The executors. Their leader coordinates the two-phase commit of the next two services.
+  order_executor_1: &order-executor
+    <<: *grpc-service
+    command: python -m order_executor
+    mem_limit: 512m
+    networks: [core, payments]
+    environment: &order-executor-environment
+      <<: [*addresses, *raft]
+      NODE_ID: order_executor_1
+      PORT: 50051
+      EXECUTOR_ELECTION: ${EXECUTOR_ELECTION:-raft}
+      LEADERSHIP_ROTATION: ${LEADERSHIP_ROTATION:-never}
+      PROVIDER_EVENTS_INTERVAL_S: ${PROVIDER_EVENTS_INTERVAL_S:-}
+      RAFT_PEERS: ${EXECUTOR_PEERS:-order_executor_1=order_executor_1:50051,order_executor_2=order_executor_2:50051,order_executor_3=order_executor_3:50051}
+    volumes: [order_executor_1:/data, order_executor_1_identity:/run/identity:ro, *recording]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}61:50051"]
+  order_executor_2:
+    <<: *order-executor
+    environment: {<<: *order-executor-environment, NODE_ID: order_executor_2}
+    volumes: [order_executor_2:/data, order_executor_2_identity:/run/identity:ro, *recording]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}62:50051"]
+  order_executor_3:
+    <<: *order-executor
+    environment: {<<: *order-executor-environment, NODE_ID: order_executor_3}
+    volumes: [order_executor_3:/data, order_executor_3_identity:/run/identity:ro, *recording]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}63:50051"]
+  # Only for `--env-file docker/bully.env`.
+  order_executor_4:
+    <<: *order-executor
+    profiles: [bully]
+    environment: {<<: *order-executor-environment, NODE_ID: order_executor_4}
+    volumes: [order_executor_4:/data, order_executor_4_identity:/run/identity:ro, *recording]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}64:50051"]
+
+  # 8. The database, which reserves the stock.
+  db-node1: &db-node
+    <<: *grpc-service
+    command: python -m db_node
+    # Change DB_MEMORY_MIB with this limit.
+    mem_limit: 1024m
+    networks: [core, stock]
+    environment: &db-node-environment
+      <<: [*addresses, *raft]
+      NODE_ID: db-node1
+      DB_NODE_ID: db-node1
+      DB_ROLE: primary
+      DB_PORT: 50052
+      DB_PEERS: db-node1=db-node1:50052,db-node2=db-node2:50052,db-node3=db-node3:50052
+      DB_NODE_COUNT: 3
+      DB_MEMORY_MIB: 1024
+    volumes: [db-node1:/data, db-node1_identity:/run/identity:ro, *recording]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}66:50052"]
+  db-node2:
+    <<: *db-node
+    environment: {<<: *db-node-environment, NODE_ID: db-node2, DB_NODE_ID: db-node2, DB_ROLE: replica}
+    volumes: [db-node2:/data, db-node2_identity:/run/identity:ro, *recording]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}67:50052"]
+  db-node3:
+    <<: *db-node
+    environment: {<<: *db-node-environment, NODE_ID: db-node3, DB_NODE_ID: db-node3, DB_ROLE: replica}
+    volumes: [db-node3:/data, db-node3_identity:/run/identity:ro, *recording]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}68:50052"]
+
+  # 9. Charges the card.
+  payment-service:
+    <<: *grpc-service
+    command: python -m payment
+    environment:
+      <<: *addresses
+      NODE_ID: payment-service
+      PORT: 50053
+      PAYMENT_CARD_SUCCESS_RATE: ${PAYMENT_CARD_SUCCESS_RATE:-}
+      PAYMENT_BANK_SUCCESS_RATE: ${PAYMENT_BANK_SUCCESS_RATE:-0.90}
+      PAYMENT_SEED: ${PAYMENT_SEED:-}
+      STRIPE_SECRET_KEY_FILE: /run/secrets/stripe_secret_key
+      STRIPE_API_BASE: ${STRIPE_API_BASE:-}
+    volumes:
+      - payment-service:/data
+      - payment_secrets:/run/secrets:ro
+      - payment-service_identity:/run/identity:ro
+      - *recording
+    networks: [payments, payment_provider]
+
+  # Stores completed orders, and the books with their vectors.
+  postgres:
+    <<: *contained
+    image: ${IMAGE_PREFIX:-bookstore}-postgres
+    build:
+      context: .
+      dockerfile: docker/postgres.Dockerfile
+    pids_limit: 256
+    # The limit includes the page cache, which should hold the search indexes of 200,000 books.
+    mem_limit: 1536m
+    environment:
+      POSTGRES_PASSWORD_FILE: /run/secrets/postgres_password
+    volumes: [postgres:/data, postgres_secrets:/run/secrets:ro]
+    networks: [order_records, book_vectors]
+    depends_on: *after-secrets
+    healthcheck:
+      <<: *healthcheck
+      interval: 5s
+      test: ["CMD", "timeout", "--signal=KILL", "8", "pg_isready", "--quiet", "--host=localhost"]
+
+  # The lab page, a live view of the system. In a live shop, it stays idle and does not listen.
+  lab:
+    <<: *service
+    command: python -m lab.in_containers
+    environment:
+      <<: *addresses
+      # The lab's link has this port, so it is the same inside and outside.
+      PORT: ${LAB_PORT:-8082}
+      ORCHESTRATOR: orchestrator:5000
+      LAB_LINK_PATH: /data/link
+    volumes: [lab:/data, lab_identity:/run/identity:ro, *recording]
+    networks: [page, core, payments]
+    ports: ["127.0.0.1:${LAB_PORT:-8082}:${LAB_PORT:-8082}"]
+    healthcheck:
+      <<: *healthcheck
+      test: ["CMD", "timeout", "--signal=KILL", "8", "test", "-s", "/data/link"]
+
+  # The owner's pages. `docker compose exec back_office python -m bookstore back-office link` sets the password.
+  back_office:
+    <<: *service
+    command: python -m bookstore.back_office
+    # An import of 200,000 books holds the list and the catalogue in memory.
+    mem_limit: 1536m
+    environment:
+      <<: *addresses
+      NODE_ID: back_office
+      PORT: 8083
+      ORDER_ID_KEY_FILE: /run/secrets/order_id_key
+      BACK_OFFICE_URL: http://localhost:${BACK_OFFICE_PORT:-8083}
+      SHOP_URL: ${SHOP_URL:-http://localhost:8080}
+    volumes: [back_office:/data, back_office_secrets:/run/secrets:ro, back_office_identity:/run/identity:ro]
+    networks: [verification, core, payments]
+    ports: ["127.0.0.1:${BACK_OFFICE_PORT:-8083}:8083"]
+    healthcheck:
+      <<: *healthcheck
+      test: ["CMD", "timeout", "--signal=KILL", "8", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/8083"]
+
   # A one-off job that creates the secrets on first start and copies to each service the ones it needs.
   # `docker compose run --rm secrets set NAME` stores one of the owner's secrets.
   secrets:
     <<: *service
-    build: &build
+    build:
       context: .
       dockerfile: docker/services.Dockerfile
       target: services
@@ -254,7 +437,50 @@ services:
 
   # A one-off job that issues the initial certificates.
   certificates:
-    <<: *authority
+    # The certificate authority writes each process's certificate to a separate volume, that process's TLS_DIR.
+    <<: &authority
+      <<: *service
+      network_mode: none
+      mem_limit: 128m
+      environment:
+        <<: *log-settings
+        AUTHORITY_DIR: /data
+        GRANTED_DIR: /granted
+        IDENTITIES: >-
+          orchestrator/orchestrator
+          transaction_verification/transaction_verification fraud_detection/fraud_detection suggestions/suggestions
+          order_queue/order_queue_1 order_queue/order_queue_2 order_queue/order_queue_3
+          order_executor/order_executor_1 order_executor/order_executor_2 order_executor/order_executor_3
+          order_executor/order_executor_4
+          db_node/db-node1 db_node/db-node2 db_node/db-node3
+          payment/payment-service
+          etcd/etcd_1 etcd/etcd_2 etcd/etcd_3
+          operator/operator
+          lab/lab
+          back_office/back_office
+      volumes:
+        - authority:/data
+        - orchestrator_identity:/granted/orchestrator
+        - transaction_verification_identity:/granted/transaction_verification
+        - fraud_detection_identity:/granted/fraud_detection
+        - suggestions_identity:/granted/suggestions
+        - order_queue_1_identity:/granted/order_queue_1
+        - order_queue_2_identity:/granted/order_queue_2
+        - order_queue_3_identity:/granted/order_queue_3
+        - order_executor_1_identity:/granted/order_executor_1
+        - order_executor_2_identity:/granted/order_executor_2
+        - order_executor_3_identity:/granted/order_executor_3
+        - order_executor_4_identity:/granted/order_executor_4
+        - db-node1_identity:/granted/db-node1
+        - db-node2_identity:/granted/db-node2
+        - db-node3_identity:/granted/db-node3
+        - payment-service_identity:/granted/payment-service
+        - etcd_1_identity:/granted/etcd_1
+        - etcd_2_identity:/granted/etcd_2
+        - etcd_3_identity:/granted/etcd_3
+        - operator_identity:/granted/operator
+        - lab_identity:/granted/lab
+        - back_office_identity:/granted/back_office
     command: docker/make-certificates.sh
     user: root
     # Needed to chown the new volumes to the services' user, and then to switch to that user.
@@ -275,236 +501,35 @@ services:
       <<: *healthcheck
       test: ["CMD", "timeout", "--signal=KILL", "8", "docker/check-certificate.sh", "/granted/operator"]
 
-  postgres:
-    <<: *contained
-    image: ${IMAGE_PREFIX:-bookstore}-postgres
-    build:
-      context: .
-      dockerfile: docker/postgres.Dockerfile
-    pids_limit: 256
-    # The limit includes the page cache, which should hold the search indexes of 200,000 books.
-    mem_limit: 1536m
-    environment:
-      POSTGRES_PASSWORD_FILE: /run/secrets/postgres_password
-    volumes: [postgres:/data, postgres_secrets:/run/secrets:ro]
-    networks: [order_records, book_vectors]
-    depends_on: *after-secrets
-    healthcheck:
-      <<: *healthcheck
-      interval: 5s
-      test: ["CMD", "timeout", "--signal=KILL", "8", "pg_isready", "--quiet", "--host=localhost"]
-
-  order_queue_1:
-    <<: *order-queue
-    environment: {<<: *order-queue-environment, NODE_ID: order_queue_1}
-    volumes:
-      - order_queue_1:/data
-      - order_queue_secrets:/run/secrets:ro
-      - order_queue_1_identity:/run/identity:ro
-      - *recording
-    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}71:50054"]
-  order_queue_2:
-    <<: *order-queue
-    environment: {<<: *order-queue-environment, NODE_ID: order_queue_2}
-    volumes:
-      - order_queue_2:/data
-      - order_queue_secrets:/run/secrets:ro
-      - order_queue_2_identity:/run/identity:ro
-      - *recording
-    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}72:50054"]
-  order_queue_3:
-    <<: *order-queue
-    environment: {<<: *order-queue-environment, NODE_ID: order_queue_3}
-    volumes:
-      - order_queue_3:/data
-      - order_queue_secrets:/run/secrets:ro
-      - order_queue_3_identity:/run/identity:ro
-      - *recording
-    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}73:50054"]
-
-  order_executor_1:
-    <<: *order-executor
-    environment: {<<: *order-executor-environment, NODE_ID: order_executor_1}
-    volumes: [order_executor_1:/data, order_executor_1_identity:/run/identity:ro, *recording]
-    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}61:50051"]
-  order_executor_2:
-    <<: *order-executor
-    environment: {<<: *order-executor-environment, NODE_ID: order_executor_2}
-    volumes: [order_executor_2:/data, order_executor_2_identity:/run/identity:ro, *recording]
-    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}62:50051"]
-  order_executor_3:
-    <<: *order-executor
-    environment: {<<: *order-executor-environment, NODE_ID: order_executor_3}
-    volumes: [order_executor_3:/data, order_executor_3_identity:/run/identity:ro, *recording]
-    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}63:50051"]
-  # Only for `--env-file docker/bully.env`.
-  order_executor_4:
-    <<: *order-executor
-    profiles: [bully]
-    environment: {<<: *order-executor-environment, NODE_ID: order_executor_4}
-    volumes: [order_executor_4:/data, order_executor_4_identity:/run/identity:ro, *recording]
-    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}64:50051"]
-
-  db-node1:
-    <<: *db-node
-    environment: {<<: *db-node-environment, NODE_ID: db-node1, DB_NODE_ID: db-node1, DB_ROLE: primary}
-    volumes: [db-node1:/data, db-node1_identity:/run/identity:ro, *recording]
-    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}66:50052"]
-  db-node2:
-    <<: *db-node
-    environment: {<<: *db-node-environment, NODE_ID: db-node2, DB_NODE_ID: db-node2, DB_ROLE: replica}
-    volumes: [db-node2:/data, db-node2_identity:/run/identity:ro, *recording]
-    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}67:50052"]
-  db-node3:
-    <<: *db-node
-    environment: {<<: *db-node-environment, NODE_ID: db-node3, DB_NODE_ID: db-node3, DB_ROLE: replica}
-    volumes: [db-node3:/data, db-node3_identity:/run/identity:ro, *recording]
-    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}68:50052"]
-
-  payment-service:
-    <<: *grpc-service
-    command: python -m payment
-    environment:
-      <<: *addresses
-      NODE_ID: payment-service
-      PORT: 50053
-      PAYMENT_CARD_SUCCESS_RATE: ${PAYMENT_CARD_SUCCESS_RATE:-}
-      PAYMENT_BANK_SUCCESS_RATE: ${PAYMENT_BANK_SUCCESS_RATE:-0.90}
-      PAYMENT_SEED: ${PAYMENT_SEED:-}
-      STRIPE_SECRET_KEY_FILE: /run/secrets/stripe_secret_key
-      STRIPE_API_BASE: ${STRIPE_API_BASE:-}
-    volumes:
-      - payment-service:/data
-      - payment_secrets:/run/secrets:ro
-      - payment-service_identity:/run/identity:ro
-      - *recording
-    networks: [payments, payment_provider]
-
-  transaction_verification:
-    <<: *grpc-service
-    command: python -m transaction_verification
-    environment: {<<: *addresses, NODE_ID: transaction_verification, PORT: 50052}
-    volumes: [transaction_verification_identity:/run/identity:ro, *recording]
-    networks: [verification]
-    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}52:50052"]
-
-  fraud_detection:
-    <<: *grpc-service
-    command: python -m fraud_detection
-    environment:
-      <<: [*addresses, *generative-ai]
-      NODE_ID: fraud_detection
-      PORT: 50051
-      FRAUD_KEY_FILE: /run/secrets/fraud_key
-    volumes: [fraud_detection_secrets:/run/secrets:ro, fraud_detection_identity:/run/identity:ro, *recording]
-    networks: [verification]
-    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}51:50051"]
-
-  suggestions:
-    <<: *grpc-service
-    image: ${IMAGE_PREFIX:-bookstore}-suggestions
-    build:
-      <<: *build
-      target: suggestions
-      args: &model
-        EMBEDDER_MODEL: ${EMBEDDER_MODEL:-all-MiniLM-L6-v2}
-        # Settings of the model hub's client. The defaults are its own.
-        HF_ENDPOINT: ${HF_ENDPOINT:-https://huggingface.co}
-        HF_HUB_DISABLE_XET: ${HF_HUB_DISABLE_XET:-0}
-        HF_HUB_DOWNLOAD_TIMEOUT: ${HF_HUB_DOWNLOAD_TIMEOUT:-10}
-        HF_HUB_ETAG_TIMEOUT: ${HF_HUB_ETAG_TIMEOUT:-10}
-    entrypoint: docker/with-model.sh
-    command: python -m suggestions
-    mem_limit: 1536m
-    environment:
-      <<: [*addresses, *generative-ai, *model]
-      NODE_ID: suggestions
-      PORT: 50053
-      EMBEDDER: sentence-transformers
-      DATABASE_URL_FILE: /run/secrets/database_url
-    volumes: [model:/data, suggestions_secrets:/run/secrets:ro, suggestions_identity:/run/identity:ro, *recording]
-    networks: [verification, book_vectors, stock]
-    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}53:50053"]
-
-  orchestrator:
-    <<: *service
-    command: python -m orchestrator
-    # The orchestrator uses one thread per request, and up to 192 for verification.
-    pids_limit: 1280
-    mem_limit: 768m
-    environment:
-      <<: *addresses
-      NODE_ID: orchestrator
-      PORT: 5000
-      ORDER_ID_KEY_FILE: /run/secrets/order_id_key
-      SMTP_URL_FILE: /run/secrets/smtp_url
-      CORS_ORIGINS: ${CORS_ORIGINS:-http://localhost:8080,http://127.0.0.1:8080}
-      SHOP_URL: ${SHOP_URL:-}
-      BACK_OFFICE_URL: http://localhost:${BACK_OFFICE_PORT:-8083}
-      TRUSTED_PROXIES: ${TRUSTED_PROXIES:-}
-      WEB_SERVER: frontend
-      VERIFICATION_TIMEOUT_S: ${VERIFICATION_TIMEOUT_S:-}
-    volumes: [orchestrator_secrets:/run/secrets:ro, orchestrator_identity:/run/identity:ro]
-    # The orchestrator calls the payment service only for /readyz, an order's event history and Stripe's status.
-    networks: [page, verification, core, payments]
-    ports: ["${API_ADDRESS:-8081}:5000"]
-    healthcheck:
-      <<: *healthcheck
-      interval: 5s
-      test: ["CMD", "timeout", "--signal=KILL", "8", "docker/probe.sh", "5000", "/readyz"]
-
-  frontend:
-    <<: *contained
-    image: ${IMAGE_PREFIX:-bookstore}-frontend
-    build:
-      context: .
-      dockerfile: docker/frontend.Dockerfile
-    mem_limit: 64m
-    # Lets an unprivileged user listen on port 80. Docker sets this by default, but Podman does not.
-    sysctls: {net.ipv4.ip_unprivileged_port_start: "0"}
-    environment:
-      TRUSTED_PROXIES: ${TRUSTED_PROXIES:-}
-      # docker/announce.sh prints these addresses once the shop is ready.
-      PAGE_ADDRESS: ${PAGE_ADDRESS:-8080}
-      SHOP_URL: ${SHOP_URL:-}
-      BACK_OFFICE_URL: http://localhost:${BACK_OFFICE_PORT:-8083}
-      MODEL_MISSING_PATH: /run/model/missing
-      LAB_LINK_PATH: /run/lab/link
-    volumes: [lab:/run/lab:ro, model:/run/model:ro]
-    networks: [page]
-    ports: ["${PAGE_ADDRESS:-8080}:80"]
-    # The storefront waits for the orchestrator by itself. Compose would give up on a slow machine.
-    depends_on:
-      orchestrator:
-        condition: service_started
-    healthcheck:
-      <<: *healthcheck
-      interval: 5s
-      test: ["CMD", "timeout", "--signal=KILL", "8", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/80"]
-
-  # The owner's pages. `docker compose exec back_office python -m bookstore back-office link` sets the password.
-  back_office:
-    <<: *service
-    command: python -m bookstore.back_office
-    # An import of 200,000 books holds the list and the catalogue in memory.
-    mem_limit: 1536m
-    environment:
-      <<: *addresses
-      NODE_ID: back_office
-      PORT: 8083
-      ORDER_ID_KEY_FILE: /run/secrets/order_id_key
-      BACK_OFFICE_URL: http://localhost:${BACK_OFFICE_PORT:-8083}
-      SHOP_URL: ${SHOP_URL:-http://localhost:8080}
-    volumes: [back_office:/data, back_office_secrets:/run/secrets:ro, back_office_identity:/run/identity:ro]
-    networks: [verification, core, payments]
-    ports: ["127.0.0.1:${BACK_OFFICE_PORT:-8083}:8083"]
-    healthcheck:
-      <<: *healthcheck
-      test: ["CMD", "timeout", "--signal=KILL", "8", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/8083"]
-
   # One command, as in `docker compose run --rm operator audit`.
   operator:
-    <<: *operator
+    # Runs the command `bookstore` in the host's folder ./backups (docs/operate/containers.md).
+    <<: &operator
+      <<: *service
+      entrypoint: /app/docker/operator.sh
+      working_dir: /backups
+      user: root
+      # Needed to become the folder's owner, and to read the files of the services' user nevertheless.
+      cap_add: [DAC_OVERRIDE, SETGID, SETUID]
+      mem_limit: 1024m
+      environment:
+        <<: *addresses
+        REMOTE_SHOP: "on"
+        ORCHESTRATOR: orchestrator:5000
+        ORDER_ID_KEY_FILE: /run/secrets/order_id_key
+        DATABASE_URL_FILE: /run/secrets/database_url
+        BACKUP_ENCRYPT_TO: ${BACKUP_ENCRYPT_TO:-}
+        # The Today page names the folder as it is on the host.
+        BACKUP_DIR_ON_HOST: ${BACKUP_DIR:-./backups}
+      volumes:
+        # With SELinux, a container may use a folder of the host only if `z` has relabelled it.
+        - ${BACKUP_DIR:-./backups}:/backups:z
+        - operator_secrets:/run/secrets:ro
+        # /shop has the layout of a local data directory.
+        - operator_secrets:/shop/secrets:ro
+        - back_office:/shop/back_office:ro
+        - operator_identity:/run/identity:ro
+      networks: [verification, core, payments, order_records]
     profiles: [tools]
     restart: "no"
     command: --help
@@ -554,19 +579,6 @@ services:
       postgres:
         condition: service_healthy
 
-  # Fault injection for tests. It keeps the volumes of docker/small-volumes.yaml mounted, and provides bad-network.sh.
-  chaos:
-    profiles: [chaos]
-    image: ${IMAGE_PREFIX:-bookstore}-chaos
-    pull_policy: never
-    build:
-      context: .
-      dockerfile: docker/chaos.Dockerfile
-    init: true
-    network_mode: none
-    # The tmpfs volumes count against this limit. Tests fill up to four of them, 128 MiB each, at a time.
-    mem_limit: 768m
-
   # A load generator that keeps buying and restocking sample books. It exits if the shop is live.
   load:
     <<: *service
@@ -579,23 +591,6 @@ services:
     depends_on:
       orchestrator:
         condition: service_healthy
-
-  # The lab page, a live view of the system. In a live shop, it stays idle and does not listen.
-  lab:
-    <<: *service
-    command: python -m lab.in_containers
-    environment:
-      <<: *addresses
-      # The lab's link has this port, so it is the same inside and outside.
-      PORT: ${LAB_PORT:-8082}
-      ORCHESTRATOR: orchestrator:5000
-      LAB_LINK_PATH: /data/link
-    volumes: [lab:/data, lab_identity:/run/identity:ro, *recording]
-    networks: [page, core, payments]
-    ports: ["127.0.0.1:${LAB_PORT:-8082}:${LAB_PORT:-8082}"]
-    healthcheck:
-      <<: *healthcheck
-      test: ["CMD", "timeout", "--signal=KILL", "8", "test", "-s", "/data/link"]
 
   # Grafana and its data stores. `--env-file docker/observability.env` starts it and sends all telemetry to it.
   grafana:
@@ -610,6 +605,19 @@ services:
       - ./docker/grafana:/otel-lgtm/bookstore:ro,z
       - ./docker/grafana/dashboards.yaml:/otel-lgtm/grafana/conf/provisioning/dashboards/bookstore.yaml:ro,z
       - ./docker/grafana/alerts.yaml:/otel-lgtm/grafana/conf/provisioning/alerting/bookstore.yaml:ro,z
+
+  # Fault injection for tests. It keeps the volumes of docker/small-volumes.yaml mounted, and provides bad-network.sh.
+  chaos:
+    profiles: [chaos]
+    image: ${IMAGE_PREFIX:-bookstore}-chaos
+    pull_policy: never
+    build:
+      context: .
+      dockerfile: docker/chaos.Dockerfile
+    init: true
+    network_mode: none
+    # The tmpfs volumes count against this limit. Tests fill up to four of them, 128 MiB each, at a time.
+    mem_limit: 768m
 
 # Internal networks have no external access. The others need it for published ports or outgoing calls.
 networks:

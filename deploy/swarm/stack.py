@@ -65,7 +65,7 @@ def waves(names: Sequence[str]) -> list[list[str]]:
     A single `docker stack deploy` would restart all nodes of a cluster concurrently.
     """
     numbers: dict[str, str] = {name: found[1] for name in names if (found := _NODE.fullmatch(name))}
-    edge = [name for name in names if name in {"orchestrator", "frontend"}]
+    edge = [name for name in ("orchestrator", "frontend") if name in names]
     others = [name for name in names if name not in numbers and name not in edge]
     nodes = [[name for name in numbers if numbers[name] == number] for number in sorted(set(numbers.values()))]
     return [others, *nodes, edge]

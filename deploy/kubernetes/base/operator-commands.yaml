@@ -1,4 +1,4 @@
-# A patch for the pods that run the command `bookstore`, like x-operator in docker-compose.yaml.
+# A patch for the pods that run the command `bookstore`, like `operator` in docker-compose.yaml.
 
 # The pod's pause process becomes process 1, and reaps the orphans of `kubectl exec`.
 - {op: add, path: /spec/template/spec/shareProcessNamespace, value: true}
