@@ -120,7 +120,8 @@ services:
     sysctls: {net.ipv4.ip_unprivileged_port_start: "0"}
     environment:
       TRUSTED_PROXIES: ${TRUSTED_PROXIES:-}
-      # docker/announce.sh prints these addresses once the shop is ready.
+      # The others are for docker/announce.sh.
+      LOG_FORMAT: ${LOG_FORMAT:-json}
       PAGE_ADDRESS: ${PAGE_ADDRESS:-8080}
       SHOP_URL: ${SHOP_URL:-}
       BACK_OFFICE_URL: http://localhost:${BACK_OFFICE_PORT:-8083}

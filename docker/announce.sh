@@ -49,6 +49,9 @@ echo "The shop is ready: open ${SHOP_URL:-http://$address}"
 [ -z "$lab" ] || echo "$lab"
 echo "Back office: $BACK_OFFICE_URL/office/" \
     '(`docker compose exec back_office python -m bookstore back-office link` sets its password)'
+if [ "${LOG_FORMAT:-}" = json ]; then
+    echo 'For shorter log lines, start with `LOG_FORMAT=text docker compose up`.'
+fi
 if [ -e "${MODEL_MISSING_PATH:-}" ]; then
     echo 'The build could not download the embedding model, so search matches only words until the shop has it.' \
         'The shop tries every minute: see `docker compose logs suggestions`.'

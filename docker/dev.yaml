@@ -56,4 +56,5 @@ services:
   demonstration_backups: *text-log
 
   frontend:
+    <<: *text-log
     volumes: ["./frontend/page:/srv/page:ro,z"]

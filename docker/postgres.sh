@@ -12,7 +12,7 @@ fi
 if [ ! -f "$files/PG_VERSION" ]; then
     rm -rf "$files.partial"
     initdb --pgdata="$files.partial" --username=bookstore --encoding=UTF8 --no-locale \
-        --auth=scram-sha-256 --pwfile="$POSTGRES_PASSWORD_FILE"
+        --auth=scram-sha-256 --pwfile="$POSTGRES_PASSWORD_FILE" >/dev/null
     echo "host all all all scram-sha-256" >>"$files.partial/pg_hba.conf"
     mv "$files.partial" "$files"
 fi

@@ -66,6 +66,11 @@ def test_a_lab_that_does_not_start_does_not_hold_back_the_shops_address(tmp_path
     assert lab.startswith("The lab does not respond yet. `docker compose logs lab`")
 
 
+@pytest.mark.parametrize(("log_format", "is_named"), [("json", True), ("text", False)])
+def test_the_text_format_is_named_unless_it_is_in_use(tmp_path: Path, log_format: str, is_named: bool) -> None:
+    assert ("LOG_FORMAT=text" in announce(tmp_path, LOG_FORMAT=log_format)[-1]) == is_named
+
+
 def test_a_missing_model_is_reported(tmp_path: Path) -> None:
     assert "model" not in str(announce(tmp_path, MODEL_MISSING_PATH="missing"))
     (tmp_path / "missing").touch()

@@ -91,6 +91,15 @@ def test_a_node_that_stays_alone_logs_one_pre_vote_and_later_one_warning(start: 
     assert messages(logs) == [ROLE, WAITING, NO_MAJORITY]
 
 
+def test_a_new_node_logs_only_the_result_of_its_first_election() -> None:
+    roles = RoleLog(is_new=True)
+    following = RoleChanged(RaftRole.FOLLOWER, 1, "node_2", "heard from the leader")
+    with capture_logs() as logs:
+        for change in (PRE_VOTE, following, PRE_VOTE):
+            roles.add(change)
+    assert [line["log_level"] for line in logs] == ["debug", "info", "info"]
+
+
 def test_a_node_warns_each_time_that_it_loses_its_majority() -> None:
     roles = RoleLog()
     following = RoleChanged(RaftRole.FOLLOWER, 1, "node_2", "heard from the leader")

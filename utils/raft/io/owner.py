@@ -121,9 +121,13 @@ class Owner:
         except FormatTooNewError as error:
             raise error.at(f"the snapshot in {self._config.data_dir}") from None
         self.core = self._restored_core(stored, is_initial_voter=is_initial_voter)
-        log.info("this node has read its log", term=self.core.current_term, last_log_index=self.core.last_index)
+        # Every node of a new shop is empty. One that has lost its data warns as soon as it finds its cluster.
+        is_new = self.core.doubt is Doubt.EMPTY
+        self._roles = RoleLog(is_new=is_new)
+        write = log.debug if is_new else log.info
+        write("this node has read its log", term=self.core.current_term, last_log_index=self.core.last_index)
         if self.core.doubt:
-            log.info("this node counts in no majority until its peers confirm its data", doubt=self.core.doubt.name)
+            write("this node counts in no majority until its peers confirm its data", doubt=self.core.doubt.name)
         self._addresses.configured = self.core.configuration.members
         self._recorder.started(self.core)
         self._writer.start()
@@ -364,7 +368,8 @@ class Owner:
         if after is Doubt.DAMAGED:
             log.warning("this node has no data, but its cluster exists, so it copies the leader's")
         elif after is Doubt.NONE:
-            log.info("this node's data is confirmed, and it counts in majorities")
+            write = log.debug if before is Doubt.EMPTY else log.info
+            write("this node's data is confirmed, and it counts in majorities")
             is_learner = self._config.node_id in self.core.configuration.learners
             self.has_replaced_data = before is Doubt.DAMAGED and not is_learner
 
