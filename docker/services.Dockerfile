@@ -9,13 +9,15 @@ ENV SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
 WORKDIR /app
 
 # Later stages take only uv and these two lists, so editing pyproject.toml reinstalls nothing unless a package changes.
+# The second list has only the packages that the first lacks.
 FROM builder AS requirements
 COPY docker/uv.txt ./
 RUN python3 -m venv /opt/uv && /opt/uv/bin/pip install --no-cache-dir --require-hashes --requirement uv.txt
 COPY pyproject.toml uv.lock ./
 RUN options="--no-cache --no-default-groups --no-emit-package py-rattler --python /usr/bin/python3" \
     && /opt/uv/bin/uv export --quiet --locked $options --output-file services.txt \
-    && /opt/uv/bin/uv export --quiet --locked $options --group torch --output-file suggestions.txt
+    && /opt/uv/bin/uv export --quiet --locked $options --group torch --output-file suggestions.txt \
+        $(sed -n 's/^\([a-z0-9-]*\)==.*/--no-emit-package \1/p' services.txt)
 
 FROM builder AS uv
 COPY --from=requirements /opt/uv/bin/uv /usr/local/bin/
@@ -43,12 +45,15 @@ WORKDIR /app
 ENV PATH=/opt/venv/bin:$PATH PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 OPENBLAS_NUM_THREADS=1 \
     GRPC_VERBOSITY=ERROR GRPC_EXPERIMENTS=-event_engine_client,-event_engine_listener BIND_HOST=0.0.0.0
 
-FROM runtime AS services
+# Both images share these layers.
+FROM runtime AS common
 # The covers in link previews need fonts, and FriBiDi for Arabic and Hebrew.
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends fonts-dejavu-core fonts-droid-fallback libfribidi0 \
     && rm -rf /var/lib/apt/lists/*
 COPY --from=packages /opt/venv /opt/venv
+
+FROM common AS services
 COPY --from=source /app /app
 COPY --from=source /app/docker/bookstore /usr/local/bin/
 # Tells `bookstore secrets` that it must not store a secret in the container.
@@ -57,8 +62,7 @@ USER bookstore
 
 FROM uv AS packages-torch
 COPY --from=requirements /app/suggestions.txt ./
-RUN uv venv --quiet --system-site-packages --python /usr/bin/python3 /opt/venv \
-    && uv pip sync --quiet --require-hashes suggestions.txt
+RUN uv pip sync --quiet --require-hashes --python /usr/bin/python3 --target /opt/encoder suggestions.txt
 
 # If the model hub is unreachable, /opt/hub stays empty, and docker/with-model.sh lets the service download the model.
 FROM packages AS model
@@ -71,16 +75,21 @@ ENV HF_HOME=/opt/hub
 COPY --from=source /app/suggestions/__init__.py /app/suggestions/encoder.py /app/suggestions/model.py suggestions/
 RUN /opt/venv/bin/python -m suggestions.model $EMBEDDER_MODEL || { rm -rf /opt/hub && mkdir /opt/hub; }
 
-# Torch takes minutes to install, so its layer precedes those that change with the code or the lock file.
-FROM runtime AS runtime-torch
+# Torch takes minutes to install, so its layer precedes those that change with the code.
+FROM common AS runtime-torch
+COPY docker/omit-packages.sh /usr/local/bin/
+# Debian's torch depends on its own tests, on a second numpy, and through MPI on AMD's GPU runtime with LLVM.
 # Install OpenBLAS: with the default BLAS of Debian's torch, computing an embedding takes ten times as long.
 RUN apt-get update \
+    && sh /usr/local/bin/omit-packages.sh libtorch-test python3-numpy libamdhip64-5 libhsa-runtime64-1 \
     && apt-get install --yes --no-install-recommends python3-torch libopenblas0-pthread \
     && rm -rf /var/lib/apt/lists/*
+# The virtual environment's own packages take precedence over those in these two folders.
+RUN printf '%s\n' /opt/encoder /usr/lib/python3/dist-packages >"$(echo /opt/venv/lib/*/site-packages)/encoder.pth"
 
 FROM runtime-torch AS suggestions
 ENV HF_HOME=/opt/hub HF_HUB_OFFLINE=1
-COPY --from=packages-torch /opt/venv /opt/venv
+COPY --from=packages-torch /opt/encoder /opt/encoder
 COPY --from=model /opt/hub /opt/hub
 COPY --from=source /app /app
 COPY --from=source /app/docker/bookstore /usr/local/bin/
