@@ -50,10 +50,19 @@ def test_the_start_says_where_the_shop_is_and_logs_no_warning(compose: Compose) 
         assert ("pre-candidate", "pre-candidate") not in pairwise(roles), node
 
 
-def test_a_second_build_recreates_no_container(compose: Compose) -> None:
-    before = {service: container["Id"] for service, container in compose.inspect().items()}
+def test_a_second_build_changes_no_image_and_no_setting(compose: Compose) -> None:
+    """Either change would recreate containers. Compose 2.38 also recreates them for a label that it has left out."""
+
+    def images_and_settings() -> dict[str, tuple[str, str]]:
+        return {
+            service: (container["Image"], container["Config"]["Labels"]["com.docker.compose.config-hash"])
+            for service, container in compose.inspect().items()
+        }
+
+    before = images_and_settings()
     compose("up", "--build", "--detach", timeout_s=BUILD_TIMEOUT_S)
-    assert {service: container["Id"] for service, container in compose.inspect().items()} == before
+    eventually(is_ready, "any recreated containers are ready", 240)
+    assert images_and_settings() == before
 
 
 def test_no_container_has_an_anonymous_volume_that_down_would_leave_behind(compose: Compose) -> None:
