@@ -89,6 +89,7 @@ class Owner:
         self._ticker = Ticker(tick_s, self.wake)
         self._recorder = RaftRecorder(config.node_id, tick_s)
         self._roles = RoleLog()
+        self._is_new = False
         self._writer = LogWriter(storage, self._on_written, self._on_full)
         schedule = SnapshotSchedule(entries=config.snapshot_entries, log_bytes=config.snapshot_log_bytes)
         self.proposals = Proposals()
@@ -122,9 +123,9 @@ class Owner:
             raise error.at(f"the snapshot in {self._config.data_dir}") from None
         self.core = self._restored_core(stored, is_initial_voter=is_initial_voter)
         # Every node of a new shop is empty. One that has lost its data warns as soon as it finds its cluster.
-        is_new = self.core.doubt is Doubt.EMPTY
-        self._roles = RoleLog(is_new=is_new)
-        write = log.debug if is_new else log.info
+        self._is_new = self.core.doubt is Doubt.EMPTY
+        self._roles = RoleLog(is_new=self._is_new)
+        write = log.debug if self._is_new else log.info
         write("this node has read its log", term=self.core.current_term, last_log_index=self.core.last_index)
         if self.core.doubt:
             write("this node counts in no majority until its peers confirm its data", doubt=self.core.doubt.name)
@@ -368,7 +369,7 @@ class Owner:
         if after is Doubt.DAMAGED:
             log.warning("this node has no data, but its cluster exists, so it copies the leader's")
         elif after is Doubt.NONE:
-            write = log.debug if before is Doubt.EMPTY else log.info
+            write = log.debug if self._is_new and before is not Doubt.DAMAGED else log.info
             write("this node's data is confirmed, and it counts in majorities")
             is_learner = self._config.node_id in self.core.configuration.learners
             self.has_replaced_data = before is Doubt.DAMAGED and not is_learner
