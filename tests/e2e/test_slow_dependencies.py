@@ -30,8 +30,11 @@ from utils.rpc.blocking import BlockingRuntime
 
 pytestmark = pytest.mark.system
 PASSWORD = "correct horse battery"
-# These books have different authors. Each is further from the first than the one before it, and all others are far.
-BOUGHT, *NEAREST = list({book.author: book for book in load_catalogue()[30:]}.values())[:21]
+# Its author has no other book, and the nearest books share no subject with it, so only the vectors rank them.
+BOUGHT = next(book for book in load_catalogue() if book.title == "Dune")
+UNRELATED = [book for book in load_catalogue()[30:] if set(book.subjects).isdisjoint(BOUGHT.subjects)]
+# These books have different authors. Each is further from BOUGHT than the one before it, and all others are far.
+NEAREST = list({book.author: book for book in UNRELATED}.values())[:20]
 VECTORS = {book.title: direction(-1, rank / 100) for rank, book in enumerate(load_catalogue())} | {
     book.title: direction(1, rank / 10) for rank, book in enumerate((BOUGHT, *NEAREST))
 }
@@ -79,7 +82,7 @@ def test_a_slow_shop_sells_with_the_models_score_and_books_and_reports_no_fault(
         mail.wait_for(to="orders@quay-books.example", subject="New order")
         mail.wait_for(to="ada.lovelace@example.com", subject="Receipt")
         today = today_page(shop)
-        assert "To pack 1 Unpaid 0 Needs attention 0 Sales today £9.99" in today
+        assert "To pack 1 Unpaid 0 Needs attention 0 Sales today £12.99" in today
         assert "Nothing needs your attention." in today
         assert output_of(data, "status").splitlines()[-1].startswith("all "), "nothing follows the table"
         assert "Warning" not in (data / "up.log").read_text()

@@ -142,8 +142,9 @@ async def test_mistyped_card_numbers_do_not_count_as_cards(services: Verificatio
 
 
 async def test_an_order_that_ends_at_event_d_shows_nothing_of_event_e(services: VerificationServices) -> None:
+    # The test cards of the API's description would not be counted.
     *others, seventh = (
-        "4111111111111111", "4242424242424242", "4012888888881881", "5555555555554444", "5105105105105100",
+        "4000000000000077", "4000000000000093", "4012888888881881", "2223003122003222", "5105105105105100",
         "4000056655665556", "5200828282828210",
     )  # fmt: skip
     for number in others:
