@@ -117,7 +117,8 @@ class Suggestions(Service):
         await searcher.set_vectors(False)
         await writer.open()
         server.stay_ready()
-        tasks = background(indexer.run(), vectoriser.run(), stock.run(), sales.run(), load_encoder())
+        count_sales = sales.run(lambda: catalogue.is_known)
+        tasks = background(indexer.run(), vectoriser.run(), stock.run(), count_sales, load_encoder())
         await stack.enter_async_context(tasks)
 
 

@@ -2,8 +2,8 @@
 
 | PostgreSQL | the suggestions | who is told |
 |---|---|---|
-| is down or hangs | use the last counts, or none after a restart | the indexer's log |
-| refuses the query | the same | the log |
+| is down | use the last counts, or none after a restart | the indexer's log |
+| is too slow for the query, or refuses it | the same, and the query is repeated less and less often | the log |
 | is back without its data | use the orders that it has | the queue, which restores them |
 
 No order waits for the counts.
@@ -11,7 +11,7 @@ No order waits for the counts.
 
 import math
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Final
 
 from suggestions.book_store import BookStore
@@ -19,11 +19,13 @@ from suggestions.listings import Listing, Listings
 from suggestions.postgres import StoreUnavailableError
 from suggestions.ticks import until_next_tick_s
 from suggestions.works import Works
-from utils.retries import repeat
+from utils.retries import Backoff, repeat
+from utils.storage.postgres import ServerDownError
 
 REFRESH_INTERVAL_S: Final = 60.0
 RETRY_INTERVAL_S: Final = 4.0
 QUERY_TIMEOUT_S: Final = 5.0
+_BACKOFF: Final = Backoff(first_s=RETRY_INTERVAL_S, longest_s=REFRESH_INTERVAL_S, jitter=0)
 # This many books are candidates for every basket that they resemble.
 BEST_SELLERS: Final = 40
 # A work needs at least this many orders for full popularity, so a new shop's first sale makes no best seller.
@@ -61,19 +63,24 @@ class SalesWatcher:
     def sales(self) -> Sales:
         return self._sales
 
-    async def run(self) -> None:
+    async def run(self, is_catalogue_known: Callable[[], bool]) -> None:
         """Runs until it is cancelled."""
 
         async def poll() -> float:
+            # A count drops the books that are not listed yet.
+            if not is_catalogue_known():
+                return until_next_tick_s(RETRY_INTERVAL_S)
             try:
                 await self.refresh()
             except StoreUnavailableError as error:
-                if not error.is_outage:
+                if not isinstance(error.__cause__, ServerDownError):
                     raise
                 return until_next_tick_s(RETRY_INTERVAL_S)
             return until_next_tick_s(REFRESH_INTERVAL_S)
 
-        await repeat("count the sales", poll, every_s=REFRESH_INTERVAL_S, survives=StoreUnavailableError)
+        await repeat(
+            "count the sales", poll, every_s=REFRESH_INTERVAL_S, survives=StoreUnavailableError, backoff=_BACKOFF
+        )
 
     async def refresh(self) -> None:
         """Raises StoreUnavailableError, and the previous counts then stay."""
