@@ -5,7 +5,8 @@ ARG CADDY_IMAGE=package
 # This stage starts like services.Dockerfile, so that the two share their layers.
 FROM debian:trixie-slim AS package
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends ca-certificates python3 python3-venv \
+    && apt-get install --yes --no-install-recommends \
+        ca-certificates fonts-dejavu-core fonts-droid-fallback libfribidi0 python3 python3-venv \
     && rm -rf /var/lib/apt/lists/*
 ENV SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
 WORKDIR /app

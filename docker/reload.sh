@@ -18,4 +18,4 @@ if [ -n "$unreadable" ]; then
     echo "The container's user cannot read $unreadable. See \"Development\" in docs/operate/containers.md." >&2
     exit 1
 fi
-exec /usr/bin/python3 -P -m watchfiles --target-type command --sigint-timeout 9 "$*" $watched
+exec python -P -m watchfiles --target-type command --sigint-timeout 9 "$*" $watched

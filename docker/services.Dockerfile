@@ -1,9 +1,15 @@
 # The `services` target is the image of the gRPC services, the orchestrator and the load generator; docker-compose.yaml
 # selects the module to run. The `suggestions` target adds sentence-transformers on Debian's CPU build of torch.
-FROM debian:trixie-slim AS builder
+
+# All stages share this layer, because each `apt-get update` downloads 10 MB. Calls to generative AI need the root
+# certificates. The covers in link previews need fonts, and FriBiDi for Arabic and Hebrew.
+FROM debian:trixie-slim AS base
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends ca-certificates python3 python3-venv \
+    && apt-get install --yes --no-install-recommends \
+        ca-certificates fonts-dejavu-core fonts-droid-fallback libfribidi0 python3 python3-venv \
     && rm -rf /var/lib/apt/lists/*
+
+FROM base AS builder
 # Use the system's CA bundle, so that uv and the Hugging Face client also trust a proxy's certificate.
 ENV SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
 WORKDIR /app
@@ -34,23 +40,12 @@ FROM builder AS source
 COPY . .
 RUN chmod -R a+rX /app && python3 -m compileall -q /app
 
-# The base image has no root certificates, and calls to generative AI need them. docker/reload.sh needs watchfiles.
-FROM debian:trixie-slim AS runtime
-RUN apt-get update \
-    && apt-get install --yes --no-install-recommends ca-certificates python3 python3-watchfiles \
-    && rm -rf /var/lib/apt/lists/* \
-    && useradd --system --uid 10001 bookstore \
-    && install --directory --owner=bookstore /data /run/recording
+# Both images share these layers.
+FROM base AS common
+RUN useradd --system --uid 10001 bookstore && install --directory --owner=bookstore /data /run/recording
 WORKDIR /app
 ENV PATH=/opt/venv/bin:$PATH PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 OPENBLAS_NUM_THREADS=1 \
     GRPC_VERBOSITY=ERROR GRPC_EXPERIMENTS=-event_engine_client,-event_engine_listener BIND_HOST=0.0.0.0
-
-# Both images share these layers.
-FROM runtime AS common
-# The covers in link previews need fonts, and FriBiDi for Arabic and Hebrew.
-RUN apt-get update \
-    && apt-get install --yes --no-install-recommends fonts-dejavu-core fonts-droid-fallback libfribidi0 \
-    && rm -rf /var/lib/apt/lists/*
 COPY --from=packages /opt/venv /opt/venv
 
 FROM common AS services

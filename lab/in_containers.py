@@ -1,4 +1,4 @@
-"""Runs the lab in a container (the `lab` service in docker-compose.yaml), without fault injection."""
+"""Runs the lab in a container (the `lab` service in docker-compose.yaml). Its faults are commands for the user to run."""
 
 import asyncio
 import secrets

@@ -152,7 +152,7 @@ def test_the_load_generator_buys_even_if_its_books_were_sold_out(compose: Compos
     ("service", "refusal"),
     [
         ("postgres", "Another PostgreSQL server is using this volume"),
-        ("payment-service", "database is locked"),
+        ("payment-service", "is in use by another process"),
         ("db-node1", "is in use by another process"),
     ],
 )

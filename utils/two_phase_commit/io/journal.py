@@ -94,6 +94,8 @@ class Journal:
             # An OperationalError comes from the disk or from another process's lock, so it does not mean corruption.
             if isinstance(error, sqlite3.DatabaseError) and not isinstance(error, sqlite3.OperationalError):
                 raise JournalDamagedError(path, str(error)) from error
+            if getattr(error, "sqlite_errorcode", None) == sqlite3.SQLITE_BUSY:
+                raise sqlite3.OperationalError(f"{error}: {path} is in use by another process") from error
             raise
 
     @contextlib.contextmanager
