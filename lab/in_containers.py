@@ -1,4 +1,4 @@
-"""Runs the lab in a container (the `lab` service in docker-compose.yaml). Its faults are commands for the user to run."""
+"""Runs the lab in a container (`lab` in docker-compose.yaml). It shows each fault as a command for the user to run."""
 
 import asyncio
 import secrets
