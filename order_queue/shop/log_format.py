@@ -1,6 +1,8 @@
 """Encodes the commands of the queue's log, each in the oldest format version that has it (docs/reference/formats.md).
 
 So only a new feature needs a new version, which order_queue/upgrade_gate.py refuses until the upgrade is finished.
+New rules begin with the first command of their version. No older node gets past that entry, so all nodes that continue
+apply the same rules.
 """
 
 from typing import Any, Final

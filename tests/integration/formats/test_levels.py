@@ -1,4 +1,20 @@
-"""No format changes without a format level."""
+"""No format changes without a format level, and no writer uses a version before its level is active.
+
+| format | until its level is active |
+|---|---|
+| queue commands | order_queue/upgrade_gate.py refuses the new version. |
+| settings | The writer calls `require_active`. |
+| invoice edition | The queue gives a new order the active level's edition. |
+| queue snapshot | It has the log's version. A new layout must test `active_level`. |
+| payment | A single process delays its migration. In a cluster, `_adopt_level` must propose a command that migrates. |
+| Raft snapshot | It ignores the level: only a newly bootstrapped cluster writes version 2. |
+
+The other formats are the same at every level. With the first change to one, make its writer call `require_active`, and
+allow its service `GetActiveLevel` in utils/identity/permissions.py.
+
+After a release, add it to tests/faults/system/world/releases.py, tests/e2e/test_upgrade.py, and the other tests that
+name the previous release's commit.
+"""
 
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
