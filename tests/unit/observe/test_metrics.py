@@ -92,4 +92,4 @@ def test_standard_metrics_follow_the_semantic_conventions() -> None:
 
 def test_each_metric_is_documented() -> None:
     page = (Path(__file__).parents[3] / "docs/operate/observability.md").read_text()
-    assert [name for name, metric in METRICS.items() if f"| `{name}` | {metric.kind}, " not in page] == []
+    assert [name for name, metric in METRICS.items() if f"- `{name}` ({metric.kind}): " not in page] == []
