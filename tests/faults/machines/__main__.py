@@ -1,6 +1,9 @@
 """Builds a Kubernetes cluster in Docker, upgrades a released shop, and kills each machine, while the shop sells.
 
-It needs root, Docker and cgroup v1. The last line of output is JSON. The exit status is 1 if an aim was missed.
+The last machine returns with empty disks. Finally, the shop is backed up, deleted and restored.
+
+It needs root, Docker, cgroup v1, 10 GB of disk and an idle host. The pods' logs are kept in build/machines/state/pods.
+The last line of output is JSON. The exit status is 1 if an aim was missed.
 """
 
 import argparse

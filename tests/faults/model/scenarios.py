@@ -1,4 +1,8 @@
-"""The scenarios to explore. Each protocol rule also has a scenario that fails when the rule is disabled."""
+"""The scenarios to explore. Each protocol rule also has a scenario that fails when the rule is disabled.
+
+The state space grows quickly: 1x2 has 180 states, 2x1 has 10,780, and 2x2 has 113,052. 3x1-whole has 9,210,427, and
+is explored with --model-only. 3x1 stops after a million states.
+"""
 
 from dataclasses import dataclass, replace
 

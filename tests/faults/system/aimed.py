@@ -1,4 +1,4 @@
-"""Faults that wait for the moment at which they can do the most harm. A random fault rarely meets such a moment."""
+"""Directed scenarios: faults that wait for the moment at which they can do the most harm."""
 
 import asyncio
 import contextlib

@@ -1,6 +1,9 @@
-"""The table of lasting faults. Each cell breaks one part of a working shop, and leaves it broken.
+"""The table of lasting faults. Each test case, or *cell*, breaks one part of a working shop, and leaves it broken.
 
 A cell's name is SETUP/KIND OF PART/PART/FAULT, such as `raft/link/order_executor.leader-db_node.leader/silent`.
+
+With --release, some nodes run an earlier release, so a cell can also fail because of a bug in that release. For
+example, release 1.1 cannot reconnect while DNS is down.
 """
 
 import contextlib

@@ -41,7 +41,10 @@ LIMITS = CoreLimits(committed_per_ready=256)
 class RaftNode:
     """One member of a Raft cluster, with its disk, its connections and its state machine.
 
-    Use a node from one event loop only. Stop the node before stopping its RPC server.
+    Use a node from one event loop only. Stop the node before its RPC server, so that it can transfer its leadership.
+
+    A node ends the process without any clean-up if it cannot continue safely. The exit status is 74 after a failed
+    write, 78 if its data needs a later release, and 70 if the state machine raises any other error.
     """
 
     def __init__(
@@ -129,7 +132,7 @@ class RaftNode:
 
         If `term` is given, the command is proposed in that term or not at all. Raises NotLeaderError,
         ProposalRefusedError, ProposalDroppedError or OutcomeUnknownError. A timeout also raises OutcomeUnknownError.
-        docs/learn/raft.md explains how to handle each error.
+        Only after that error may the command still be applied. A command of more than 1 MiB is refused.
         """
         self._owner.leading_core()
         proposal = self._owner.proposals.add(command, term)

@@ -3,7 +3,7 @@
 The log is a sequence of records in files (log_file.py). Each synced write appends one record, which holds the hard
 state and some entries. Records never need to be modified, because a new entry supersedes any stored entries with the
 same or a higher index. Compaction starts a new file, whose header names the last discarded entry, and then removes the
-older files.
+older files. Appending to a file is cheaper than a commit in SQLite, and Raft needs nothing else from a database.
 
 The snapshot is a separate file (snapshot_file.py). The snapshot is durable before the entries that it covers are
 removed.
