@@ -186,7 +186,7 @@ class CheckoutFlow(OrderLookup):
         record = self._enqueue(ticket, sale, order, fingerprint, verdict)
         self._recent.record_acceptance()
         # The queue may respond only when the order is completed, so its state may already be final.
-        fields = {"state": record.state, "amount_cents": priced.amount_cents, "clock": verdict.clock.entries}
+        fields = {"state": record.state, "amount_cents": priced.amount_cents, "clock": verdict.clock.counts}
         log.info("accepted", order_id=ticket.order_id, **fields)
         return _same_body(record, fingerprint)
 

@@ -10,7 +10,6 @@ from orchestrator.status.shiviz import in_causal_order
 from shop_rules.record.order_record import OrderState
 from utils.clocks.history import ORDER_EXECUTOR, HistoryEvent
 from utils.clocks.vector_clock import VectorClock
-from utils.observe import tracing
 from utils.verification.events import STEPS
 
 _TEXTS: Final = {
@@ -55,7 +54,7 @@ def clock_response(history: OrderHistory) -> dict[str, Any]:
 
 
 def _event(event: HistoryEvent, stored_clock: VectorClock) -> dict[str, Any]:
-    clocks = {"clock": event.clock.entries, "storedClock": tracing.without_entry(stored_clock.entries)}
+    clocks = {"clock": event.clock.entries, "storedClock": stored_clock.counts}
     attempt = {"attempt": _number(attempt_of(event))} if event.number else non_empty(epoch=event.epoch)
     return {"host": event.host, "event": event.name, **clocks, **attempt}
 

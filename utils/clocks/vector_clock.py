@@ -10,8 +10,11 @@ assert paid.happened_before(packed) and advertised.concurrent_with(packed)
 """
 
 from collections.abc import Mapping
+from typing import Final
 
 ClockItems = tuple[tuple[str, int], ...]
+# The clock of a traced order has one more entry, whose name holds the trace's id (utils/observe/tracing.py).
+TRACE_PREFIX: Final = "trace-"
 
 
 class VectorClock:
@@ -36,6 +39,11 @@ class VectorClock:
     def entries(self) -> dict[str, int]:
         """A copy of the counts, without zeros."""
         return dict(self._entries)
+
+    @property
+    def counts(self) -> dict[str, int]:
+        """The entries without the trace's id. Show these in logs and responses, but store and send `entries`."""
+        return {process: count for process, count in self._entries.items() if not process.startswith(TRACE_PREFIX)}
 
     def items(self) -> ClockItems:
         """Returns the counts as pairs. They can be a cache's key, and unlike equality, they keep the entries' order."""

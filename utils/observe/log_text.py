@@ -10,7 +10,6 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from utils.clocks.history import VERIFYING_HOSTS
-from utils.observe import tracing
 
 _NODE_WIDTH: Final = len("transaction_verification")
 ORDER_WIDTH: Final = 8
@@ -88,10 +87,9 @@ def _vector(clock: object) -> object:
     """Returns a verification's clock as the vector that the manual writes. Any other clock keeps its names."""
     if not isinstance(clock, Mapping):
         return clock
-    counts = tracing.without_entry(clock)
-    if not counts.keys() <= set(VERIFYING_HOSTS):
-        return counts
-    return [counts.get(host, 0) for host in VERIFYING_HOSTS]
+    if not clock.keys() <= set(VERIFYING_HOSTS):
+        return clock
+    return [clock.get(host, 0) for host in VERIFYING_HOSTS]
 
 
 def _pairs(fields: Mapping[Any, Any]) -> str:

@@ -12,13 +12,14 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
 from typing import Any, Final, Protocol
 
+from utils.clocks.vector_clock import TRACE_PREFIX, VectorClock
+
 Traceparents = tuple[str, ...]
 Attributes = Mapping[str, str | int | Sequence[str]]
 
 _SAMPLED = re.compile(r"00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-01")
 # The maximum number of parent spans. A batched call has one parent per order, and even the largest batch fits.
 _PARENTS_MAX: Final = 256
-_CLOCK_ENTRY: Final = "trace-"
 _NOTHING: Final = nullcontext()
 
 
@@ -130,12 +131,11 @@ def clock_entry() -> dict[str, int]:
 
     The clock is replicated with the order, so the trace continues even if another node takes over after a failure.
     """
-    return {_CLOCK_ENTRY + parent[3:52]: 1 for parent in here()[:1]}
+    return {TRACE_PREFIX + parent[3:52]: 1 for parent in here()[:1]}
 
 
 def without_entry(clock: Mapping[str, int]) -> dict[str, int]:
-    """Returns a copy of the vector clock without the entry that holds the trace context. Clients must not see it."""
-    return {name: count for name, count in clock.items() if not name.startswith(_CLOCK_ENTRY)}
+    return VectorClock(clock).counts
 
 
 def of_clock(entries: Iterable[str]) -> AbstractContextManager[object]:
@@ -146,7 +146,7 @@ def of_clock(entries: Iterable[str]) -> AbstractContextManager[object]:
 
 
 def _stored_in(entries: Iterable[str]) -> Traceparents:
-    return tuple(f"00-{name[len(_CLOCK_ENTRY) :]}-01" for name in entries if name.startswith(_CLOCK_ENTRY))
+    return tuple(f"00-{name[len(TRACE_PREFIX) :]}-01" for name in entries if name.startswith(TRACE_PREFIX))
 
 
 @contextmanager

@@ -96,8 +96,8 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
             "verification ended",
             **run.run_id._asdict(),
             events="".join(outcome.events),
-            event_clocks={event.value: _counts(clock) for event, clock in outcome.events.items()},
-            clock=outcome.clock.entries,
+            event_clocks={event.value: clock.counts for event, clock in outcome.events.items()},
+            clock=outcome.clock.counts,
             reasons=[reason.code for reason in outcome.reasons],
             stop_cause=run.stop_cause,
         )
@@ -145,10 +145,10 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         clock = self.runs.evict(run_id)
         within_final = clock <= final_clock or not request.HasField("final_clock")
         if not within_final:
-            clocks = {"clock": clock.entries, "final_clock": final_clock.entries}
+            clocks = {"clock": clock.counts, "final_clock": final_clock.counts}
             log.error("the clock exceeds the final clock", **run_id._asdict(), **clocks)
         if recording.is_on():
-            clocks = {"clock": _counts(clock), "final_clock": _counts(final_clock)}
+            clocks = {"clock": clock.counts, "final_clock": final_clock.counts}
             recording.happened("evicted", order_id=run_id.order_id, **clocks, is_ahead=not within_final)
         return within_final, clock
 
@@ -221,15 +221,10 @@ async def _work(run: LocalRun, check: Check) -> Sequence[Reason]:
     return ()
 
 
-def _counts(clock: VectorClock) -> dict[str, int]:
-    """Returns the clock's entries, without the one that only carries the order's trace."""
-    return tracing.without_entry(clock.entries)
-
-
 def _record(run: LocalRun, event: Event) -> None:
     if recording.is_on():
-        recording.happened("verified", order_id=run.run_id.order_id, event=event.value, clock=_counts(run.clock))
-    log.debug("event happened", **run.run_id._asdict(), event_name=event, clock=run.clock.entries)
+        recording.happened("verified", order_id=run.run_id.order_id, event=event.value, clock=run.clock.counts)
+    log.debug("event happened", **run.run_id._asdict(), event_name=event, clock=run.clock.counts)
 
 
 def _unavailable(run: LocalRun, checks: Sequence[Check]) -> Unavailable:

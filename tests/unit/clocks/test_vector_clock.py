@@ -3,7 +3,7 @@
 import pytest
 from hypothesis import given, strategies as st
 
-from utils.clocks.vector_clock import VectorClock
+from utils.clocks.vector_clock import TRACE_PREFIX, VectorClock
 
 PROCESSES = ("transaction_verification", "fraud_detection", "suggestions")
 
@@ -73,3 +73,10 @@ def test_entries_cannot_be_changed_from_outside() -> None:
 def test_negative_count_is_refused() -> None:
     with pytest.raises(ValueError, match="negative"):
         VectorClock({"a": -1})
+
+
+@given(clocks, processes)
+def test_the_traces_id_travels_with_a_clock_but_is_not_among_its_counts(clock: VectorClock, process: str) -> None:
+    traced = clock.merge(VectorClock({f"{TRACE_PREFIX}abc": 1})).tick(process)
+    assert f"{TRACE_PREFIX}abc" in traced.entries
+    assert traced.counts == clock.tick(process).entries

@@ -12,9 +12,8 @@ from tests.unit.orchestrator.api import check_response
 from tests.unit.orchestrator.fakes import INSTRUMENT
 from tests.unit.orchestrator.shop import Shop
 from utils.clocks.history import HistoryEvent
-from utils.clocks.vector_clock import VectorClock
+from utils.clocks.vector_clock import TRACE_PREFIX, VectorClock
 from utils.domain.order import PricedItem, QueuedOrder, Reason
-from utils.observe import tracing
 
 ORDER_ID = "0" * 31 + "7"
 ORDER = QueuedOrder(ORDER_ID, (PricedItem("Book A", 1, 1999),), 0, 1999, INSTRUMENT)
@@ -90,7 +89,7 @@ def test_current_and_abandoned_attempts_are_listed_with_their_votes(shop: Shop) 
 
 
 def test_each_event_also_has_its_stored_clock_without_the_trace_context(shop: Shop) -> None:
-    context = VectorClock({f"{tracing._CLOCK_ENTRY}abc": 1})
+    context = VectorClock({f"{TRACE_PREFIX}abc": 1})
     events = tuple(msgspec.structs.replace(each, clock=each.clock.merge(context)) for each in COMMITTING.events)
     payload = trace(shop, msgspec.structs.replace(COMMITTING, events=events[::-1]))
     stored = {(each["host"], each["event"]): each["storedClock"] for each in payload["events"]}

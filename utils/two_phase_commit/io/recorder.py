@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from utils.clocks.history import unpack_clock
-from utils.observe import recording, tracing
+from utils.observe import recording
 from utils.observe.recording import Fields, Received, Sent
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, Resolution, Transaction, Vote
 
@@ -34,7 +34,7 @@ def _described(participant: str, message: Message) -> tuple[str, Fields]:
     match message:
         case Transaction():
             return "Prepare", fields | {
-                "clock": dict(tracing.without_entry(unpack_clock(message.clock).entries)),
+                "clock": unpack_clock(message.clock).counts,
                 "books": sum(item.quantity for item in message.items),
                 # Real money moves only after the commit, so payment then holds no authorisation.
                 "authorise": message.instrument.method.is_simulated,
