@@ -14,7 +14,8 @@ from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.clients.probes import ReadinessProber
 from orchestrator.clients.provider import ProviderClient
 from orchestrator.clients.suggestions import SuggestionsClient
-from orchestrator.clients.verification import Service, VerificationClient
+from orchestrator.clients.verification import Service
+from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.config import OrchestratorConfig
 from orchestrator.deadline import ShutdownDeadline
 from orchestrator.identity import Identities

@@ -14,7 +14,8 @@ from contextvars import copy_context
 from dataclasses import dataclass
 from typing import Final
 
-from orchestrator.clients.verification import REQUIRED, Finding, Service, VerificationClient, VerificationRun
+from orchestrator.clients.verification import REQUIRED, Finding, Service, VerificationRun
+from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.model.stages import PricedCheckout
 from utils.clocks.history import EventHistory, HistoryEvent, pack
@@ -178,10 +179,10 @@ def _verdict(received: HistoryEvent, findings: Mapping[Service, Finding]) -> Ver
     clock = received.clock
     reasons: list[Reason] = []
     events: list[HistoryEvent] = []
-    for finding in findings.values():
+    for service, finding in findings.items():
         clock = clock.merge(finding.outcome.clock)
         reasons += finding.outcome.reasons
-        events += finding.outcome.events
+        events += [HistoryEvent(service, event.value, at) for event, at in finding.outcome.events.items()]
     distinct_reasons = tuple(dict.fromkeys(reasons))
     # If one event happened before another, its clock has the smaller sum.
     events.sort(key=lambda event: sum(event.clock.entries.values()))

@@ -401,6 +401,7 @@ MOVED_NAMES: Final = {
     "utils.two_phase_commit.io.journal:StoredBusiness": "utils.two_phase_commit.io.journal:StoredResourceManager",
     "utils.two_phase_commit.participant:Business": "utils.two_phase_commit.participant:ResourceManager",
     "utils.two_phase_commit.participant:Verdict": "utils.two_phase_commit.participant:HoldResult",
+    "utils.verification.wire:CLOCK_ENTRIES_MAX": "utils.rpc.convert:CLOCK_ENTRIES_MAX",
 }
 
 # Old paths in MOVED whose functions take or return other types at the new path. Each maps to a module whose function

@@ -9,12 +9,7 @@ from utils.clocks.history import CACHED_MAX
 from utils.clocks.vector_clock import ClockItems, VectorClock
 from utils.domain.order import ORDER_ID
 from utils.pb import vector_clock_pb2, verification_pb2
-from utils.rpc.convert import (
-    CLOCK_ENTRIES_MAX as CLOCK_ENTRIES_MAX,  # noqa: PLC0414 - released under this module's name
-    bounded_clock_from_proto,
-    clock_to_proto,
-    reason_to_proto,
-)
+from utils.rpc.convert import bounded_clock_from_proto, clock_to_proto, reason_from_proto, reason_to_proto
 from utils.rpc.errors import InvalidArgument
 from utils.verification.events import SERVICES, Event
 from utils.verification.run_state import RunOutcome
@@ -102,4 +97,16 @@ def outcome_to_proto(outcome: RunOutcome) -> verification_pb2.RunOutcome:
         event_clocks=[clock_to_proto(clock.entries) for clock in outcome.events.values()],
         within_final=outcome.within_final,
         uses_model=outcome.uses_model,
+    )
+
+
+def outcome_from_proto(message: verification_pb2.RunOutcome) -> RunOutcome:
+    """Raises InvalidArgument for an unknown event or an oversized clock."""
+    return RunOutcome(
+        clock=bounded_clock_from_proto(message.clock),
+        events=dict(zip(events(message.events), map(bounded_clock_from_proto, message.event_clocks), strict=False)),
+        reasons=tuple(reason_from_proto(reason) for reason in message.reasons),
+        stopped=message.stopped,
+        within_final=tuple(message.within_final),
+        uses_model=message.uses_model,
     )

@@ -7,7 +7,8 @@ from typing import Any
 
 import pytest
 
-from orchestrator.clients.verification import Service, VerificationClient
+from orchestrator.clients.verification import Service
+from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.config import VerificationConfig
 from orchestrator.verification import Verdict, Verification
 from shop_rules.catalogue import load_catalogue

@@ -11,7 +11,8 @@ from contextlib import closing
 import pytest
 import yaml
 
-from orchestrator.clients.verification import Service, VerificationClient
+from orchestrator.clients.verification import Service
+from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.verification import ORDERS_MAX, Verification
 from tests.integration.orchestrator.cluster import BOOK, Cluster, Held, outcome

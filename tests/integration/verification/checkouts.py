@@ -6,7 +6,8 @@ from typing import Any
 
 from bookstore.testing.shop_client import order_body
 from fraud_detection.rules import OrderFacts
-from orchestrator.clients.verification import Service, VerificationClient
+from orchestrator.clients.verification import Service
+from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.stages import PricedCheckout
 from orchestrator.shop.schemas import parse_checkout
 from orchestrator.verification import Verification

@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 
 from orchestrator import verification as fan_out
-from orchestrator.clients.verification import Service, VerificationClient
+from orchestrator.clients.verification import Service
 from tests.integration.verification.checkouts import order
 from tests.integration.verification.services import VerificationServices
 from utils.clocks.history import unpack
@@ -33,7 +33,7 @@ def main() -> None:
     services = runtime.run(start())
     print(json.dumps(services.addresses), flush=True)
     for addresses, changes in map(json.loads, sys.stdin):
-        client = VerificationClient(runtime, {service: addresses[service] for service in Service})
+        client = fan_out.VerificationClient(runtime, {service: addresses[service] for service in Service})
         verification = fan_out.Verification(client, node_id="orchestrator", timeout_s=20)
         verdict = verification.verify(order(**changes), timeout_s=20)
         events = [unpack(event).name for event in verdict.history]

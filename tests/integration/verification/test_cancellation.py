@@ -13,8 +13,9 @@ from typing import Any
 import pytest
 from structlog.testing import CapturingLogger
 
-from orchestrator.clients import verification as client_module
-from orchestrator.clients.verification import Service, VerificationClient, VerificationRun
+from orchestrator.clients import verification_cleanup
+from orchestrator.clients.verification import Service, VerificationRun
+from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.stages import PricedCheckout
 from orchestrator.verification import Verification
 from tests.integration.verification.checkouts import (
@@ -97,7 +98,7 @@ def test_a_service_that_never_responded_also_evicts_the_run(opened: Callable[...
 @pytest.fixture
 def orchestrator_log(monkeypatch: pytest.MonkeyPatch) -> CapturingLogger:
     log = CapturingLogger()
-    monkeypatch.setattr(client_module, "log", log)
+    monkeypatch.setattr(verification_cleanup, "log", log)
     return log
 
 
@@ -122,7 +123,7 @@ def test_each_service_checks_the_final_clock_and_deletes_the_order_and_both_side
     """Remove event E from the final clock. Only transaction verification has never heard of that event."""
     log = CapturingLogger()
     monkeypatch.setattr("utils.verification.peer.log", log)
-    monkeypatch.setattr(client_module, "FORGET_AFTER_S", 60 if piggybacked else 0)
+    monkeypatch.setattr(verification_cleanup, "FORGET_AFTER_S", 60 if piggybacked else 0)
     shop = opened()
     monkeypatch.setattr(shop.verification, "_client", EventDroppingClient(shop.client, "fraud_detection"))
     first = order()
@@ -147,7 +148,7 @@ def test_each_service_checks_the_final_clock_and_deletes_the_order_and_both_side
 def test_a_piggybacked_final_clock_without_a_confirmation_is_sent_again(
     opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch, orchestrator_log: CapturingLogger, fault: str
 ) -> None:
-    monkeypatch.setattr(client_module, "FORGET_AFTER_S", 60)
+    monkeypatch.setattr(verification_cleanup, "FORGET_AFTER_S", 60)
     shop = opened()
     first = order()
     shop.verification.verify(first, timeout_s=30)
@@ -174,7 +175,7 @@ def test_a_response_with_an_oversized_clock_is_a_defect(
 
 
 def test_forget_is_piggybacked_on_the_next_order(opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(client_module, "FORGET_AFTER_S", 60)
+    monkeypatch.setattr(verification_cleanup, "FORGET_AFTER_S", 60)
     shop = opened()
     for _ in range(3):
         assert not shop.verification.verify(order(), timeout_s=30).reasons
@@ -185,7 +186,7 @@ def test_forget_is_piggybacked_on_the_next_order(opened: Callable[..., Shop], mo
 def test_a_client_that_closes_leaves_no_run_behind(
     opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(client_module, "FORGET_AFTER_S", 60)
+    monkeypatch.setattr(verification_cleanup, "FORGET_AFTER_S", 60)
     shop = opened()
     client = VerificationClient(shop.runtime, {service: shop.services.addresses[service] for service in Service})
     verification = Verification(client, node_id="orchestrator", timeout_s=30)

@@ -7,7 +7,8 @@ from contextlib import AsyncExitStack, closing
 
 import pytest
 
-from orchestrator.clients.verification import REQUIRED, Service, VerificationClient, VerificationRun
+from orchestrator.clients.verification import REQUIRED, Service, VerificationRun
+from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.verification import Verdict, Verification
 from tests.integration.verification.checkouts import order
@@ -67,7 +68,7 @@ class Shop:
 
 @pytest.fixture
 def shop(monkeypatch: pytest.MonkeyPatch) -> Iterator[Shop]:
-    monkeypatch.setattr("orchestrator.clients.verification._NOTICE_TIMEOUT_S", 0.2)
+    monkeypatch.setattr("orchestrator.clients.verification_cleanup._TIMEOUT_S", 0.2)
     monkeypatch.setattr("orchestrator.verification.SUGGESTIONS_S", 30)
     with closing(Shop(monkeypatch)) as shop:
         yield shop

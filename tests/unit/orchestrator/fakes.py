@@ -14,7 +14,8 @@ from orchestrator.clients.history import HistoryClient
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.clients.provider import ProviderClient
 from orchestrator.clients.suggestions import FoundBooks, RecommendedBooks, SuggestionsClient
-from orchestrator.clients.verification import Finding, Service, ServiceResult, VerificationClient, VerificationRun
+from orchestrator.clients.verification import Finding, Service, VerificationRun
+from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.history import OrderHistory
 from orchestrator.model.problems import OrderNotFound
 from orchestrator.model.stages import PricedCheckout, RequestedItem
@@ -38,6 +39,7 @@ from utils.pb.change_pb2_grpc import ChangeServiceStub
 from utils.pb.customer_pb2_grpc import CustomerServiceStub
 from utils.rpc.errors import DeadlineExceeded, NotFound, ServiceError, Unavailable
 from utils.storage.sealing import Sealer
+from utils.verification.run_state import RunOutcome
 
 SEALER = Sealer(["a key of the shop"])
 CARD_NUMBER = "4111111111111111"
@@ -70,7 +72,7 @@ def passed(service: Service) -> Finding:
         Service.FRAUD_DETECTION: {"transaction_verification": 3, "fraud_detection": 2},
         Service.SUGGESTIONS: {"transaction_verification": 3, "fraud_detection": 2, "suggestions": 1},
     }
-    outcome = ServiceResult(VectorClock(clocks[service]))
+    outcome = RunOutcome(VectorClock(clocks[service]), events={}, reasons=(), stopped=False)
     if service is Service.TRANSACTION_VERIFICATION:
         return Finding(outcome, instrument=INSTRUMENT)
     if service is Service.FRAUD_DETECTION:
@@ -81,7 +83,7 @@ def passed(service: Service) -> Finding:
 def rejected(service: Service, *codes: str) -> Finding:
     """Returns a service's response for a rejected order. Pass no `codes` if a different service rejected the order."""
     reasons = tuple(Reason(code, f"{code} in words.", "/items") for code in codes)
-    return Finding(ServiceResult(VectorClock({str(service): 1}), reasons, stopped=True))
+    return Finding(RunOutcome(VectorClock({str(service): 1}), events={}, reasons=reasons, stopped=True))
 
 
 class Script:
