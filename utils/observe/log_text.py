@@ -72,24 +72,20 @@ def _listed_fields(entry: Mapping[str, Any]) -> dict[str, Any]:
         fields.pop("order_id", None)
         if isinstance(fields.get("order_ids"), list):
             fields["order_ids"] = [str(order_id)[:ORDER_WIDTH] for order_id in fields["order_ids"]]
-    if isinstance(fields.get("event_clocks"), Mapping):
+    clock_names = ["clock", "final_clock"]
+    if isinstance(event_clocks := fields.get("event_clocks"), Mapping):
         # "A=[1,1,0,0] B=[1,2,0,0]" replaces the list of events and the last clock.
-        vectors = {event: _vector(clock) for event, clock in fields.pop("event_clocks").items()}
+        del fields["event_clocks"]
         fields.pop("events", None)
         fields.pop("clock", None)
-        fields = vectors | fields
-    for name in fields.keys() & {"clock", "final_clock"}:
-        fields[name] = _vector(fields[name])
+        fields = {**event_clocks, **fields}
+        clock_names += event_clocks
+    for name in clock_names:
+        # A verification's clock becomes a vector, and `hosts` says which entry is whose. Other clocks keep their names.
+        if isinstance(clock := fields.get(name), Mapping) and clock.keys() <= set(VERIFYING_HOSTS):
+            fields[name] = [clock.get(host, 0) for host in VERIFYING_HOSTS]
+            fields["hosts"] = VERIFYING_HOSTS
     return fields
-
-
-def _vector(clock: object) -> object:
-    """Returns a verification's clock as the vector that the manual writes. Any other clock keeps its names."""
-    if not isinstance(clock, Mapping):
-        return clock
-    if not clock.keys() <= set(VERIFYING_HOSTS):
-        return clock
-    return [clock.get(host, 0) for host in VERIFYING_HOSTS]
 
 
 def _pairs(fields: Mapping[Any, Any]) -> str:

@@ -27,11 +27,13 @@ def test_an_error_has_the_whole_order_id() -> None:
     assert line(level="error", order_id=ORDER_ID).endswith(f"  order_id={ORDER_ID}\n")
 
 
-def test_clocks_are_vectors_unless_they_count_other_processes() -> None:
+def test_clocks_are_vectors_with_a_legend_unless_they_count_other_processes() -> None:
     at_d = {"fraud_detection": 1, "orchestrator": 1, "transaction_verification": 2}
     at_e = {"fraud_detection": 2, "orchestrator": 1, "transaction_verification": 3}
-    assert line(events="DE", event_clocks={"D": at_d, "E": at_e}, clock=at_e).endswith("  D=[1,2,1,0] E=[1,3,2,0]\n")
-    assert line(events="", event_clocks={}, clock=at_d).endswith("  clock=[1,2,1,0]\n")
+    hosts = "hosts=[orchestrator,transaction_verification,fraud_detection,suggestions]"
+    ended = line(events="DE", event_clocks={"D": at_d, "E": at_e}, clock=at_e)
+    assert ended.endswith(f"  D=[1,2,1,0] E=[1,3,2,0] {hosts}\n")
+    assert line(events="", event_clocks={}, clock=at_d).endswith(f"  clock=[1,2,1,0] {hosts}\n")
     assert line(clock={"orchestrator": 1, "payment": 2}).endswith("  clock={orchestrator=1 payment=2}\n")
 
 
