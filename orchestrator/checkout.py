@@ -1,4 +1,4 @@
-"""The checkout flow: price an order, verify it and enqueue it. order_lookup.py waits for it to complete.
+"""The checkout flow: price an order, verify it and enqueue it. status/order_lookup.py waits for it to complete.
 
 An infrastructure failure must never be reported as a rejection, and an order must never be accepted twice. The
 shop's prices, settings and terms of payment are behind the `Sale` interface.

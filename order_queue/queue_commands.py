@@ -1,4 +1,4 @@
-"""The three commands of the queue's state machine, and their results. commands.py adds the shop's commands.
+"""The three commands of the queue's state machine, and their results. shop/commands.py adds the shop's commands.
 
 Each command's tag and field names are part of the on-disk format (docs/reference/formats.md).
 """

@@ -4,6 +4,6 @@ This is the simplest of the three verification services, because its checks need
 the protocol that orders their events. Read in this order:
 
 1. servicer.py: how a request becomes three checks.
-2. rules.py and payment_rules.py: what each check rejects.
+2. utils/verification/rules.py: what A and B reject. payment_rules.py: what C rejects.
 3. __main__.py: how the process starts and stops.
 """

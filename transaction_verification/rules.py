@@ -1,4 +1,4 @@
-"""The checks of an order's items (event A) and user data (event B). The orchestrator shares them, to check a form."""
+"""Keeps the released names of `utils.verification.rules`."""
 
 from utils.verification.rules import check_address, check_items, check_user, is_contact
 
