@@ -1,4 +1,15 @@
-"""Assembles one node of the queue: state machine, consensus, gRPC services and recorder."""
+"""Assembles one node of the queue: state machine, consensus, gRPC services and recorder.
+
+A servicer's command passes these parts in turn:
+
+    Replica          encodes it, and turns Raft's errors into RPC errors
+    UpgradeGate      refuses a command whose format is not active yet
+    GatedNode        refuses everything while a store is known to have lost data
+    consensus        replicates it, and then applies it on every node:
+    ObservedMachine  copies the state at an exact log index, so that an audit can compare the replicas
+    CountingMachine  counts completed orders for the metrics, and its base WakingMachine wakes the waiting calls
+    ShopMachine      changes the state, with queue_machine.py for the pending orders
+"""
 
 import contextlib
 from collections.abc import Coroutine, Iterator
@@ -39,7 +50,7 @@ from utils.observe import metrics
 from utils.observe.logging import get_logger
 from utils.pb.servicers import add_servicers
 from utils.pb.witness_pb2_grpc import WitnessServiceStub
-from utils.raft.consensus import Consensus, ConsensusNode
+from utils.raft.consensus import ConsensusNode
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
@@ -83,11 +94,8 @@ class QueueNode(Service):
         self._check = self._add_cross_check() if config.recovery == "on" and config.db_nodes else None
         if config.recovery == "on" and not config.db_nodes:
             log.warning("DB_NODES is not set, so this node cannot notice that a store has lost its data")
-        # Everything that reads or changes orders uses this node, so nothing passes while the witnesses object.
-        self._node: Consensus = self.consensus
-        if self._check is not None:
-            self._node = GatedNode(self.consensus, self._check.gate, gates_reads=True)
-        self._node = UpgradeGate(self._node, self.machine, config, has_witnesses=self._check is not None)
+        gated = GatedNode(self.consensus, self._check.gate, gates_reads=True) if self._check else self.consensus
+        self._node = UpgradeGate(gated, self.machine, config, has_witnesses=self._check is not None)
         add_servicers(self._server, self._node, MemberServicer(self.consensus))
         self._before_write = self._check.before_recording if self._check else None
         # This PostgreSQL connection is for reads. The recorder has a separate connection, so long writes do not delay
