@@ -35,11 +35,10 @@ class FraudDetection(Service):
         verification = VerificationPeer(FRAUD_DETECTION)
         fingerprints = Fingerprints(config.fraud_key or secrets.token_hex(32))
         ai = open_generative_ai(config)
-        if ai is not None:
-            server.report_problem(ai.problem)
         servicer = FraudDetectionServicer(verification, config, Detector(config, fingerprints), time.monotonic, ai)
         add_servicers(server, verification, servicer)
         if ai is not None:
+            server.report_problem(ai.problem)
             stack.push_async_callback(ai.close)
             await ai.load()
         stack.push_async_callback(verification.close)

@@ -1,8 +1,4 @@
-"""The work of the executors' leader during one epoch.
-
-The leader delivers the decisions of earlier leaders, dequeues orders, and runs two-phase commit for them. Orders run
-concurrently, each with its own coordinator. Messages to the same destination are batched.
-"""
+"""The executors' leader delivers its predecessors' decisions, dequeues orders, and runs two-phase commit for them."""
 
 import asyncio
 import contextlib
@@ -80,7 +76,7 @@ class LeaderEpoch:
 
     `_poll` dequeues orders, and `_take` starts a coordinator for each. `_perform` runs every action that a coordinator
     asks for as a task, in which `_send` makes the call and passes the response back. Nothing here is durable: the next
-    leader continues from the decision log and the queue.
+    leader continues from the decision log and the queue. Messages to the same destination are batched.
     """
 
     def __init__(

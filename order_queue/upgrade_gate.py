@@ -16,7 +16,6 @@ stale value only makes it write an older format.
 
 import asyncio
 import contextlib
-from collections.abc import Coroutine
 from typing import Any, Final
 
 from order_queue.config import QueueConfig
@@ -54,16 +53,12 @@ class UpgradeGate(upgrade_pb2_grpc.UpgradeServiceServicer):
         self._machine = machine
         self._config = config
         self._has_witnesses = has_witnesses
+        self.changed = node.changed
+        self.read_barrier = node.read_barrier
 
     @property
     def status(self) -> ConsensusStatus:
         return self._node.status
-
-    def changed(self) -> Coroutine[Any, Any, None]:
-        return self._node.changed()
-
-    async def read_barrier(self, *, timeout_s: float, allow_follower: bool = False) -> None:
-        await self._node.read_barrier(timeout_s=timeout_s, allow_follower=allow_follower)
 
     async def propose(self, command: bytes, *, timeout_s: float) -> Any:
         """Raises FailedPrecondition if the command's version is not active."""

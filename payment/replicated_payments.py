@@ -2,7 +2,7 @@
 
 import asyncio
 import io
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from typing import Any, Final
 
 from payment import payment_machine
@@ -33,10 +33,8 @@ _LIMIT_LEVEL: Final = level_of(Stored.PAYMENT_COMMANDS, payment_machine.LIMIT_VE
 class ReplicatedPayments(ReplicatedRecords[Charge]):
     """One node of the cluster, as a LocalParticipant (utils.two_phase_commit.io.participant_service)."""
 
-    def __init__(
-        self, node: Consensus, machine: PaymentMachine, gateway: SimulatedGateway, addresses: Collection[str] = ()
-    ) -> None:
-        """`gateway` decides the payments that this node proposes as the leader. `addresses` is ignored."""
+    def __init__(self, node: Consensus, machine: PaymentMachine, gateway: SimulatedGateway) -> None:
+        """`gateway` decides the payments that this node proposes as the leader."""
         super().__init__(node)
         self._machine = machine
         self._gateway = gateway

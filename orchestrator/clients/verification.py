@@ -64,16 +64,14 @@ class VerificationRun(msgspec.Struct, frozen=True):
 
 
 class Finding(msgspec.Struct, frozen=True):
-    """One service's response about an order."""
+    """One service's response about an order. Each RPC below sets only its own fields."""
 
     outcome: RunOutcome
-    # Set only by transaction verification, after it has checked the payment details (event C).
+    # None unless the payment details have passed their check (event C).
     instrument: PaymentInstrument | None = None
-    # Set only by fraud detection.
     risk_score: int = 0
-    # Set only by the suggestions service.
     books: tuple[Book, ...] = ()
-    # Set only by fraud detection, if the order passes but needs a manual review.
+    # Set if the order passes but needs a manual review.
     review_reasons: tuple[Reason, ...] = ()
 
 

@@ -59,7 +59,7 @@ async def test_a_poll_that_arrives_before_a_new_leader_is_ready_still_gets_order
     request = pb.DequeueRequest(executor_id="order_executor_1", epoch=1, max_orders=3, wait_ms=WAIT_MS)
     poll = asyncio.create_task(servicer.Dequeue(request, Context()))
     await _all_have_run()
-    assert node.wakeups.is_awaited(WORK)
+    assert WORK in node.wakeups._waiting
     consensus.announce()
     await _all_have_run()
     consensus.status = replace(consensus.status, ready=True)

@@ -53,7 +53,7 @@ async def test_priority_claims_and_waiting_callers_outlive_the_leader(queue_on: 
         leader = await queue.leader()
         wakeups = queue.nodes[leader].wakeups
         await eventually_async(
-            lambda: wakeups.is_awaited(WORK) and wakeups.is_awaited(completion_of(order_id(2))),
+            lambda: WORK in wakeups._waiting and completion_of(order_id(2)) in wakeups._waiting,
             "both calls wait",
             TIMEOUT_S,
         )

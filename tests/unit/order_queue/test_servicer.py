@@ -233,7 +233,7 @@ async def test_waiting_leaves_nothing_behind() -> None:
     await queue.get(1, wait_ms=1)
     call.cancel()
     await asyncio.wait((call,))
-    assert not queue.wakeups.is_awaited(completion_of(words.order_id(1)))
+    assert completion_of(words.order_id(1)) not in queue.wakeups._waiting
 
 
 async def test_a_conflicting_result_returns_success_and_raises_an_alarm() -> None:
