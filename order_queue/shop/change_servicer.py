@@ -144,10 +144,17 @@ class OrderChanger:
         return archived, True
 
 
-class ChangeServicer(change_pb2_grpc.ChangeServiceServicer):
+class ShopServicer:
+    """The parts of the node that the shop's servicers use."""
+
     def __init__(self, replica: Replica) -> None:
+        self._replica = replica
+        self._machine = replica.machine
+        self._wakeups = replica.wakeups
         self._changer = OrderChanger(replica)
 
+
+class ChangeServicer(ShopServicer, change_pb2_grpc.ChangeServiceServicer):
     async def ChangeOrder(self, request: pb.ChangeOrderRequest, context: CallContext) -> pb.ChangeOrderResponse:
         deadline = poll_deadline(request.wait_ms, context)
         order_id = validation.order_id(request.order_id)

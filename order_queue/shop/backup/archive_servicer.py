@@ -2,8 +2,8 @@
 
 from typing import Final
 
+from order_queue.shop.change_servicer import ShopServicer
 from order_queue.shop.fulfilment.fulfilment_servicer import list_orders
-from order_queue.shop.replica import Replica
 from utils.pb import archive_pb2 as pb, archive_pb2_grpc, fulfilment_pb2
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument
@@ -17,12 +17,8 @@ def _check_text(name: str, text: str) -> None:
         raise InvalidArgument(f"{name} must have at most {_TEXT_CHARS_MAX} characters, and no NUL")
 
 
-class ArchiveServicer(archive_pb2_grpc.ArchiveServiceServicer):
+class ArchiveServicer(ShopServicer, archive_pb2_grpc.ArchiveServiceServicer):
     """Without PostgreSQL there is no keeper. Nothing is evicted then, so nothing can be missing."""
-
-    def __init__(self, replica: Replica) -> None:
-        self._replica = replica
-        self._machine = replica.machine
 
     async def CheckArchive(self, request: pb.CheckArchiveRequest, context: CallContext) -> pb.CheckArchiveResponse:
         await self._replica.confirm_leadership(context)

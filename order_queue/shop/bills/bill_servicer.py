@@ -7,7 +7,7 @@ from typing import Final
 from order_queue.replica import poll_deadline
 from order_queue.shop import commands, validation
 from order_queue.shop.bills.read_pace import ReadPace
-from order_queue.shop.change_servicer import OrderChanger, RuleFailed
+from order_queue.shop.change_servicer import RuleFailed, ShopServicer
 from order_queue.shop.replica import RecordLost, Replica
 from order_queue.shop.schedule import Schedule
 from order_queue.shop.wakeups import BILLS
@@ -31,13 +31,10 @@ _LEASE_S: Final = 20.0
 _ALERT_PAUSE_S: Final = 3_600.0
 
 
-class BillServicer(billing_pb2_grpc.BillServiceServicer):
+class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
     def __init__(self, replica: Replica, *, read_interval_s: float) -> None:
         """`read_interval_s` is the pause between the first reads of a page."""
-        self._replica = replica
-        self._machine = replica.machine
-        self._wakeups = replica.wakeups
-        self._changer = OrderChanger(replica)
+        super().__init__(replica)
         self._pace = ReadPace(read_interval_s)
         # For each recent reason why no page was opened: the order that has alerted the owner, and when.
         self._alerted: dict[str, tuple[str, float]] = {}

@@ -7,8 +7,7 @@ if two executors carry out the same refund, each participant still acts once.
 
 from order_queue.replica import poll_deadline, remaining_s
 from order_queue.shop import validation
-from order_queue.shop.change_servicer import OrderChanger
-from order_queue.shop.replica import Replica
+from order_queue.shop.change_servicer import ShopServicer
 from order_queue.shop.wakeups import REFUNDS
 from shop_rules.changes.money import FinishRefund
 from shop_rules.record.order_record import OrderRecord
@@ -23,13 +22,7 @@ from utils.rpc.errors import FailedPrecondition, NotFound
 log = get_logger()
 
 
-class RefundServicer(refund_pb2_grpc.RefundServiceServicer):
-    def __init__(self, replica: Replica) -> None:
-        self._replica = replica
-        self._machine = replica.machine
-        self._wakeups = replica.wakeups
-        self._changer = OrderChanger(replica)
-
+class RefundServicer(ShopServicer, refund_pb2_grpc.RefundServiceServicer):
     async def PollRefunds(self, request: pb.PollRefundsRequest, context: CallContext) -> pb.PollRefundsResponse:
         held = validation.held_order_ids(request.held_order_ids)
         refunds_max = validation.handed_out_max("max_refunds", request.max_refunds)

@@ -1,7 +1,7 @@
 """CustomerService: finds an order by its number."""
 
 from order_queue.shop import validation
-from order_queue.shop.replica import Replica
+from order_queue.shop.change_servicer import ShopServicer
 from shop_rules.orders.order_filter import OrderFilter
 from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.pb import customer_pb2 as pb, customer_pb2_grpc
@@ -9,11 +9,7 @@ from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotFound
 
 
-class CustomerServicer(customer_pb2_grpc.CustomerServiceServicer):
-    def __init__(self, replica: Replica) -> None:
-        self._replica = replica
-        self._machine = replica.machine
-
+class CustomerServicer(ShopServicer, customer_pb2_grpc.CustomerServiceServicer):
     async def FindOrder(self, request: pb.FindOrderRequest, context: CallContext) -> pb.FindOrderResponse:
         position = validation.position(request.position)
         await self._replica.confirm_leadership(context)

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from order_queue.replica import now_ms
 from order_queue.shop import commands
+from order_queue.shop.change_servicer import ShopServicer
 from order_queue.shop.fulfilment.unarchived import UnarchivedOrders
 from order_queue.shop.records.record_store import CommittedSums, EntrySums, RecordStore
 from order_queue.shop.replica import Replica
@@ -40,11 +41,7 @@ _T = TypeVar("_T")
 _Sums = TypeVar("_Sums", CommittedSums, EntrySums)
 
 
-class FulfilmentServicer(fulfilment_pb2_grpc.FulfilmentServiceServicer):
-    def __init__(self, replica: Replica) -> None:
-        self._replica = replica
-        self._machine = replica.machine
-
+class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServicer):
     async def ListOrders(self, request: pb.ListOrdersRequest, context: CallContext) -> pb.ListOrdersResponse:
         return await list_orders(self._replica, request, context)
 

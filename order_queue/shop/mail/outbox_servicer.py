@@ -6,7 +6,7 @@ from typing import Final
 
 from order_queue.replica import poll_deadline, remaining_s
 from order_queue.shop import validation
-from order_queue.shop.change_servicer import OrderChanger, RuleFailed
+from order_queue.shop.change_servicer import RuleFailed, ShopServicer
 from order_queue.shop.mail.mail_expiry import MailExpiry
 from order_queue.shop.mail.mail_status import Job, MailStatus
 from order_queue.shop.replica import Replica
@@ -30,12 +30,9 @@ _EXPIRY_INTERVAL_S: Final = 600.0
 _STATUS: Final = "mail status"
 
 
-class OutboxServicer(outbox_pb2_grpc.OutboxServiceServicer):
+class OutboxServicer(ShopServicer, outbox_pb2_grpc.OutboxServiceServicer):
     def __init__(self, replica: Replica) -> None:
-        self._replica = replica
-        self._machine = replica.machine
-        self._wakeups = replica.wakeups
-        self._changer = OrderChanger(replica)
+        super().__init__(replica)
         self._schedule: Schedule[Job] = Schedule(self._wakeups, MAIL, lease_s=_LEASE_S, backoff_s_max=_BACKOFF_S_MAX)
         self._status = MailStatus()
         self._expiry = MailExpiry(self._machine, self._replica.configured_archive)

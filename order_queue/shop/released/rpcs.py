@@ -12,7 +12,6 @@ from order_queue.shop.bills.refund_servicer import RefundServicer
 from order_queue.shop.change_servicer import OrderChanger
 from order_queue.shop.fulfilment.customer_servicer import CustomerServicer, approved
 from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
-from order_queue.shop.replica import Replica
 from shop_rules.billing import bill_events
 from shop_rules.changes import customer, fulfilment, money, outbox, personal_data
 from shop_rules.changes.change import Change, Role
@@ -25,10 +24,6 @@ from utils.rpc.errors import FailedPrecondition, InvalidArgument
 
 
 class ReleasedFulfilmentServicer(FulfilmentServicer):
-    def __init__(self, replica: Replica) -> None:
-        super().__init__(replica)
-        self._changer = OrderChanger(replica)
-
     async def MarkSent(self, request: pb.MarkSentRequest, context: CallContext) -> pb.MarkSentResponse:
         change = fulfilment.Ship(request.packing_list, request.tracking_url, request.is_collected)
         record = await _message(self._changer, request, change, context)
@@ -113,10 +108,6 @@ class ReleasedBillServicer(BillServicer):
 
 
 class ReleasedCustomerServicer(CustomerServicer):
-    def __init__(self, replica: Replica) -> None:
-        super().__init__(replica)
-        self._changer = OrderChanger(replica)
-
     async def SendLink(
         self, request: customer_pb2.SendLinkRequest, context: CallContext
     ) -> customer_pb2.SendLinkResponse:
