@@ -23,8 +23,7 @@ ATTEMPTS_MAX = 1_024
 
 
 class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer, StoryServiceServicer):
-    def __init__(self, election: Election, executor: Executor, archive: ArchiveServiceStub | None = None) -> None:
-        """Only ListCommits needs the queue's `archive`."""
+    def __init__(self, election: Election, executor: Executor, archive: ArchiveServiceStub) -> None:
         self._archive = archive
         self._election = election
         self._executor = executor
@@ -42,7 +41,6 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
 
     async def ListCommits(self, request: pb.ListCommitsRequest, context: CallContext) -> pb.ListCommitsResponse:
         self._check_leads()
-        assert self._archive is not None
         return await list_commits(self._archive, self._election, convert.position_from_proto(request.after))
 
     async def GetExecutorStatus(

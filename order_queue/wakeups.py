@@ -23,17 +23,13 @@ class Wakeups:
 
     def __init__(self) -> None:
         self._waiting: dict[str, set[asyncio.Future[None]]] = {}
-        self._is_paused = False
+        self.is_paused_for_backup = False
         self.is_stopped: Callable[[], bool] = lambda: False
 
     @property
     def is_paused(self) -> bool:
         """While a backup pauses the queue, or the witnesses stop it, the tasks that pass work on keep waiting."""
-        return self._is_paused or self.is_stopped()
-
-    @is_paused.setter
-    def is_paused(self, is_paused: bool) -> None:
-        self._is_paused = is_paused
+        return self.is_paused_for_backup or self.is_stopped()
 
     async def wait(self, topic: str, timeout_s: float | None = None) -> None:
         loop = asyncio.get_running_loop()

@@ -40,7 +40,7 @@ class QueueBackupServicer(BackupServicer):
         if self._pause is not None:
             self._pause[1].cancel()
         self._pause = captured, asyncio.get_running_loop().call_later(PAUSE_S_MAX, self._resume, "expired")
-        self._wakeups.is_paused = True
+        self._wakeups.is_paused_for_backup = True
         log.info("paused for a backup", index=captured.index)
         return captured
 
@@ -60,6 +60,6 @@ class QueueBackupServicer(BackupServicer):
         assert self._pause is not None
         self._pause[1].cancel()
         self._pause = None
-        self._wakeups.is_paused = False
+        self._wakeups.is_paused_for_backup = False
         self._wakeups.wake_all()
         log.info("resumed after a backup", why=why)

@@ -86,11 +86,11 @@ async def test_a_row_from_an_old_copy_is_brought_up_to_date_but_not_during_a_bac
     await queue.sell(1)
     queue.commit(words.request_refund(1))
     queue.commit(words.mark_recorded(queue.consensus.status.last_applied))
-    queue.wakeups.is_paused = True
+    queue.wakeups.is_paused_for_backup = True
     checking = await started(queue.status(thorough=True))
     await eventually_async(lambda: "unrecorded" in queue.wakeups._waiting, "the keeper waits")
     assert queue.sql("SELECT refund->>'operator' FROM order_records") == [None]
-    queue.wakeups.is_paused = False
+    queue.wakeups.is_paused_for_backup = False
     queue.wakeups.wake_all()
     await checking
     assert queue.sql("SELECT refund->>'operator' FROM order_records") == ["ada"]

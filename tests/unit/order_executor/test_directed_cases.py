@@ -8,6 +8,7 @@ tests/integration/order_executor/test_bully_election (epoch raises and partition
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Sequence
+from unittest import mock
 
 import pytest
 
@@ -38,7 +39,7 @@ async def ask(setup: Setup, attempt: Attempt) -> ResolutionKind:
 
     Raises NotLeader if that executor is a follower.
     """
-    servicer = ExecutorServicer(setup.executor._election, setup.executor)
+    servicer = ExecutorServicer(setup.executor._election, setup.executor, archive=mock.Mock())
     response = await servicer.Resolve(pb.ResolveRequest(attempts=[attempt_to_proto(attempt)]), None)
     return resolution_from_proto(response.resolutions[0]).kind
 

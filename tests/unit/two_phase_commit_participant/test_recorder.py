@@ -27,7 +27,7 @@ async def test_an_inquiry_is_recorded_with_the_participant_that_asks(tmp_path: P
         recording.start(str(file), "")
         stack.callback(recording.start, "", "")
         server = RpcServer("127.0.0.1:0", node_id="order_executor_1")
-        add_CoordinatorServiceServicer_to_server(ExecutorServicer(mock.Mock(), executor), server)
+        add_CoordinatorServiceServicer_to_server(ExecutorServicer(mock.Mock(), executor, mock.Mock()), server)
         await server.start()
         stack.push_async_callback(server.stop, grace_s=0)
         channel = await stack.enter_async_context(contextlib.aclosing(ClusterChannel([f"127.0.0.1:{server.port}"])))
