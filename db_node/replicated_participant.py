@@ -2,8 +2,9 @@
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from typing import Any
 
-from db_node.database_machine import DatabaseMachine, OrderedCopies, Prepare, Restock, encode
+from db_node.database_machine import Command, DatabaseMachine, OrderedCopies, Prepare, Restock, encode
 from db_node.keyspace import Quantities, Refusal, RefusalReason
 from db_node.witness import precedes_accepted_loss
 from utils.clocks.history import EventHistory
@@ -33,7 +34,7 @@ class ReplicatedParticipant(ReplicatedRecords[Quantities], Inventory):
 
     async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
         orders = tuple(OrderedCopies(one.attempt, one.position, _copies(one.items), one.clock) for one in transactions)
-        votes: Sequence[Vote] = await self._replicate(encode(Prepare(orders, finished_below)))
+        votes: Sequence[Vote] = await self._propose(Prepare(orders, finished_below))
         return votes
 
     async def compensate(self, compensation: Compensation) -> Compensated:
@@ -41,7 +42,7 @@ class ReplicatedParticipant(ReplicatedRecords[Quantities], Inventory):
         restock = Restock(
             compensation.order_id, compensation.position, quantities, compensation.clock, compensation.refund_id
         )
-        result: EventHistory | Refusal = await self._replicate(encode(restock))
+        result: EventHistory | Refusal = await self._propose(restock)
         if not isinstance(result, Refusal):
             return Compensated(story=result)
         is_unknown = result.reason in (RefusalReason.NOT_COMMITTED, RefusalReason.KEY_UNKNOWN)
@@ -62,6 +63,9 @@ class ReplicatedParticipant(ReplicatedRecords[Quantities], Inventory):
 
     def _prepared(self) -> Sequence[Attempt]:
         return self.records.in_doubt
+
+    async def _propose(self, command: Command) -> Any:
+        return await self._replicate(encode(command))
 
 
 def _copies(items: Iterable[PricedItem]) -> Quantities:
