@@ -43,7 +43,7 @@ _CONFIG: Final = OrchestratorConfig(
 _TIMERS: Final = (
     "orchestrator.clients.cross_check._INTERVAL_S",
     "orchestrator.clients.groups.WAIT_S_MAX",
-    "orchestrator.clients.verification.FORGET_AFTER_S",
+    "orchestrator.clients.verification_cleanup.FORGET_AFTER_S",
     "orchestrator.shop.catalogue.book_finder.WAIT_S",
     "orchestrator.shop.catalogue.catalogue_follower.REFRESH_INTERVAL_S",
     "orchestrator.status.recent_orders.AVAILABLE_S",

@@ -14,10 +14,10 @@ from shop_rules.record.bill import Bill, BillState
 from shop_rules.record.order_record import OrderRecord, OrderState, WholeRefund
 from shop_rules.settings.country import home_country
 from shop_rules.settings.schema import DEMONSTRATION, DeliveryOption, ShopSettings
+from utils.clocks.vector_clock import VectorClock
 from utils.domain.amounts import Amounts
 from utils.domain.money import decimals
 from utils.domain.order import Book, PaymentMethod, QueuedOrder, Reason
-from utils.observe import tracing
 
 # The `status` field of a response for each order state.
 STATUSES: Final = {
@@ -80,7 +80,7 @@ def order_response(record: OrderRecord, settings: ShopSettings | None = DEMONSTR
         body["amountCents"] = order.amount_cents
         body |= amounts_response(order.amounts)
         if internals:
-            body["clock"] = tracing.without_entry(order.clock)
+            body["clock"] = VectorClock(order.clock).counts
         if record.bill is not None:
             body["bill"] = _bill_response(record.bill, order, number, settings)
     if record.refund is not None:
