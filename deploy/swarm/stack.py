@@ -27,8 +27,8 @@ _NODE: Final = re.compile(r"\D+(\d+)")
 # The paths at which Compose mounts the volumes that hold secrets. The stack uses Swarm secrets instead.
 _GRANTED_AT: Final = "/run/secrets"
 _TLS_AT: Final = "/run/identity"
-# Connections to PostgreSQL are not encrypted, so Swarm has to encrypt these networks.
-_NETWORKS_IN_CLEAR_TEXT: Final = frozenset({"order_records", "book_vectors"})
+# Swarm encrypts the networks that have no TLS: nginx forwards card numbers over `page`, and PostgreSQL uses the others.
+_NETWORKS_WITHOUT_TLS: Final = frozenset({"page", "order_records", "book_vectors"})
 _SERVICES_USER: Final = "10001"
 
 
@@ -46,12 +46,12 @@ def stack(files: SecretFiles, image: str = "{}:latest", *, on_etcd: bool = False
         if service.get("network_mode") != "none"
     }
     volumes = {volume["source"] for service in services.values() for volume in service["volumes"] if "source" in volume}
-    in_clear_text = {"driver_opts": {"encrypted": "true"}}
+    encrypted = {"driver_opts": {"encrypted": "true"}}
     return {
         "version": "3.9",
         "services": services,
         "networks": {
-            name: {**(network or {}), "driver": "overlay", **(in_clear_text if name in _NETWORKS_IN_CLEAR_TEXT else {})}
+            name: {**(network or {}), "driver": "overlay", **(encrypted if name in _NETWORKS_WITHOUT_TLS else {})}
             for name, network in compose["networks"].items()
         },
         "volumes": {name: {} for name in sorted(volumes)},

@@ -51,6 +51,14 @@ def test_settings_of_compose_are_copied(described: Described) -> None:
     }
 
 
+@pytest.mark.parametrize("without_tls", ["frontend", "postgres"])
+def test_the_networks_of_a_service_without_tls_are_encrypted(described: Described, without_tls: str) -> None:
+    networks = described["services"][without_tls]["networks"]
+    assert networks
+    for name in networks:
+        assert described["networks"][name].get("driver_opts") == {"encrypted": "true"}, name
+
+
 def test_an_unknown_key_of_the_compose_file_is_an_error(files: SecretFiles, monkeypatch: pytest.MonkeyPatch) -> None:
     compose = copy.deepcopy(read_compose())
     compose["services"]["order_queue_1"]["devices"] = ["/dev/kvm"]
