@@ -1,11 +1,7 @@
 """Checks the mail server without sending a message, and keeps the queue's leader informed.
 
-| the server | the owner |
-|---|---|
-| is slow, but finishes within SEND_TIMEOUT_S | is not warned, because healthy servers greet late to deter spammers |
-| stays silent for that long | is warned then |
-| refuses the connection, the login or the sender | is warned immediately |
-| recovers | sees the warning go after the next check |
+The owner is warned immediately if the server refuses the connection, the login or the sender. A slow server causes a
+warning only after SEND_TIMEOUT_S, because healthy servers greet late to deter spammers. A successful check clears it.
 """
 
 import asyncio
@@ -17,7 +13,7 @@ from orchestrator.shop.mail.outbox import STATUS_INTERVAL_S, Outbox
 from orchestrator.shop.mail.smtp import LoginPausedError, ServerUnusableError, SmtpClient
 from utils.observe import bugs
 from utils.observe.logging import get_logger
-from utils.pb.outbox_pb2 import ReportMailerRequest
+from utils.pb.outbox_pb2 import ReportMailerRequest, ReportMailerResponse
 from utils.retries import Backoff, repeat
 
 log = get_logger()
@@ -28,17 +24,23 @@ CHECK_INTERVAL_S: Final = 900.0
 
 
 class Monitor:
-    """The leader decides when a check may begin, so that all orchestrators together keep to the limit on logins."""
+    """Tracks whether the mail server is usable.
+
+    The queue's leader decides when a check may begin, so that all orchestrators together keep to the limit on logins.
+    """
 
     def __init__(self, outbox: Outbox, smtp: SmtpClient, sender: Callable[[], str | None]) -> None:
         """`sender` returns the shop's address, or None while the settings are unknown."""
-        self._outbox, self._smtp, self._sender = outbox, smtp, sender
+        self._outbox = outbox
+        self._smtp = smtp
+        self._sender = sender
         # Set from a successful check until the next failure. Messages are sent only meanwhile.
         self.is_usable = asyncio.Event()
         self._problem = ""
         self._check_at = 0.0
         self._failures = 0
-        self._has_news, self._has_turn = asyncio.Event(), asyncio.Event()
+        self._status_changed = asyncio.Event()
+        self._may_check = asyncio.Event()
 
     def note_failure(self, error: ServerUnusableError) -> None:
         if error.problem != self._problem:
@@ -47,7 +49,7 @@ class Monitor:
         self.is_usable.clear()
         self._failures += 1
         self._check_at = _now() + BACKOFF.delay_s(self._failures)
-        self._has_news.set()
+        self._status_changed.set()
 
     def note_sent(self) -> None:
         """Only this resets the backoff, because a server can pass every check and still fail each message."""
@@ -55,37 +57,42 @@ class Monitor:
 
     async def keep_reporting(self) -> None:
         while True:
-            self._has_news.clear()
+            self._status_changed.clear()
             due_in_s = max(self._check_at - _now(), self._smtp.login_pause_s)
             has_settings = self._sender() is not None
-            status = ReportMailerRequest(
-                is_checked=self.is_usable.is_set() or bool(self._problem),
-                problem=self._problem,
-                wants_check=has_settings and due_in_s <= 0,
-                login_pause_ms=int(self._smtp.login_pause_s * 1_000),
-                failed_logins=self._smtp.failed_logins,
-            )
-            response = await self._outbox.report_status(status)
-            if response.login_pause_ms:
-                # Every orchestrator repeats the pause in its reports, so that a new leader knows it too.
-                self._smtp.pause_logins(response.login_pause_ms / 1_000)
-                self._problem, self._check_at = response.problem, _now()
-                self.is_usable.clear()
-            elif response.may_check and not self._has_news.is_set():
-                self._has_turn.set()
-            wait_s = due_in_s if due_in_s > 0 else STATUS_INTERVAL_S if has_settings else BACKOFF.first_s
+            response = await self._outbox.report_status(self._status(wants_check=has_settings and due_in_s <= 0))
+            self._obey_leader(response)
             with suppress(TimeoutError):
-                async with asyncio.timeout(min(wait_s, STATUS_INTERVAL_S)):
-                    await self._has_news.wait()
+                async with asyncio.timeout(_report_delay_s(due_in_s, has_settings=has_settings)):
+                    await self._status_changed.wait()
+
+    def _status(self, *, wants_check: bool) -> ReportMailerRequest:
+        return ReportMailerRequest(
+            is_checked=self.is_usable.is_set() or bool(self._problem),
+            problem=self._problem,
+            wants_check=wants_check,
+            login_pause_ms=int(self._smtp.login_pause_s * 1_000),
+            failed_logins=self._smtp.failed_logins,
+        )
+
+    def _obey_leader(self, response: ReportMailerResponse) -> None:
+        if response.login_pause_ms:
+            # Every orchestrator repeats the pause in its reports, so that a new leader knows it too.
+            self._smtp.pause_logins(response.login_pause_ms / 1_000)
+            self._problem = response.problem
+            self._check_at = _now()
+            self.is_usable.clear()
+        elif response.may_check and not self._status_changed.is_set():
+            self._may_check.set()
 
     async def keep_checking(self) -> None:
-        await repeat("checking the mail server", self._check_in_turn, every_s=0)
+        await repeat("checking the mail server", self._check_when_allowed, every_s=0)
 
-    async def _check_in_turn(self) -> None:
-        await self._has_turn.wait()
+    async def _check_when_allowed(self) -> None:
+        await self._may_check.wait()
         if sender := self._sender():
             await self._check(sender)
-        self._has_turn.clear()
+        self._may_check.clear()
 
     async def _check(self, sender: str) -> None:
         try:
@@ -106,9 +113,17 @@ class Monitor:
             return
         if self._problem:
             log.info("the mail server has recovered")
-        self._problem, self._check_at = "", _now() + CHECK_INTERVAL_S
+        self._problem = ""
+        self._check_at = _now() + CHECK_INTERVAL_S
         self.is_usable.set()
-        self._has_news.set()
+        self._status_changed.set()
+
+
+def _report_delay_s(due_in_s: float, *, has_settings: bool) -> float:
+    """The next report is sent early if a check is due before it, or is only waiting for the shop's settings."""
+    if due_in_s > 0:
+        return min(due_in_s, STATUS_INTERVAL_S)
+    return STATUS_INTERVAL_S if has_settings else BACKOFF.first_s
 
 
 def _now() -> float:

@@ -1,4 +1,8 @@
-"""Leader election: pre-vote, candidacy and voting (paper, sections 5.2 and 5.4.1; dissertation, section 9.6)."""
+"""Leader election: pre-vote, candidacy and voting (paper, sections 5.2 and 5.4.1; dissertation, section 9.6).
+
+On a first reading, skip `doubt`, recovery ids and excuses. They concern only nodes that may have lost data or started
+without any (recovery.py). A candidate *excuses* them if no data is lost, or if the operator has accepted the loss.
+"""
 
 from collections.abc import Collection
 
@@ -27,9 +31,8 @@ def grants_vote(hard_state: HardState, candidate: str, request: RequestVoteReque
 
 def grants_pre_vote(hard_state: HardState, request: PreVoteRequest, log: RaftLog) -> bool:
     """A pre-vote is not binding, so a node may grant one to several candidates."""
-    return request.term > hard_state.current_term and log.is_candidate_up_to_date(
-        request.last_log_index, request.last_log_term
-    )
+    is_up_to_date = log.is_candidate_up_to_date(request.last_log_index, request.last_log_term)
+    return request.term > hard_state.current_term and is_up_to_date
 
 
 class VoteTally:
@@ -84,15 +87,21 @@ class Campaign:
     def handle_pre_vote(self, sender: str, request: PreVoteRequest) -> None:
         state = self._state
         granted = not state.hears_leader and grants_pre_vote(state.hard_state, request, state.log)
-        term = request.term if granted else state.current_term
-        state.send(sender, PreVoteResponse(term, granted, state.doubt, state.recovery_id, request.recovery_id))
+        response = PreVoteResponse(
+            term=request.term if granted else state.current_term,
+            granted=granted,
+            doubt=state.doubt,
+            recovery_id=state.recovery_id,
+            candidate_recovery_id=request.recovery_id,
+        )
+        state.send(sender, response)
         if self._must_finish_its_removal(request):
             self._start_pre_vote("its uncommitted removal blocks an election")
 
     def count_pre_vote(self, sender: str, response: PreVoteResponse) -> bool:
-        if self._state.role is not RaftRole.PRE_CANDIDATE or response.term != self._state.current_term + 1:
-            return False
-        if self._is_from_before_restart(response):
+        state = self._state
+        is_for_this_pre_vote = response.term == state.current_term + 1 and not self._is_from_before_restart(response)
+        if state.role is not RaftRole.PRE_CANDIDATE or not is_for_this_pre_vote:
             return False
         self._tally.add(sender, response.doubt)
         self._recovery_ids[sender] = response.recovery_id
@@ -102,7 +111,8 @@ class Campaign:
         state = self._state
         # A node without a configuration may have voted in this term and then lost its disk. It votes only if it can
         # tell the candidate so.
-        granted = bool(state.voters or state.doubt) and grants_vote(state.hard_state, sender, request, state.log)
+        may_vote = bool(state.voters or state.doubt)
+        granted = may_vote and grants_vote(state.hard_state, sender, request, state.log)
         if granted:
             state.set_term_and_vote(state.current_term, sender)
             state.timer.restart()
@@ -119,8 +129,9 @@ class Campaign:
     def handle_timeout_now(self, sender: str, request: TimeoutNowRequest) -> bool:
         """Handles TimeoutNow: starts an election without a pre-vote (dissertation, section 3.10)."""
         state = self._state
-        is_leader = request.term == state.current_term and state.leader_id == sender
-        if not is_leader or state.role is not RaftRole.FOLLOWER or not state.is_voter or state.doubt:
+        is_from_leader = request.term == state.current_term and state.leader_id == sender
+        may_campaign = state.role is RaftRole.FOLLOWER and state.is_voter and not state.doubt
+        if not (is_from_leader and may_campaign):
             return False
         return self._start_election("the leader hands over to it", leadership_transfer=True)
 
@@ -131,10 +142,12 @@ class Campaign:
         because the candidate's log is behind. The dissertation lets a removed node campaign until it knows that its
         removal is committed. Here the node may never learn that, so it campaigns only after such a refusal.
         """
-        state, log = self._state, self._state.log
+        state = self._state
+        log = state.log
         is_being_removed = state.node_id not in log.configuration.members and log.configuration_index > log.commit_index
         is_ahead = not log.is_candidate_up_to_date(request.last_log_index, request.last_log_term)
-        return is_being_removed and is_ahead and state.role is RaftRole.FOLLOWER and not state.hears_leader
+        has_no_leader = state.role is RaftRole.FOLLOWER and not state.hears_leader
+        return is_being_removed and is_ahead and has_no_leader
 
     def _start_pre_vote(self, why: str) -> bool:
         state = self._state
@@ -142,14 +155,17 @@ class Campaign:
         state.timer.restart_with_new_timeout()
         self._vote_for_itself()
         self._recovery_ids = {}
-        log = state.log
-        state.send_to_voters(PreVoteRequest(state.current_term + 1, log.last_index, log.last_term, state.recovery_id))
+        request = PreVoteRequest(
+            term=state.current_term + 1,
+            last_log_index=state.log.last_index,
+            last_log_term=state.log.last_term,
+            recovery_id=state.recovery_id,
+        )
+        state.send_to_voters(request)
         return self._continue_after_pre_vote()
 
     def _continue_after_pre_vote(self) -> bool:
-        # Peers also vote for a non-member, which would then lead with a configuration that only it has.
-        is_unlisted = self._may_be_new and self._state.log.configuration is self._state.log.bootstrap
-        if self._has_won() and not (is_unlisted and self._state.doubt >= Doubt.EMPTY):
+        if self._has_won() and not self._may_be_non_member():
             return self._start_election("won the pre-vote")
         # A unanimous pre-vote shows that no voter has a better log than this node.
         if self._tally.is_unanimous and self._is_new_cluster():
@@ -159,19 +175,25 @@ class Campaign:
         return False
 
     def _start_election(self, why: str, *, leadership_transfer: bool = False, excuses: bool = False) -> bool:
-        state, log = self._state, self._state.log
+        state = self._state
         state.set_term_and_vote(state.current_term + 1, state.node_id)
         state.become(RaftRole.CANDIDATE, None, why)
         state.timer.restart_with_new_timeout()
         state.timer.back_off(state.elections_started)
         state.elections_started += 1
-        excused = self._recovery_ids if excuses else {}
+
         if excuses:
             self._excuse(state.recovery_id)
         self._vote_for_itself()
         for voter in state.other_voters:
-            last = (log.last_index, log.last_term)
-            state.send(voter, RequestVoteRequest(state.current_term, *last, leadership_transfer, excused.get(voter, 0)))
+            request = RequestVoteRequest(
+                term=state.current_term,
+                last_log_index=state.log.last_index,
+                last_log_term=state.log.last_term,
+                leadership_transfer=leadership_transfer,
+                excused_recovery_id=self._recovery_ids.get(voter, 0) if excuses else 0,
+            )
+            state.send(voter, request)
         return self._has_won()
 
     def _vote_for_itself(self) -> None:
@@ -182,6 +204,11 @@ class Campaign:
     def _has_won(self) -> bool:
         """A candidate in doubt needs every vote, because it may have voted for a rival that is still campaigning."""
         return self._tally.is_won and (not self._state.doubt or self._tally.is_unanimous)
+
+    def _may_be_non_member(self) -> bool:
+        """Peers also vote for a non-member, which would then lead with a configuration that only it has."""
+        log = self._state.log
+        return self._may_be_new and log.configuration is log.bootstrap and self._state.doubt >= Doubt.EMPTY
 
     def _is_new_cluster(self) -> bool:
         return self._state.log.last_index == 0 and not self._tally.has_damaged_voter
