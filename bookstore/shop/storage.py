@@ -3,7 +3,7 @@
 import functools
 import time
 import weakref
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, TypeVar
 
 import msgspec
@@ -35,6 +35,7 @@ PUBLISH: Final = Operation(keys.DETAILS_CHANGED, put=1)
 READ_ALL_TIMEOUT_S: Final = 120.0
 _WRITE_TIMEOUT_S: Final = 30.0
 _AUTHOR_LENGTH_MAX: Final = 200
+_ATTEMPTS: Final = 5
 _BATCH_BOOKS: Final = 250
 # A transaction is limited to 1 MiB. A batch stays within that even if its last book takes it past this size.
 _BATCH_BYTES: Final = 750_000
@@ -303,6 +304,16 @@ def transact(
             raise
 
     shop.run(send)
+
+
+def retry_conflicts(attempt: Callable[..., _T], *arguments: object) -> _T:
+    """Calls `attempt` again after a ConflictError. Raises ConflictError if every attempt has one."""
+    for _ in range(_ATTEMPTS):
+        try:
+            return attempt(*arguments)
+        except ConflictError as error:
+            conflict = error
+    raise ConflictError(f"{conflict}, in each of {_ATTEMPTS} attempts. Try again") from conflict
 
 
 def _details(key: str, stored: DatabaseEntry | None) -> tuple[BookDetails, int | None]:

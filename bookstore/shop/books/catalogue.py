@@ -6,8 +6,8 @@ raises InvalidInputError, whose message lists them.
 
 import contextlib
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, Final, TypedDict, TypeVar, Unpack
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Final, TypedDict, Unpack
 
 from msgspec.structs import replace
 
@@ -23,6 +23,7 @@ from bookstore.shop.books.stock import StockChange, adjust_stock
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from bookstore.shop.shop_book import BookChange, ShopBook
+from bookstore.shop.storage import retry_conflicts
 from shop_rules.catalogue.attributes import DETAIL_FIELDS, TEXT_FIELDS
 from shop_rules.catalogue.details import BookDetails
 from utils.domain.movements import MovementKind
@@ -38,8 +39,6 @@ BOOKS_MAX: Final = 200_000
 # The fields of `add_book` and `edit_book`, in the order of the command's flags and output.
 EDITABLE: Final = ("price", "copies", "author", "isbn", "sku", *TEXT_FIELDS, "year", "subjects", "description")
 _OWN_ID: Final = re.compile(r"own-[0-9a-f]{24}")
-_ATTEMPTS: Final = 5
-_T = TypeVar("_T")
 
 
 class BookFields(TypedDict, total=False):
@@ -294,11 +293,3 @@ def _set_details(shop: Shop, updates: Sequence[tuple[ShopBook, Mapping[str, obje
 
     for batch in storage.batches(change for change in planned.values() if change.after != change.before):
         retry_conflicts(write, batch)
-
-
-def retry_conflicts(attempt: Callable[..., _T], *arguments: object) -> _T:
-    """Calls `attempt` again after a ConflictError, a few times at most."""
-    for _ in range(_ATTEMPTS - 1):
-        with contextlib.suppress(storage.ConflictError):
-            return attempt(*arguments)
-    return attempt(*arguments)

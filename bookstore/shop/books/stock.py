@@ -53,14 +53,17 @@ class Baseline(msgspec.Struct, frozen=True):
 
     def edits_of(self, book: ShopBook) -> int:
         """Returns how often the stock was edited or delivered since. A second change of the price counts as one."""
-        return book.price_version - self.price_version - (book.price_cents != self.price_cents)
+        price_changes = 0 if book.price_cents == self.price_cents else 1
+        return book.price_version - self.price_version - price_changes
 
     def holds_for(self, book: ShopBook, *, is_count: bool = False) -> bool:
         """Returns whether the stock is the same, or has fallen only through sales.
 
         A count also fails after an edit that sales have cancelled out, because the edit may have found the same copies.
         """
-        return (book.copies == self.copies and not is_count) or (book.copies <= self.copies and not self.edits_of(book))
+        if book.copies == self.copies and not is_count:
+            return True
+        return book.copies <= self.copies and not self.edits_of(book)
 
 
 def count_baseline(shop: Shop, book: ShopBook) -> Baseline:
@@ -87,40 +90,50 @@ def set_stock(
     Raises RefusedError if the stock has changed in another way, or if too few copies are left. After UnavailableError,
     repeat the call with the same `seen` and `request_id`. `copies` may differ.
     """
-    book = browsing.book_with_id(shop, book_id)
-    repeats = 0
+
+    def attempt() -> ShopBook | None:
+        book = browsing.book_with_id(shop, book_id)
+        baseline, earlier_changes, record_request = _resume(shop, book, copies, seen, request_id)
+        difference = copies - baseline.copies
+        if earlier_changes and not difference:
+            return _with_current_stock(shop, book)
+
+        if is_count:
+            # Even a count that confirms `seen` is checked, because it may include a delivery that has arrived since.
+            _check_count(shop, book, copies, baseline, own_movements=earlier_changes)
+        elif difference and not baseline.holds_for(book):
+            raise _stale(book.copies)
+        if not difference:
+            return None
+        if not 0 <= copies <= QUANTITY_MAX:
+            raise InvalidInputError(f"a book can have 0 to {QUANTITY_MAX:,} copies", argument="copies")
+
+        if not is_count and difference > 0:
+            # Added copies first replace the missing ones, so those must be added too.
+            difference += book.missing
+        guard = Operation(keys.price_key(book.key), put=book.price_cents, expected_version=book.price_version)
+        change = Operation(keys.stock_key(book.key), add=difference)
+        cause = storage.cause_of(MovementKind.COUNT if is_count else MovementKind.CORRECTION, operator)
+        storage.transact(shop, [*record_request, guard, change], [book], cause)
+        return _with_current_stock(shop, book.with_copies_added(difference))
+
+    return storage.retry_conflicts(attempt)
+
+
+def _resume(
+    shop: Shop, book: ShopBook, copies: int, seen: Baseline, request_id: str
+) -> tuple[Baseline, int, list[Operation]]:
+    """Returns the baseline after the request's earlier changes, their number, and the operations that record the next.
+
+    What is left to do after each change has a request id of its own, so that it can be repeated safely too.
+    """
+    changes = 0
     while True:
-        applied, once = marker(shop, book, f"{copies - seen.copies:+}", "", request_id)
+        applied, record_request = marker(shop, book, f"{copies - seen.copies:+}", "", request_id + "+" * changes)
         if not applied:
-            break
-        # An earlier call got through. What is left to do is a request of its own, which can be repeated too.
+            return seen, changes, record_request
         seen = replace(seen, copies=seen.copies + int(applied), price_version=seen.price_version + 1)
-        request_id += "+"
-        repeats += 1
-
-    difference = copies - seen.copies
-    if repeats and not difference:
-        return _with_current_stock(shop, book)
-    if is_count:
-        # Even a count that confirms `seen` is checked, because it may include a delivery that has arrived since.
-        _check_count(shop, book, copies, seen, own_movements=repeats)
-    elif difference and not seen.holds_for(book):
-        raise _stale(book.copies)
-    if not difference:
-        return None
-    if not is_count and difference > 0:
-        difference += book.missing
-    if not 0 <= copies <= QUANTITY_MAX:
-        raise InvalidInputError(f"a book can have 0 to {QUANTITY_MAX:,} copies", argument="copies")
-
-    guard = Operation(keys.price_key(book.key), book.price_cents, None, book.price_version)
-    change = Operation(keys.stock_key(book.key), add=difference)
-    kind = MovementKind.COUNT if is_count else MovementKind.CORRECTION
-    try:
-        storage.transact(shop, [*once, guard, change], [book], storage.cause_of(kind, operator))
-    except storage.ConflictError:
-        return set_stock(shop, book_id, copies, seen, request_id=request_id, is_count=is_count, operator=operator)
-    return _with_current_stock(shop, book.with_copies_added(difference))
+        changes += 1
 
 
 def _check_count(shop: Shop, book: ShopBook, copies: int, seen: Baseline, *, own_movements: int) -> None:
@@ -162,32 +175,32 @@ def adjust_stock(
         raise InvalidInputError(f"the stock can change by 1 to {QUANTITY_MAX:,} copies, not by {difference:,}")
     # Store the stock change as text, because the database cannot store negative integers.
     signed = f"{difference:+}"
-    applied, once = marker(shop, book, signed, reference, request_id)
-    if applied and applied != signed:
-        name = f"“{reference}”" if reference else "this request"
-        raise RefusedError(f"{name} has already changed the stock of “{book.title}” by {applied}")
-    if applied:
-        return StockChange(_with_current_stock(shop, book), is_repeat=True)
-    if difference > 0 and book.copies + difference > QUANTITY_MAX:
-        raise RefusedError(f"“{book.title}” has {book.copies:,} copies, and a book can have {QUANTITY_MAX:,}")
-
     usual_kind = MovementKind.DELIVERY if difference > 0 else MovementKind.SALE
-    cause = storage.cause_of(kind or usual_kind, operator)
-    try:
-        storage.transact(shop, once + _adjustment(book, difference), [book], cause)
-    except storage.ConflictError:
-        return adjust_stock(
-            shop, book, difference, reference=reference, request_id=request_id, kind=kind, operator=operator
-        )
-    except storage.TooFewCopiesError as error:
-        claims = levels.claims(shop, book, timeout_s=levels.DISPLAY_TIMEOUT_S)
-        raise storage.TooFewCopiesError(f"{error}. {claims}" if claims else str(error)) from error
-    except UnavailableError as error:
-        if request_id:
-            raise
-        message = f"{error}. The change may have been applied. {_retry_advice(book, reference)}"
-        raise UnavailableError(message, code=error.code, argument="reference") from error
-    return StockChange(_with_current_stock(shop, book.with_copies_added(difference)), is_repeat=False)
+
+    def attempt() -> StockChange:
+        applied, record_request = marker(shop, book, signed, reference, request_id)
+        if applied == signed:
+            return StockChange(_with_current_stock(shop, book), is_repeat=True)
+        if applied:
+            name = f"“{reference}”" if reference else "this request"
+            raise RefusedError(f"{name} has already changed the stock of “{book.title}” by {applied}")
+        if difference > 0 and book.copies + difference > QUANTITY_MAX:
+            raise RefusedError(f"“{book.title}” has {book.copies:,} copies, and a book can have {QUANTITY_MAX:,}")
+
+        cause = storage.cause_of(kind or usual_kind, operator)
+        try:
+            storage.transact(shop, record_request + _adjustment(book, difference), [book], cause)
+        except storage.TooFewCopiesError as error:
+            claims = levels.claims(shop, book, timeout_s=levels.DISPLAY_TIMEOUT_S)
+            raise storage.TooFewCopiesError(f"{error}. {claims}" if claims else str(error)) from error
+        except UnavailableError as error:
+            if request_id:
+                raise
+            message = f"{error}. The change may have been applied. {_retry_advice(book, reference)}"
+            raise UnavailableError(message, code=error.code, argument="reference") from error
+        return StockChange(_with_current_stock(shop, book.with_copies_added(difference)), is_repeat=False)
+
+    return storage.retry_conflicts(attempt)
 
 
 def _adjustment(book: ShopBook, difference: int) -> list[Operation]:
@@ -214,15 +227,17 @@ def marker(shop: Shop, book: ShopBook, signed: str, reference: str, request_id: 
     """Returns the difference that an earlier call applied, or "", and the operations that record this call."""
     digest = hashlib.sha256(msgspec.json.encode([book.key, reference or request_id])).hexdigest()[:32]
     if reference:
-        entry = storage.read_entry(shop, _REFERENCE_PREFIX + digest)
-        return str(entry.value) if entry else "", [Operation(_REFERENCE_PREFIX + digest, signed, None, 0)]
+        key = _REFERENCE_PREFIX + digest
+        entry = storage.read_entry(shop, key)
+        applied = str(entry.value) if entry else ""
+        return applied, [Operation(key, put=signed, expected_version=0)]
     if not request_id:
         return "", []
     key = _REQUESTS_PREFIX + digest[:3]
     requests, version = storage.read_json(shop, key, dict[str, str])
     newest = [*requests.items(), (digest, signed)][-_REQUESTS_PER_KEY:]
     value = msgspec.json.encode(dict(newest)).decode()
-    return requests.get(digest, ""), [Operation(key, value, None, version)]
+    return requests.get(digest, ""), [Operation(key, put=value, expected_version=version)]
 
 
 def _with_current_stock(shop: Shop, book: ShopBook) -> ShopBook:

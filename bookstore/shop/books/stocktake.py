@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from bookstore.shop import storage
-from bookstore.shop.books import browsing, catalogue, catalogue_cache, stock
+from bookstore.shop.books import browsing, catalogue_cache, stock
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.shop_book import ShopBook
@@ -21,7 +21,7 @@ from utils.domain.order import QUANTITY_MAX
 # The tally must fit in one database value. A count grows with the orders that hold copies of its book.
 BOOKS_MAX: Final = 100
 _LENGTH_MAX: Final = 16_384
-# A scan starts an older count afresh. Otherwise, scanning a shelf again would double a count that was never saved.
+# Scanning a book discards its unsaved count if that is older than this. A forgotten count would otherwise be doubled.
 COUNT_AGE_MAX_S: Final = 12 * 3_600
 # The 1 is the version of the stored format.
 _KEY: Final = "stocktake:1"
@@ -63,7 +63,7 @@ def add_scan(shop: Shop, book: ShopBook, copies: int, *, request_id: str) -> Cou
 
     def add() -> Count:
         tally, version = storage.read_json(shop, _KEY, dict[str, Count])
-        applied, once = stock.marker(shop, book, f"{copies:+}", "", request_id)
+        applied, record_request = stock.marker(shop, book, f"{copies:+}", "", request_id)
         count, now_s = tally.pop(book.book_id, None), int(time.time())
         if count is None or count.started_at_s < now_s - COUNT_AGE_MAX_S:
             count = Count(0, stock.count_baseline(shop, book), now_s)
@@ -77,10 +77,10 @@ def add_scan(shop: Shop, book: ShopBook, copies: int, *, request_id: str) -> Cou
             if len(tally) == 1:
                 raise RefusedError(f"too many orders hold copies of “{book.title}”: count it on its own page")
             raise RefusedError("no more books fit into the list: save their counts, and then scan on")
-        _write(shop, tally, version, *once)
+        _write(shop, tally, version, *record_request)
         return count
 
-    return catalogue.retry_conflicts(add)
+    return storage.retry_conflicts(add)
 
 
 def discard(shop: Shop, book_id: str, only: Count | None = None) -> None:
@@ -91,7 +91,7 @@ def discard(shop: Shop, book_id: str, only: Count | None = None) -> None:
         if (count := tally.pop(book_id, None)) is not None and only in (None, count):
             _write(shop, tally, version)
 
-    catalogue.retry_conflicts(remove)
+    storage.retry_conflicts(remove)
 
 
 def save(shop: Shop, *, operator: str, counts: Mapping[str, Count] | None = None) -> Iterator[Saved]:
