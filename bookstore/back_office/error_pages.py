@@ -44,9 +44,7 @@ def _http_error(error: HTTPException) -> ResponseReturnValue:
 
 
 def _defect(error: Exception) -> ResponseReturnValue:
-    # The exception's message is left out, because it may quote customer data.
-    stack = bugs.traceback_without_message(error)
-    log.error("a page failed", endpoint=request.endpoint, error=type(error).__name__, exception=stack)
+    log.error("a page failed", endpoint=request.endpoint, **bugs.fields_without_message(error))
     return _page(500, "Something went wrong in the back office. Its log has the details.", may_retry=True)
 
 

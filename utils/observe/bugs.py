@@ -35,10 +35,11 @@ def problems() -> list[str]:
     ]
 
 
-def traceback_without_message(error: BaseException) -> str:
-    """Returns the `exception` field of a log line, for an error that may quote private data."""
+def fields_without_message(error: BaseException) -> dict[str, str]:
+    """Returns the fields of a log line with the error's traceback, but not its message, which may quote a customer."""
+    name = type(error).__name__
     stack = "".join(traceback.format_tb(error.__traceback__))
-    return f"Traceback (most recent call last):\n{stack}{type(error).__name__}"
+    return {"error": name, "exception": f"Traceback (most recent call last):\n{stack}{name}"}
 
 
 def _innermost_own_place(error: BaseException) -> str:

@@ -137,9 +137,7 @@ class ImportJob:
             except ShopError as error:
                 self.error = error
             except Exception as error:  # noqa: BLE001
-                # The exception's message is left out, because it may quote the file.
-                stack = bugs.traceback_without_message(error)
-                log.error("an import failed", step=self.step, error=type(error).__name__, exception=stack)  # noqa: TRY400
+                log.error("an import failed", step=self.step, **bugs.fields_without_message(error))  # noqa: TRY400
                 self.error = ShopError("something went wrong in the back office. Its log has the details")
             finally:
                 self.is_idle.set()

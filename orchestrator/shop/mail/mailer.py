@@ -122,9 +122,7 @@ class Mailer:
         except CannotOpenError:
             about.error("email waits", why="no key in DELIVERY_KEY or ORDER_ID_KEY decrypts the customer's address")
         except Exception as error:  # noqa: BLE001 - one message must not stop the others
-            # The exception's text is left out, because it may quote the customer's data.
-            stack = bugs.traceback_without_message(error)
-            about.error("alarm: an email cannot be prepared", error=type(error).__name__, exception=stack)
+            about.error("alarm: an email cannot be prepared", **bugs.fields_without_message(error))
             bugs.record(error)
         else:
             self._monitor.note_sent()
