@@ -66,7 +66,11 @@ _CHROMIUM = pytest.StashKey[tuple[ExitStack, "Browser"]]()
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Gives each xdist worker the same share of the CPU as a bookstore's process. See docs/develop/tests.md."""
+    """With WORKER_SESSIONS=1, gives each xdist worker the same share of the CPU as a bookstore's process.
+
+    Linux's autogroup scheduling divides the CPU between sessions, and each process of a bookstore has its own. This is
+    off by default, because Ctrl-C then no longer reaches the workers.
+    """
     if os.environ.get("WORKER_SESSIONS") == "1" and hasattr(config, "workerinput"):
         os.setsid()
 

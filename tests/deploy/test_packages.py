@@ -23,7 +23,7 @@ IN_IMAGES = {
     "bookstore-etcd": {"etcd-server"},
     "bookstore-caddy": {"ca-certificates", "openssl"},
 }
-INSTALLERS = (*sorted((ROOT / "docker").glob("*.Dockerfile")), ROOT / "Makefile")
+INSTALLERS = (*sorted((ROOT / "docker").glob("*.Dockerfile")), ROOT / "Makefile", ROOT / "setup.mk")
 
 
 def make(target: str, *settings: str) -> subprocess.CompletedProcess[str]:

@@ -75,7 +75,8 @@ def mirror(tmp_path: Path) -> Iterator[str]:
 
 
 def install(project: Path, *arguments: str, **variables: str) -> subprocess.CompletedProcess[str]:
-    command = ["make", "--file", str(ROOT / "Makefile"), ".venv/.complete", "UV=.venv-uv/bin/uv", *arguments]
+    makefiles = ["--file", str(ROOT / "Makefile"), "--include-dir", str(ROOT)]
+    command = ["make", *makefiles, ".venv/.complete", "UV=.venv-uv/bin/uv", *arguments]
     # A test may put a python3 of its own into `bin`.
     path = os.pathsep.join([str(project / "bin"), str(Path(sys.executable).resolve().parent), os.environ["PATH"]])
     environment = {"PATH": path, "HOME": str(project), "UV_PYTHON_DOWNLOADS": "never", **variables}

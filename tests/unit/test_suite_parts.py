@@ -67,6 +67,10 @@ def test_make_help_shows_a_few_targets_first_and_each_described_target_once() ->
     assert sorted(target for group in groups for target in group) == sorted(described)
 
 
+def test_a_folder_with_the_name_of_a_target_does_not_stop_that_target() -> None:
+    assert "-m docs.builder" in make("--dry-run", "--old-file=setup", "docs")
+
+
 def imports_a_test_file(source: str) -> bool:
     # Parsing every file would take seconds.
     statements = re.findall(r"^ *((?:from [\w.]+ )?import (?:\([^)]*\)|[\w., ]+))", source, re.MULTILINE)
