@@ -5,6 +5,7 @@ from typing import Final
 
 ROOT: Final = Path(__file__).parents[1]
 # The root of an installed shop also holds its dependencies, and that of a clone holds tests and data.
+# An installed shop has no pyproject.toml from which to read this list. A test checks that the two agree.
 PACKAGES: Final = (
     "bookstore", "db_node", "fraud_detection", "frontend", "lab", "orchestrator", "order_executor", "order_queue",
     "payment", "shop_rules", "suggestions", "transaction_verification", "utils",

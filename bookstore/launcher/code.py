@@ -12,12 +12,9 @@ from typing import Final
 
 import msgspec
 
-from utils.cluster.topology import PARTICIPANTS
 from utils.source import PACKAGES, ROOT
 from utils.version import VERSION
 
-# This includes a participant that a developer has added.
-SOURCE_PACKAGES: Final = frozenset({*PACKAGES, *PARTICIPANTS.values()})
 _NEVER_LOADED: Final = (".md", ".proto", ".pyi", "~")
 
 

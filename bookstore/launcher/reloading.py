@@ -5,10 +5,10 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import Final
 
-from bookstore.launcher.code import SOURCE_PACKAGES, is_code
+from bookstore.launcher.code import is_code
 from bookstore.launcher.supervisor import Supervised, Supervisor
 from bookstore.launcher.system import BACK_OFFICE, POSTGRES
-from utils.source import ROOT
+from utils.source import PACKAGES, ROOT
 
 _SHARED: Final = ("utils", "shop_rules")
 _OF_BACK_OFFICE: Final = ("bookstore", "orchestrator", "payment", "transaction_verification")
@@ -25,7 +25,7 @@ async def reload_on_save(supervisor: Supervisor, on_save: Callable[[str], None])
         path = Path(file).relative_to(ROOT)
         return bool(path.suffix) and all(map(is_code, path.parts)) and is_not_temporary(change, file)
 
-    async for changes in watchfiles.awatch(*(ROOT / package for package in SOURCE_PACKAGES), watch_filter=is_source):
+    async for changes in watchfiles.awatch(*(ROOT / package for package in PACKAGES), watch_filter=is_source):
         on_save(reload(supervisor, {Path(file).relative_to(ROOT) for _, file in changes}))
 
 

@@ -4,9 +4,8 @@ import re
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from bookstore.launcher.code import SOURCE_PACKAGES
 from utils.observe import log_text
-from utils.source import ROOT
+from utils.source import PACKAGES, ROOT
 
 _CHAIN: Final = re.compile(r"^(?:During handling of the above|The above exception was the direct).*", re.MULTILINE)
 # An exception group draws a margin beside its members, and a rule after each of them.
@@ -54,6 +53,6 @@ def _place(traceback: str) -> str:
     """Prefers the last frame in our code, because a library usually raises for its caller's mistake."""
     frames = _FRAME.findall(traceback)
     for file, line in reversed(frames):
-        if any(Path(file).is_relative_to(ROOT / package) for package in SOURCE_PACKAGES):
+        if any(Path(file).is_relative_to(ROOT / package) for package in PACKAGES):
             return f"{Path(file).relative_to(ROOT)}:{line}"
     return ":".join(frames[-1]) if frames else ""

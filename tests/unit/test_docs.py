@@ -14,7 +14,7 @@ from shop_rules.record.disputes import DisputeStatus
 from shop_rules.record.order_states import TRANSITIONS, FulfilmentState, PaymentState
 from tests.support.manual import build
 
-FOLDERS = sorted({path.split("/")[0] for path in PROJECT["tool"]["mypy"]["files"]} | {"tests", "docker"})
+FOLDERS = sorted({path.parent.name for path in ROOT.glob("*/__init__.py")} | {"docs", "docker"})
 PATTERNS = ("*.md", *(f"{folder}/**/*.md" for folder in FOLDERS))
 MARKDOWN = sorted(str(page.relative_to(ROOT)) for pattern in PATTERNS for page in ROOT.glob(pattern))
 

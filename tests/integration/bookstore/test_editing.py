@@ -123,7 +123,7 @@ class Launcher:
 async def launcher(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Launcher:
     for module in (tracebacks, reloading):
         monkeypatch.setattr(module, "ROOT", tmp_path)
-        monkeypatch.setattr(module, "SOURCE_PACKAGES", {"edited"})
+        monkeypatch.setattr(module, "PACKAGES", {"edited"})
     launcher = Launcher(tmp_path)
     monkeypatch.setattr(up, "_say", launcher.terminal.append)
     return launcher

@@ -1,6 +1,7 @@
 """`bookstore status` shows each process's version, and warns if the code has changed under the running shop."""
 
 import os
+import re
 import tomllib
 from pathlib import Path
 from unittest import mock
@@ -13,6 +14,7 @@ from bookstore.launcher.code import Code
 from bookstore.launcher.ports import reserve_ports
 from bookstore.launcher.versions import version_by_process
 from tests.support.command import output_of
+from utils.identity.permissions import PARTICIPANTS
 from utils.rpc import server as rpc_server
 from utils.source import PACKAGES
 from utils.version import VERSION
@@ -80,9 +82,20 @@ def test_only_files_that_the_shop_loads_count(tmp_path: Path) -> None:
     assert started_with.has_changed()
 
 
-def test_every_installed_package_is_watched() -> None:
-    project = tomllib.loads((code.ROOT / "pyproject.toml").read_text())
-    assert set(PACKAGES) == set(project["tool"]["hatch"]["build"]["only-include"])
+def test_every_list_of_the_shops_packages_is_complete() -> None:
+    """The recipe "Add a participant" names these lists. None of their formats can refer to another list."""
+    tools = tomllib.loads((code.ROOT / "pyproject.toml").read_text())["tool"]
+    contracts = {contract["type"]: contract for contract in tools["importlinter"]["contracts"]}
+    lists = {
+        "only-include": tools["hatch"]["build"]["only-include"],
+        "root_packages": tools["importlinter"]["root_packages"],
+        "layers": re.findall(r"(\w+)[\w.]*", " ".join(contracts["layers"]["layers"])),
+        "ancestors": contracts["acyclic_siblings"]["ancestors"],
+    }
+    for name, packages in lists.items():
+        assert set(packages) == set(PACKAGES), name
+    assert set(PARTICIPANTS) <= set(PACKAGES)
+    assert {f"!{package}" for package in PACKAGES} <= set((code.ROOT / ".dockerignore").read_text().splitlines())
 
 
 @pytest.mark.parametrize(("reported", "shown"), [("7.0.0", "7.0.0"), ("", "<=1.1")])
