@@ -17,7 +17,7 @@ from utils.rpc.transport import Credentials
 Description = raft_pb2.DescribeClusterResponse
 # Takes the arguments of `bookstore`, and returns a shell command that the owner can paste.
 FormatCommand = Callable[..., str]
-_and = partial(format_list, locale="en_GB")
+and_list = partial(format_list, locale="en_GB")
 
 
 def plain_command(*arguments: str) -> str:
@@ -127,7 +127,7 @@ def _about_foundings(state: ClusterState) -> str:
     groups = []
     for nodes in state.foundings:
         last_index = max(state.nodes[node].status.last_log_index for node in nodes)
-        groups.append(f"{_and(nodes)} (log entries: {last_index:,})")
+        groups.append(f"{and_list(nodes)} (log entries: {last_index:,})")
     return (
         f"The nodes of {state.name} have the data of different clusters, and ignore each other: {'; '.join(groups)}. "
         "This happens after a start without the disks. Stop all nodes that have the wrong data, move that data aside, "
@@ -138,11 +138,11 @@ def _about_foundings(state: ClusterState) -> str:
 def _why_no_leader(state: ClusterState, command: FormatCommand) -> str:
     text = f"The cluster {state.name} has no leader."
     if state.has_lost_majority:
-        text = f"The cluster {state.name} has stopped: the data of {_and(state.without_data)} is lost or damaged."
+        text = f"The cluster {state.name} has stopped: the data of {and_list(state.without_data)} is lost or damaged."
     if state.down:
         return (
-            f"{text} It waits for {_and(state.down)}, which may have the only copy of the latest changes. Start every "
-            "node, with an empty disk only if its own is lost."
+            f"{text} It waits for {and_list(state.down)}, which may have the only copy of the latest changes. "
+            "Start every node, with an empty disk only if its own is lost."
         )
     if state.has_lost_majority:
         recover = command("cluster", "recover", state.name)

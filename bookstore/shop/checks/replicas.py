@@ -20,13 +20,12 @@ A node stops hashing if the audit disconnects.
 import asyncio
 import contextlib
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from babel.lists import format_list
-
 from bookstore.shop.checks import clusters
+from bookstore.shop.checks.clusters import and_list
 from utils.cluster.node_status import ask_each
 from utils.cluster.upgrades import FROM_EARLIER_RELEASE
 from utils.pb.digest_pb2 import GetDigestRequest, GetDigestResponse
@@ -175,15 +174,15 @@ class _ClusterComparison:
         if 2 * len(largest) <= self._size:
             self._found.mismatches.append(
                 f"The replicas of {self._name} differ at log index {index:,}, and no majority agrees: "
-                f"{'; '.join(map(_and, groups.values()))}. Run the audit again once every node is up and has the same "
-                f"version. If there is still no majority, restore a backup ({_RUNBOOK})."
+                f"{'; '.join(map(and_list, groups.values()))}. Run the audit again once every node is up and has the "
+                f"same version. If there is still no majority, restore a backup ({_RUNBOOK})."
             )
             return
         remedy = "Move its data directory aside and restart it, so that it copies the data of its peers"
         if self._uses_etcd:
             remedy = "Restart it, so that it loads the data from etcd"
         self._found.mismatches += [
-            f"The replica of {node} differs from {_and(largest)} at log index {index:,}. {remedy} ({_RUNBOOK})."
+            f"The replica of {node} differs from {and_list(largest)} at log index {index:,}. {remedy} ({_RUNBOOK})."
             for node in digests
             if node not in largest
         ]
@@ -198,7 +197,3 @@ class _ClusterComparison:
 
 async def _status(node: StubChannel) -> GetRaftStatusResponse:
     return await RaftServiceStub(node).GetRaftStatus(GetRaftStatusRequest(), timeout=_STATUS_TIMEOUT_S)
-
-
-def _and(nodes: Iterable[str]) -> str:
-    return format_list(list(nodes), locale="en_GB")

@@ -9,6 +9,9 @@ x-shared:
     ipBlock:
       cidr: 0.0.0.0/0
       except: [10.0.0.0/8, 100.64.0.0/10, 169.254.0.0/16, 172.16.0.0/12, 192.168.0.0/16]
+  - &to-public-https
+    to: [*internet]
+    ports: [{port: 443}]
   - &to-queue
     to: [{podSelector: {matchExpressions: [{key: app, operator: In, values: [order-queue]}]}}]
     ports: [{port: 50054}]
@@ -71,18 +74,14 @@ items:
     spec:
       podSelector: {matchExpressions: [{key: app, operator: In, values: [fraud-detection, suggestions]}]}
       policyTypes: [Egress]
-      egress:
-        - to: [*internet]
-          ports: [{port: 443}]
+      egress: [*to-public-https]
   # The payment service calls Stripe.
   - <<: *policy
     metadata: {name: payment-provider}
     spec:
       podSelector: {matchLabels: {app: payment}}
       policyTypes: [Egress]
-      egress:
-        - to: [*internet]
-          ports: [{port: 443}]
+      egress: [*to-public-https]
   # The orchestrator sends email through a public mail server, with TLS (465) or STARTTLS (587).
   - <<: *policy
     metadata: {name: mail}
@@ -177,12 +176,7 @@ items:
         - from:
             - podSelector: {matchExpressions: [{key: app, operator: In, values: [transaction-verification, fraud-detection, orchestrator]}]}
           ports: [{port: 50053}]
-      egress:
-        - *to-postgres
-        - *to-fraud-detection
-        - to:
-            - podSelector: {matchExpressions: [{key: app, operator: In, values: [db-node, transaction-verification]}]}
-          ports: [{port: 50052}]
+      egress: [*to-postgres, *to-database, *to-transaction-verification, *to-fraud-detection]
   - <<: *policy
     metadata: {name: postgres}
     spec:
@@ -202,18 +196,7 @@ items:
         - from:
             - podSelector: {matchExpressions: [{key: app, operator: In, values: [frontend, operator]}]}
           ports: [{port: 5000}]
-      egress:
-        - to:
-            - podSelector: {matchExpressions: [{key: app, operator: In, values: [order-executor, fraud-detection]}]}
-          ports: [{port: 50051}]
-        - to:
-            - podSelector: {matchExpressions: [{key: app, operator: In, values: [db-node, transaction-verification]}]}
-          ports: [{port: 50052}]
-        - to:
-            - podSelector: {matchExpressions: [{key: app, operator: In, values: [suggestions]}]}
-            - podSelector: {matchLabels: {participant: "true"}}
-          ports: [{port: 50053}]
-        - *to-queue
+      egress: [*to-transaction-verification, *to-fraud-detection, *to-suggestions, *to-queue, *to-executors, *to-database, *to-participants]
   # The back office and the operator call every gRPC service, if only for its health. Backups need only the stored data.
   - <<: *policy
     metadata: {name: owner-to-clusters}
