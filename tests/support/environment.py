@@ -1,7 +1,7 @@
 """Keeps the user's environment variables out of tests, benchmarks and fault runs.
 
 A shop would otherwise use the user's Google key, Stripe account, mail server or database. This module is a pytest
-plugin, and every other program that starts services calls `isolate` first. docs/develop/tests.md lists what stays.
+plugin, and every other program that starts services calls `isolate` first.
 
 PYTEST_DONT_REWRITE: the mutation runners import this module before they start pytest, which would otherwise fail.
 """
