@@ -9,7 +9,7 @@ import uuid
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import aclosing, contextmanager, suppress
+from contextlib import aclosing, suppress
 from typing import Any
 
 import httpx
@@ -19,14 +19,17 @@ from bookstore.launcher.certificates import call_as
 from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import PAYMENT, POSTGRES, QUEUE_NODES
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import CLUSTERS, expiration, order_body, runtime, set_stock
+from bookstore.testing.shop_client import expiration, order_body, runtime, set_stock
 from shop_rules.catalogue import load_catalogue
 from tests.conftest import FIXED_PAYMENT_OUTCOMES
-from tests.e2e.customer import Customer
+from tests.e2e.customer import Customer, codes_of
 from tests.e2e.customers_log import CustomersLog
 from tests.e2e.secrets.marks import card, report, search_all
 from tests.e2e.secrets.shopper import CVV
 from tests.e2e.secrets.tables import tables_of
+from tests.e2e.shop_http import shop_http
+from tests.promises import leader_kills
+from tests.promises.leader_kills import APPROVED, REJECTED, LeaderKills, paused
 from tests.support.impatient import impatient_orchestrator
 from tests.support.needs import skip_without
 from tests.support.shop import WITHOUT_MODEL, bank_transfer_body, captures, leader, stock
@@ -57,17 +60,11 @@ def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningSystem]:
         call_as("")
 
 
-@contextmanager
-def paused(system: RunningSystem, *names: str) -> Iterator[None]:
-    pids = [system.pid(name) for name in names]
-    for pid in pids:
-        os.kill(pid, signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        for pid in pids:
-            with suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGCONT)
+@pytest.fixture(scope="module")
+def kills(system: RunningSystem) -> LeaderKills:
+    """The tests of guarantees 1, 2, 3 and 5 share one run, because elections take seconds."""
+    with shop_http(system) as http:
+        return leader_kills.run(system, http)
 
 
 def _all_pids(system: RunningSystem) -> dict[str, int]:
@@ -77,18 +74,9 @@ def _all_pids(system: RunningSystem) -> dict[str, int]:
     return {name: system.pid(name) for name in names}
 
 
-def test_1_accepted_orders_complete_once_though_every_leader_is_killed(
-    system: RunningSystem, http: httpx.Client
-) -> None:
-    log = CustomersLog(system)
-    # No order can complete while the payment service is paused, so all orders are in flight when the leaders are
-    # killed.
-    with paused(system, PAYMENT):
-        log.order(http, 40)
-        assert len(log.pending(http)) >= 20
-        for cluster in CLUSTERS:
-            os.kill(system.pid(leader(system, cluster)), signal.SIGKILL)
-    log.check(http)
+def test_1_accepted_orders_complete_once_though_every_leader_is_killed(kills: LeaderKills) -> None:
+    assert {order.result["status"] for order in kills.payable} == {APPROVED}
+    assert [codes_of(order.result) for order in kills.declined] == [["payment_declined"]] * len(kills.declined)
 
 
 def test_1_accepted_orders_complete_once_though_every_process_is_killed(
@@ -182,6 +170,19 @@ def test_2_each_last_copy_is_sold_to_one_of_fifty_buyers(system: RunningSystem, 
     assert captures(system).keys() - captured_before == sold
 
 
+def test_2_the_stock_falls_by_the_approved_copies_though_every_leader_is_killed(kills: LeaderKills) -> None:
+    outcomes = sorted((order.result["status"], codes_of(order.result)) for order in kills.rivals)
+    assert outcomes == [(APPROVED, []), *[(REJECTED, ["out_of_stock"])] * (len(kills.rivals) - 1)]
+    approved_copies: Counter[str] = Counter()
+    for order in kills.approved:
+        approved_copies[order.title] += order.copies
+    assert kills.sold == approved_copies
+
+
+def test_3_only_approved_orders_are_charged_though_every_leader_is_killed(kills: LeaderKills) -> None:
+    assert kills.captured == {order.result["orderId"]: order.result["amountCents"] for order in kills.approved}
+
+
 def test_3_an_order_is_charged_what_it_costs_and_a_rejected_one_nothing(
     system: RunningSystem, http: httpx.Client
 ) -> None:
@@ -230,6 +231,22 @@ def test_5_the_same_key_gives_the_same_order(customer: Customer) -> None:
 
     assert customer.approved(place_four_times)["confirmationCode"]
     assert customer.stock(book) == before - 1
+
+
+def test_5_the_same_key_gives_the_same_order_though_every_leader_is_killed(
+    kills: LeaderKills, http: httpx.Client
+) -> None:
+    def outcome(response: dict[str, Any]) -> list[object]:
+        return [response.get(name) for name in ("orderId", "status", "amountCents", "confirmationCode", "reasons")]
+
+    for order in kills.orders:
+        assert set(order.ids) == {order.result["orderId"]}
+    # Of each kind, one order was complete before the kills, and one was in flight.
+    for order in (*kills.earlier, kills.payable[0], kills.declined[0]):
+        repeated = leader_kills.post(http, "/checkout", order.body, order.key)
+        assert outcome(repeated.json()) == outcome(order.result)
+        other_body = order_body((order.title, order.copies + 1))
+        assert leader_kills.post(http, "/checkout", other_body, order.key).status_code == 422
 
 
 def _order_by_card(http: httpx.Client) -> bytes:
