@@ -11,7 +11,7 @@ from bookstore.launcher.system import BACK_OFFICE, POSTGRES
 from utils.source import PACKAGES, ROOT
 
 _SHARED: Final = ("utils", "shop_rules")
-_OF_BACK_OFFICE: Final = ("bookstore", "orchestrator", "payment", "transaction_verification")
+_OF_BACK_OFFICE: Final = ("bookstore", "orchestrator", "payment")
 _OF_LAUNCHER: Final = ("bookstore/launcher", "bookstore/cli/up.py", "lab")
 
 

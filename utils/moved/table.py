@@ -228,6 +228,7 @@ MOVED: Final = {
     "payment.stripe_objects": "payment.shop.stripe_objects",
     "payment.stripe_pages": "payment.shop.stripe_pages",
     "payment.stripe_provider": "payment.shop.stripe_provider",
+    "transaction_verification.rules": "utils.verification.rules",
     "utils.addresses": "shop_rules.text.addresses",
     "utils.backup_service": "utils.cluster.backup_service",
     "utils.catalogue": "shop_rules.catalogue",

@@ -12,11 +12,11 @@ from shop_rules.changes.change import Change
 from shop_rules.changes.personal_data import CorrectAddress, CorrectContact, digest
 from shop_rules.record.order_record import OrderRecord, OrderState
 from shop_rules.settings.charges import charges_for, options_named, options_serving
-from transaction_verification.rules import check_address, is_contact
 from utils.domain import spelling
 from utils.domain.delivery import ADDRESS_SPELLING, Delivery
 from utils.domain.order import TEXT_LENGTH_MAX, Address, QueuedOrder
 from utils.i18n.countries import country_code
+from utils.verification.rules import check_address, is_contact
 
 _FIELD_NAMES: Final = {"recipient": "name", "zip": "postal code", "street2": "second address line"}
 _STALE: Final = "the order was changed in the meantime. Check it, and try again"

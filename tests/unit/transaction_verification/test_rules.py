@@ -5,9 +5,9 @@ import pytest
 from hypothesis import given, strategies as st
 from i18naddress import load_validation_data
 
-from transaction_verification.rules import check_items, check_user, is_contact
 from utils.domain.order import Address, Customer, OrderItem
 from utils.verification.address_rules import address_rules
+from utils.verification.rules import check_items, check_user, is_contact
 
 CUSTOMER = Customer("Mari Maasikas", "mari@example.com")
 ADDRESS = Address("Narva mnt 18", "Tartu", "", "51009", "Estonia")
