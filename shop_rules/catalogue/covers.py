@@ -1,9 +1,4 @@
-"""Defines the digest and the size limit of a stored cover image.
-
-The suggestions service stores an image in PostgreSQL under its digest, and only then does the book get that digest.
-A replaced image is kept, because cached pages may refer to it. To delete one for good, clear the book's cover, and
-delete the image's row from the table `covers`.
-"""
+"""Defines the digest and the size limit of a stored cover image (docs/develop/shop.md)."""
 
 import hashlib
 import re

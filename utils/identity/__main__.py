@@ -4,14 +4,6 @@ python -m utils.identity issue      issues each certificate that is missing or d
 python -m utils.identity keep       repeats `issue` until SIGTERM or SIGINT
 python -m utils.identity replace    creates a new authority, which starts signing after the overlap period
 python -m utils.identity show DIR   shows the owner of the certificate in DIR and how long it is valid
-
-IDENTITIES lists each process as service/node, with any other host names after "=". The node must be its NODE_ID:
-
-export AUTHORITY_DIR=/authority GRANTED_DIR=/granted IDENTITIES="db_node/db-node1=db.example.org operator/operator"
-
-Point each process's TLS_DIR at GRANTED_DIR/<node>. Its key.pem has mode 0600, so it must belong to the process's user.
-No service may read another's directory or AUTHORITY_DIR. The authority replaces its own key after nine months. If that
-key is stolen, stop the shop, delete both directories, and issue everything again.
 """
 
 import argparse
