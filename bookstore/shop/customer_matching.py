@@ -5,10 +5,7 @@ from typing import Final
 
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
-from utils.verification.phones import (
-    has_phone,
-    phone_of as phone_of,  # noqa: PLC0414 - it was released under this module's name
-)
+from utils.verification.phones import has_phone
 
 _WORD_BREAK: Final = re.compile(r"[\s,.'’-]+")
 

@@ -309,6 +309,7 @@ MOVED: Final = {
 MOVED_NAMES: Final = {
     "bookstore.shop.books.movements:Line": "bookstore.shop.books.movements:MovementLine",
     "bookstore.shop.checks.health:Problem": "bookstore.shop.checks.health:HealthProblem",
+    "bookstore.shop.customer_matching:phone_of": "utils.verification.phones:phone_of",
     "bookstore.shop.settings_file.problems:Problem": "bookstore.shop.settings_file.problems:SettingsProblem",
     "bookstore.shop.settings_file.reading:STRIPE_MINUTES_MAX": "shop_rules.settings.schema:STRIPE_MINUTES_MAX",
     "bookstore.shop.settings_file.reading:STRIPE_MINUTES_MIN": "shop_rules.settings.schema:STRIPE_MINUTES_MIN",
@@ -317,6 +318,7 @@ MOVED_NAMES: Final = {
     "bookstore.system:TRIO": "utils.cluster.topology:VERIFICATION_SERVICES",
     "fraud_detection.detector:Instrument": "fraud_detection.rules:Instrument",
     "orchestrator.checkout:Checkout": "orchestrator.shop.checkout:ShopCheckout",
+    "orchestrator.mail.content:is_true": "shop_rules.mail.outbox:is_true",
     "orchestrator.model.charges:Charges": "utils.domain.amounts:Amounts",
     "orchestrator.model.schemas:PricedCheckout": "orchestrator.model.stages:PricedCheckout",
     "order_queue.commands:AddBooking": "order_queue.shop.released.commands:AddBooking",

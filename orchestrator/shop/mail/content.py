@@ -20,11 +20,7 @@ from shop_rules.accounts.ledger import entries_of
 from shop_rules.billing.bill_terms import payee_of
 from shop_rules.invoices.document import title_of
 from shop_rules.invoices.logo import Logo
-from shop_rules.mail.outbox import (
-    is_true as is_true,  # noqa: PLC0414 - it was released under this module's name
-    refund_of,
-    withdrawal_of,
-)
+from shop_rules.mail.outbox import refund_of, withdrawal_of
 from shop_rules.record.mail import MailState
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.withdrawal import Statement
