@@ -67,16 +67,15 @@ class SalesWatcher:
         """Runs until it is cancelled."""
 
         async def poll() -> float:
-            # A count drops the books that are not listed yet.
-            if not is_catalogue_known():
-                return until_next_tick_s(RETRY_INTERVAL_S)
+            # A count drops the books that are not listed yet, so an early one is repeated soon.
+            interval_s = REFRESH_INTERVAL_S if is_catalogue_known() else RETRY_INTERVAL_S
             try:
                 await self.refresh()
             except StoreUnavailableError as error:
                 if not isinstance(error.__cause__, ServerDownError):
                     raise
                 return until_next_tick_s(RETRY_INTERVAL_S)
-            return until_next_tick_s(REFRESH_INTERVAL_S)
+            return until_next_tick_s(interval_s)
 
         await repeat(
             "count the sales", poll, every_s=REFRESH_INTERVAL_S, survives=StoreUnavailableError, backoff=_BACKOFF
