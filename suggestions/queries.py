@@ -180,3 +180,5 @@ ORDERS_BY_BOOK: Final = """
     ORDER BY orders DESC, key
     LIMIT %(books)s
 """
+
+HAS_ORDERS: Final = "SELECT to_regclass('order_records') IS NOT NULL"

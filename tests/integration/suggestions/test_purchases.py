@@ -47,7 +47,10 @@ async def test_only_the_latest_orders_are_read(
 async def test_the_latest_paid_orders_count_once_for_each_of_their_books(
     store: BookStore, postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    log = postgres.directory / "postgres.log"
+    logged_before = log.read_text()
     assert await store.orders_by_book(timeout_s=5) == {}
+    assert "ERROR" not in log.read_text().removeprefix(logged_before)
     for_a_school = replace(completed(4, BOB), order=words.order_of(4, PricedItem("Faust", 120, 999)))
     await write(
         postgres,
