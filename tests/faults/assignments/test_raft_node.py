@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from structlog.testing import capture_logs
 
 from assignments.marking.marker import mark
 from assignments.marking.raft_node import calm, campaign, host, missteps, moves, refusals, runs
@@ -175,7 +176,11 @@ def test_the_counterexample_is_short(name, steps, tmp_path):
 
 def test_the_counterexample_shows_the_nodes_messages_state_and_output(tmp_path, capsys):
     path = write_solution(tmp_path, {"self.host.store(voted_for=candidate)": "print('not stored')"})
-    verdict = marked(path, "persistence")
+    # A server that an earlier test left in this process logs to stdout if another worker's shop calls its port.
+    with capture_logs():
+        capsys.readouterr()
+        verdict = marked(path, "persistence")
+        printed = capsys.readouterr().out
     candidate, voter = (re.match(r"node_\d", step)[0] for step in verdict.steps[1:3])
     assert verdict.steps[2:] == (
         (
@@ -186,7 +191,7 @@ def test_the_counterexample_shows_the_nodes_messages_state_and_output(tmp_path, 
         ),
         f"{voter} crashes, and restarts with role=follower, current_term=1, voted_for=None, log=[], commit_index=0.",
     )
-    assert not capsys.readouterr().out
+    assert not printed
     saved = json.loads(re.search(r'id="saved">(.*?)</script>', Path(verdict.recording).read_text())[1])
     events = saved["stretches"][0]["events"]
     (arrival,) = (event for event in events if event["kind"] == "received")
