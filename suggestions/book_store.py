@@ -112,7 +112,7 @@ class BookStore(Postgres):
 
     async def orders_by_book(self, *, timeout_s: float) -> dict[str, int]:
         """Returns the keys of the books that sold best lately, best first, each with its number of paid orders."""
-        # PostgreSQL would log an error at every first start. An order has no time for this extra round trip.
+        # At a first start, the table may not exist yet, and PostgreSQL would log the failed query as an error.
         if await self.fetch(queries.HAS_ORDERS, {}, timeout_s) == [(False,)]:
             return {}
         parameters = {"orders": _SALES_ORDERS_MAX, "books": _SALES_BOOKS_MAX}
