@@ -165,7 +165,7 @@ def test_every_commit_is_synced_and_a_second_process_is_locked_out(journal: Jour
         for name in ("journal_mode", "synchronous", "locking_mode")
     }
     assert pragmas == {"journal_mode": "wal", "synchronous": 2, "locking_mode": "exclusive"}
-    with pytest.raises(sqlite3.OperationalError, match="locked"):
+    with pytest.raises(sqlite3.OperationalError, match=r"locked: .* is in use by another process"):
         Journal(path, SCHEMA)
     journal.close()
 
