@@ -4,13 +4,15 @@ import enum
 import itertools
 import json
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from tests.faults.chaos.checker import LOSSES, Violation
 from tests.faults.chaos.history import APPROVED, OUTCOMES, History
 from tests.faults.chaos.live.journal import Deed
 from tests.faults.chaos.verdict import VIOLATIONS_SHOWN_MAX
+from tests.faults.machines import host_load
 
 GAP_S_MAX = 10.0
 # A run is conclusive only if bills and refunds have flowed, too.
@@ -24,15 +26,26 @@ class MachineRule(enum.StrEnum):
     RESTORE = "the restored shop differs from the old one"
 
 
-def longest_gap_s(history: History, from_s: float, until_s: float) -> float:
-    """Returns the longest time without a newly approved order that overlaps the period.
+class Gap(NamedTuple):
+    """A time without a newly approved order. The longer of two gaps is the greater."""
+
+    length_s: float
+    from_s: float
+
+
+def gaps(history: History, from_s: float, until_s: float) -> list[Gap]:
+    """Returns the gaps that overlap the period.
 
     Unlike tests.faults.chaos.gaps, this also counts the time in which no order was accepted.
     """
     opened_at_s = min(exchange.sent_at_s for exchange in history.exchanges)
     approved_at_s = _completed_at_s(history, APPROVED).values()
     moments = sorted((opened_at_s, *approved_at_s, max(opened_at_s, history.healed_at_s)))
-    return max(end - start for start, end in itertools.pairwise(moments) if start < until_s and end > from_s)
+    return [Gap(end - start, start) for start, end in itertools.pairwise(moments) if start < until_s and end > from_s]
+
+
+def longest_gap_s(history: History, from_s: float, until_s: float) -> float:
+    return max(gaps(history, from_s, until_s)).length_s
 
 
 def longest_wait_s(history: History, from_s: float, until_s: float) -> float:
@@ -57,6 +70,9 @@ class Report:
     # None if the run has not measured it. It depends on the machine, so `make bench-against` judges the idle CPU.
     idle_cores: float | None
     certificate_renewals: int
+    host_samples: Sequence[host_load.Sample]
+    # The time and the description of each step of the run, in sequence.
+    steps: Sequence[tuple[float, str]]
 
     @property
     def longest_gap_s(self) -> float:
@@ -65,10 +81,20 @@ class Report:
     def failures(self) -> Iterator[str]:
         for violation in self.violations[:VIOLATIONS_SHOWN_MAX]:
             yield f"VIOLATION {violation}"
-        if self.longest_gap_s > GAP_S_MAX:
-            yield f"STALLED: no order was approved in {self.longest_gap_s:.1f} s, and {GAP_S_MAX:g} are allowed"
+        for gap in gaps(self.history, 0.0, self.history.healed_at_s):
+            if gap.length_s > GAP_S_MAX:
+                yield f"STALLED: no order was approved in {gap.length_s:.1f} s, and {GAP_S_MAX:g} are allowed"
+                yield self._circumstances(gap)
         if missing := [deed for deed in REQUIRED if not self.deeds[deed]]:
             yield f"INCONCLUSIVE: this never happened: {', '.join(missing)}"
+
+    def _circumstances(self, gap: Gap) -> str:
+        # A gap begins with the last approval, which may just precede the step that causes it.
+        middle_s = gap.from_s + gap.length_s / 2
+        at_s, step = max((step for step in self.steps if step[0] <= middle_s), default=(0.0, "the start"))
+        relation = "after" if gap.from_s >= at_s else "before"
+        load = host_load.describe(self.host_samples, gap.from_s, gap.from_s + gap.length_s)
+        return f'  the gap began at {gap.from_s:.1f} s, {abs(gap.from_s - at_s):.1f} s {relation} "{step}"; {load}'
 
     def lines(self) -> Iterator[str]:
         """The last line is a JSON object."""
@@ -76,8 +102,9 @@ class Report:
             yield f"{count:6} times: {deed}"
         for phase in self.history.disturbances:
             period = (self.history, phase.from_s, phase.until_s)
-            gap_s, wait_s = longest_gap_s(*period), longest_wait_s(*period)
-            yield f"longest gap {gap_s:5.1f} s, slowest order {wait_s:5.1f} s: {phase.what}"
+            gap, wait_s = max(gaps(*period)), longest_wait_s(*period)
+            yield f"longest gap {gap.length_s:5.1f} s, slowest order {wait_s:5.1f} s: {phase.what}"
+            yield self._circumstances(gap)
         yield from self.failures()
         yield json.dumps(
             {

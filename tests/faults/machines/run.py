@@ -18,7 +18,7 @@ from tests.faults.chaos.live.providers import Providers
 from tests.faults.chaos.observer import Observer
 from tests.faults.chaos.run import FINISH_S
 from tests.faults.chaos.shop_client import ShopClient
-from tests.faults.machines import visitors
+from tests.faults.machines import host_load, visitors
 from tests.faults.machines.cluster import DOMAIN, HOST_ADDRESS, STATE, WORKERS, Cluster
 from tests.faults.machines.report import REQUIRED, MachineRule, Report, longest_gap_s
 from tests.faults.machines.shop import FORWARDS, RELEASE, Shop
@@ -67,6 +67,7 @@ class _Run:
         self.closing = threading.Event()
         self._violations: list[Violation] = []
         self._machines_killed = 0
+        self._steps: list[tuple[float, str]] = []
         self._open_shop()
         observer.write_inventory(self.inventory.copies(), self.inventory.prices_cents())
         self._before = observer.gather(set(), settle_s=END_S_MAX)
@@ -86,10 +87,11 @@ class _Run:
         providers = Providers(seed, self.closing, stripe, mail)
         office = {"desk": desk, "observer": self._observer, "stripe": stripe, "deeds": deeds}
         customers = [visitors.UnhurriedCustomer(seed + n, self, stripe, deeds) for n in range(CUSTOMERS)]
-        with self._chores(providers):
+        samples: list[host_load.Sample] = []
+        with self._chores(providers), host_load.sampled(self.recorder.now_s, samples):
             with self._working(customers) as start:
                 with self._phase(f"the upgrade from {RELEASE}"):
-                    self._shop.upgrade(lambda line: self.say(f"  {line}"))
+                    self._shop.upgrade(self._step)
                 # The owner calls the queue with this checkout's code, so the owner waits for the upgrade.
                 start(visitors.UnhurriedOwner(seed, self.closing, **office))
                 if not upgrade_only:
@@ -109,7 +111,20 @@ class _Run:
         renewals = len(self._shop.certificates) - 1
         if not upgrade_only:
             self._restore(outcome, world)
-        return Report(history, self._violations, deeds.counts(), self._machines_killed, idle_cores, renewals)
+        return Report(
+            history=history,
+            violations=self._violations,
+            deeds=deeds.counts(),
+            machines_killed=self._machines_killed,
+            idle_cores=idle_cores,
+            certificate_renewals=renewals,
+            host_samples=samples,
+            steps=self._steps,
+        )
+
+    def _step(self, what: str) -> None:
+        self._steps.append((self.recorder.now_s(), what))
+        self.say(f"  {what}")
 
     def _open_shop(self) -> None:
         """Sells a few books with simulated payments, so that payment has captures to keep, and then goes live."""
@@ -169,14 +184,17 @@ class _Run:
 
     def _kill(self, worker: str, dead_s: float) -> None:
         began_s = time.monotonic()
+        self._step(f"{worker} is partitioned")
         self._cluster.cut_off(worker)
         time.sleep(CUT_OFF_S)
+        self._step(f"{worker} is killed")
         self._cluster.kill(worker)
         self._machines_killed += 1
         self._shop.wait_until_moved(worker)
-        self.say(f"  the stateless pods have moved after {time.monotonic() - began_s:.0f} s")
+        self._step(f"the stateless pods have moved after {time.monotonic() - began_s:.0f} s")
         self._expect(visitors.can_log_in, MachineRule.LOCKED_OUT, worker)
         time.sleep(max(0.0, began_s + dead_s - time.monotonic()))
+        self._step(f"{worker} returns")
 
     def _audit(self) -> None:
         errors = [""]
