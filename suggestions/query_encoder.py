@@ -10,6 +10,7 @@ from typing import Final
 
 from suggestions.cache import ReadThroughCache
 from suggestions.encoder import ENGLISH, Encoder, EncoderError, Model
+from suggestions.subprocess_errors import report_failure
 from utils.observe.logging import get_logger
 from utils.retries import Backoff, retry
 
@@ -54,7 +55,7 @@ async def _download(model: Model) -> Path:
         await fetching.communicate()
         raise
     if fetching.returncode:
-        raise EncoderError(stderr.decode().strip())
+        raise EncoderError(report_failure(stderr))
     return Path(folder.decode().strip())
 
 

@@ -8,6 +8,7 @@ input.
 |---|---|
 | is loading, or gets little CPU time | The books wait, without a timeout. Searches find them by their words. |
 | is killed, or cannot load its model or library | The vectoriser logs why, and starts another worker a minute later. |
+| has a bug | The same, and `up` and `status` show the exception and its place. |
 """
 
 import asyncio
@@ -24,6 +25,7 @@ import msgspec
 from suggestions.encoder import ENGLISH, MODELS, EncoderError, Model
 from suggestions.minilm import TEXTS_PER_PASS
 from suggestions.query_encoder import open_encoder
+from suggestions.subprocess_errors import report_failure
 from utils import portability
 
 NICENESS: Final = 19
@@ -58,7 +60,8 @@ class VectorWorker:
         if not line.endswith(b"\n"):
             _, stderr = await process.communicate()
             self._process = None
-            raise EncoderError(f"the encoder exited with status {process.returncode}. {stderr.decode()}".strip())
+            cause = report_failure(stderr)
+            raise EncoderError(f"the encoder exited with status {process.returncode}. {cause}".strip())
         return msgspec.json.decode(line, type=list[list[float]])
 
     async def close(self) -> None:

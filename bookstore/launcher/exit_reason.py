@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from bookstore.launcher.log_files import parse
 from bookstore.launcher.system import PAYMENT, POSTGRES, ProcessSpec
-from bookstore.launcher.tracebacks import summarize
 from utils.observe import log_text
+from utils.observe.tracebacks import summarize
 from utils.two_phase_commit.io.journal import JournalDamagedError
 
 # A service logs this event, or a critical one, just before it exits.

@@ -7,8 +7,8 @@ from typing import Final
 
 from bookstore.launcher import log_files
 from bookstore.launcher.exit_reason import is_fatal
-from bookstore.launcher.tracebacks import Failure, summarize
-from utils.observe import log_text
+from utils.observe import bugs, log_text
+from utils.observe.tracebacks import Failure, summarize
 
 QUIET_S: Final = 60.0
 _EXCEPTION_CHARACTERS_MAX: Final = 300
@@ -33,7 +33,7 @@ class LoggedErrors:
             for failure in _failures(tail.read()):
                 process = tail.path.stem
                 # The message is left out, because it may differ for each order.
-                mistake = (process, failure.exception.partition(":")[0], failure.place)
+                mistake = (process, failure.kind, failure.place)
                 if now_s - self._reported_at.get(mistake, -math.inf) >= QUIET_S:
                     self._reported_at[mistake] = now_s
                     shortened = failure._replace(exception=failure.exception[:_EXCEPTION_CHARACTERS_MAX])
@@ -44,9 +44,13 @@ def _failures(output: str) -> Iterator[Failure]:
     # A healthy shop's lines are never parsed.
     if not _has_frame(output):
         return
-    for entry in map(log_files.parse, filter(_has_frame, log_text.split_entries(output))):
+    for entry in map(log_files.parse, filter(_is_own_failure, log_text.split_entries(output))):
         if "exception" in entry and not is_fatal(entry):
             yield summarize(str(entry["exception"]), entry.get("order_id") or "")
+
+
+def _is_own_failure(entry: str) -> bool:
+    return _has_frame(entry) and bugs.REPORTED_FIELD not in entry
 
 
 def _has_frame(text: str) -> bool:

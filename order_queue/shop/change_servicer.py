@@ -187,7 +187,8 @@ def _rule_errors(record: OrderRecord, change: Change) -> Iterator[None]:
     except Exception as error:
         count("order_queue.alarms")
         log.exception("alarm: a rule failed, so the change was refused", order_id=record.order_id, change=change.name)
-        raise RuleFailed(f"order {record.number} was not changed, because of a bug: see the queue's log") from error
+        message = f"order {record.number} was not changed, because of a bug: see the queue's log"
+        raise RuleFailed(message, reported="true") from error
 
 
 def _refusal(record: OrderRecord, cause: str) -> FailedPrecondition:

@@ -12,6 +12,8 @@ from utils.source import PACKAGES, ROOT
 
 RECENT_MINUTES: Final = 5
 _LISTED_MAX: Final = 5
+# This field marks the log line of an exception for which `is_reported` is true.
+REPORTED_FIELD: Final = "reported_at_source"
 
 # The keys name lines of the source, so their number is bounded.
 _last_seen_at: dict[str, float] = {}
@@ -22,8 +24,18 @@ def record(error: BaseException) -> None:
     if isinstance(error, BaseExceptionGroup):
         for member in error.exceptions:
             record(member)
-    elif place := _innermost_own_place(error):
-        _last_seen_at[f"{type(error).__name__} at {place}"] = time.monotonic()
+    elif not is_reported(error) and (place := _innermost_own_place(error)):
+        record_at(type(error).__name__, place)
+
+
+def record_at(kind: str, place: str) -> None:
+    """`kind` is the name of the exception's class, and `place` is "file:line"."""
+    _last_seen_at[f"{kind} at {place}"] = time.monotonic()
+
+
+def is_reported(error: BaseException) -> bool:
+    """Whether the error only passes on a bug that was recorded at its source, such as a service that was called."""
+    return getattr(error, "is_reported", False)
 
 
 def problems() -> list[str]:

@@ -141,6 +141,8 @@ def _collect(_logger: Any, level: str, fields: Any, *, is_from_library: bool = F
         error = _exception(fields["exc_info"])
         if error and level in ("error", "critical"):
             bugs.record(error)
+        if error and bugs.is_reported(error):
+            fields[bugs.REPORTED_FIELD] = True
         if error and (order_id := fields.get("order_id") or log_order.order_of(error)):
             fields["order_id"] = order_id
         fields = structlog.processors.format_exc_info(None, level, fields)

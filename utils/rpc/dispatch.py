@@ -71,7 +71,7 @@ async def run_unary(
         if isinstance(error, NotImplementedError) and context.code is grpc.StatusCode.UNIMPLEMENTED:
             raise Unimplemented(f"{method} is not served here") from None
         log.exception("a call failed", method=method)
-        raise Internal(f"{method} failed; see the service's log") from None
+        raise Internal(f"{method} failed; see the service's log", reported="true") from None
     finally:
         if metrics.is_on():
             failure = sys.exception()

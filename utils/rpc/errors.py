@@ -123,6 +123,11 @@ class Internal(ServiceError):
 
     outcome_unknown = True
 
+    @property
+    def is_reported(self) -> bool:
+        """Whether the process with the bug has reported it, so that its callers need not (utils/observe/bugs.py)."""
+        return self.metadata.get("reported") == "true"
+
 
 _NOT_LEADER = "NOT_LEADER"
 _BY_CODE = {error.grpc_code: error for error in ServiceError.__subclasses__()}

@@ -14,7 +14,7 @@ import psutil
 import pytest
 
 from bookstore.cli import up
-from bookstore.launcher import reloading, tracebacks
+from bookstore.launcher import reloading
 from bookstore.launcher.handover import serve_handovers
 from bookstore.launcher.logged_errors import QUIET_S, LoggedErrors
 from bookstore.launcher.state import lock
@@ -23,6 +23,7 @@ from bookstore.launcher.system import POSTGRES, ProcessSpec
 from tests.integration.bookstore.fake_prober import WAIT_S, FakeProber
 from tests.support.command import bookstore
 from tests.unit.bookstore.runners import unstarted
+from utils.observe import tracebacks
 from utils.source import ROOT
 from utils.tasks import background
 
@@ -32,7 +33,7 @@ FILE = "edited/__main__.py"
 SLEEPER = "import time; time.sleep(600)"
 SERVICE = f"""
 import asyncio, contextlib, json, os
-from utils.observe.logging import configure_logging
+from utils.observe.logging import configure_logging, get_logger
 from utils.pb.fraud_detection_pb2 import DetectFraudRequest
 from utils.rpc.dispatch import run_unary
 from utils.rpc.service import run_service
@@ -45,8 +46,10 @@ async def rule(request, context):
     None.itmes
 async def main(stopping):
     for order_id in (ORDER, "b" * 32):
-        with contextlib.suppress(Exception):
+        try:
             await run_unary("Check", rule, DetectFraudRequest(start={"run_id": {"order_id": order_id}}), 60)
+        except Exception:
+            get_logger().exception("the caller failed too")
     print("done", flush=True)
     await stopping.wait()
 """

@@ -1,5 +1,6 @@
 """The worker process keeps its model between batches, runs at the lowest priority, and reports why it failed."""
 
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -9,11 +10,12 @@ import pytest
 
 from shop_rules.catalogue import load_catalogue
 from suggestions.encoder import ENGLISH, MULTILINGUAL, EncoderError
-from suggestions.query_encoder import find_model
+from suggestions.query_encoder import _download, find_model
 from suggestions.vectors import NICENESS, VectorWorker, thread_count
 from tests.integration.suggestions.service_process import SERVING, running
 from tests.support import model
 from tests.support.postgres import PostgresServer
+from utils.observe import bugs
 
 # Only the container image has the real library, which tests/deploy/compose_variants/test_models.py uses.
 FAKE_LIBRARY = """
@@ -68,6 +70,19 @@ def test_only_a_worker_with_torch_is_slow_to_start() -> None:
 async def test_a_missing_model_is_named(tmp_path: Path) -> None:
     with pytest.raises(EncoderError, match=r"status 1\. .*model\.safetensors cannot be read"):
         await VectorWorker(partial(find_model, str(tmp_path))).encode(["whales " * 20_000])
+    assert bugs.problems() == []
+
+
+async def test_a_bug_in_the_worker_or_the_download_is_a_problem_of_the_service(tmp_path: Path) -> None:
+    unknown = replace(ENGLISH, name="typo")
+    with pytest.raises(EncoderError, match=r"KeyError: 'typo' \(suggestions/vectors.py:\d+\)$"):
+        await VectorWorker(partial(find_model, str(tmp_path)), unknown).encode(["whales"])
+    with pytest.raises(EncoderError):
+        await _download(unknown)
+    assert [problem.partition(":")[0] for problem in bugs.problems()] == [
+        "raised an unexpected KeyError at suggestions/vectors.py",
+        "raised an unexpected KeyError at suggestions/model.py",
+    ]
 
 
 @pytest.mark.parametrize(

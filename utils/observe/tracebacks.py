@@ -25,6 +25,10 @@ class Failure(NamedTuple):
     place: str
     order_id: str
 
+    @property
+    def kind(self) -> str:
+        return self.exception.partition(":")[0]
+
     def __str__(self) -> str:
         details = [self.place] if self.place else []
         if self.order_id:
