@@ -10,3 +10,5 @@ class FrontendConfig:
     port: int = variable("PORT", default=8080, minimum=0, maximum=65535)
     # The orchestrator's port on the storefront's host.
     orchestrator_port: int = variable("ORCHESTRATOR_PORT", default=8081, minimum=1, maximum=65535)
+    # The secret by which `make up` lets its web server identify itself.
+    launcher_token: str = variable("LAUNCHER_TOKEN", default="", secret=True)

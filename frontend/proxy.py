@@ -6,6 +6,7 @@
 | is down, hangs up or is too slow | unavailable.html, which reloads itself | 502 with the code `unreachable` |
 
 No request is sent twice. After `unreachable`, the page looks its order up by the idempotency key.
+If a visitor disconnects, so does the proxy. The orchestrator then drops a checkout that is still waiting for admission.
 """
 
 import asyncio
@@ -18,7 +19,10 @@ from starlette.requests import ClientDisconnect, Request
 from starlette.responses import HTMLResponse, JSONResponse, PlainTextResponse, Response
 from starlette.routing import Route
 
+from utils.api import launcher_token
+from utils.api.asgi import disconnection
 from utils.imports import hidden
+from utils.tasks import background
 
 # Without click, httpx skips its own command line.
 with hidden("click"):
@@ -34,7 +38,7 @@ _PATHS: Final = (
     "/info/{rest:path}",
     "/invoices/{rest:path}",
     "/sitemap.xml",
-    "/sitemap-{part:int}.xml",
+    "/sitemap-{part}.xml",
     "/robots.txt",
 )
 _FORM_PATHS: Final = ("/order", "/order/{rest:path}", "/withdraw", "/withdraw/{rest:path}")
@@ -74,15 +78,15 @@ _BODY_ERRORS: Final = {400: "body_invalid", 408: "body_too_slow", 413: "body_too
 
 
 class Proxy:
-    """`unavailable` is the page to send if the orchestrator does not respond."""
+    """`unavailable` is the page to send if the orchestrator does not respond. `token` is LAUNCHER_TOKEN."""
 
-    def __init__(self, host: str, port: int, unavailable: Path) -> None:
+    def __init__(self, host: str, port: int, unavailable: Path, token: str = "") -> None:
         self._url = httpx.URL(scheme="http", host=host, port=port)
         self._unavailable = unavailable.read_bytes()
         # The server already limits the number of connections, so this HTTP client needs no limit.
         # httpx scans its idle connections for each request, so it keeps only a few.
         limits = httpx.Limits(max_connections=None, max_keepalive_connections=20)
-        self._http = httpx.AsyncClient(limits=limits, trust_env=False)
+        self._http = httpx.AsyncClient(limits=limits, headers={launcher_token.HEADER: token.encode()}, trust_env=False)
 
     def routes(self) -> list[Route]:
         forms = [Route(path, self._forward, methods=("GET", "POST")) for path in _FORM_PATHS]
@@ -96,10 +100,14 @@ class Proxy:
         """A person gets the shop's own page. A request for a missing file does not reach the orchestrator."""
         if "text/html" not in request.headers.get("Accept", ""):
             return PlainTextResponse("Not Found", 404)
-        return await self._forward(Request({**request.scope, "raw_path": b"/info/"}, request.receive))
+        # The body stays unread, because nothing would handle an HTTPException from this error handler.
+        return await self._page(Request({**request.scope, "raw_path": b"/info/"}, request.receive), b"")
 
     async def _forward(self, request: Request) -> Response:
-        response = await self._send(request, await _body(request, FORM_BYTES_MAX), _PAGE_TIMEOUT_S)
+        return await self._page(request, await _body(request, FORM_BYTES_MAX))
+
+    async def _page(self, request: Request, body: bytes) -> Response:
+        response = await self._send(request, body, _PAGE_TIMEOUT_S)
         # The orchestrator responds with 502 while it does not know the shop's settings.
         if response is None or response.status_code == 502:
             return HTMLResponse(self._unavailable, 503, {"Retry-After": "5"})
@@ -117,7 +125,12 @@ class Proxy:
         return response or _error(502, "unreachable", "The shop does not respond.")
 
     async def _send(self, request: Request, body: bytes, timeout_s: float) -> Response | None:
-        """Returns None if the orchestrator does not respond."""
+        """Returns None if the orchestrator does not respond, or the visitor disconnects first."""
+        async with background(self._exchange(request, body, timeout_s), disconnection(request.receive)) as tasks:
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        return done.pop().result()
+
+    async def _exchange(self, request: Request, body: bytes, timeout_s: float) -> Response | None:
         try:
             response = await self._http.request(
                 "POST" if request.method == "POST" else "GET",

@@ -62,12 +62,12 @@ def talks_to(host: str, orchestrator_port: int) -> str:
 class PageServer(Service):
     """Raises OSError if the port is taken. Port 0 picks a free one."""
 
-    def __init__(self, host: str, port: int, orchestrator_port: int) -> None:
+    def __init__(self, host: str, port: int, orchestrator_port: int, launcher_token: str = "") -> None:
         self.host = host
         self.port = _usable_port(host, port)
-        self._proxy = Proxy(_LOOPBACK.get(host, host), orchestrator_port, PAGE / "unavailable.html")
+        self._proxy = Proxy(_LOOPBACK.get(host, host), orchestrator_port, PAGE / "unavailable.html", launcher_token)
         self._server = http_server(
-            with_problem_list(page_app(orchestrator_port, self._proxy)),
+            with_problem_list(page_app(orchestrator_port, self._proxy), launcher_token),
             address=host,
             port=self.port,
             http1_settings=HTTP1Settings(header_read_timeout=HEADER_TIMEOUT_MS),

@@ -56,8 +56,8 @@ class Orchestrator(Service):
             requests_per_address_max=config.http_threads_per_address,
             body_timeout_s=config.body_timeout_s,
             trusted_proxies=config.trusted_proxies,
-            # If both servers listen on one address of this machine, the web server also connects from that address.
-            web_servers=(config.web_server, config.bind_host),
+            web_servers=config.web_servers,
+            launcher_token=config.launcher_token,
         )
         server = _server(edge, config)
         serving, _ = await stack.enter_async_context(

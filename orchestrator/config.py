@@ -51,8 +51,11 @@ class OrchestratorConfig(VerificationConfig):
     back_office_url: str = variable("BACK_OFFICE_URL", default="")
     # The addresses or networks of the reverse proxies whose X-Forwarded-For header names the client.
     trusted_proxies: tuple[str, ...] = variable("TRUSTED_PROXIES", default=())
-    # The host name of the storefront's web servers, whose X-Forwarded-For header names the visitor.
-    web_server: str = variable("WEB_SERVER", default="localhost")
+    # The host name of the storefront's web servers, whose X-Forwarded-For header names the visitor. Without
+    # LAUNCHER_TOKEN, the default is localhost.
+    web_server: str = variable("WEB_SERVER", default="")
+    # The secret by which `make up` lets its web server identify itself.
+    launcher_token: str = variable("LAUNCHER_TOKEN", default="", secret=True)
     # The maximum number of requests in flight. Each one uses a thread. A quarter of this number, but at least 64, is
     # how many orders may be in progress before new checkouts wait.
     http_threads: int = variable("HTTP_THREADS", default=256, minimum=4, maximum=1024)
@@ -66,6 +69,14 @@ class OrchestratorConfig(VerificationConfig):
     response_timeout_s: float = variable("ANSWER_TIMEOUT_S", default=30.0, minimum=1, maximum=600)
     # How long POST /checkout waits until the order is approved or rejected, before it responds with 504.
     checkout_wait_s: float = variable("CHECKOUT_WAIT_S", default=25.0, minimum=0.1, maximum=120)
+
+    @property
+    def web_servers(self) -> tuple[str, ...]:
+        """The hosts that may name a visitor without LAUNCHER_TOKEN."""
+        if self.launcher_token:
+            return (self.web_server,) if self.web_server else ()
+        # If both servers listen on one address of this machine, the web server also connects from that address.
+        return (self.web_server or "localhost", self.bind_host)
 
     def __post_init__(self) -> None:
         """Raises ConfigError."""

@@ -18,7 +18,7 @@ from bookstore.shop.checks import providers
 from bookstore.shop.checks.advice import Advice, advise
 from bookstore.shop.checks.clusters import FormatCommand, plain_command
 from shop_rules.settings import stored
-from utils.api import problem_list
+from utils.api import launcher_token, problem_list
 from utils.db_client.client import DatabaseClient
 from utils.pb.archive_pb2 import CheckArchiveRequest
 from utils.pb.archive_pb2_grpc import ArchiveServiceStub
@@ -134,12 +134,18 @@ async def _own_problems(system: SystemState, name: str) -> list[str]:
     (address,) = system.addresses(name)
     try:
         async with httpx.AsyncClient(timeout=_TIMEOUT_S, trust_env=False) as http:
-            response = await http.get(f"http://{address}{problem_list.PATH}")
+            response = await http.get(f"http://{address}{problem_list.PATH}", headers=_token_header(system))
         response.raise_for_status()
     except httpx.HTTPError:
         # The process is down, which its health shows, or runs a release without this list.
         return []
+    except OSError as error:
+        return [f"{name} cannot be asked for its problems: {error}"]
     return [f"{name} {text}" for text in response.json()]
+
+
+def _token_header(system: SystemState) -> dict[bytes, bytes]:
+    return {launcher_token.HEADER: Path(system.token_file).read_bytes()} if system.token_file else {}
 
 
 async def news(until_live: Callable[[], Awaitable[SystemState]]) -> AsyncIterator[str]:

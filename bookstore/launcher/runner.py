@@ -15,7 +15,15 @@ from bookstore.launcher.health import Prober
 from bookstore.launcher.lifecycle import CannotStart, Plan
 from bookstore.launcher.postgres_arrival import arrival
 from bookstore.launcher.supervisor import Supervisor, tail
-from bookstore.launcher.system import BACK_OFFICE, ORCHESTRATOR, PAGE, POSTGRES, ProcessSpec, processes
+from bookstore.launcher.system import (
+    BACK_OFFICE,
+    ORCHESTRATOR,
+    PAGE,
+    POSTGRES,
+    ProcessSpec,
+    launcher_token_file,
+    processes,
+)
 from utils.retries import keep_running
 from utils.tasks import Tasks
 
@@ -41,6 +49,7 @@ class Runner:
         self._changed = asyncio.Event()
         self._lab_link = ""
         self._dev_socket = ""
+        self._token_file = str(launcher_token_file(self.data_directory).absolute())
         self._waits_for_owner = False
         self._backups = LocalBackups(self.data_directory)
         self._needs_backups = self._has_backups = False
@@ -150,6 +159,7 @@ class Runner:
             back_office=self._back_office,
             code=self._code,
             dev_socket=self._dev_socket,
+            token_file=self._token_file,
         )
 
     def _start_backups_if_needed(self) -> None:

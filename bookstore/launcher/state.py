@@ -38,6 +38,8 @@ class SystemState(msgspec.Struct, frozen=True):
     code: Code | None = None
     # Where `bookstore run` reaches the launcher. It is empty unless the shop runs under `make dev`.
     dev_socket: str = ""
+    # The file with LAUNCHER_TOKEN. Releases up to 1.3 had none.
+    token_file: str = ""
 
     def process(self, name: str) -> ProcessState:
         return next(process for process in self.processes if process.name == name)

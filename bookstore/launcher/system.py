@@ -136,14 +136,28 @@ def secret(data_directory: Path, name: str) -> str:
     The secret is durable before its first use. Otherwise a power failure could leave data whose secret is lost.
     """
     path = data_directory / "secrets" / name
-    if not path.exists() or not path.stat().st_size:
-        path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-        write_durably(path, secrets.token_hex(32))
+    if _create_secret(path):
         sync_directory(data_directory)
         # The witnesses stop the shop if the new secret cannot replace the old one.
         if any(data_directory.glob("*/raft")):
             print(f"Warning: {path} was missing, so a new one was made.", file=sys.stderr)
     return path.read_text()
+
+
+def launcher_token_file(data_directory: Path) -> Path:
+    """Returns the file with LAUNCHER_TOKEN, and creates it if necessary. No stored data depends on this secret."""
+    path = data_directory / "secrets" / "launcher_token"
+    _create_secret(path)
+    return path
+
+
+def _create_secret(path: Path) -> bool:
+    """Returns False if the secret exists already."""
+    if path.exists() and path.stat().st_size:
+        return False
+    path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
+    write_durably(path, secrets.token_hex(32))
+    return True
 
 
 def processes(
@@ -158,8 +172,8 @@ def processes(
         specs.append(_service(module, name, ports, {"DATA_DIR": str(data_directory / name)}))
     specs += [_service(name, name, ports, {}) for name in VERIFICATION_SERVICES]
     # The orchestrator and the frontend start last, because they call the other services.
-    specs.append(_orchestrator(ports))
-    specs.append(_service(PAGE, PAGE, ports, {"ORCHESTRATOR_PORT": str(ports[ORCHESTRATOR])}, probe="http"))
+    token = launcher_token_file(data_directory).read_text()
+    specs += [_orchestrator(ports, token), _frontend(ports, token)]
     if BACK_OFFICE in ports:
         specs.append(_back_office(data_directory, ports))
 
@@ -177,8 +191,13 @@ def _nodes_with_ports(cluster: str, ports: Mapping[str, int]) -> tuple[str, ...]
     return tuple(node for node in nodes_of(cluster, CLUSTER_NODES_MAX) if node in ports)
 
 
-def _orchestrator(ports: Mapping[str, int]) -> ProcessSpec:
-    extra = {"CORS_ORIGINS": f"http://localhost:{ports[PAGE]},http://127.0.0.1:{ports[PAGE]}"}
+def _frontend(ports: Mapping[str, int], token: str) -> ProcessSpec:
+    extra = {"ORCHESTRATOR_PORT": str(ports[ORCHESTRATOR]), "LAUNCHER_TOKEN": token}
+    return _service(PAGE, PAGE, ports, extra, probe="http")
+
+
+def _orchestrator(ports: Mapping[str, int], token: str) -> ProcessSpec:
+    extra = {"CORS_ORIGINS": f"http://localhost:{ports[PAGE]},http://127.0.0.1:{ports[PAGE]}", "LAUNCHER_TOKEN": token}
     if BACK_OFFICE in ports:
         extra["BACK_OFFICE_URL"] = os.environ.get("BACK_OFFICE_URL") or f"http://localhost:{ports[BACK_OFFICE]}"
     return _service(ORCHESTRATOR, ORCHESTRATOR, ports, extra, probe="http")

@@ -35,11 +35,11 @@ from orchestrator.web.wsgi import (
     Receive,
     Send,
     WsgiResponse,
-    disconnection,
     environ,
     run_app,
     send_beginning,
 )
+from utils.api.asgi import disconnection
 from utils.observe import metrics
 from utils.observe.logging import get_logger
 from utils.tasks import background
@@ -98,10 +98,12 @@ class Edge:
         body_timeout_s: float = 5.0,
         trusted_proxies: Sequence[str] = (),
         web_servers: Sequence[str] = (),
+        launcher_token: str = "",
     ) -> None:
         """`requests_max` and `requests_per_address_max` limit the requests in flight.
 
         Behind `trusted_proxies` and `web_servers`, the limits and REMOTE_ADDR use the address in X-Forwarded-For.
+        A request with `launcher_token` comes from a web server, too.
         """
         self._app = app
         self._requests_max = requests_max
@@ -112,7 +114,7 @@ class Edge:
         self._admission = Admission(max(SLOTS, requests_max // 4))
         self._canned = CannedResponses(app)
         self._body_timeout_s = body_timeout_s
-        self._visitors = Visitors(web_servers, trusted_proxies)
+        self._visitors = Visitors(web_servers, trusted_proxies, launcher_token)
         self._threads = ThreadPoolExecutor(requests_max, thread_name_prefix="request")
         # All streamed responses share one thread, so that downloads cannot take the CPU from orders.
         self._stream_thread = ThreadPoolExecutor(1, thread_name_prefix="stream")

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from orchestrator.web.proxies import TrustedProxies
+from utils.api import launcher_token
 from utils.observe.logging import get_logger
 
 log = get_logger()
@@ -22,9 +23,13 @@ _RESOLVE_WAIT_S: Final = 1.0
 
 
 class Visitors:
-    """`web_servers` are host names or addresses, and `trusted_proxies` are networks. Use it from one event loop."""
+    """`web_servers` are host names or addresses, and `trusted_proxies` are networks. Use it from one event loop.
 
-    def __init__(self, web_servers: Sequence[str], trusted_proxies: Sequence[str] = ()) -> None:
+    The launcher's web server has no address of its own, so it sends `token` instead.
+    """
+
+    def __init__(self, web_servers: Sequence[str], trusted_proxies: Sequence[str] = (), token: str = "") -> None:
+        self._token = token
         self._addresses: dict[str, list[str]] = {name: [] for name in web_servers}
         self._web_servers = TrustedProxies(())
         self._proxies = TrustedProxies(trusted_proxies)
@@ -40,7 +45,8 @@ class Visitors:
         is_forwarded = any(name == b"x-forwarded-for" for name, _ in headers)
         if not is_forwarded:
             return peer
-        is_trusted = peer in self._proxies or await self._is_web_server(peer)
+        has_token = launcher_token.is_in(headers, self._token)
+        is_trusted = has_token or peer in self._proxies or await self._is_web_server(peer)
         return self._proxies.client(peer, headers, trusts_peer=is_trusted)
 
     async def _is_web_server(self, peer: str) -> bool:

@@ -42,12 +42,6 @@ class WsgiResponse:
         return replace(self, headers=[*others, (name, value)])
 
 
-async def disconnection(receive: Receive) -> None:
-    """Returns when the client has disconnected."""
-    while (await receive())["type"] != "http.disconnect":
-        pass
-
-
 async def send_beginning(response: WsgiResponse, send: Send) -> None:
     """Sends the whole response, except for `response.rest`."""
     headers = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in response.headers]

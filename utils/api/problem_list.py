@@ -4,12 +4,15 @@
 |---|---|
 | a program on this machine | a JSON array of texts, even while the application is broken or overloaded |
 | anybody else, or a proxy that names its client | the application's 404, because the texts name source files |
+
+The storefront also requires the launcher's token, because the visitors of a tunnel to its port seem to be local.
 """
 
 import json
 from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
+from utils.api import launcher_token
 from utils.observe import bugs
 
 PATH: Final = "/internal/problems"
@@ -19,11 +22,11 @@ _Application = Callable[..., Awaitable[None]]
 _Send = Callable[[dict[str, Any]], Awaitable[None]]
 
 
-def with_problem_list(app: _Application) -> _Application:
+def with_problem_list(app: _Application, token: str = "") -> _Application:
     """Wraps an ASGI application. An exception that escapes from it joins the list, and the server logs it."""
 
     async def serve(scope: dict[str, Any], receive: object, send: _Send) -> None:
-        if scope["path"] == PATH and _is_local(scope):
+        if scope["path"] == PATH and _may_read(scope, token):
             await _send_list(send)
             return
         try:
@@ -35,7 +38,9 @@ def with_problem_list(app: _Application) -> _Application:
     return serve
 
 
-def _is_local(scope: dict[str, Any]) -> bool:
+def _may_read(scope: dict[str, Any], token: str) -> bool:
+    if token:
+        return launcher_token.is_in(scope["headers"], token)
     host, _ = scope["client"]
     return host in _LOOPBACK and b"x-forwarded-for" not in dict(scope["headers"])
 

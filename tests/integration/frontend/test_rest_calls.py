@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import socket
 import subprocess
 import threading
 from collections.abc import Iterator
@@ -15,9 +16,12 @@ import uvicorn
 from flask import Flask, request
 
 from bookstore.launcher.ports import is_in_use, reserve_ports
+from bookstore.launcher.system import PORTS, processes
 from deploy.compose_file import ROOT
 from frontend import proxy
+from frontend.config import FrontendConfig
 from frontend.server import PAGE
+from orchestrator.config import OrchestratorConfig
 from orchestrator.routes import WAIT_S_MAX
 from orchestrator.shop.responses import problem_response
 from orchestrator.web.admission import WAIT_S
@@ -26,6 +30,7 @@ from tests.support.needs import needs, skip_without
 from tests.support.plain_socket import answered
 from tests.support.waiting import TIMEOUT_S, eventually
 from tests.unit.frontend.serving import served
+from utils.config import from_environment
 
 NGINX_CONF = (ROOT / "frontend/nginx.conf").read_text()
 needs_nginx = needs("nginx", is_there=bool(shutil.which("nginx")), otherwise="nginx is not installed")
@@ -49,10 +54,10 @@ class Echo:
         return {"client": request.remote_addr, "headers": dict(request.headers), "bytes": len(request.get_data())}
 
 
-@pytest.fixture(scope="module")
-def echo() -> Iterator[Echo]:
+@contextmanager
+def serving_echo(**trusted: object) -> Iterator[Echo]:
     echo = Echo()
-    edge = Edge(echo.app, requests_per_address_max=1, body_timeout_s=1, web_servers=["localhost"])
+    edge = Edge(echo.app, requests_per_address_max=1, body_timeout_s=1, **trusted)
     server = uvicorn.Server(uvicorn.Config(edge, port=echo.port, lifespan="off", proxy_headers=False, log_config=None))
     thread = threading.Thread(target=server.run, daemon=True)
     thread.start()
@@ -60,6 +65,12 @@ def echo() -> Iterator[Echo]:
     yield echo
     server.should_exit = True
     thread.join()
+
+
+@pytest.fixture(scope="module")
+def echo() -> Iterator[Echo]:
+    with serving_echo(web_servers=["localhost"]) as echo:
+        yield echo
 
 
 @contextmanager
@@ -175,6 +186,23 @@ def test_a_long_poll_counts_for_its_own_visitor_only(port: int, http: httpx.Clie
         assert poll.result().status_code == 200
 
 
+@pytest.mark.parametrize("path", ["/v2/checkout", "/withdraw"])
+def test_the_orchestrator_learns_that_a_waiting_visitor_has_left(kind: str, tmp_path: Path, path: str) -> None:
+    with (
+        socket.create_server(("127.0.0.1", 0)) as orchestrator,
+        web_server(kind, tmp_path, orchestrator.getsockname()[1]) as port,
+        socket.create_connection(("127.0.0.1", port)) as customer,
+    ):
+        customer.sendall(f"POST {path} HTTP/1.1\r\nHost: shop\r\nContent-Length: 3\r\n\r\n{{}}\n".encode())
+        forwarded, _ = orchestrator.accept()
+        with forwarded, forwarded.makefile("rb") as lines:
+            assert b"{}\n" in lines
+            customer.close()
+            # The web server's own timeout would close the connection, too.
+            forwarded.settimeout(proxy._PAGE_TIMEOUT_S - 2)
+            assert lines.read() == b""
+
+
 def test_a_body_has_the_limit_of_the_rest_api(http: httpx.Client) -> None:
     assert http.post("/v2/checkout", content=b" " * BODY_BYTES_MAX).json()["bytes"] == BODY_BYTES_MAX
     too_large = b" " * (BODY_BYTES_MAX + 1)
@@ -197,3 +225,21 @@ def test_both_servers_have_the_same_calls_and_outlast_the_longest_poll() -> None
     assert all(f'"~{pattern}" 1;' in NGINX_CONF for pattern in proxy.API_CALLS)
     assert f"proxy_read_timeout {proxy.API_TIMEOUT_S:g}s;" in NGINX_CONF
     assert proxy.API_TIMEOUT_S > WAIT_S + WAIT_S_MAX
+
+
+def test_under_the_launcher_only_its_own_web_server_names_the_visitor(tmp_path: Path) -> None:
+    environments = {spec.name: spec.environment for spec in processes(tmp_path, PORTS, "", {})}
+    config = from_environment(OrchestratorConfig, environments["orchestrator"])
+    token = from_environment(FrontendConfig, environments["frontend"]).launcher_token
+    with (
+        serving_echo(web_servers=config.web_servers, launcher_token=config.launcher_token) as echo,
+        served(echo.port, token=token) as page,
+        visitor(echo.port) as direct,
+        visitor(page.port, "127.0.0.2") as relayed,
+    ):
+        forged = {"X-Forwarded-For": "192.0.2.1", "Launcher-Token": "guess"}
+        assert direct.get("/v2/shop", headers=forged).json()["client"] == "127.0.0.1"
+        try:
+            assert relayed.get("/v2/shop", headers=forged).json()["client"] == "127.0.0.2"
+        except httpx.ConnectError:
+            skip_without("loopback-aliases", "127.0.0.2 is not an address of this machine")

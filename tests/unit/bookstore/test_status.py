@@ -75,16 +75,18 @@ async def test_up_prints_each_lasting_problem_once_and_at_startup_only_what_need
     assert waits == [*[True] * 7, False]
 
 
-async def test_status_names_the_bugs_of_services_that_serve_http_or_grpc(monkeypatch):
+async def test_status_names_the_bugs_of_services_that_serve_http_or_grpc(monkeypatch, tmp_path):
+    token_file = tmp_path / "token"
+    token_file.write_text("secret")
     monkeypatch.setattr(bugs, "problems", lambda: ["raised a KeyError."])
     monkeypatch.setattr(warnings, "DatabaseClient", mock.Mock(side_effect=Unavailable("no leader")))
     (closed_port,) = reserve_ports(1)
     verifier = RpcServer("127.0.0.1:0", node_id="transaction_verification")
     await verifier.start()
-    with served(closed_port) as page:
+    with served(closed_port, token="secret") as page:
         ports = {PAGE: page.port, ORCHESTRATOR: closed_port, "transaction_verification": verifier.port}
         processes = tuple(state.ProcessState(name, port, 1, healthy=True, restarts=0) for name, port in ports.items())
-        system = state.SystemState(1, ready=True, page="", processes=processes)
+        system = state.SystemState(1, ready=True, page="", processes=processes, token_file=str(token_file))
         found, _ = await warnings.current_warnings(system, fresh=True)
     await verifier.stop()
     assert found == [f"{PAGE} raised a KeyError.", "transaction_verification raised a KeyError."]

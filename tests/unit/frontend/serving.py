@@ -8,9 +8,9 @@ from utils.rpc.blocking import BlockingRuntime
 
 
 @contextmanager
-def served(orchestrator_port: int, host: str = "127.0.0.1") -> Iterator[PageServer]:
+def served(orchestrator_port: int, host: str = "127.0.0.1", token: str = "") -> Iterator[PageServer]:
     runtime = BlockingRuntime()
-    server = PageServer(host, 0, orchestrator_port)
+    server = PageServer(host, 0, orchestrator_port, token)
     runtime.run(server.start())
     yield server
     runtime.run(server.stop())

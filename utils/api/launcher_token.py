@@ -1,0 +1,15 @@
+"""The secret by which the processes of `make up` recognise each other's HTTP requests.
+
+Their addresses cannot do that, because a local visitor and a tunnel connect from loopback, too.
+"""
+
+import hmac
+from collections.abc import Iterable
+from typing import Final
+
+HEADER: Final = b"launcher-token"
+
+
+def is_in(headers: Iterable[tuple[bytes, bytes]], token: str) -> bool:
+    """`headers` are in ASGI's form. An empty token matches no request."""
+    return bool(token) and hmac.compare_digest(dict(headers).get(HEADER, b""), token.encode())
