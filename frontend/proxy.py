@@ -11,8 +11,10 @@ If a visitor disconnects, so does the proxy. The orchestrator then drops a check
 
 import asyncio
 import re
+import string
 from pathlib import Path
 from typing import Final
+from urllib.parse import quote_from_bytes
 
 from starlette.exceptions import HTTPException
 from starlette.requests import ClientDisconnect, Request
@@ -180,4 +182,6 @@ def _target(request: Request) -> bytes:
     is_home = request.scope["path"] in ("/", "/index.html")
     path: bytes = b"/home" if is_home else request.scope["raw_path"]
     query: bytes = request.scope["query_string"]
-    return path + b"?" + query if query else path
+    target = path + b"?" + query if query else path
+    # curl sends "?q=Müller" without percent-encoding, which httpx refuses to forward.
+    return quote_from_bytes(target, safe=string.punctuation).encode()

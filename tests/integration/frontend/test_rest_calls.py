@@ -1,5 +1,6 @@
 """Both web servers forward the page's REST calls, and no others, to the orchestrator's real edge."""
 
+import json
 import os
 import shutil
 import socket
@@ -51,7 +52,12 @@ class Echo:
         if request.path == "/v2/orders/held":
             self.entered.set()
             self.released.wait(TIMEOUT_S)
-        return {"client": request.remote_addr, "headers": dict(request.headers), "bytes": len(request.get_data())}
+        return {
+            "client": request.remote_addr,
+            "headers": dict(request.headers),
+            "bytes": len(request.get_data()),
+            "query": request.args,
+        }
 
 
 @contextmanager
@@ -243,3 +249,10 @@ def test_under_the_launcher_only_its_own_web_server_names_the_visitor(tmp_path: 
             assert relayed.get("/v2/shop", headers=forged).json()["client"] == "127.0.0.2"
         except httpx.ConnectError:
             skip_without("loopback-aliases", "127.0.0.2 is not an address of this machine")
+
+
+def test_a_query_without_percent_encoding_is_forwarded(echo: Echo) -> None:
+    call = "GET /books?originalTitle=Müller%2F1+2 HTTP/1.1\r\nHost: shop\r\nConnection: close\r\n\r\n"
+    with served(echo.port) as page:
+        _, _, body = answered("127.0.0.1", page.port, call.encode(), TIMEOUT_S).partition(b"\r\n\r\n")
+    assert json.loads(body)["query"] == {"originalTitle": "Müller/1 2"}
