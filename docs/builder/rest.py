@@ -82,9 +82,7 @@ def _message(message: _Node) -> str:
 def _schema(schema: _Node) -> str:
     facts = []
     if "$ref" in schema:
-        name, *inner = schema["$ref"].split("/")[3:]
-        if inner:
-            return _schema(_resolved(schema))
+        name = schema["$ref"].split("/")[-1]
         facts.append(f"[{name}](#{name.lower()})")
     if kind := schema.get("type"):
         facts.append(f"*{kind if isinstance(kind, str) else ' or '.join(kind)}*")

@@ -252,7 +252,7 @@ paths:
           in: header
           required: true
           description: The key of the checkout.
-          schema: {$ref: "#/components/parameters/IdempotencyKey/schema"}
+          schema: {$ref: "#/components/schemas/IdempotencyKey"}
           example: 8e03978e-40d5-43dd-bc93-6894a57f9324
       responses:
         "200":
@@ -547,7 +547,8 @@ paths:
         "200":
           description: The image, of at most 600 × 900 pixels.
           content:
-            image/webp: {}
+            image/webp: &image
+              schema: {type: string, format: binary}
         "404": {$ref: "#/components/responses/NotFound"}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
@@ -562,7 +563,7 @@ paths:
         "200":
           description: The image.
           content:
-            image/svg+xml: {}
+            image/svg+xml: *image
         "404": {$ref: "#/components/responses/NotFound"}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
@@ -578,7 +579,7 @@ paths:
         "200":
           description: The image, of 600 × 900 pixels.
           content:
-            image/png: {}
+            image/png: *image
         "404": {$ref: "#/components/responses/NotFound"}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
@@ -623,7 +624,7 @@ paths:
                 type: object
                 required: [status]
                 properties:
-                  status: {const: ok}
+                  status: {enum: [ok]}
         "500": {$ref: "#/components/responses/Internal"}
   /readyz:
     get:
@@ -667,7 +668,7 @@ components:
         Identifies this order, with 1 to 255 printable ASCII characters. Send the same key when you retry. All clients
         share one key space, so choose a random key, such as a UUID. Keep it secret, because a key of 32 or more
         characters is enough to get the order's `orderPath`.
-      schema: {type: string, minLength: 1, maxLength: 255, pattern: "^[!-~]+$"}
+      schema: {$ref: "#/components/schemas/IdempotencyKey"}
       example: 8e03978e-40d5-43dd-bc93-6894a57f9324
     OrderId:
       name: orderId
@@ -708,8 +709,8 @@ components:
               - description: A `not_ready` response has both fields. An `overloaded` response has neither.
                 type: object
                 properties:
-                  ready: {const: false}
-                  components: {$ref: "#/components/schemas/Readiness/properties/components"}
+                  ready: {description: Always false., type: boolean}
+                  components: {$ref: "#/components/schemas/ComponentStates"}
                 dependentRequired: {ready: [components], components: [ready]}
     BadRequest:
       description: |
@@ -809,45 +810,18 @@ components:
               type: string
               maxLength: 64
             cvv: {type: string, maxLength: 64}
-        paymentMethod:
-          description: |
-            One of the `paymentMethods` of `GET /shop`. `card` and `bankTransfer` are simulated, and a live shop refuses
-            them. The other methods ignore `creditCard` and `bankAccount`. `onCollection` needs a collection option.
-          enum: [card, bankTransfer, stripe, prepayment, onCollection]
-          default: card
+        paymentMethod: {$ref: "#/components/schemas/PaymentMethod"}
         bankAccount:
           type: object
           properties:
             iban: {type: string, maxLength: 64}
-        items:
-          type: array
-          maxItems: 100
-          items:
-            type: object
-            required: [quantity]
-            anyOf: [{required: [bookId]}, {required: [name]}]
-            properties:
-              bookId:
-                description: The book's id. If it is given, `name` is ignored.
-                $ref: "#/components/schemas/BookId"
-              name:
-                description: |
-                  The title. If no book has exactly this title, the title under which a book was first added is
-                  accepted, and then a different spelling. A name that matches a removed book never means another book.
-                type: string
-                minLength: 1
-                maxLength: 200
-              quantity: {type: integer, minimum: 1, maximum: 10000}
+        items: {$ref: "#/components/schemas/Items"}
         billingAddress:
           description: If it is absent or empty, `shippingAddress` is used. Collection needs no address.
           $ref: "#/components/schemas/Address"
         shippingAddress:
           description: Where the parcel goes. If every field except `name` is empty, it goes to `billingAddress`.
-          $ref: "#/components/schemas/Address"
-          properties:
-            name:
-              description: The recipient. The default is the customer.
-              $ref: "#/components/schemas/Line"
+          $ref: "#/components/schemas/ShippingAddress"
         shippingMethod:
           description: |
             The name of a `delivery` option of `GET /shop`. Case, accents and punctuation are ignored, and `Overnight`
@@ -905,6 +879,35 @@ components:
         shippingMethod: Standard
         giftWrapping: false
         termsAndConditionsAccepted: true
+    PaymentMethod:
+      description: |
+        One of the `paymentMethods` of `GET /shop`. `card` and `bankTransfer` are simulated, and a live shop refuses
+        them. The other methods ignore `creditCard` and `bankAccount`. `onCollection` needs a collection option.
+      enum: [card, bankTransfer, stripe, prepayment, onCollection]
+      default: card
+    Items:
+      type: array
+      maxItems: 100
+      items: {$ref: "#/components/schemas/Item"}
+    Item:
+      description: An item needs `bookId` or `name`.
+      type: object
+      required: [quantity]
+      # With `anyOf`, openapi-python-client would generate no class for an item.
+      if: {not: {required: [bookId]}}
+      then: {required: [name]}
+      properties:
+        bookId:
+          description: The book's id. If it is given, `name` is ignored.
+          $ref: "#/components/schemas/BookId"
+        name:
+          description: |
+            The title. If no book has exactly this title, the title under which a book was first added is
+            accepted, and then a different spelling. A name that matches a removed book never means another book.
+          type: string
+          minLength: 1
+          maxLength: 200
+        quantity: {type: integer, minimum: 1, maximum: 10000}
     Address:
       type: object
       properties:
@@ -918,10 +921,20 @@ components:
         country:
           description: A name in any common language, or an ISO 3166 code.
           $ref: "#/components/schemas/Line"
+    ShippingAddress:
+      type: object
+      allOf:
+        - $ref: "#/components/schemas/Address"
+        - type: object
+          properties:
+            name:
+              description: The recipient. The default is the customer.
+              $ref: "#/components/schemas/Line"
     Currency:
       description: An ISO 4217 code.
       type: string
       pattern: "^[A-Z]{3}$"
+    CurrencyDecimals: {description: "2 if 1250 cents are 12.50, and 0 if they are 1250.", type: integer}
     Cents: {type: integer, minimum: 0}
     Percent:
       description: A decimal number, such as `5.5`.
@@ -938,7 +951,7 @@ components:
         address: {description: "The postal address, in lines.", type: string}
         url: {description: "The storefront's address, or empty.", type: string}
         currency: {$ref: "#/components/schemas/Currency"}
-        currencyDecimals: {description: "2 if 1250 cents are 12.50, and 0 if they are 1250.", type: integer}
+        currencyDecimals: {$ref: "#/components/schemas/CurrencyDecimals"}
         locale: {description: "The language tag for messages, amounts and dates.", type: string}
         timeZone: {description: "An IANA name, or empty.", type: string}
         live: {description: Whether the payment methods are real ones., type: boolean}
@@ -989,7 +1002,7 @@ components:
               collect: {description: Whether the customer collects the books in the shop., type: boolean}
         paymentMethods:
           type: array
-          items: {$ref: "#/components/schemas/CheckoutRequest/properties/paymentMethod"}
+          items: {$ref: "#/components/schemas/PaymentMethod"}
         unavailablePaymentMethods:
           description: Those of `paymentMethods` with which an order would now get a 503. Absent if there are none.
           type: array
@@ -1013,7 +1026,7 @@ components:
     QuoteRequest:
       type: object
       properties:
-        items: {$ref: "#/components/schemas/CheckoutRequest/properties/items"}
+        items: {$ref: "#/components/schemas/Items"}
         country:
           description: A name or an ISO 3166 code. If it is empty, the options that list countries are left out.
           $ref: "#/components/schemas/Line"
@@ -1066,6 +1079,7 @@ components:
     OrderId:
       type: string
       pattern: "^[0-9a-f]{32}$"
+    IdempotencyKey: {type: string, minLength: 1, maxLength: 255, pattern: "^[!-~]+$"}
     OrderPath:
       description: |
         The storefront's path of the order's page, which shows the address and can cancel the order. Keep it secret.
@@ -1132,7 +1146,7 @@ components:
       required: [orderId, status]
       properties:
         orderId: {$ref: "#/components/schemas/OrderId"}
-        status: {const: PENDING}
+        status: {enum: [PENDING]}
         orderPath: {$ref: "#/components/schemas/OrderPath"}
     Order:
       type: object
@@ -1171,7 +1185,7 @@ components:
           description: A short number for people, such as `001-041`. Present if `amountCents` is, like the next four.
           type: string
         currency: {$ref: "#/components/schemas/Currency"}
-        currencyDecimals: {$ref: "#/components/schemas/Shop/properties/currencyDecimals"}
+        currencyDecimals: {$ref: "#/components/schemas/CurrencyDecimals"}
         shippingCents: {$ref: "#/components/schemas/Cents"}
         taxCents: {description: The tax that `amountCents` includes., $ref: "#/components/schemas/Cents"}
         adjustments: {$ref: "#/components/schemas/Adjustments"}
@@ -1183,8 +1197,8 @@ components:
         refund: {$ref: "#/components/schemas/Refund"}
         summary: {$ref: "#/components/schemas/Summary"}
         withdrawn:
-          description: Present while the shop has not dealt with the customer's withdrawal.
-          const: true
+          description: Present, and true, while the shop has not dealt with the customer's withdrawal.
+          type: boolean
         sentAt:
           description: When the shop marked the order as shipped. Absent until then, and if the customer collected it.
           type: string
@@ -1234,8 +1248,9 @@ components:
           description: What the shop has yet to refund. Absent if it is nothing.
           $ref: "#/components/schemas/Cents"
         disputed:
-          description: Present while the customer's bank disputes the payment, or has taken it back. Promise no refund then.
-          const: true
+          description: |
+            Present, and true, while the customer's bank disputes the payment or has taken it back. Promise no refund then.
+          type: boolean
         url:
           description: |
             Stripe's payment page, present only while the bill can be paid there. Afterwards Stripe sends the customer
@@ -1333,12 +1348,13 @@ components:
         missing:
           description: The services that did not respond. Events that only they recorded are missing.
           type: array
-          items:
-            type: object
-            required: [part, why]
-            properties:
-              part: {enum: [order_executor, database, payment]}
-              why: {type: string}
+          items: {$ref: "#/components/schemas/MissingPart"}
+    MissingPart:
+      type: object
+      required: [part, why]
+      properties:
+        part: {enum: [order_executor, database, payment]}
+        why: {type: string}
     OrderClock:
       allOf: [{$ref: "#/components/schemas/Events"}]
     Trace:
@@ -1398,11 +1414,12 @@ components:
       required: [ready, components]
       properties:
         ready: {type: boolean}
-        components:
-          type: object
-          additionalProperties:
-            type: object
-            required: [ready, detail]
-            properties:
-              ready: {type: boolean}
-              detail: {type: string}
+        components: {$ref: "#/components/schemas/ComponentStates"}
+    ComponentStates:
+      type: object
+      additionalProperties:
+        type: object
+        required: [ready, detail]
+        properties:
+          ready: {type: boolean}
+          detail: {type: string}

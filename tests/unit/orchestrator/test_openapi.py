@@ -43,6 +43,13 @@ def test_every_reference_resolves_and_every_schema_is_valid() -> None:
     assert all(resolve({"$ref": reference}) for reference in references)
 
 
+def test_the_description_avoids_what_stops_client_generators() -> None:
+    description = FILE.read_text()
+    assert re.findall(r"#/components/\w+/\w+/.*", description) == [], "give the schema a name, and refer to that"
+    # OpenAPI Generator ignores a constant string, and then cannot choose between the schemas of a `oneOf`.
+    assert re.findall(r"const: .*", description) == [], "use `enum` for a string, or `type: boolean`"
+
+
 def test_every_operation_describes_its_errors() -> None:
     error = API["components"]["schemas"]["Error"]
     for method, path in operations():
@@ -61,10 +68,9 @@ def test_every_operation_describes_its_errors() -> None:
 
 def test_limits_are_those_of_the_code() -> None:
     schemas = API["components"]["schemas"]
-    items = CHECKOUT["properties"]["items"]
-    assert items["maxItems"] == ITEMS_MAX
-    assert items["items"]["properties"]["quantity"] == {"type": "integer", "minimum": 1, "maximum": QUANTITY_MAX}
-    assert items["items"]["properties"]["name"]["maxLength"] == TITLE_LENGTH_MAX
+    assert schemas["Items"]["maxItems"] == ITEMS_MAX
+    assert schemas["Item"]["properties"]["quantity"] == {"type": "integer", "minimum": 1, "maximum": QUANTITY_MAX}
+    assert schemas["Item"]["properties"]["name"]["maxLength"] == TITLE_LENGTH_MAX
     assert schemas["Line"]["maxLength"] == schemas["Text"]["maxLength"] == TEXT_LENGTH_MAX
     shipping = CHECKOUT["properties"]["shippingMethod"]
     assert shipping["examples"] == list(SHIPPING_CENTS)
