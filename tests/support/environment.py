@@ -23,7 +23,15 @@ _DOWNLOADS: Final = (
 )  # fmt: skip
 _SWITCHES: Final = (
     "MUST_RUN", "SCREENSHOTS", "WORKER_SESSIONS", "POSTGRES_BIN", "LAST_COPY_ROUNDS", "HOSTILE_EXAMPLES", "BACKUPS",
-    "OLD_COMPOSE", "CI", "PYTEST_*", "COVERAGE_*",
+    "OLD_COMPOSE", "CI", "PYTEST_*",
+)  # fmt: skip
+# IDEs, debuggers and coverage tools configure their pytest plugins, and the processes that a test starts, with these.
+_TOOLS: Final = (
+    "TEAMCITY_*", "PYCHARM_*", "JB_*", "_JB_*",  # PyCharm
+    "TEST_RUN_PIPE", "PROJECT_ROOT_PATH",  # VS Code
+    "PYDEV_*",  # Eclipse
+    "PYDEVD_*", "DEBUGPY_*", "IDE_PROJECT_ROOTS", "LIBRARY_ROOTS",  # the debuggers of all three
+    "COVERAGE_*", "COV_CORE_*",  # coverage.py, and pytest-cov before version 7
 )  # fmt: skip
 # A user may tune the shop of a benchmark or fault run. None of these settings names a server, a file or a secret.
 _TUNING: Final = (
@@ -61,7 +69,7 @@ def pytest_load_initial_conftests() -> None:
 
 
 def _is_allowed(name: str, *also_allowed: str) -> bool:
-    patterns = (*_MACHINE, *_DOWNLOADS, *_SWITCHES, *_SET_ON_IMPORT, *also_allowed)
+    patterns = (*_MACHINE, *_DOWNLOADS, *_SWITCHES, *_TOOLS, *_SET_ON_IMPORT, *also_allowed)
     return any(fnmatchcase(name, pattern) for pattern in patterns)
 
 

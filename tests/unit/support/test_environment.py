@@ -33,6 +33,13 @@ def test_pytest_hides_the_users_variables_and_keeps_switches_and_mirrors(tmp_pat
     subprocess.run([sys.executable, "-m", "pytest", *options, test], cwd=ROOT, env=environment, check=True)
 
 
+@pytest.mark.parametrize("variable", ["TEAMCITY_VERSION", "TEST_RUN_PIPE", "PYDEVD_USE_CYTHON", "COV_CORE_SOURCE"])
+def test_ides_debuggers_and_coverage_tools_keep_their_variables(variable: str) -> None:
+    with mock.patch.dict(os.environ, {variable: "1"}):
+        isolate(also_allowed=())
+        assert variable in os.environ
+
+
 @pytest.mark.parametrize("variable", ["https_proxy", "HTTPS_PROXY"])
 def test_downloads_use_the_proxy_and_local_servers_do_not(variable: str) -> None:
     with mock.patch.dict(os.environ, {variable: PROXY, "NO_PROXY": "mirror.example"}, clear=True):
