@@ -18,4 +18,9 @@ if [ -n "$unreadable" ]; then
     echo "The container's user cannot read $unreadable. See \"Development\" in docs/operate/containers.md." >&2
     exit 1
 fi
+
+# On WSL 2, watchfiles would poll, and miss a second save within a second. WSL's own disk sends notifications.
+case $(stat -f -c %T utils) in
+ext*) export WATCHFILES_FORCE_POLLING="${WATCHFILES_FORCE_POLLING:-false}" ;;
+esac
 exec python -P -m watchfiles --target-type command --sigint-timeout 9 "$*" $watched

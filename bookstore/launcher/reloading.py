@@ -1,6 +1,7 @@
 """Restarts the processes that use a file when it is saved, for `make dev`."""
 
 import importlib.util
+import os
 from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import Final
@@ -25,7 +26,8 @@ async def reload_on_save(supervisor: Supervisor, on_save: Callable[[str], None])
         path = Path(file).relative_to(ROOT)
         return bool(path.suffix) and all(map(is_code, path.parts)) and is_not_temporary(change, file)
 
-    async for changes in watchfiles.awatch(*(ROOT / package for package in PACKAGES), watch_filter=is_source):
+    folders = [ROOT / package for package in PACKAGES]
+    async for changes in watchfiles.awatch(*folders, watch_filter=is_source, force_polling=_force_polling()):
         on_save(reload(supervisor, {Path(file).relative_to(ROOT) for _, file in changes}))
 
 
@@ -48,6 +50,16 @@ def reload(supervisor: Supervisor, files: Collection[Path]) -> str:
     if by_hand:
         line += f" Restart {' and '.join(by_hand)} yourself."
     return line
+
+
+def _force_polling() -> bool | None:
+    """Returns None to let watchfiles decide, which obeys its variable, and otherwise polls everywhere on WSL 2.
+
+    Polling misses a second save within a second. Only Windows drives need it, because they send no notifications.
+    """
+    if os.environ.get("WATCHFILES_FORCE_POLLING") or ROOT.resolve().is_relative_to("/mnt"):
+        return None
+    return False
 
 
 def _uses(process: Supervised, files: Collection[Path]) -> bool:
