@@ -1,5 +1,6 @@
 """Checks, on any system, that a clone of the repository can work on Windows and macOS."""
 
+import re
 import subprocess
 import sys
 import tomllib
@@ -33,6 +34,17 @@ def test_one_variable_moves_every_published_grpc_port() -> None:
     usual = {50051, 50052, 50053, 50061, 50062, 50063, 50066, 50067, 50068, 50071, 50072, 50073}
     assert {int(port.split(":")[1]) for port in movable} == usual
     assert {with_defaults(port) for port in published if "GRPC_PORT_PREFIX" not in port} == {"8080:80", "8081:5000"}
+
+
+def test_every_compiled_package_has_a_wheel_for_the_newest_python() -> None:
+    (minor,) = re.findall(r"NEWEST_PYTHON := 3\.(\d+)", (ROOT / "setup.mk").read_text())
+    with_wheels, with_usable_wheels = set(), set()
+    for package in tomllib.loads((ROOT / "uv.lock").read_text())["package"]:
+        for wheel in package.get("wheels", ()):
+            with_wheels.add(package["name"])
+            if any(tag in wheel["url"] for tag in (f"cp3{minor}", "abi3", "-none-")):
+                with_usable_wheels.add(package["name"])
+    assert with_wheels == with_usable_wheels
 
 
 @pytest.mark.parametrize("machine", ["arm64", "x86_64"])
