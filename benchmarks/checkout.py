@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-import httpx
+import httpx2
 import psutil
 
 from benchmarks import comparison, rush
@@ -63,7 +63,7 @@ def order(
 def lost(address: str, order_ids: list[str], timeout_s: float = 30.0) -> int:
     """Returns how many of these orders have still not completed after `timeout_s`."""
     deadline = time.monotonic() + timeout_s
-    with httpx.Client(base_url=f"http://{address}", timeout=REQUEST_TIMEOUT_S, trust_env=False) as client:
+    with httpx2.Client(base_url=f"http://{address}", timeout=REQUEST_TIMEOUT_S, trust_env=False) as client:
         while order_ids and time.monotonic() < deadline:
             responses = {order_id: client.get(f"/v2/orders/{order_id}").json() for order_id in order_ids}
             order_ids = [order_id for order_id, body in responses.items() if body.get("status") not in FINAL_STATUSES]

@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from typing import Any
 
-import httpx
+import httpx2
 import psutil
 
 from benchmarks.checkout import WARM_UP_S
@@ -60,8 +60,8 @@ def running_cells(system: RunningSystem, count: int) -> Iterator[tuple[list[int]
 
 def _is_ready(port: int) -> bool:
     try:
-        return httpx.get(f"http://{HOST}:{port}/readyz", timeout=5, trust_env=False).is_success
-    except httpx.HTTPError:
+        return httpx2.get(f"http://{HOST}:{port}/readyz", timeout=5, trust_env=False).is_success
+    except httpx2.HTTPError:
         return False
 
 

@@ -15,7 +15,7 @@ import threading
 from collections.abc import Iterator
 from typing import Final
 
-import httpx
+import httpx2
 
 from benchmarks.drive import drive, running_bookstore
 from bookstore.launcher.system import ORCHESTRATOR
@@ -33,7 +33,7 @@ ORDER: Final = (False, True, True, False)
 def watched(system: RunningSystem) -> Iterator[None]:
     """Reads the lab's event stream in a thread while the block runs."""
     is_over = threading.Event()
-    with httpx.stream("GET", f"{system.state.lab}events", timeout=60, trust_env=False) as events:
+    with httpx2.stream("GET", f"{system.state.lab}events", timeout=60, trust_env=False) as events:
         lines = events.iter_lines()
         next(lines)
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-import httpx
+import httpx2
 import psutil
 import psycopg
 
@@ -172,7 +172,7 @@ def _serving(factory: str, store: _Store, others: Mapping[int, str], *prefix: st
         "--factory", factory,
     )  # fmt: skip
     with running(command, {**os.environ, "DATABASE_URL": store.url, **settings}, store.directory / "shop.log") as shop:
-        wait_until(lambda: _succeeds(lambda: httpx.get(f"http://{HOST}:{port}/", trust_env=False)), (shop,))
+        wait_until(lambda: _succeeds(lambda: httpx2.get(f"http://{HOST}:{port}/", trust_env=False)), (shop,))
         yield Shop(
             port,
             {shop.pid: "flask", store.pid: POSTGRES, **others},
@@ -189,6 +189,6 @@ def _column(url: str, query: str, parameter: object) -> list[Any]:
 def _succeeds(request: Callable[[], object]) -> bool:
     try:
         request()
-    except (psycopg.OperationalError, httpx.HTTPError):
+    except (psycopg.OperationalError, httpx2.HTTPError):
         return False
     return True

@@ -13,16 +13,11 @@ import re
 from pathlib import Path
 from typing import Final
 
+import httpx2
 from starlette.exceptions import HTTPException
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import HTMLResponse, JSONResponse, PlainTextResponse, Response
 from starlette.routing import Route
-
-from utils.imports import hidden
-
-# Without click, httpx skips its own command line.
-with hidden("click"):
-    import httpx
 
 _PATHS: Final = (
     "/",
@@ -77,12 +72,12 @@ class Proxy:
     """`unavailable` is the page to send if the orchestrator does not respond."""
 
     def __init__(self, host: str, port: int, unavailable: Path) -> None:
-        self._url = httpx.URL(scheme="http", host=host, port=port)
+        self._url = httpx2.URL(scheme="http", host=host, port=port)
         self._unavailable = unavailable.read_bytes()
         # The server already limits the number of connections, so this HTTP client needs no limit.
-        # httpx scans its idle connections for each request, so it keeps only a few.
-        limits = httpx.Limits(max_connections=None, max_keepalive_connections=20)
-        self._http = httpx.AsyncClient(limits=limits, trust_env=False)
+        # httpx2 scans its idle connections for each request, so it keeps only a few.
+        limits = httpx2.Limits(max_connections=None, max_keepalive_connections=20)
+        self._http = httpx2.AsyncClient(limits=limits, trust_env=False)
 
     def routes(self) -> list[Route]:
         forms = [Route(path, self._forward, methods=("GET", "POST")) for path in _FORM_PATHS]
@@ -124,10 +119,10 @@ class Proxy:
                 self._url,
                 headers=_forwarded_headers(request),
                 content=body,
-                timeout=httpx.Timeout(timeout_s, connect=2),
+                timeout=httpx2.Timeout(timeout_s, connect=2),
                 extensions={"target": _target(request)},
             )
-        except httpx.TransportError:
+        except httpx2.TransportError:
             return None
         kept = {name: response.headers[name] for name in _RESPONSE_HEADERS if name in response.headers}
         return Response(response.content, response.status_code, kept)
@@ -163,7 +158,7 @@ def _forwarded_headers(request: Request) -> list[tuple[bytes, bytes]]:
 
 
 def _target(request: Request) -> bytes:
-    """Returns the raw path and query. httpx would resolve "..", which would expose every route of the orchestrator."""
+    """Returns the raw path and query. httpx2 would resolve "..", which would expose every route of the orchestrator."""
     is_home = request.scope["path"] in ("/", "/index.html")
     path: bytes = b"/home" if is_home else request.scope["raw_path"]
     query: bytes = request.scope["query_string"]

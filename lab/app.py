@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-import httpx
+import httpx2
 import msgspec
 from sse_starlette import EventSourceResponse
 from starlette.applications import Starlette
@@ -60,7 +60,7 @@ class Views:
     faults: Faults
     customers: Customers
     experiments: Experiments
-    shop: httpx.AsyncClient
+    shop: httpx2.AsyncClient
 
     async def events(self, request: Request) -> Response:
         async def parts() -> AsyncIterator[dict[str, str]]:
@@ -145,7 +145,7 @@ def lab_app(token: str, views: Views) -> Starlette:
     return Starlette(
         routes=[Mount(f"/{token}", routes=routes)],
         middleware=[Middleware(SameSiteOnly), Middleware(PageHeaders, connect_to=lambda _: "'self'")],
-        exception_handlers={ValueError: _refuse, ServiceError: _unavailable, httpx.HTTPError: _unavailable},
+        exception_handlers={ValueError: _refuse, ServiceError: _unavailable, httpx2.HTTPError: _unavailable},
     )
 
 

@@ -6,7 +6,7 @@ from collections import Counter, deque
 from collections.abc import Callable
 from typing import Any, Final
 
-import httpx
+import httpx2
 import msgspec
 
 from lab.timeline import Timeline
@@ -77,7 +77,7 @@ class Customers:
         self._database = database
         self._on_change = on_change
         self._timeline = timeline
-        self._shop = httpx.AsyncClient(base_url=orchestrator_url, trust_env=False, timeout=_RESPONSE_TIMEOUT_S)
+        self._shop = httpx2.AsyncClient(base_url=orchestrator_url, trust_env=False, timeout=_RESPONSE_TIMEOUT_S)
         self._tasks = Tasks()
         self._stream: asyncio.Task[None] | None = None
         self._stocking = asyncio.Lock()
@@ -173,7 +173,7 @@ class Customers:
         try:
             response = await self._shop.request(method, path, **request)
             return dict(response.json(), httpStatus=response.status_code)
-        except (httpx.HTTPError, ValueError):
+        except (httpx2.HTTPError, ValueError):
             return {}
 
     async def _update(self, purchase: Purchase, reply: dict[str, Any]) -> None:
@@ -191,7 +191,7 @@ class Customers:
         elif reply.get("status") == _REJECTED or (purchase.state == "asking" and error):
             purchase.state = "rejected"
             purchase.reason = reasons[0].get("message", "")
-        elif reply["httpStatus"] == httpx.codes.NOT_FOUND:
+        elif reply["httpStatus"] == httpx2.codes.NOT_FOUND:
             purchase.state = "lost"
         else:
             purchase.state = "waiting"

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-import httpx
+import httpx2
 
 from lab import containers, session
 from lab.board import Board
@@ -50,7 +50,7 @@ async def main(stopping: asyncio.Event) -> None:
     board.put("commands", _commands(config))
 
     async def watch_services() -> None:
-        async with httpx.AsyncClient(base_url=f"http://{config.orchestrator}", trust_env=False) as shop:
+        async with httpx2.AsyncClient(base_url=f"http://{config.orchestrator}", trust_env=False) as shop:
 
             async def probe() -> None:
                 board.put("processes", await _processes(shop))
@@ -88,11 +88,11 @@ def _publish(config: Config, line: str) -> None:
         Path(config.link_file).write_text(line)
 
 
-async def _processes(shop: httpx.AsyncClient) -> list[ProcessState]:
+async def _processes(shop: httpx2.AsyncClient) -> list[ProcessState]:
     """The orchestrator reports the health of the others, so none is healthy while it is unavailable."""
     try:
         components = (await shop.get("/readyz")).json()["components"]
-    except (httpx.HTTPError, ValueError):
+    except (httpx2.HTTPError, ValueError):
         components = {}
     parts = {**PARTICIPANTS, **{name: name for name in VERIFICATION_SERVICES}}
     healthy = {name: bool(components.get(part, {}).get("ready")) for name, part in parts.items()}

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
-import httpx
+import httpx2
 import uvicorn
 
 from lab.app import Views, lab_app
@@ -63,7 +63,7 @@ async def run(
         promises.run,
         *watches,
     ]
-    async with httpx.AsyncClient(base_url=shop_url, trust_env=False) as shop:
+    async with httpx2.AsyncClient(base_url=shop_url, trust_env=False) as shop:
         experiments = Experiments(board, faults, customers, addresses.nodes, promises)
 
         def leave() -> None:

@@ -13,7 +13,7 @@ import time
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-import httpx
+import httpx2
 
 from benchmarks.catalogue.large_shop import fill
 from benchmarks.costs import cpu_total_ms, settle
@@ -72,7 +72,7 @@ class Samples:
         }
 
     def _get(self, paths: Iterable[str]) -> list[float]:
-        with httpx.Client(base_url=self._system.orchestrator_url, trust_env=False, timeout=60) as client:
+        with httpx2.Client(base_url=self._system.orchestrator_url, trust_env=False, timeout=60) as client:
             return [client.get(path).raise_for_status().elapsed.total_seconds() * 1_000 for path in paths]
 
 

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-import httpx
+import httpx2
 import psycopg
 
 from benchmarks.catalogue.books import write_list
@@ -48,7 +48,7 @@ def _command(system: RunningSystem, *arguments: str) -> None:
 
 
 def _listed(system: RunningSystem) -> object:
-    return httpx.get(f"{system.orchestrator_url}/books?limit=1", trust_env=False, timeout=60).json().get("total")
+    return httpx2.get(f"{system.orchestrator_url}/books?limit=1", trust_env=False, timeout=60).json().get("total")
 
 
 def _searchable(url: str) -> int:

@@ -14,7 +14,7 @@ from itertools import product
 from statistics import median
 from typing import Final
 
-import httpx
+import httpx2
 from playwright.sync_api import Browser
 
 from benchmarks.catalogue.large_shop import fill
@@ -57,7 +57,7 @@ def measure(browser: Browser, shops: Mapping[str, str], path: str, screen: str, 
 
 
 def _server_ms(url: str) -> list[float]:
-    with httpx.Client(trust_env=False, timeout=60) as client:
+    with httpx2.Client(trust_env=False, timeout=60) as client:
         return [client.get(url).raise_for_status().elapsed.total_seconds() * 1_000 for _ in range(_SERVER_REQUESTS)]
 
 

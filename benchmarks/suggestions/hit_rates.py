@@ -24,7 +24,7 @@ from pathlib import Path
 from statistics import fmean
 from typing import Final
 
-import httpx
+import httpx2
 import psycopg
 
 from benchmarks.drive import APPROVED, REQUEST_TIMEOUT_S
@@ -51,7 +51,7 @@ _OURS: Final = "this shop"
 class Shop:
     """A running shop that has imported a catalogue, and has computed its vectors. Books are named by their SKUs."""
 
-    def __init__(self, system: RunningSystem, client: httpx.Client, catalogue: Path) -> None:
+    def __init__(self, system: RunningSystem, client: httpx2.Client, catalogue: Path) -> None:
         self._system = system
         self._client = client
         export = system.data_directory / "books.json"
@@ -147,7 +147,7 @@ def main() -> None:
         with (
             tempfile.TemporaryDirectory(prefix="bookstore-bench-") as directory,
             RunningSystem(Path(directory), {"PAYMENT_CARD_SUCCESS_RATE": "1"}, is_empty=True) as system,
-            httpx.Client(base_url=system.orchestrator_url, trust_env=False, timeout=REQUEST_TIMEOUT_S) as client,
+            httpx2.Client(base_url=system.orchestrator_url, trust_env=False, timeout=REQUEST_TIMEOUT_S) as client,
         ):
             measure(Shop(system, client, arguments.catalogue), baskets, work_of, arguments.sales)
     except (OSError, ValueError, subprocess.CalledProcessError) as error:

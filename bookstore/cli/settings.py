@@ -17,7 +17,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-import httpx
+import httpx2
 
 from bookstore.cli.book_output import console
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, parse_addresses, write_export
@@ -188,9 +188,9 @@ def _about_omissions(before: ShopSettings, after: ShopSettings) -> Iterator[str]
 
 def _wait_for_storefront(address: str, version: int) -> bool:
     deadline = time.monotonic() + STOREFRONT_TIMEOUT_S
-    with httpx.Client(base_url=f"http://{address}", trust_env=False) as orchestrator:
+    with httpx2.Client(base_url=f"http://{address}", trust_env=False) as orchestrator:
         while time.monotonic() < deadline:
-            with contextlib.suppress(httpx.HTTPError):
+            with contextlib.suppress(httpx2.HTTPError):
                 if int(orchestrator.get("/shop").headers.get("Settings-Version", 0)) >= version:
                     return True
             time.sleep(_POLL_INTERVAL_S)

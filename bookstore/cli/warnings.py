@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
 from typing import Final, NamedTuple
 
-import httpx
+import httpx2
 
 from bookstore.cli import hints
 from bookstore.cli.nodes import addressed_nodes, is_remote
@@ -133,10 +133,10 @@ async def _own_problems(system: SystemState, name: str) -> list[str]:
         return await providers.own_problems(name, system.addresses(name))
     (address,) = system.addresses(name)
     try:
-        async with httpx.AsyncClient(timeout=_TIMEOUT_S, trust_env=False) as http:
+        async with httpx2.AsyncClient(timeout=_TIMEOUT_S, trust_env=False) as http:
             response = await http.get(f"http://{address}{problem_list.PATH}")
         response.raise_for_status()
-    except httpx.HTTPError:
+    except httpx2.HTTPError:
         # The process is down, which its health shows, or runs a release without this list.
         return []
     return [f"{name} {text}" for text in response.json()]

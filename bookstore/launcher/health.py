@@ -2,7 +2,7 @@
 
 import asyncio
 
-import httpx
+import httpx2
 import psycopg
 
 from bookstore.launcher.system import HOST, ORCHESTRATOR, ProcessSpec
@@ -19,7 +19,7 @@ class Prober:
     def __init__(self, database_url: str) -> None:
         self._database_url = database_url
         self._channels: dict[str, Channel] = {}
-        self._http = httpx.AsyncClient(timeout=PROBE_TIMEOUT_S, trust_env=False)
+        self._http = httpx2.AsyncClient(timeout=PROBE_TIMEOUT_S, trust_env=False)
 
     async def healthy(self, spec: ProcessSpec) -> bool:
         """Returns whether the process passes its health check within about PROBE_TIMEOUT_S. Never raises."""
@@ -30,10 +30,10 @@ class Prober:
                 return await is_serving(self._channels[spec.name], timeout_s=PROBE_TIMEOUT_S)
             if spec.probe == "http":
                 path = "/readyz" if spec.name == ORCHESTRATOR else "/healthz"
-                return (await self._http.get(f"http://{HOST}:{spec.port}{path}")).status_code == httpx.codes.OK
+                return (await self._http.get(f"http://{HOST}:{spec.port}{path}")).status_code == httpx2.codes.OK
             async with await psycopg.AsyncConnection.connect(self._database_url, connect_timeout=2) as connection:
                 await connection.execute("SELECT 1")
-        except (ServiceError, httpx.HTTPError, psycopg.Error, TimeoutError):
+        except (ServiceError, httpx2.HTTPError, psycopg.Error, TimeoutError):
             return False
         return True
 

@@ -17,7 +17,7 @@ import threading
 from pathlib import Path
 from typing import IO, Final
 
-import httpx
+import httpx2
 from platformdirs import user_cache_path
 
 from bookstore.launcher.postgres_installed import MAJOR_MIN, installations, major_of, pgvector_problem
@@ -110,15 +110,15 @@ def _require_response(timeout_s: float) -> None:
     url = f"{rattler.Channel(CHANNEL).base_url}noarch/repodata_shards.msgpack.zst"
     # Any other failure is left to rattler, which may know other proxies and certificates.
     try:
-        client = httpx.Client(timeout=FETCH_TIMEOUT_S)
-    except (OSError, ValueError, httpx.InvalidURL):
+        client = httpx2.Client(timeout=FETCH_TIMEOUT_S)
+    except (OSError, ValueError, httpx2.InvalidURL):
         return
 
     def ask() -> None:
         with client, contextlib.suppress(Exception):
             client.head(url)
 
-    # httpx's own timeout would apply to each of the host's addresses, and not to the lookup of its name.
+    # httpx2's own timeout would apply to each of the host's addresses, and not to the lookup of its name.
     request = threading.Thread(target=ask, daemon=True)
     request.start()
     request.join(timeout_s)

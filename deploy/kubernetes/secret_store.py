@@ -7,7 +7,7 @@ from http import HTTPStatus
 from pathlib import Path
 from typing import Any, Final
 
-import httpx
+import httpx2
 
 _TIMEOUT_S: Final = 10.0
 
@@ -51,14 +51,14 @@ class SecretStore:
         encoded = {key: base64.b64encode(value).decode() for key, value in data.items()}
         _body(self._request("PUT", secret.name, secret.stored | {"data": encoded}), secret.name)
 
-    def _request(self, method: str, name: str, body: Any = None, kind: str = "application/json") -> httpx.Response:
+    def _request(self, method: str, name: str, body: Any = None, kind: str = "application/json") -> httpx2.Response:
         """Reads the files for each request, because kubelet rotates them. No connection is kept, so none goes stale."""
         try:
             # The default context of Python 3.13 rejects the CA certificates of some clusters, which lack an extension.
             trust = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             trust.load_verify_locations(self._account / "ca.crt")
             token, namespace = ((self._account / file).read_text().strip() for file in ("token", "namespace"))
-            return httpx.request(
+            return httpx2.request(
                 method,
                 f"{self._url}/api/v1/namespaces/{namespace}/secrets/{name}",
                 params=None if body is None else {"fieldManager": "authority"},
@@ -68,11 +68,11 @@ class SecretStore:
                 timeout=_TIMEOUT_S,
                 trust_env=False,
             )
-        except (httpx.HTTPError, OSError) as error:
+        except (httpx2.HTTPError, OSError) as error:
             raise ApiError(f"the API server at {self._url} cannot be reached: {error!r}") from error
 
 
-def _body(response: httpx.Response, name: str) -> dict[str, Any]:
+def _body(response: httpx2.Response, name: str) -> dict[str, Any]:
     if not response.is_success:
         # The response's message is left out, because it may quote the request.
         error = ConflictError if response.status_code == HTTPStatus.CONFLICT else ApiError

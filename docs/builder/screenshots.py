@@ -9,7 +9,7 @@ import tomllib
 from pathlib import Path
 from typing import Final
 
-import httpx
+import httpx2
 import tomlkit
 from PIL import Image
 from playwright.sync_api import Browser, FilePayload, Page, ViewportSize, expect
@@ -97,7 +97,7 @@ def _open_the_shop(owner: Bookseller, system: RunningSystem, folder: Path) -> No
 
     _import_settings(system, settings | {"payment": payment})
     shop_url = f"{system.orchestrator_url}/shop"
-    eventually(lambda: "prepayment" in httpx.get(shop_url, trust_env=False, timeout=60).text, "the storefront is live")
+    eventually(lambda: "prepayment" in httpx2.get(shop_url, trust_env=False, timeout=60).text, "the storefront is live")
 
 
 def _run_the_shop(owner: Bookseller, paid_order: str, folder: Path) -> None:

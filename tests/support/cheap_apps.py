@@ -3,10 +3,11 @@
 import functools
 import ssl
 from collections.abc import Callable
-from types import CodeType
+from types import CodeType, ModuleType
 from typing import Any
 
 import httpx
+import httpx2
 import jinja2
 import pytest
 from jinja2.bccache import Bucket
@@ -38,11 +39,12 @@ def install(patch: pytest.MonkeyPatch) -> None:
     # A client loads all public certificate authorities, although nearly all tests use clear text.
     public_authorities = httpx.create_ssl_context(trust_env=False)
 
-    def ssl_context(**options: Any) -> ssl.SSLContext:
+    def ssl_context(library: ModuleType, **options: Any) -> ssl.SSLContext:
         is_default = options == {"verify": True, "cert": None, "trust_env": False}
-        return public_authorities if is_default else httpx.create_ssl_context(**options)
+        return public_authorities if is_default else library.create_ssl_context(**options)
 
-    patch.setattr("httpx._transports.default.create_ssl_context", ssl_context)
+    for library in (httpx, httpx2):
+        patch.setattr(library._transports.default, "create_ssl_context", functools.partial(ssl_context, library))
 
     compile_builder = Rule._compile_builder
 

@@ -54,14 +54,14 @@ def get_history(orchestrator: str, order_id: str) -> OrderHistory:
 
     Raises NotFoundError, UnavailableError, or RefusedError for a live shop, which publishes no histories.
     """
-    import httpx  # noqa: PLC0415 - it would slow down every other `orders` command
+    import httpx2  # noqa: PLC0415 - it would slow down every other `orders` command
 
     url = f"http://{orchestrator}/v2/orders/{quote(order_id, safe='')}/trace"
     try:
-        trace = httpx.get(url, timeout=TIMEOUT_S, trust_env=False).raise_for_status().json()
-    except (httpx.HTTPError, ValueError) as error:
-        is_unknown = isinstance(error, httpx.HTTPStatusError) and error.response.status_code == 404
-        if isinstance(error, httpx.HTTPStatusError) and '"not_public"' in error.response.text:
+        trace = httpx2.get(url, timeout=TIMEOUT_S, trust_env=False).raise_for_status().json()
+    except (httpx2.HTTPError, ValueError) as error:
+        is_unknown = isinstance(error, httpx2.HTTPStatusError) and error.response.status_code == 404
+        if isinstance(error, httpx2.HTTPStatusError) and '"not_public"' in error.response.text:
             raise RefusedError("A live shop does not publish the history of an order.") from error
         kind = NotFoundError if is_unknown else UnavailableError
         raise kind(f"The order's history is not available from the orchestrator: GET {url}") from error

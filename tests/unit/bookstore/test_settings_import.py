@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-import httpx
+import httpx2
 import pytest
 from msgspec.structs import replace
 
@@ -171,9 +171,9 @@ def test_imported_settings_are_exported_again(queue: Queue, capsys: Output, tmp_
 
 
 def test_the_command_waits_until_the_storefront_has_the_version(monkeypatch: pytest.MonkeyPatch) -> None:
-    versions = [httpx.Response(200, headers={"Settings-Version": version}) for version in "12"]
-    get = mock.Mock(side_effect=[httpx.ConnectError("down"), httpx.Response(503), *versions])
-    monkeypatch.setattr(httpx.Client, "get", get)
+    versions = [httpx2.Response(200, headers={"Settings-Version": version}) for version in "12"]
+    get = mock.Mock(side_effect=[httpx2.ConnectError("down"), httpx2.Response(503), *versions])
+    monkeypatch.setattr(httpx2.Client, "get", get)
     monkeypatch.setattr(command, "_POLL_INTERVAL_S", 0)
     assert command._wait_for_storefront("127.0.0.1:1", 2)
     assert get.call_count == 4

@@ -5,7 +5,7 @@ import socket
 from collections.abc import Iterable, Iterator
 from typing import Any, cast
 
-import httpx
+import httpx2
 import pytest
 import uvicorn
 
@@ -37,8 +37,8 @@ class FakeLab:
         self._listening = socket.create_server(("127.0.0.1", 0))
         self.port = self._listening.getsockname()[1]
         self.url = f"http://127.0.0.1:{self.port}/{TOKEN}/"
-        shop = httpx.AsyncClient(
-            base_url="http://shop", transport=httpx.MockTransport(lambda _: httpx.Response(200, json=trace))
+        shop = httpx2.AsyncClient(
+            base_url="http://shop", transport=httpx2.MockTransport(lambda _: httpx2.Response(200, json=trace))
         )
         # This object stands in for Faults, Customers and Experiments.
         itself = cast("Any", self)

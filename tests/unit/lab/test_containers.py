@@ -1,6 +1,6 @@
 """In containers, the lab gives commands for the services of the Compose file, and notices their effect."""
 
-import httpx
+import httpx2
 import pytest
 import yaml
 
@@ -22,8 +22,8 @@ BULLY = dict(line.split("=", 1) for line in (ROOT / "docker/bully.env").read_tex
 async def test_each_process_on_the_page_has_commands_for_its_compose_service(variant: dict[str, str]) -> None:
     environment = {name: str(value) for name, value in SERVICES["lab"]["environment"].items()}
     config = from_environment(in_containers.Config, {"BIND_HOST": "::", **environment, **variant})
-    async with httpx.AsyncClient(
-        base_url="http://shop", transport=httpx.MockTransport(lambda _: httpx.Response(503))
+    async with httpx2.AsyncClient(
+        base_url="http://shop", transport=httpx2.MockTransport(lambda _: httpx2.Response(503))
     ) as shop:
         singles = [process.name for process in await in_containers._processes(shop)]
 
