@@ -29,8 +29,19 @@ class Customer:
         books = self.http.get("/books?limit=200").raise_for_status().json()["books"]
         return sorted(books, key=lambda book: book["stock"], reverse=True)
 
+    def in_stock(self, *, scarcest: bool = False, besides: Json | None = None) -> Json:
+        """Returns a book with its current stock. The list of books is cached, and may still show a sold copy."""
+        books = [book for book in self.books() if book["stock"]]
+        if besides:
+            books = [book for book in books if book["bookId"] != besides["bookId"]]
+        for book in reversed(books) if scarcest else books:
+            if stock := self.stock(book):
+                return book | {"stock": stock}
+        assert self.system is None, "the tests' own shop has enough books"
+        pytest.skip("the shop has too few books left in stock")
+
     def title(self) -> str:
-        return self.books()[0]["title"]
+        return self.in_stock()["title"]
 
     def stock(self, book: Json) -> int:
         return self.http.get(f"/api/database/stock/{book['bookId']}").raise_for_status().json()["stock"]
@@ -66,7 +77,10 @@ class Customer:
         """Orders again if suggestions miss their short deadline. The tests' own shop must have logged the miss."""
 
         def place() -> Json | None:
-            order = self.approved(lambda: self.order(order_body((self.title(), 1))))
+            book = self.in_stock()
+            # The shop needs another book to suggest.
+            self.in_stock(besides=book)
+            order = self.approved(lambda: self.order(order_body((book["title"], 1))))
             if order["suggestedBooks"]:
                 return order
             assert self.system is None or missed_suggestions(self.system, order["orderId"]), order

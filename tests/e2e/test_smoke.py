@@ -22,11 +22,11 @@ pytestmark = pytest.mark.system
 
 
 def test_an_approved_order_takes_its_copies_from_the_stock(customer: Customer) -> None:
-    book = customer.books()[0]
-    before = customer.stock(book)
-    order = customer.approved(lambda: customer.order(order_body((book["title"], 2))))
+    book = customer.in_stock()
+    copies = min(2, book["stock"])
+    order = customer.approved(lambda: customer.order(order_body((book["title"], copies))))
     assert order["confirmationCode"]
-    assert customer.stock(book) == before - 2
+    assert customer.stock(book) == book["stock"] - copies
 
 
 def test_books_are_suggested_with_an_order(customer: Customer) -> None:
@@ -85,8 +85,9 @@ def test_a_rejection_lists_every_reason(customer: Customer) -> None:
 
 
 def test_order_beyond_the_stock_is_rejected_and_takes_nothing(customer: Customer) -> None:
+    plentiful = customer.in_stock()
     # A large order would be rejected as fraud.
-    plentiful, *_, scarce = (book for book in customer.books() if book["stock"])
+    scarce = customer.in_stock(scarcest=True, besides=plentiful)
     before = customer.stock(scarce), customer.stock(plentiful)
     body = order_body((scarce["title"], before[0] + 1), (plentiful["title"], 1))
     order = customer.unless_declined(lambda: customer.order(body))

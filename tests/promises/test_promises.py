@@ -214,7 +214,7 @@ def test_4_a_server_fault_is_reported_as_such_with_a_way_to_retry(system: Runnin
 
 
 def test_5_the_same_key_gives_the_same_order(customer: Customer) -> None:
-    book = customer.books()[0]
+    book = customer.in_stock()
     before = customer.stock(book)
 
     def ordered(copies: int, key: str) -> httpx.Response:

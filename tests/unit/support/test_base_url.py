@@ -6,6 +6,7 @@ import httpx
 import pytest
 
 from bookstore.launcher.ports import reserve_ports
+from tests.e2e.customer import Customer
 from tests.support import base_url
 
 DEMONSTRATION = {"/readyz": {"ready": True}, "/shop": {"live": False}, "/books": {"books": [{"stock": 9}]}}
@@ -35,3 +36,18 @@ def test_an_unsuitable_shop_is_refused(
 def test_an_address_without_a_shop_is_explained(url: str) -> None:
     with pytest.raises(pytest.UsageError, match="No shop's REST API responds"):
         base_url.check_shop(url.format(*reserve_ports(1)))
+
+
+def test_the_customer_avoids_a_last_copy_that_is_sold_but_still_listed() -> None:
+    stock = {"a": 0, "b": 1}
+
+    def respond(request: httpx.Request) -> httpx.Response:
+        if request.url.path == "/books":
+            return httpx.Response(200, json={"books": [{"bookId": it, "title": it, "stock": 1} for it in stock]})
+        return httpx.Response(200, json={"stock": stock[request.url.path[-1]]})
+
+    with httpx.Client(base_url="http://127.0.0.1", transport=httpx.MockTransport(respond)) as http:
+        customer = Customer(http, system=None)
+        assert customer.title() == "b"
+        with pytest.raises(pytest.skip.Exception, match="too few books"):
+            customer.in_stock(besides=customer.in_stock())
