@@ -22,6 +22,11 @@ _LOG_INTERVAL_S: Final = 60.0
 # A caller chooses the method's name, so both the number of lines in an interval and their length need a limit.
 _LINES_MAX: Final = 32
 _TEXT_LENGTH_MAX: Final = 400
+# Callers learn from these methods which engine a node uses, so Unimplemented is a normal response to them.
+_ENGINE_PROBES: Final = (
+    "/bookstore.v1.raft.RaftAdminService/DescribeCluster",
+    "/bookstore.v1.raft.RaftService/GetRaftStatus",
+)
 # When each recent refusal was logged, by its status, method and caller.
 _logged_at: dict[tuple[str, str, str], float] = {}
 
@@ -94,10 +99,12 @@ def cannot_serve(error: ServiceError, method: str, caller: Identity | None) -> N
 
 def _record(error: ServiceError, method: str, caller: Identity | None) -> None:
     count(f"rpc.server.refused.{error.code}")
+    if isinstance(error, Unimplemented) and method in _ENGINE_PROBES:
+        return
     method = method[:_TEXT_LENGTH_MAX]
     uri = caller.uri if caller else ""
     if _may_log((error.code, method, uri)):
-        # A healthy server also stops, and its callers try methods that only some releases or engines have.
+        # A healthy server also stops, and its callers try methods that only some releases have.
         write = log.info if isinstance(error, Unavailable | Unimplemented) else log.warning
         write("a call was refused", method=method, caller=uri, why=error.message[:_TEXT_LENGTH_MAX])
 

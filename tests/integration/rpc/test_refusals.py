@@ -10,6 +10,7 @@ from unittest import mock
 import pytest
 import structlog
 
+from bookstore.shop.checks import replicas
 from tests.integration.rpc.payment_double import PaymentDouble
 from tests.integration.rpc.serving import Get, serve, stub_of
 from tests.support.identities import Identities
@@ -103,6 +104,14 @@ async def test_the_refusals_of_the_server_and_its_methods_are_recorded() -> None
         double.release()
         await slow
     await stopping
+
+
+async def test_asking_a_node_for_its_engine_is_not_logged_as_a_refusal() -> None:
+    server = await serve(PaymentDouble())
+    with structlog.testing.capture_logs() as logs:
+        assert await replicas.compare({"payment": [f"127.0.0.1:{server.port}"]}) == replicas.Comparison()
+    await server.stop(0)
+    assert [line for line in logs if line["event"] == "a call was refused"] == []
 
 
 @pytest.mark.parametrize(("methods", "lines"), [(1, 1), (100, 32)])
