@@ -2,12 +2,14 @@
 
 import asyncio
 import contextlib
+import re
 import time
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
 from bookstore.shop.checks import clusters, dates, links, witnesses
 from bookstore.shop.checks.clusters import FormatCommand, plain_command
+from bookstore.shop.checks.probes import confirmed
 from shop_rules.record.order_number import order_number
 from utils.cluster.node_status import ask_each
 from utils.cluster.upgrades import active_level
@@ -30,6 +32,7 @@ from utils.witnesses import POSTGRES
 PENDING_MINUTES_MAX: Final = 2
 TIMEOUT_S: Final = 2.0
 _LISTED_MAX: Final = 128
+_ABOUT_AN_ORDER: Final = re.compile(r"Order (?P<id>[0-9a-f]{32})\b")
 
 
 class Advice(NamedTuple):
@@ -53,6 +56,7 @@ async def advise(
     if checks_links:
         checks.append(_about_links(addresses, credentials, pings=pings_links))
     async with contextlib.AsyncExitStack() as stack:
+        channel = None
         if queue := addresses.get("order_queue"):
             channel = await stack.enter_async_context(contextlib.aclosing(ClusterChannel(queue, credentials)))
             checks += [
@@ -62,7 +66,7 @@ async def advise(
                 _about_pending_orders(channel),
                 _about_dates(channel, command),
             ]
-        checks.append(_about_failing_steps(addresses.get("order_executor", ()), credentials))
+        checks.append(_about_failing_steps(addresses.get("order_executor", ()), channel, credentials))
         return [advice for found in await asyncio.gather(*checks) for advice in found]
 
 
@@ -70,7 +74,7 @@ async def _about_cluster(
     name: str, nodes: Sequence[str], command: FormatCommand, credentials: Credentials | None
 ) -> list[Advice]:
     try:
-        state = await clusters.describe(name, nodes, timeout_s=TIMEOUT_S, credentials=credentials)
+        state = await clusters.describe_confirmed(name, nodes, timeout_s=TIMEOUT_S, credentials=credentials)
     except ServiceError:
         # The nodes do not use Raft, or run an earlier version that only an operator may ask.
         return await _about_problems(nodes, credentials)
@@ -111,7 +115,11 @@ def _about_keys(responses: Sequence[GetCountersResponse]) -> list[Advice]:
 
 
 async def _about_witnesses(channel: StubChannel, command: FormatCommand) -> list[Advice]:
-    verdict = await witnesses.ask(CrossCheckServiceStub(channel))
+    verdict = await confirmed(
+        lambda: witnesses.ask(CrossCheckServiceStub(channel)),
+        is_bad=lambda verdict: verdict.is_open and POSTGRES in verdict.unreachable,
+        timeout_s=TIMEOUT_S,
+    )
     cause = f' The queue gets the error "{verdict.postgres_error}".' if verdict.postgres_error else ""
     if waiting := witnesses.why_waiting(verdict):
         return [Advice(waiting + cause)]
@@ -165,7 +173,9 @@ async def _about_pending_orders(channel: StubChannel) -> list[Advice]:
     return [Advice(text)]
 
 
-async def _about_failing_steps(executors: Sequence[str], credentials: Credentials | None) -> list[Advice]:
+async def _about_failing_steps(
+    executors: Sequence[str], queue: StubChannel | None, credentials: Credentials | None
+) -> list[Advice]:
     async def ask(node: StubChannel) -> GetExecutorStatusResponse:
         return await OrderExecutorServiceStub(node).GetExecutorStatus(GetExecutorStatusRequest(), timeout=TIMEOUT_S)
 
@@ -173,7 +183,20 @@ async def _about_failing_steps(executors: Sequence[str], credentials: Credential
     if not statuses:
         return []
     leader = max(statuses, key=lambda status: (status.epoch, status.is_leader))
-    return [Advice(text) for text in leader.problems]
+    texts = await asyncio.gather(*(_with_order_number(text, queue) for text in leader.problems))
+    return [Advice(text) for text in texts]
+
+
+async def _with_order_number(text: str, queue: StubChannel | None) -> str:
+    """The executors call an order by its id. That has to suffice while the queue is unavailable."""
+    about = _ABOUT_AN_ORDER.match(text)
+    if about is None or queue is None:
+        return text
+    try:
+        response = await OrderQueueServiceStub(queue).GetOrder(GetOrderRequest(order_id=about["id"]), timeout=TIMEOUT_S)
+    except ServiceError:
+        return text
+    return f"Order {order_number(response.record.position)} ({about['id']}){text[about.end() :]}"
 
 
 async def _about_dates(channel: StubChannel, command: FormatCommand) -> list[Advice]:

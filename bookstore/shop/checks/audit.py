@@ -116,7 +116,8 @@ def audit(shop: Shop) -> Report:
             notes.append(f"{document} was lost with the order records.")
     if archive.outdated_ids:
         lost_change = "The latest change, such as a shipment, a refund or an erasure, is lost for these orders"
-        notes.append(f"{lost_change}: {', '.join(archive.outdated_ids)}.")
+        names = [orders.by_id.get(order_id, _Facts()).number or order_id for order_id in archive.outdated_ids]
+        notes.append(f"{lost_change}: {', '.join(names)}.")
     notes += _notes(orders.by_id, sources, changing, len(lost))
 
     payments = len(sources.journal.captures)

@@ -7,6 +7,7 @@ from functools import partial
 
 from babel.lists import format_list
 
+from bookstore.shop.checks.probes import confirmed
 from utils.cluster.node_status import ask_each
 from utils.pb import raft_pb2
 from utils.pb.raft_pb2_grpc import RaftAdminServiceStub
@@ -111,6 +112,17 @@ async def describe(
         others = [member.address for member in state.newest.members if member.node_id not in state.nodes]
         await add([address for address in others if address not in addresses])
     return state
+
+
+async def describe_confirmed(
+    name: str, addresses: Sequence[str], *, timeout_s: float, credentials: Credentials | None = None
+) -> ClusterState:
+    """Like `describe`, but asks again before it returns a state that would cause a warning."""
+    return await confirmed(
+        lambda: describe(name, addresses, timeout_s=timeout_s, credentials=credentials),
+        is_bad=lambda state: not state.nodes or advice(state),
+        timeout_s=timeout_s,
+    )
 
 
 def advice(state: ClusterState, command: FormatCommand = plain_command) -> list[str]:

@@ -12,6 +12,7 @@ import msgspec
 
 from bookstore.shop.checks import dates, providers
 from bookstore.shop.checks.advice import Advice, advise
+from bookstore.shop.checks.probes import confirmed
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from shop_rules.catalogue.covers import ALL_COVERS
@@ -185,7 +186,11 @@ async def _service_problems(
     name, effect = _SERVICES[field]
     addresses = await _addresses(getattr(nodes, field))
     # A node of a cluster is healthy only while it knows a leader, so one healthy node means that the cluster works.
-    serving = await _serving(shop, addresses)
+    serving = await confirmed(
+        lambda: _serving(shop, addresses),
+        is_bad=lambda serving: not all(map(serving.get, addresses)),
+        timeout_s=_PROBE_TIMEOUT_S,
+    )
     if not (down := [address for address in addresses if not serving.get(address)]):
         return []
     if down == addresses:

@@ -33,7 +33,7 @@ from utils.pb.digest_pb2_grpc import DigestServiceStub
 from utils.pb.raft_pb2 import GetRaftStatusRequest, GetRaftStatusResponse
 from utils.pb.raft_pb2_grpc import RaftServiceStub
 from utils.rpc.channel import Channel, StubChannel
-from utils.rpc.errors import ServiceError, Unimplemented
+from utils.rpc.errors import DeadlineExceeded, ServiceError, Unavailable, Unimplemented
 
 WAIT_MS: Final = 2_000
 _STATUS_TIMEOUT_S: Final = 2.0
@@ -86,7 +86,7 @@ class _ClusterComparison:
     async def _find_nodes(self, addresses: Sequence[str]) -> dict[str, str]:
         """Returns the addresses of the replicas that respond, by node id."""
         try:
-            state = await clusters.describe(self._name, addresses, timeout_s=_STATUS_TIMEOUT_S)
+            state = await clusters.describe_confirmed(self._name, addresses, timeout_s=_STATUS_TIMEOUT_S)
         except Unimplemented:
             return await self._find_nodes_without_raft(addresses)
         if not state.nodes:
@@ -196,4 +196,8 @@ class _ClusterComparison:
 
 
 async def _status(node: StubChannel) -> GetRaftStatusResponse:
-    return await RaftServiceStub(node).GetRaftStatus(GetRaftStatusRequest(), timeout=_STATUS_TIMEOUT_S)
+    """Tries twice, so that one missed probe leaves no replica unchecked."""
+    stub = RaftServiceStub(node)
+    with contextlib.suppress(Unavailable, DeadlineExceeded):
+        return await stub.GetRaftStatus(GetRaftStatusRequest(), timeout=_STATUS_TIMEOUT_S)
+    return await stub.GetRaftStatus(GetRaftStatusRequest(), timeout=_STATUS_TIMEOUT_S)

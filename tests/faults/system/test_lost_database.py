@@ -1,6 +1,7 @@
 """What the owner sees when the whole database returns to an older copy, or a refund cannot complete."""
 
 import asyncio
+import re
 
 from db_node.keyspace import COPIES_MAX
 from tests.faults.system import faults
@@ -63,8 +64,8 @@ def test_status_names_a_step_for_as_long_as_it_fails() -> None:
         await shop.database.write(STOCK, COPIES_MAX, timeout_s=5)
         refund = asyncio.create_task(shop.customers.refund(order))
         await asyncio.sleep(4)
-        warning = f'Order {order.order_id} waits, because the step "undo at database" keeps failing: {STOCK} would be'
-        assert warning in await shop.status()
+        warning = f'({order.order_id}) waits, because the step "undo at database" keeps failing: {STOCK} would be'
+        assert re.search(r"Order \d{3}-\d{3} " + re.escape(warning), await shop.status())
         await shop.database.write(STOCK, 1, timeout_s=5)
         await refund
         assert await shop.status() == ""

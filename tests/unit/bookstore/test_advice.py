@@ -1,11 +1,18 @@
 """The advice that follows from the state of a whole cluster."""
 
+import asyncio
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from bookstore.shop.checks import clusters
+from bookstore.shop.checks import clusters, health, replicas, witnesses
+from bookstore.shop.checks.advice import _about_cluster, _about_witnesses
+from bookstore.shop.checks.probes import confirmed
 from utils.pb.raft_pb2 import DOUBT_DAMAGED, DOUBT_EMPTY, DOUBT_UNCONFIRMED, GetRaftStatusResponse, Member
+from utils.pb.witness_pb2 import Verdict
+from utils.rpc.errors import DeadlineExceeded
+from utils.witnesses import POSTGRES
 
 RECOVER = "`bookstore cluster recover db_node`"
 LEADER = {"role": "leader", "leader_id": "a"}
@@ -83,3 +90,38 @@ def test_a_cluster_is_whole_only_if_every_voter_responds_without_doubt() -> None
     assert cluster(a=LEADER, b=FOLLOWER, c=FOLLOWER).is_whole
     assert not cluster(a=LEADER, b=FOLLOWER).is_whole
     assert not cluster(a=LEADER, b=FOLLOWER, c=FOLLOWER | {"doubt": DOUBT_UNCONFIRMED}).is_whole
+
+
+@pytest.mark.parametrize("misses", [1, 2])
+class TestOnlyASecondMissedProbeIsReported:
+    async def test_for_a_voter(self, monkeypatch: pytest.MonkeyPatch, misses: int) -> None:
+        states = [cluster(a=LEADER, b=FOLLOWER)] * misses + [cluster(a=LEADER, b=FOLLOWER, c=FOLLOWER)]
+        monkeypatch.setattr("bookstore.shop.checks.advice._about_problems", AsyncMock(return_value=[]))
+        monkeypatch.setattr(clusters, "describe", AsyncMock(side_effect=states))
+        assert len(await _about_cluster("db_node", (), clusters.plain_command, None)) == misses - 1
+
+        monkeypatch.setattr(clusters, "describe", AsyncMock(side_effect=states))
+        found = replicas.Comparison()
+        await replicas._ClusterComparison("db_node", found)._find_nodes(())
+        assert len(found.notes) == misses - 1
+
+    async def test_for_a_replicas_status(self, monkeypatch: pytest.MonkeyPatch, misses: int) -> None:
+        call = AsyncMock(side_effect=[DeadlineExceeded("late")] * misses + [GetRaftStatusResponse()])
+        monkeypatch.setattr(replicas, "RaftServiceStub", lambda _: Mock(GetRaftStatus=call))
+        (status,) = await asyncio.gather(replicas._status(Mock()), return_exceptions=True)
+        assert isinstance(status, DeadlineExceeded) == (misses == 2)
+
+    async def test_for_postgresql(self, monkeypatch: pytest.MonkeyPatch, misses: int) -> None:
+        verdicts = [Verdict(is_open=True, unreachable=[POSTGRES])] * misses + [Verdict(is_open=True)]
+        monkeypatch.setattr(witnesses, "ask", AsyncMock(side_effect=verdicts))
+        assert len(await _about_witnesses(Mock(), clusters.plain_command)) == misses - 1
+
+    async def test_for_a_service(self, monkeypatch: pytest.MonkeyPatch, misses: int) -> None:
+        monkeypatch.setattr(health, "_serving", AsyncMock(side_effect=[{}] * misses + [{"a:1": True}]))
+        found = await health._service_problems(Mock(), health.Nodes(payment=("a:1",)), "payment", Mock())
+        assert len(found) == misses - 1
+
+
+async def test_a_bad_result_stands_if_the_second_probe_hangs() -> None:
+    probe = Mock(side_effect=[AsyncMock(return_value="down")(), asyncio.Event().wait()])
+    assert await confirmed(probe, is_bad=bool, timeout_s=0) == "down"
