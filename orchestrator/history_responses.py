@@ -48,6 +48,7 @@ def clock_response(history: OrderHistory) -> dict[str, Any]:
     events = in_causal_order(history.events)
     return {
         "orderId": history.record.order_id,
+        "orderNumber": history.record.number,
         "events": [_event(event, clocks[event.host][event.clock[event.host] - 1]) for event in events],
         "missing": [{"part": part, "why": why} for part, why in history.missing.items()],
     }

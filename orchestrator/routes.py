@@ -149,7 +149,11 @@ class Routes:
             status = 202
             headers["Preference-Applied"] = "respond-async"
         # A retry gets the same response as the first request, even if the order has completed since then.
-        body = {"orderId": record.order_id, "status": responses.STATUSES[OrderState.PENDING]}
+        body = {
+            "orderId": record.order_id,
+            "orderNumber": record.number,
+            "status": responses.STATUSES[OrderState.PENDING],
+        }
         return json_response(body | self._page_link(record), status=status, headers=headers)
 
     def check_checkout(self) -> Response:

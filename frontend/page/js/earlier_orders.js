@@ -74,7 +74,7 @@ export async function show(order) {
     return;
   }
   const line = element("p", "", _("Checking…"));
-  fill(box, heading(order), order.orderId && orderLine(order.orderId), line);
+  fill(box, heading(order), order.orderId && orderLine(order.orderId, order.orderNumber), line);
   const state = await follow(order, (waiting) => write(line, WAITING[waiting])).catch((error) => write(line, error.message));
   // An order gets its id when its lost response is recovered, and its box is then found by that id.
   if (box.id !== boxId(order)) {

@@ -79,7 +79,7 @@ export function summaryParts({ summary, orderId, orderNumber }) {
 export function approvedParts(order, state) {
   if (settings.live) {
     const sentence = `${_("It was placed before the shop opened, and will not be sent.")} ${NOT_CHARGED}`;
-    return [element("strong", "", _("This order is not valid")), orderLine(state.orderId), element("p", "", sentence)];
+    return [element("strong", "", _("This order is not valid")), orderLine(state.orderId, state.orderNumber), element("p", "", sentence)];
   }
   return [
     element("strong", "", _("Order completed successfully!")),

@@ -37,8 +37,8 @@ function keep(order) {
   write(PREFIX + order.key, order);
 }
 
-function keepAsAccepted(order, { orderId, orderPath }) {
-  keep(Object.assign(order, { orderId, path: orderPath }));
+function keepAsAccepted(order, { orderId, orderNumber, orderPath }) {
+  keep(Object.assign(order, { orderId, orderNumber, path: orderPath }));
 }
 
 // Marks the order as completed (the stored field is `ended`), unless another tab has already dismissed it. `billState`

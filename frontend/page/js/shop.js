@@ -74,7 +74,7 @@ export function recommendBooks(bookIds, limit, signal) {
   return request(`/books/recommendations?${query}`, { signal });
 }
 
-// Resolves with the accepted order's `orderId` and `orderPath`, and with its whole state unless it is pending.
+// Resolves with the accepted order's `orderId`, `orderNumber` and `orderPath`, and with its whole state unless it is pending.
 export function placeOrder(body, key) {
   return post("/v2/checkout", body, { headers: { "Idempotency-Key": key, Prefer: `summary, wait=${CHECKOUT_WAIT_S}` } });
 }

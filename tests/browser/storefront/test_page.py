@@ -39,7 +39,7 @@ def test_defaults_and_one_click_make_an_approved_order(page: Page, shop: FakeOrc
     expect(success).to_have_count(0)
     press(page)
     expect(success).to_contain_text("Order submitted!")
-    expect(success).to_contain_text(ORDER_ID)
+    expect(success).to_contain_text(f"001-041 ({ORDER_ID})")
     expect(success).to_contain_text("Processing...")
     expect(button).to_be_disabled()
     expect(button).to_have_class(re.compile(r"\bloading\b"))

@@ -234,7 +234,7 @@ class _Handler(BaseHTTPRequestHandler):
             self.orchestrator.arrived.add(self.headers["Idempotency-Key"])
             self.close_connection = True
             return
-        accepted = (200, {"orderId": ORDER_ID, "status": "PENDING", "orderPath": ORDER_PATH})
+        accepted = (200, {"orderId": ORDER_ID, "orderNumber": "001-041", "status": "PENDING", "orderPath": ORDER_PATH})
         self._respond(
             *(self.orchestrator.checkout_responses.pop(0) if self.orchestrator.checkout_responses else accepted)
         )

@@ -97,6 +97,7 @@ def test_the_asynchronous_checkout_responds_immediately(shop: Shop) -> None:
     response = shop.post("/v2/checkout")
     payload = response.get_json()
     accepted = {"orderId": payload["orderId"], "status": "PENDING", "orderPath": LINKS.page_path(payload["orderId"])}
+    accepted["orderNumber"] = shop.get(response.headers["Location"], "/v2/orders/{orderId}").get_json()["orderNumber"]
     assert (response.status_code, payload) == (200, accepted)
     assert response.headers["Location"] == f"/v2/orders/{payload['orderId']}"
     order = shop.get(response.headers["Location"], "/v2/orders/{orderId}")
