@@ -6,6 +6,7 @@ from typing import Final
 
 from lab.board import Board
 from lab.timeline import Timeline
+from shop_rules.record.order_number import order_number
 from utils.observe.recording import NodeState
 from utils.pb import order_queue_pb2, order_queue_pb2_grpc, raft_pb2, raft_pb2_grpc
 from utils.retries import Backoff, repeat, retry
@@ -64,14 +65,18 @@ async def watch_queue(board: Board, addresses: Collection[str]) -> None:
                 board.put("queue", None)
             else:
                 orders = [
-                    {"id": order.order_id, "books": order.books, "position": order.position, "claimed": order.claimed}
+                    {**_names(order), "books": order.books, "position": order.position, "claimed": order.claimed}
                     for order in response.orders
                 ]
                 completed = [
-                    {"id": one.order_id, "books": one.books, "outcome": "approved" if one.approved else "rejected"}
+                    {**_names(one), "books": one.books, "outcome": "approved" if one.approved else "rejected"}
                     for one in response.completed
                 ]
                 board.put("queue", {"pending": response.pending, "ended": response.ended, "orders": orders})
                 board.put("completed", completed)
 
         await repeat("watch the queue", sample, every_s=SAMPLE_INTERVAL_S)
+
+
+def _names(order: order_queue_pb2.PendingOrder | order_queue_pb2.CompletedOrder) -> dict[str, str]:
+    return {"id": order.order_id, "orderNumber": order_number(order.position) if order.position else ""}

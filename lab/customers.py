@@ -47,6 +47,11 @@ class Purchase(msgspec.Struct):
     confirmation_code: str = ""
     amount_cents: int = 0
     ended_ms: int = 0
+    order_number: str = ""
+
+    @property
+    def name(self) -> str:
+        return f"{self.order_number} ({self.order_id})" if self.order_number else self.order_id
 
     @property
     def is_completed(self) -> bool:
@@ -183,6 +188,7 @@ class Customers:
             return
         error = reply.get("error", {})
         purchase.order_id = reply.get("orderId", purchase.order_id)
+        purchase.order_number = reply.get("orderNumber", purchase.order_number)
         purchase.amount_cents = reply.get("amountCents") or 0
         purchase.confirmation_code = reply.get("confirmationCode", "")
         reasons = reply.get("reasons") or error.get("reasons") or [error]

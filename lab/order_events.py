@@ -36,6 +36,13 @@ class OrderEvents:
     def has(self, order_id: str, what: str) -> bool:
         return any(event.get("what") == what for event in self._orders.get(order_id, ()))
 
+    def name(self, order_id: str) -> str:
+        """Returns the order's number, or the start of its id if the queue has recorded none."""
+        for event in self._orders.get(order_id, ()):
+            if number := event["fields"].get("order_number"):
+                return str(number)
+        return order_id[:8]
+
     def of(self, order_id: str) -> list[Event]:
         """Returns the order's events and the landmarks among them, oldest first. An unknown order has none."""
         events = self._orders.get(order_id)

@@ -75,7 +75,7 @@ class Promises:
         customers = self._customers
         accepted = [purchase for purchase in customers.open if purchase.order_id]
         lost = [
-            purchase.order_id
+            purchase.name
             for purchase in accepted
             if purchase.state == "lost" or now_ms() - purchase.began_ms > WAIT_S_MAX * 1_000
         ]
@@ -130,7 +130,7 @@ class Promises:
             self._uncharged += 1
         is_captured = charge.state == payment_pb2.GetPaymentResponse.STATE_CAPTURED
         if any(check_captures(sale, [charge] if is_captured else [])):
-            self._wrongly_charged.append(purchase.order_id)
+            self._wrongly_charged.append(purchase.name)
 
 
 async def _charge(payment: payment_pb2_grpc.PaymentServiceStub, order_id: str) -> payment_pb2.GetPaymentResponse:

@@ -148,7 +148,7 @@ class QueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
             for record in filter(None, (self._machine.record(one.order_id) for one in results)):
                 _record_for_lab(record)
         for record in result.records:
-            log.info("order completed", order_id=record.order_id, state=record.state, position=record.position)
+            _log_order("order completed", record)
             measure(record)
         for alarm in result.alarms:
             count("order_queue.alarms")
@@ -203,6 +203,7 @@ class QueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
                 order_id=record.order_id,
                 books=record.order.quantity if record.order else 0,
                 approved=record.state is OrderState.APPROVED,
+                position=record.position,
             )
             for record in self._machine.latest_completed(min(orders_max, validation.HANDED_OUT_MAX))
         ]
@@ -246,7 +247,7 @@ class QueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
         match result:
             case commands.Registered(record, is_new):
                 if is_new:
-                    log.info("order registered", order_id=order_id, state=record.state, position=record.position)
+                    _log_order("order registered", record)
                     measure(record)
                 if is_new or record.state is OrderState.PENDING:
                     _record_for_lab(record)
@@ -314,12 +315,20 @@ def _wants_leader(request: pb.GetOrderRequest) -> bool:
     return request.check_bill
 
 
+def _log_order(event: str, record: OrderRecord) -> None:
+    """`bookstore logs --order` finds the id for an order number in these lines."""
+    log.info(event, order_id=record.order_id, order_number=record.number, state=record.state, position=record.position)
+
+
 def _record_for_lab(record: OrderRecord) -> None:
     """A retry is recorded too, because the first leader may have died right after the commit. The lab drops repeats."""
+    if not recording.is_on():
+        return
+    names = {"order_id": record.order_id, "order_number": record.number}
     if record.state is OrderState.PENDING:
-        recording.happened("accepted", order_id=record.order_id, books=record.order.quantity if record.order else 0)
+        recording.happened("accepted", **names, books=record.order.quantity if record.order else 0)
     else:
-        recording.happened("completed", order_id=record.order_id, approved=record.state is OrderState.APPROVED)
+        recording.happened("completed", **names, approved=record.state is OrderState.APPROVED)
 
 
 def _claimed_orders(records: Iterable[OrderRecord]) -> Iterable[pb.ClaimedOrder]:

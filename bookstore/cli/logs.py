@@ -8,29 +8,56 @@ from pathlib import Path
 from typing import Final
 
 from bookstore.cli import hints
-from bookstore.cli.nodes import Commands
-from bookstore.launcher.merged_logs import MergedLogs
+from bookstore.cli.nodes import Commands, addressed_nodes, exit_on
+from bookstore.launcher.merged_logs import MergedLogs, logged_order_id
+from bookstore.launcher.state import read_state
+from bookstore.shop.errors import ShopError
+from shop_rules.record.order_number import position_of
 from utils.cluster.topology import PARTICIPANTS, cluster_of
 
 _FOLLOW_INTERVAL_S: Final = 0.5
+_START_OF_ID: Final = re.compile(r"[0-9a-f]{8,32}")
 
 
 def add_parser(commands: Commands) -> None:
     parser = commands.add_parser("logs")
     parser.add_argument("services", nargs="*", metavar="service", help="such as order_queue, or its node order_queue_1")
-    parser.add_argument("--order", type=_order_id, metavar="ID", help="an order's id, or its first eight characters")
+    parser.add_argument("--order", type=_order, help="an order's number, its id, or the id's first eight characters")
     parser.add_argument("-f", "--follow", action="store_true", help="keep showing new lines until Ctrl-C")
     parser.set_defaults(run=_show)
 
 
-def _order_id(text: str) -> str:
-    if not re.fullmatch(r"[0-9a-f]{8,32}", text.lower()):
-        raise argparse.ArgumentTypeError(f"{text!r} is not an order's id, nor its first eight characters")
+def _order(text: str) -> str:
+    if not _START_OF_ID.fullmatch(text.lower()) and position_of(text) is None:
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not an order's id, its first eight characters, or a valid order number such as 001-041"
+        )
     return text.lower()
 
 
+def _order_id(data_directory: Path, order: str) -> str:
+    """Returns at least the start of the id. Eight or more digits are an order number only with their hyphen."""
+    position = position_of(order)
+    if position is None or _START_OF_ID.fullmatch(order):
+        return order
+    queue_logs = [log for log in _chosen_logs(data_directory, []) if "order_queue" in _names(log)]
+    if order_id := logged_order_id(queue_logs, position):
+        return order_id
+    # The queue's lines may have been rotated away, or be below LOG_LEVEL, while other lines remain.
+    if read_state(data_directory) is None:
+        sys.exit(f"These logs do not mention the number {order}. Give the order's id, or start the bookstore.")
+    # Reading the logs must not depend on all of the shop's code, because a developer may just have broken it.
+    from bookstore.shop.connection import Shop  # noqa: PLC0415
+    from bookstore.shop.sales.orders import resolve_order_id  # noqa: PLC0415
+
+    queue = addressed_nodes(data_directory, argparse.Namespace(), "order_queue")
+    with exit_on(ShopError, prefix="The order was not found: "), Shop(queue_nodes=queue) as shop:
+        return resolve_order_id(shop, order)
+
+
 def _show(data_directory: Path, arguments: argparse.Namespace) -> None:
-    logs = MergedLogs(_chosen_logs(data_directory, arguments.services), arguments.order or "")
+    order_id = _order_id(data_directory, arguments.order) if arguments.order else ""
+    logs = MergedLogs(_chosen_logs(data_directory, arguments.services), order_id)
     entries = logs.read()
     if arguments.order and not entries and not arguments.follow:
         sys.exit(f"These logs do not mention the order {arguments.order}.")

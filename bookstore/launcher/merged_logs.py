@@ -22,12 +22,13 @@ class _Entry(NamedTuple):
 
 
 class MergedLogs:
-    """Several logs, or only their lines about the order whose id begins with `order`."""
+    """Several logs, or only their lines about the order whose id begins with `order`, or `containing` a text."""
 
-    def __init__(self, logs: Iterable[Path], order: str = "") -> None:
+    def __init__(self, logs: Iterable[Path], order: str = "", *, containing: str = "") -> None:
         self._tails = [log_files.LogTail(log) for log in logs]
         # A text log has only the beginning of an id.
         self._order = order[: log_text.ORDER_WIDTH]
+        self._containing = containing
         self._has_read = False
 
     def read(self) -> list[str]:
@@ -46,10 +47,19 @@ class MergedLogs:
         """Goes backwards, because only the file's modification time tells the date of a text line."""
         at = datetime.fromtimestamp(log.stat().st_mtime, UTC)
         for logged in reversed(log_text.split_entries(output)):
-            if logged and self._order in logged:
+            if logged and self._order in logged and self._containing in logged:
                 entry = _entry(logged, log.stem, at)
                 at = entry.at
                 yield entry
+
+
+def logged_order_id(queue_logs: Iterable[Path], position: int) -> str | None:
+    """Returns the start of the id of the latest order that the queue has logged at this position."""
+    for entry in reversed(MergedLogs(queue_logs, containing=str(position)).read()):
+        fields = log_text.parse(entry.rstrip())
+        if fields.get("event") in ("order registered", "order completed") and f"position={position}" in entry.split():
+            return fields.get("order_id")
+    return None
 
 
 def _entry(logged: str, process: str, next_at: datetime) -> _Entry:

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from lab.faults.fault import FaultKind
 from lab.scenarios.commit import EXECUTORS
 from lab.scenarios.events import Event, happened, received, sent, state, to
-from lab.scenarios.run import Run, listed, short
+from lab.scenarios.run import Run, listed
 
 
 async def leader_returns(run: Run) -> None:
@@ -35,7 +35,7 @@ async def leader_returns(run: Run) -> None:
     run.require("the order to be approved", outcome["fields"]["state"] == "approved")
     is_decision = happened("decided", successor, order_id=run.order_id, epoch=epoch, commit=True)
     run.tell(
-        f"{successor} decides to commit order {short(run.order_id)} in epoch {epoch}, and the order is approved.",
+        f"{successor} decides to commit order {run.name(run.order_id)} in epoch {epoch}, and the order is approved.",
         run.last(f"{successor} to decide", is_decision),
         outcome,
     )

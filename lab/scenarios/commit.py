@@ -7,7 +7,7 @@ from lab.customers import Purchase
 from lab.faults.fault import FaultKind
 from lab.scenarios.elections import tell_election
 from lab.scenarios.events import Event, happened, received, sent, state
-from lab.scenarios.run import Run, listed, short
+from lab.scenarios.run import Run, listed
 from utils.cluster.topology import PAYMENT
 
 EXECUTORS: Final = "order_executor"
@@ -109,7 +109,7 @@ async def payment(run: Run) -> None:
     decide = run.last("payment to get Decide", received("Decide", commit=True, **of_order), before=crash)
     term = decide["fields"]["epoch"]
     run.tell(
-        f"{decide['peer']} has decided to commit order {short(run.order_id)} in {await _named(run, term)}. Payment "
+        f"{decide['peer']} has decided to commit order {run.name(run.order_id)} in {await _named(run, term)}. Payment "
         "receives Decide.",
         decide,
     )
@@ -145,7 +145,7 @@ async def _interrupt(run: Run, kind: FaultKind, moment: str) -> _Interrupted:
     term = prepare["fields"]["epoch"]
     prepares, votes = _voting(run, prepare, before=fault)
     run.tell(
-        f"{leader} leads the executors in term {term}. It sends Prepare for order {short(run.order_id)} to "
+        f"{leader} leads the executors in term {term}. It sends Prepare for order {run.name(run.order_id)} to "
         f"{listed('the database' if name == 'database' else name for name in _participants(run))}.",
         *prepares,
     )

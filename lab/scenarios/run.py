@@ -139,6 +139,9 @@ class Run:
     async def outcome(self, purchase: Purchase) -> Event:
         return await self.expect("the order to complete", _outcome(purchase))
 
+    def name(self, order_id: str) -> str:
+        return self.timeline.orders.name(order_id)
+
     async def order_until_fault(self, process: str) -> tuple[Purchase, Event]:
         """Places an order, and returns it with the event at which it has triggered the armed fault."""
         purchase = await self.customers.order()
@@ -165,7 +168,7 @@ def listed(names: Iterable[str]) -> str:
 
 
 def short(order_id: str) -> str:
-    """Returns the start of an order's id, as the page shows it."""
+    """Returns the start of an order's id, by which the page calls an order that has no number yet."""
     return order_id[:8]
 
 

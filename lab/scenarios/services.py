@@ -26,7 +26,7 @@ async def queue_leader(run: Run) -> None:
     run.order_id = purchases[0].order_id
     leader = (await run.leader(QUEUE))["node"]
     run.tell(
-        f"{leader} leads the queue. It accepts the orders {listed(short(one.order_id) for one in purchases)}.",
+        f"{leader} leads the queue. It accepts the orders {listed(run.name(one.order_id) for one in purchases)}.",
         *(run.last(f"{leader} to accept", happened("accepted", leader, order_id=one.order_id)) for one in purchases),
         *responses,
     )
@@ -56,8 +56,8 @@ async def last_copy(run: Run) -> None:
     winner, loser = (votes[kind]["fields"]["order_id"] for kind in ("commit", "busy"))
     run.order_id = loser
     run.tell(
-        f"Two customers order the last copy. {primary}, the database's primary, reserves it for order {short(winner)}, "
-        f"and answers order {short(loser)} with busy.",
+        f"Two customers order the last copy. {primary}, the database's primary, reserves it for order "
+        f"{run.name(winner)}, and answers order {run.name(loser)} with busy.",
         *votes.values(),
     )
     successor = await _replace(run, DATABASE, primary)
@@ -67,11 +67,11 @@ async def last_copy(run: Run) -> None:
     run.require("the order with the reservation to get the copy", states == ["approved", "rejected"])
     attempt = {name: votes["commit"]["fields"][name] for name in ("order_id", "epoch", "attempt")}
     run.tell(
-        f"Payment resumes. {successor} has the reservation in its log, and sells the copy to order {short(winner)}.",
+        f"Payment resumes. {successor} has the reservation in its log, and sells the copy to order {run.name(winner)}.",
         run.last(f"{successor} to commit the reserved copy", sent("Acknowledgement", successor, done=True, **attempt)),
     )
     run.tell(
-        f"Order {short(loser)} is tried again. {successor} votes to abort, and the order is rejected.",
+        f"Order {run.name(loser)} is tried again. {successor} votes to abort, and the order is rejected.",
         run.last(f"{successor} to vote to abort", sent("Vote", successor, order_id=loser, vote="abort")),
         outcomes[loser],
     )

@@ -16,6 +16,7 @@ from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import POSTGRES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
+from tests.support.command import output_of
 from tests.support.shop import captures, settled_log_lengths
 from tests.support.waiting import eventually
 
@@ -53,6 +54,17 @@ def test_checkout_accepts_text_plain_and_the_terms_accepted_alias(http: httpx.Cl
         headers={"Content-Type": "text/plain;charset=UTF-8", "Origin": "http://localhost:8080"},
     )
     assert response.json()["status"] == "Order Approved"
+
+
+def test_an_orders_number_finds_its_logs_but_gives_a_visitor_nothing(system: RunningSystem, http: httpx.Client) -> None:
+    order = http.post("/checkout", json=order_body(("Book A", 1))).json()
+    number = order["orderNumber"]
+    lines = output_of(system.data_directory, "logs", "--order", number)
+    assert order["orderId"][:8] in lines
+    assert f"order_number={number}" in lines
+    assert http.get(f"/v2/orders/{order['orderId']}/trace").json()["orderNumber"] == number
+    for method, path in (("GET", ""), ("GET", "/trace"), ("GET", "/clock"), ("POST", "/cancel")):
+        assert http.request(method, f"/v2/orders/{number}{path}").status_code == 404
 
 
 def test_pytest_with_a_base_url_orders_from_that_shop(system: RunningSystem, pytestconfig: pytest.Config) -> None:

@@ -1,5 +1,6 @@
 // The buttons that place simulated orders, and the latest orders of all customers.
 
+import { orderName } from "./frames.js";
 import { byId, count, make, post, seconds, setData, setRows, setText } from "./page.js";
 import { showOrderHistory } from "./order_history.js";
 import { recording } from "./recording.js";
@@ -44,7 +45,7 @@ export function drawOrders(frame) {
   // An order that the orchestrator refuses reaches no service, so only its customer knows of it.
   const refused = told
     .filter((purchase) => ["rejected", "lost"].includes(purchase.state) && !orders.some((order) => order.purchase === purchase))
-    .map((purchase) => ({ id: purchase.order_id, began_ms: purchase.began_ms, purchase }));
+    .map((purchase) => ({ id: purchase.order_id, orderNumber: purchase.order_number, began_ms: purchase.began_ms, purchase }));
   const rows = refused.length ? [...orders, ...refused].sort((a, b) => b.began_ms - a.began_ms) : orders;
   byId("no-orders").hidden = rows.length > 0;
   setRows(byId("latest"), rows, (order) => order.id || order.purchase.key, orderRow, updateOrder);
@@ -52,11 +53,15 @@ export function drawOrders(frame) {
 
 const orderRow = ({ id }) =>
   make("li", {},
-    make("button", { type: "button", class: "link", disabled: !id && "", click: () => showOrderHistory(id) }, id.slice(0, 8) || "no id"),
+    make("button", { type: "button", class: "link", disabled: !id && "", click: () => showOrderHistory(id) }),
     make("span", { class: "books" }),
     make("span", { class: "state" }));
 
 function updateOrder(row, { purchase, ...order }) {
+  // Both names need a second line. Only an order that failed verification gets both, because its customer sees the id.
+  const name = orderName(order.id, order.orderNumber);
+  setText(row.firstChild, (order.books && order.orderNumber) || name || "no id");
+  row.firstChild.title = name;
   const books = order.books || purchase?.copies;
   setText(row.children[1], purchase?.title.includes("last copy") ? "the last copy" : books ? count(books, "book") : "");
   const state = purchase?.ended_ms || purchase?.state === "lost" ? purchase.state : order.outcome;

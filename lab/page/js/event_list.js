@@ -1,6 +1,6 @@
 // Lists the faults and changes of role, and shows the fields of one event.
 
-import { describe, fateOf, number } from "./events.js";
+import { describe, fieldsWithOrderNumber, fateOf, number } from "./events.js";
 import { contentOf, termAt } from "./frames.js";
 import { announce, byId, make, momentOf, setData, setRows, setText } from "./page.js";
 import { recording } from "./recording.js";
@@ -77,7 +77,7 @@ function fieldsOf({ event, frame }) {
   if (event.engine === "bully") return [["role", event.role], ["epoch", event.term], ["leader", event.leader ?? ""]];
   if (event.kind === "state") return STATE_FIELDS.map((name) => [name, frame.nodes[event.node][name]]);
   const sender = event.kind === "sent" ? event.node : event.peer ?? "order_executor";
-  return Object.entries(event.fields ?? {}).map(([name, value]) => [name, name === "clock" ? withOwnCount(value, sender) : value]);
+  return Object.entries(fieldsWithOrderNumber({ event, frame })).map(([name, value]) => [name, name === "clock" ? withOwnCount(value, sender) : value]);
 }
 
 function valueText(value) {

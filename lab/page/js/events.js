@@ -1,6 +1,6 @@
 // Says how important a recorded event is, and puts it into words. This module does not touch the DOM.
 
-import { splitBetween, termWord } from "./frames.js";
+import { orderName, orderNumberOf, splitBetween, termWord } from "./frames.js";
 import { pointsOf } from "./points.js";
 
 /** Levels of detail. Each includes the ones before it. SILENT events, such as a timer's restart, are never a step. */
@@ -65,7 +65,7 @@ const HAS_CAUSE = {
 export const number = (value) => value.toLocaleString("en");
 const entries = (first, last) => (first === last ? `entry ${number(first)}` : `entries ${number(first)}–${number(last)}`);
 const terms = (first, last) => (first === last ? `term ${first}` : `terms ${first}–${last}`);
-const order = (fields) => `order ${fields.order_id.slice(0, 8)}`;
+const order = (fields) => `order ${orderName(fields.order_id, fields.order_number)}`;
 const where = (node, point) => (point ? ` ${new Map(pointsOf(node)).get(point) ?? point}` : "");
 const decision = (fields) => (fields.commit ? "commit" : "abort");
 
@@ -138,10 +138,17 @@ export function fateOf({ event, arrival }, newestMs) {
   return arrival ? (isLate ? "delayed" : "delivered") : isLate ? "lost" : "travelling";
 }
 
+/** Returns an event's fields. Only the queue records an order's number, so other events get it from the frame. */
+export function fieldsWithOrderNumber({ event: { fields = {} }, frame }) {
+  const order_number = fields.order_id && orderNumberOf(frame, fields.order_id);
+  return order_number ? { order_number, ...fields } : fields;
+}
+
 /** Returns a sentence for an entry of the recording. */
 export function describe(entry) {
   const { event, before, frame } = entry;
-  const { node, fields = {} } = event;
+  const { node } = event;
+  const fields = fieldsWithOrderNumber(entry);
   if (event.message === "Probe") return `${node} probes its leader ${event.peer} and is refused, so its election timer jumps from ${fields.timer_before_ms} to ${fields.timer_ms} ms`;
   if (event.kind === "sent") return `${node} sends ${titleOf(event)} to ${recipientOf(entry)}`;
   if (event.kind === "received") return `${node} receives ${titleOf(event)}${event.peer ? ` from ${event.peer}` : ""}`;

@@ -101,14 +101,20 @@ function ordersAfter(orders, { what, fields, at_ms }) {
   const change =
     what === "received" ? { clocks: {}, verified: "" }
     : what === "verified" ? { verified: fields.event, clocks: { ...orders.find(({ id }) => id === fields.order_id)?.clocks, [fields.event]: fields.clock } }
-    : what === "accepted" ? { isAccepted: true, books: fields.books }
-    : what === "completed" ? { outcome: fields.approved ? "approved" : "rejected", ended_ms: at_ms }
+    : what === "accepted" ? { isAccepted: true, orderNumber: fields.order_number, books: fields.books }
+    : what === "completed" ? { outcome: fields.approved ? "approved" : "rejected", orderNumber: fields.order_number, ended_ms: at_ms }
     : null;
   if (!change) return orders;
   const id = fields.order_id;
   if (orders.some((order) => order.id === id)) return orders.map((order) => (order.id === id ? { ...order, ...change } : order));
   return [{ id, began_ms: what === "completed" ? 0 : at_ms, ...change }, ...orders].slice(0, ORDERS_KEPT);
 }
+
+/** Takes an id or its start. An order has no number until the queue has stored it. */
+export const orderNumberOf = (frame, id) => frame.orders.find((order) => order.id.startsWith(id))?.orderNumber;
+
+/** Returns "000-037 (f1059860)". Customers know the number, and messages and logs have the id. */
+export const orderName = (id, orderNumber) => (orderNumber ? `${orderNumber} (${id.slice(0, 8)})` : id.slice(0, 8));
 
 /** Returns the term of a node's log entry, 0 if the entry is older than the recorded terms, or null if there is none. */
 export function termAt(node, index) {
@@ -120,7 +126,7 @@ export function termAt(node, index) {
 export function contentOf(frame, name, index, term) {
   for (const [other, { contents }] of Object.entries(frame.nodes)) {
     const found = contents.length && clusterOf(other) === clusterOf(name) && contents.findLast((each) => each[0] === index && each[1] === term);
-    if (found) return found[2];
+    if (found) return found[2].replace(/order ([0-9a-f]{8})/g, (_, id) => `order ${orderName(id, orderNumberOf(frame, id))}`);
   }
   return undefined;
 }

@@ -1,5 +1,6 @@
 // The dialog with an order's event history: its commit attempts, and its events as a space-time diagram and as a list.
 
+import { orderName } from "./frames.js";
 import { orderDiagram } from "./order_rows.js";
 import { STEPS } from "./order_words.js";
 import { byId, make, setText } from "./page.js";
@@ -12,7 +13,7 @@ let view = null;
 
 export function showOrderHistory(orderId) {
   view = { orderId, shown: "", selection: {} };
-  setText(byId("order-history-heading"), `Order ${orderId.slice(0, 8)}`);
+  setText(byId("order-history-heading"), `Order ${orderName(orderId)}`);
   byId("order-history-body").replaceChildren(make("p", {}, "Loading the event history…"));
   byId("order-history").showModal();
   refresh(view);
@@ -46,6 +47,7 @@ async function refresh(own) {
   const data = JSON.stringify([trace, own.recorded]);
   if (trace && data !== own.shown) {
     own.shown = data;
+    setText(byId("order-history-heading"), `Order ${orderName(own.orderId, trace.orderNumber)}`);
     replaceBody(render(trace, own.recorded ?? [], own.selection));
   } else if (!own.shown) replaceBody([make("p", {}, saved ? "This order's event history was not saved." : "The event history is temporarily unavailable. Retrying…")]);
   if (!saved) setTimeout(() => refresh(own), REFRESH_MS);

@@ -1,5 +1,6 @@
 // Draws how far the latest orders have come: the verification steps with their clocks, and each participant's state.
 
+import { orderNumberOf } from "./frames.js";
 import { STEPS, VERIFICATION, VERIFIERS, epochText, hostOf } from "./order_words.js";
 import { byId, count, make, setData, setRows, setText } from "./page.js";
 import { isOpen, phaseOf, standingsOf } from "./participants.js";
@@ -18,7 +19,7 @@ export function drawProgress(frame) {
 }
 
 function drawVerification(order) {
-  setText(byId("verification").querySelector("small"), order ? `order ${order.id.slice(0, 8)}` : "no order recorded");
+  setText(byId("verification").querySelector("small"), order ? `order ${order.orderNumber ?? order.id.slice(0, 8)}` : "no order recorded");
   setRows(byId("verification").querySelector("ol"), VERIFICATION.slice(1), (step) => step,
     (step) => make("li", { title: STEPS[step] }, make("strong", {}, step), " ", make("code")),
     (row, step) => {
@@ -41,9 +42,10 @@ function drawParticipant(participant, frame) {
   const unlisted = standings.slice(STANDINGS_SHOWN).filter(isOpen).length;
   setText(byId(participant).querySelector("small"), fault || (unlisted ? count(unlisted, "more open order") : standings.length ? "participant" : "no order recorded"));
   setRows(byId(participant).querySelector("ul"), standings.slice(0, STANDINGS_SHOWN), (standing) => standing.order_id,
-    ({ order_id }) => make("li", {}, make("code", {}, order_id.slice(0, 8)), " ", make("strong"), " ", make("span"), " ", make("span", { class: "hint" })),
+    () => make("li", {}, make("code"), " ", make("strong"), " ", make("span"), " ", make("span", { class: "hint" })),
     (row, standing) => {
-      const [, phase, holding, attempt] = row.children;
+      const [name, phase, holding, attempt] = row.children;
+      setText(name, orderNumberOf(frame, standing.order_id) ?? standing.order_id.slice(0, 8));
       setData(row, { phase: phaseOf(standing, frame) });
       setText(phase, row.dataset.phase);
       setText(holding, HOLDINGS[participant](standing) || "holds nothing");

@@ -27,6 +27,6 @@ export function showQueue(queue) {
   const summary = queue ? `${count(queue.pending, "order")} waiting, ${queue.ended.toLocaleString("en")} completed since the shop was created` : "The queue has no reachable leader.";
   setText(byId("queue-summary"), summary);
   setRows(byId("queue"), queue?.orders ?? [], (order) => order.id, () => make("li"), (row, order) => {
-    setText(row, `${count(order.books, "book")}, no. ${order.position.toLocaleString("en")}${order.claimed ? ", with an executor" : ""}`);
+    setText(row, `${count(order.books, "book")}, no. ${order.orderNumber}${order.claimed ? ", with an executor" : ""}`);
   });
 }

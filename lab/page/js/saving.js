@@ -50,5 +50,5 @@ function stretchesOf(entries) {
 }
 
 /** Lists what may be saved. A trace also has the confirmation code, a refund, and reasons that can quote the order. */
-const withoutCustomerData = ({ orderId, status, queue, attempts, pending, unrecorded, events, missing }) =>
-  ({ orderId, status, queue: { ended: queue.ended }, attempts, pending, unrecorded, events, missing: missing.map(({ part }) => ({ part })), reasons: [] });
+const withoutCustomerData = ({ orderId, orderNumber, status, queue, attempts, pending, unrecorded, events, missing }) =>
+  ({ orderId, orderNumber, status, queue: { ended: queue.ended }, attempts, pending, unrecorded, events, missing: missing.map(({ part }) => ({ part })), reasons: [] });

@@ -40,8 +40,10 @@ class Logs:
         assert lines, f"{of} did not log {event!r} with {fields}"
         return lines[0]
 
-    def order(self, start: str) -> str:
-        """Returns the id of the run's order that starts like this."""
+    def order(self, name: str) -> str:
+        """Returns the id of the run's order that has this number, or whose id starts like this."""
+        numbered = self.all("order_queue", order_number=name)
+        start = numbered[0]["order_id"] if numbered else name
         (order_id,) = (order_id for order_id in self.orders() if order_id.startswith(start))
         return order_id
 

@@ -117,16 +117,19 @@ def test_a_saved_recording_has_a_customers_order_but_no_customer_data(
     page: Page, browser: Browser, system: RunningSystem, tmp_path: Path
 ) -> None:
     with Shopper(system.orchestrator_url) as shop:
-        order_id = shop.checkout("an order", shop.order("card")).json()["orderId"]
+        order = shop.checkout("an order", shop.order("card")).json()
+    order_id = order["orderId"]
+    number = order["orderNumber"]
     code = httpx.get(f"{system.state.lab}orders/{order_id}", trust_env=False, timeout=30).json()["confirmationCode"]
-    expect(page.locator("#latest li", has_text=order_id[:8])).to_contain_text("approved")
+    expect(page.locator("#latest li", has_text=number)).to_contain_text("approved")
     file = save(page, tmp_path)
     assert report(search(file.read_bytes(), shop.marks, "the file")) == ""
     token = system.state.lab.split("/")[-2]
     assert [secret for secret in (order_id, code, token, "Book A") if secret in file.read_text()] == []
     with opened(browser, file) as replay:
         replay.get_by_label("Position in the recording").press("End")
-        replay.get_by_role("button", name=order_id[:8], exact=True).click()
+        replay.get_by_role("button", name=number, exact=True).click()
+        expect(replay.locator("#order-history-heading")).to_have_text(f"Order {number} ({order_id[:8]})")
         expect(replay.locator(".space-time")).to_contain_text("payment-service commits")
 
 

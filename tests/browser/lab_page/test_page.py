@@ -301,8 +301,10 @@ def test_slow_motion_runs_on_the_recordings_clock_and_waits_for_messages(page: P
 
 
 def test_an_order_from_the_shop_can_be_followed(page: Page, lab: FakeLab) -> None:
-    row = page.locator("#latest li", has_text=scenes.SHOP_ORDER_ID[:8])
+    row = page.locator("#latest li", has_text="000-037")
     expect(row.locator("span")).to_have_text(["2 books", "in the queue"])
+    expect(row.get_by_role("button")).to_have_attribute("title", "000-037 (77aa0c1e)")
+    expect(page.locator("#queue li").last).to_have_text("1 book, no. 000-079")
     lab.record(scenes.repair())
     expect(row.locator(".state")).to_have_text("approved in 2.0 s")
     expect(page.locator("#latest [data-state=rejected]")).to_have_text("rejected: The payment was declined.")
@@ -316,7 +318,7 @@ def test_an_order_from_the_shop_can_be_followed(page: Page, lab: FakeLab) -> Non
 def test_an_order_from_before_the_recording_is_listed_but_a_replay_shows_no_later_one(page: Page, lab: FakeLab) -> None:
     ids = (scenes.SHOP_ORDER_ID, "e" * 32)
     lab.put({"completed": [{"id": order_id, "books": 3, "outcome": "approved"} for order_id in ids]})
-    recorded, earlier = (page.locator("#latest li", has_text=order_id[:8]) for order_id in ids)
+    recorded, earlier = (page.locator(f"#latest li[data-key='{order_id}']") for order_id in ids)
     expect(earlier.locator("span")).to_have_text(["3 books", "approved"])
     expect(recorded).to_have_count(1)
     page.get_by_label("Position in the recording").press("Home")

@@ -42,7 +42,8 @@ def test_an_order_is_recorded_in_causal_order_while_a_page_is_open(system: Runni
             written = raw.read() + file.read_bytes()
         assert response["status"] == "Order Approved"
         order_id = response["orderId"]
-        completed = {"order_id": order_id, "approved": True}
+        names = {"order_id": order_id, "order_number": response["orderNumber"]}
+        completed = {**names, "approved": True}
         read_until(lambda: any(event.get("fields") == completed for event in events), "the order is completed")
         own = lab.get(f"orders/{order_id}/recorded").json()["events"]
 
@@ -57,7 +58,7 @@ def test_an_order_is_recorded_in_causal_order_while_a_page_is_open(system: Runni
 
     own = [event for event in own if event.get("fields", {}).get("order_id") == order_id]
     assert [event["fields"]["event"] for event in own if event.get("what") == "verified"] == list("ABDCEF")
-    assert {"order_id": order_id, "books": 1} in [event["fields"] for event in own if event.get("what") == "accepted"]
+    assert {**names, "books": 1} in [event["fields"] for event in own if event.get("what") == "accepted"]
     (decided, *_) = (event for event in own if event.get("what") in ("decided", "decision found"))
     by_number = {event["number"]: event for event in own}
     for participant in ("database", "payment"):
@@ -71,8 +72,8 @@ def test_an_order_is_recorded_in_causal_order_while_a_page_is_open(system: Runni
 
 def test_a_page_learns_of_an_order_that_was_placed_before_it_opened(system: RunningSystem) -> None:
     with Shopper(system.orchestrator_url) as shop:
-        order_id = shop.checkout("an order", shop.order("card")).json()["orderId"]
-    expected = {"id": order_id, "books": 1, "outcome": "approved"}
+        order = shop.checkout("an order", shop.order("card")).json()
+    expected = {"id": order["orderId"], "orderNumber": order["orderNumber"], "books": 1, "outcome": "approved"}
     deadline = time.monotonic() + TIMEOUT_S
     with httpx.stream("GET", f"{system.state.lab}events", timeout=60, trust_env=False) as page:
         parts = (json.loads(line.removeprefix("data: ")) for line in page.iter_lines() if line.startswith("data: "))

@@ -4,11 +4,13 @@ import json
 import os
 from datetime import datetime
 from pathlib import Path
+from unittest.mock import MagicMock
 
 import pytest
 
 from bookstore.launcher import supervisor
 from bookstore.launcher.merged_logs import MergedLogs
+from bookstore.shop.sales import orders
 from tests.support.command import bookstore, output_of
 from utils.observe import log_text
 
@@ -62,6 +64,25 @@ def test_a_service_or_an_order_is_selected(shop: Path) -> None:
     assert last_words("--order", ORDER) == ["one", "four", "Traceback", "KeyError"]
     assert last_words("db_node", "--order", ORDER[:8]) == ["one"]
     assert last_words("payment", "postgres") == ["two", "ready", "four", "Traceback", "KeyError"]
+
+
+@pytest.mark.parametrize("is_json", [True, False])
+def test_an_order_is_selected_by_its_number_while_the_shop_is_stopped(shop: Path, *, is_json: bool) -> None:
+    for order_id, position in ((ORDER, 3), ("b" * 32, 33)):
+        entry = {"event": "order registered", "level": "info", "node_id": "order_queue_1", "order_id": order_id}
+        entry |= {"timestamp": "2026-03-01T23:59:57.000000Z", "position": position}
+        append(shop / "logs/order_queue_1.log", json.dumps(entry) + "\n" if is_json else log_text.render(entry))
+    for number in ("000-037", "#37"):
+        assert output_of(shop, "logs", "db_node", "--order", number).endswith("f1059860 one\n")
+    assert "a valid order number" in bookstore(shop, "logs", "--order", "000-038").stderr
+    assert "do not mention the number 001-041" in bookstore(shop, "logs", "--order", "001-041").stderr
+
+
+def test_a_running_shop_is_asked_for_a_number_that_the_logs_lack(shop: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("cli.logs.read_state", "cli.logs.addressed_nodes", "shop.connection.Shop"):
+        monkeypatch.setattr(f"bookstore.{name}", MagicMock())
+    monkeypatch.setattr(orders, "resolve_order_id", lambda _, number: {"000-037": ORDER}[number])
+    assert output_of(shop, "logs", "db_node", "--order", "000-037").endswith("f1059860 one\n")
 
 
 def test_a_selection_that_finds_nothing_is_explained(shop: Path) -> None:

@@ -59,7 +59,7 @@ def election() -> list[Event]:
         state(403, VOTER, "follower", 5, voted_for=NEW),
         *message(404, VOTER, NEW, "RequestVoteResponse", term=5, granted=True),
         state(406, NEW, "leader", 5, voted_for=NEW),
-        happened(2_000, NEW, "accepted", order_id=SHOP_ORDER_ID, books=2),
+        happened(2_000, NEW, "accepted", order_id=SHOP_ORDER_ID, order_number="000-037", books=2),
         *message(2_010, "order_executor_1", "payment-service", "Prepare", order_id=SHOP_ORDER_ID, epoch=4, attempt=1),
         state(3_200, VOTER, "follower", 5, voted_for=NEW, **grown),
         state(3_201, NEW, "leader", 5, match_index={OLD: 1_200, NEW: 1_260, VOTER: 1_260}, **grown),
@@ -75,7 +75,7 @@ def repair() -> list[Event]:
         *message(4_003, OLD, NEW, "RequestVoteResponse", term=5, granted=True),
         happened(4_010, OLD, "log truncated", first_index=1_201, last_index=1_203),
         state(4_010, OLD, "follower", 5, voted_for=NEW, **grown),
-        happened(4_020, NEW, "completed", order_id=SHOP_ORDER_ID, approved=True),
+        happened(4_020, NEW, "completed", order_id=SHOP_ORDER_ID, order_number="000-037", approved=True),
     ]
 
 
@@ -154,8 +154,8 @@ def scene() -> dict[str, Any]:
             ],
         },
         "queue": {"pending": 2, "ended": 1221, "orders": [
-            {"id": "a", "books": 3, "position": 8, "claimed": True},
-            {"id": "b", "books": 1, "position": 7, "claimed": False},
+            {"id": "a", "books": 3, "orderNumber": "000-084", "claimed": True},
+            {"id": "b", "books": 1, "orderNumber": "000-079", "claimed": False},
         ]},
         "promise lost": {"figures": "1,223 accepted = 1,221 completed + 2 waiting", "broken": "", "unknown": ""},
         "promise stock": {"figures": "", "broken": "", "unknown": "the database is unavailable"},

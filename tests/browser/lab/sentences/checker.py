@@ -13,7 +13,7 @@ PARTICIPANTS = (DATABASE, PAYMENT)
 # What may stand for each placeholder of a sentence, and how it is parsed.
 _SLOTS: dict[str, tuple[str, Callable[[str], object]]] = {
     "node": (r"[\w-]+\d", str),
-    "order": (r"[0-9a-f]{8}", str),
+    "order": (r"[0-9a-f]{8}|\d{3,}-\d{3}", str),
     "list": (r"[\w-]+(?:, [\w-]+)*(?: and [\w-]+)?", lambda text: re.split(", | and ", text)),
     "word": (r"\w+", str),
     "clock": (r"\[[\d\s]+\]", lambda text: [int(count) for count in text[1:-1].split()]),
