@@ -5,7 +5,7 @@
 | The server is far away. | The waiting reads are sent as pipelines, so a burst costs one round trip. |
 | The server is busy. | The idle connections share a burst, and each read returns as soon as its own rows arrive. |
 | A read fails, or breaks its connection. | Only its own caller gets the error. |
-| A read is slow. | After STALL_S, the reads behind it are also sent on another connection, if the pool may have one. |
+| A read is slow. | After STALL_S, the reads behind it are also sent on another connection, once one is spare. |
 | A caller times out or is cancelled. | The connection stays open. Work that has not begun is dropped. |
 | The server hangs. | Callers time out. The connection is closed after the work's timeout, but not before SILENCE_S. |
 | The server is down. | Callers get the cause. Each new call connects again, however long the outage lasts. |
@@ -172,7 +172,7 @@ class Pool:
     async def _work(self, connection: Connection, job: _WorkJob) -> bool:
         """Returns True if the connection can be used again."""
         try:
-            async with _operation(job):
+            async with _operation(job, sent_at=asyncio.get_running_loop().time()):
                 result = await job.work(connection)
                 if connection.is_behind_pooler:
                     # psycopg ends a pipeline with a Flush, which gets no response. If it arrives after the results,
@@ -194,10 +194,11 @@ class Pool:
             job.is_sent = True
         is_healthy = True
         skipped: list[_ReadJob] = []
+        sent_at = asyncio.get_running_loop().time()
         try:
             async with contextlib.aclosing(outcomes_of(connection, [job.read for job in unanswered])) as outcomes:
                 while unanswered:
-                    outcome = await self._next_outcome(outcomes, unanswered)
+                    outcome = await self._next_outcome(outcomes, unanswered, sent_at)
                     job = unanswered.popleft()
                     if isinstance(outcome, NotRunError):
                         skipped.append(job)
@@ -221,15 +222,24 @@ class Pool:
         self._requeue(repeated)
         return is_healthy
 
-    async def _next_outcome(self, outcomes: AsyncIterator[Outcome], unanswered: deque[_ReadJob]) -> Outcome:
+    async def _next_outcome(
+        self, outcomes: AsyncIterator[Outcome], unanswered: deque[_ReadJob], sent_at: float
+    ) -> Outcome:
+        stall: asyncio.TimerHandle
+
         def hedge() -> None:
             """A pipeline runs in order, so the reads behind a slow one are sent again. The first result wins."""
-            self._requeue(list(unanswered)[1:])
-            self.open()
+            nonlocal stall
+            if self._working < self._connections_max:
+                self._requeue(list(unanswered)[1:])
+                self.open()
+            else:
+                # The copies would delay reads that were not sent at all, and overload a server that is already slow.
+                stall = asyncio.get_running_loop().call_later(STALL_S, hedge)
 
         stall = asyncio.get_running_loop().call_later(STALL_S, hedge)
         try:
-            async with _operation(unanswered[0]):
+            async with _operation(unanswered[0], sent_at):
                 return await anext(outcomes)
         finally:
             stall.cancel()
@@ -274,9 +284,12 @@ class Pool:
 
 
 @contextlib.asynccontextmanager
-async def _operation(job: _Job) -> AsyncIterator[None]:
-    """Limits and measures the time for which a connection waits for the job."""
-    async with asyncio.timeout(max(SILENCE_S, job.timeout_s)):
+async def _operation(job: _Job, sent_at: float) -> AsyncIterator[None]:
+    """Limits and measures the time for which a connection waits for the job.
+
+    The limit counts from `sent_at`. Otherwise, a pipeline of slow reads would outlast its callers by minutes.
+    """
+    async with asyncio.timeout_at(sent_at + max(SILENCE_S, job.timeout_s)):
         try:
             with metrics.timed("db.client.operation.duration", {"db.system.name": "postgresql"}):
                 yield

@@ -72,6 +72,19 @@ async def test_reads_overtake_a_slow_one_on_another_connection(pool_of_two: Pool
     assert await blocked == [("unblocked",)]
 
 
+async def test_no_read_is_sent_twice_while_other_calls_wait_for_a_connection(
+    postgres: PostgresServer, pool_of_two: Pool, lock: Connection, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("utils.storage.postgres_pool.STALL_S", 0.01)
+    postgres.sql("CREATE SEQUENCE runs")
+    slow = asyncio.create_task(pool_of_two.run(lambda other: other.execute("SELECT pg_sleep(0.1)"), TIMEOUT_S))
+    blocked, behind = start(pool_of_two, BLOCKED, "SELECT nextval('runs')")
+    waiting = asyncio.create_task(pool_of_two.run(lambda other: other.execute("SELECT nextval('runs')"), TIMEOUT_S))
+    assert await behind == [(2,)]
+    await lock.close()
+    await asyncio.gather(slow, blocked, waiting)
+
+
 async def test_reads_outlast_a_slow_one_if_no_other_connection_opens(
     postgres: PostgresServer, lock: Connection
 ) -> None:
@@ -120,6 +133,18 @@ async def test_a_read_that_times_out_fails_no_other_read(
     )
     assert isinstance(blocked, TimeoutError)
     assert behind == [("behind",)]
+
+
+async def test_a_pipeline_of_slow_reads_ends_when_its_callers_have_timed_out(
+    postgres: PostgresServer, pool: Pool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("utils.storage.postgres_pool.SILENCE_S", 0)
+    postgres.sql("CREATE SEQUENCE started")
+    await pool.fetch("SELECT 1", None, TIMEOUT_S)
+    slow = (pool.fetch("SELECT nextval('started'), pg_sleep(0.1)", None, 0.2) for _ in range(100))
+    await asyncio.gather(*slow, return_exceptions=True)
+    ((started,),) = await pool.fetch("SELECT last_value FROM started", None, TIMEOUT_S)
+    assert started < 100
 
 
 async def test_a_cancelled_read_fails_no_other_read(pool: Pool, lock: Connection) -> None:
