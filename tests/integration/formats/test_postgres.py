@@ -78,6 +78,19 @@ async def test_nodes_that_start_together_cause_no_error_in_the_servers_log(postg
     assert "ERROR" not in log.read_text().removeprefix(earlier)
 
 
+@pytest.mark.parametrize("removal", ["REVOKE USAGE ON LANGUAGE plpgsql FROM PUBLIC", "DROP EXTENSION plpgsql"])
+async def test_a_role_without_plpgsql_can_migrate(postgres: PostgresServer, removal: str) -> None:
+    postgres.sql(f"CREATE ROLE plain LOGIN; CREATE SCHEMA AUTHORIZATION plain; {removal}")
+    try:
+        async with await psycopg.AsyncConnection.connect(postgres.dsn, user="plain", autocommit=True) as connection:
+            for _ in range(2):
+                await migrate(connection, "steps", (b"CREATE TABLE t (n int)",))
+        assert postgres.sql("SELECT version FROM plain.schema_versions") == [1]
+    finally:
+        postgres.sql("DROP OWNED BY plain; DROP ROLE plain")
+        postgres.sql("CREATE EXTENSION IF NOT EXISTS plpgsql; GRANT USAGE ON LANGUAGE plpgsql TO PUBLIC")
+
+
 async def test_a_step_that_fails_leaves_the_version_before_it(postgres: PostgresServer) -> None:
     async with await psycopg.AsyncConnection.connect(postgres.dsn, autocommit=True) as connection:
         await migrate(connection, "steps", (b"CREATE TABLE t (n int)",))
