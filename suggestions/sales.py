@@ -6,7 +6,7 @@
 | is too slow for the query, or refuses it | the same, and the query is repeated less and less often | the log |
 | is back without its data | use the orders that it has | the queue, which restores them |
 
-No order waits for the counts.
+No order waits for the counts. They are refreshed only after a suggestion has used them, so an idle shop counts nothing.
 """
 
 import math
@@ -59,18 +59,25 @@ class SalesWatcher:
         self._store = store
         self._listings = listings
         self._sales = Sales()
+        self._reads = 0
 
     def sales(self) -> Sales:
+        self._reads += 1
         return self._sales
 
     async def run(self, is_catalogue_known: Callable[[], bool]) -> None:
         """Runs until it is cancelled."""
+        state_at_last_count: tuple[int, bool] | None = None
 
         async def poll() -> float:
-            # A count drops the books that are not listed yet, so an early one is repeated soon.
+            nonlocal state_at_last_count
+            # A count drops the books that are not listed yet, so it is repeated soon after the catalogue is known.
             interval_s = REFRESH_INTERVAL_S if is_catalogue_known() else RETRY_INTERVAL_S
+            state = self._reads, is_catalogue_known()
             try:
-                await self.refresh()
+                if state != state_at_last_count:
+                    await self.refresh()
+                    state_at_last_count = state
             except StoreUnavailableError as error:
                 if not isinstance(error.__cause__, ServerDownError):
                     raise

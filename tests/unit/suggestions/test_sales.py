@@ -73,3 +73,14 @@ def test_an_outage_is_left_to_the_indexers_log_and_the_count_resumes_within_seco
         runner.run(watch(watcher, 105, lambda: True))
     assert logs == []
     assert [book.title for book in watcher.sales().best_sellers] == ["Kelp"]
+
+
+@pytest.mark.parametrize("is_catalogue_known", [True, False])
+def test_the_sales_are_counted_again_only_after_they_were_used(
+    runner: asyncio.Runner, is_catalogue_known: bool
+) -> None:
+    store = Store()
+    watcher = SalesWatcher(store, Listings([KELP]))
+    runner.get_loop().call_later(301, watcher.sales)
+    runner.run(watch(watcher, 600, lambda: is_catalogue_known))
+    assert store.queries == 2
