@@ -24,7 +24,8 @@ FEW_BOOKS: Final = 400
 
 # MATERIALIZED computes the centre once, so that PostgreSQL can use the index. The basket has twice the weight of past
 # purchases. The sum is not normalised, because cosine distance ignores length. A NULL centre gives no rows.
-# The books in `also` join the nearest ones if they are similar enough.
+# The books in `also` join the nearest ones if they are similar enough. LATERAL with a LIMIT looks up each book by its
+# id. For a plain join, the planner scans a catalogue of several thousand books.
 NEAREST_TO_TASTE: Final = """
     WITH owned AS MATERIALIZED (
         SELECT book_id, coalesce(key, title) AS key,
@@ -51,8 +52,8 @@ NEAREST_TO_TASTE: Final = """
             AND book_id <> ALL(ARRAY(SELECT book_id FROM owned))
     )
     SELECT coalesce(key, title), book_id, title, author, isbn, subjects, 1 - distance
-    FROM (SELECT * FROM near UNION SELECT * FROM also WHERE 1 - distance >= %(also_similarity_min)s) AS found
-        JOIN books USING (book_id)
+    FROM (SELECT * FROM near UNION SELECT * FROM also WHERE 1 - distance >= %(also_similarity_min)s) AS found,
+        LATERAL (SELECT key, title, author, isbn, subjects FROM books WHERE book_id = found.book_id LIMIT 1) AS book
     ORDER BY distance, book_id
 """
 

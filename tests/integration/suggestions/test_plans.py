@@ -107,6 +107,10 @@ def test_a_common_word_reads_a_bounded_number_of_books(
     assert books_read(explained["Plan"]) <= queries.FEW_BOOKS + queries.MATCHES_MAX
 
 
+def test_the_nearest_books_are_looked_up_by_their_ids(connection: psycopg.Connection[Any]) -> None:
+    assert "Index Scan using books_pkey" in plan(connection, *QUERIES["taste"])
+
+
 def books_read(node: dict[str, Any]) -> float:
     rows = (node["Actual Rows"] + node.get("Rows Removed by Filter", 0)) * node["Actual Loops"]
     own: float = rows if node.get("Relation Name") == "books" else 0
