@@ -33,6 +33,7 @@ class BookStore(Postgres):
     def __init__(self, database_url: str, model: Model = ENGLISH) -> None:
         self._model = model.name
         super().__init__(database_url, connections_max=2, session=queries.SESSION)
+        self._has_orders_table = False
 
     async def nearest_to_taste(
         self,
@@ -112,17 +113,18 @@ class BookStore(Postgres):
 
     async def orders_by_book(self, *, timeout_s: float) -> dict[str, int]:
         """Returns the keys of the books that sold best lately, best first, each with its number of paid orders."""
-        # At a first start, the table may not exist yet, and PostgreSQL would log the failed query as an error.
-        if await self.fetch(queries.HAS_ORDERS, {}, timeout_s) == [(False,)]:
-            return {}
         parameters = {"orders": _SALES_ORDERS_MAX, "books": _SALES_BOOKS_MAX}
         return dict(await self._from_orders(queries.ORDERS_BY_BOOK, parameters, timeout_s))
 
     async def _from_orders(self, query: str, parameters: dict[str, Any], timeout_s: float) -> list[TupleRow]:
+        # The order queue may not have created its table yet, and PostgreSQL would log the failed query as an error.
+        if not self._has_orders_table:
+            ((self._has_orders_table,),) = await self.fetch(queries.HAS_ORDERS, {}, timeout_s)
         try:
-            return await self.fetch(query, parameters, timeout_s)
+            return await self.fetch(query, parameters, timeout_s) if self._has_orders_table else []
         except TableMissingError:
-            # The table does not exist until the order queue records the shop's first completed order.
+            # PostgreSQL has come back without its data.
+            self._has_orders_table = False
             return []
 
     async def _books(self, query: str, parameters: dict[str, Any], timeout_s: float) -> tuple[Book, ...]:

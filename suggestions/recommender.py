@@ -136,7 +136,13 @@ class Recommender:
         self._choices: LruCache[tuple[Taste, int], Sequence[Listing]] = LruCache(ENTRIES_CACHED_MAX)
 
     async def suggest(
-        self, keys: Collection[str], limit: int, *, customer_hash: str = "", deadline: float = math.inf
+        self,
+        keys: Collection[str],
+        limit: int,
+        *,
+        customer_hash: str = "",
+        deadline: float = math.inf,
+        without_model: bool = False,
     ) -> Suggestions:
         """Returns at most `limit` suggestions for an order. `deadline` is in event loop time. Never fails.
 
@@ -147,10 +153,11 @@ class Recommender:
             return Suggestions((), "static")
         loop = asyncio.get_running_loop()
         wait_until = deadline - RESERVE_S
-        store_share = 1 if self._chooser is None else 1 - AI_SHARE
+        chooser = None if without_model else self._chooser
+        store_share = 1 if chooser is None else 1 - AI_SHARE
         store_deadline = loop.time() + (wait_until - loop.time()) * store_share
         taste = Taste(frozenset(keys), await self._bought_by(customer_hash, store_deadline))
-        if self._chooser is None:
+        if chooser is None:
             return Suggestions.of(*await self._candidates(taste, limit, store_deadline))
         choices, sold_out = self._choices, self._sold_out()
         chosen = choices.get((taste, limit))
@@ -162,7 +169,7 @@ class Recommender:
             by_book = {listing.book: listing for listing in near}
             titles = sorted(listing.title for listing in self._listings.of(taste.basket))
             try:
-                books = await self._chooser.choose(titles, list(by_book), limit, timeout_s=wait_until - loop.time())
+                books = await chooser.choose(titles, list(by_book), limit, timeout_s=wait_until - loop.time())
             except GenerativeAiError:
                 return Suggestions.of(near[:limit], source)
             chosen = [by_book[book] for book in books]

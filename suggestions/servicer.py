@@ -46,15 +46,12 @@ class SuggestionsServicer(pb_grpc.SuggestionsServiceServicer):
             nonlocal suggestions
             # A prompt costs money, so it waits for a valid form. Without a model, the news of C arrives with that of E.
             await run.wait_for(Event.C)
-            if request.start.without_model:
-                deadline = _deadline(run, request.wait_ms)
-                suggestions = await self._recommender.recommend(request.titles, request.limit, deadline=deadline)
-                return
             suggestions = await self._recommender.suggest(
                 request.titles,
                 request.limit,
                 customer_hash=request.customer_hash,
                 deadline=_deadline(run, request.wait_ms),
+                without_model=request.start.without_model,
             )
 
         outcome = await self._verification.perform(request.start, [Check(Event.F, prepare=suggest)])

@@ -44,7 +44,7 @@ class Service:
     runs: int = 0
 
     async def suggest(
-        self, *titles: str, customer_hash: str = "", failing: Event | None = None
+        self, *titles: str, customer_hash: str = "", failing: Event | None = None, without_model: bool = False
     ) -> suggestions_pb2.SuggestBooksResponse:
         """Runs an order through all six events, or until the event `failing` fails. `failing` must not be Event.F."""
         self.runs += 1
@@ -53,6 +53,7 @@ class Service:
             clock=vector_clock_pb2.VectorClock(entries={"orchestrator": 1}),
             deadline_ms=5_000,
             peers=self.peers,
+            without_model=without_model,
         )
         request = suggestions_pb2.SuggestBooksRequest(start=start, titles=titles, customer_hash=customer_hash, limit=3)
         others = [

@@ -22,7 +22,10 @@ def rejected_by_verification(number: int) -> OrderRecord:
 
 
 async def test_titles_of_approved_orders_of_the_same_customer(store: BookStore, postgres: PostgresServer) -> None:
+    log = postgres.directory / "postgres.log"
+    logged_before = log.read_text()
     assert await store.bought(ADA, timeout_s=5) == frozenset()
+    assert "ERROR" not in log.read_text().removeprefix(logged_before)
     await write(
         postgres,
         completed(1, ADA, "Dune", "Emma"),
@@ -66,7 +69,7 @@ async def test_the_latest_paid_orders_count_once_for_each_of_their_books(
     assert [*(await store.orders_by_book(timeout_s=5)).items()] == [("Emma", 2), ("Dune", 1), ("Faust", 1)]
 
 
-async def test_the_service_counts_the_sales_once_postgresql_has_started(postgres: PostgresServer) -> None:
+async def test_the_service_reads_sales_and_purchases_once_postgresql_has_started(postgres: PostgresServer) -> None:
     await write(postgres, completed(1, ADA, "1984"))
     postgres.stop()
     async with running(postgres) as service:
@@ -82,6 +85,12 @@ async def test_the_service_counts_the_sales_once_postgresql_has_started(postgres
         assert await first_suggestion() == "Harry Potter"
         postgres.start()
         await eventually_async(suggests_the_best_seller, "the sales are counted")
+
+        async def omits_what_a_simulated_customer_has_bought() -> bool:
+            response = await service.suggest("no such book", customer_hash=ADA, without_model=True)
+            return bool(response.books) and "1984" not in {book.title for book in response.books}
+
+        await eventually_async(omits_what_a_simulated_customer_has_bought, "the purchases are read")
 
 
 async def test_table_of_an_earlier_version_gets_its_index(postgres: PostgresServer) -> None:

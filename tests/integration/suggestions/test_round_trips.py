@@ -8,6 +8,7 @@ import pytest
 from suggestions.book_store import BookStore
 from suggestions.cover_store import COMPONENT, STEPS
 from suggestions.encoder import DIMENSIONS
+from tests.integration.suggestions.examples import ADA, completed, write
 from tests.integration.suggestions.service_process import store_vectors
 from tests.support.postgres import DistantPostgres, PostgresServer, distant
 from utils.storage.postgres import connect
@@ -40,8 +41,13 @@ async def test_a_burst_of_orders_shares_its_round_trips(store: BookStore, relay:
     assert relay.round_trips < 10
 
 
-async def test_reads_that_fail_cost_their_neighbours_no_round_trips(store: BookStore, relay: DistantPostgres) -> None:
-    """A new shop has no table of orders yet."""
+async def test_reads_that_fail_cost_their_neighbours_no_round_trips(
+    postgres: PostgresServer, store: BookStore, relay: DistantPostgres
+) -> None:
+    await write(postgres, completed(1, ADA, "Dune"))
+    assert await store.bought(ADA, timeout_s=TIMEOUT_S) == {"Dune"}
+    postgres.sql("DROP TABLE order_records")
+    relay.round_trips = 0
     histories = (store.bought("customer", timeout_s=TIMEOUT_S) for _ in range(40))
     *bought, (near,) = await asyncio.gather(*histories, store.nearest_to_taste(["Dune"], [], 1, timeout_s=TIMEOUT_S))
     assert (bought, near.book.title) == ([frozenset()] * 40, "Emma")
