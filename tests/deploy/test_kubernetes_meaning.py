@@ -137,7 +137,7 @@ def test_backups_have_the_same_schedule_as_in_compose_but_in_any_mode() -> None:
     (pod,) = (pod for pod in pods(BASE) if pod.workload == "backups")
     # The volume has no files of an owner's schedule, so the pod needs no name of its own for its files.
     command = with_defaults(in_compose(pod)["command"]).replace("live.backup", "shop.backup")
-    assert [*pod.command, "--when", "live"] == ["bookstore", *command.split()]
+    assert list(pod.command) == ["bookstore", *command.replace("--when live", "--when always").split()]
 
 
 @everywhere

@@ -20,7 +20,8 @@ spec:
       containers:
         - name: backups
           image: bookstore-services
-          command: [bookstore, backup, shop.backup, --every, $(BACKUP_EVERY), --keep, $(BACKUP_KEEP)]
+          # With --when, a wrong setting is reported on the Today page, and does not make the pod exit.
+          command: [bookstore, backup, shop.backup, --every, $(BACKUP_EVERY), --keep, $(BACKUP_KEEP), --when, always]
           workingDir: /backups
           volumeMounts:
             - {name: backups, mountPath: /backups}
