@@ -230,6 +230,7 @@ services:
       PORT: 50054
       QUEUE_MEMORY_MIB: 1024
       BILL_READ_INTERVAL_S: ${BILL_READ_INTERVAL_S:-}
+      PERSONAL_DATA_DAYS: ${PERSONAL_DATA_DAYS:-}
       DATABASE_URL_FILE: /run/secrets/database_url
       TEXT_KEY_FILE: /run/secrets/text_key
       # This file is empty without QUEUE_READS_OLD_TEXTS=on (docs/operate/upgrading.md).
@@ -393,6 +394,7 @@ services:
       ORDER_ID_KEY_FILE: /run/secrets/order_id_key
       BACK_OFFICE_URL: http://localhost:${BACK_OFFICE_PORT:-8083}
       SHOP_URL: ${SHOP_URL:-http://localhost:8080}
+      TRUSTED_PROXIES: ${TRUSTED_PROXIES:-}
     volumes: [back_office:/data, back_office_secrets:/run/secrets:ro, back_office_identity:/run/identity:ro]
     networks: [verification, core, payments]
     ports: ["127.0.0.1:${BACK_OFFICE_PORT:-8083}:8083"]

@@ -78,3 +78,15 @@ def test_every_node_reloads_its_source_in_development() -> None:
         package = SERVICES[name]["command"].removeprefix("python -m ").partition(".")[0]
         assert f"./{package}:/app/{package}:ro,z" in development[name]["volumes"]
         assert development[name]["entrypoint"].split()[-1] == "/app/docker/reload.sh"
+
+
+@pytest.mark.parametrize(
+    ("variable", "readers"),
+    [
+        ("TRUSTED_PROXIES", ["frontend", "orchestrator", "back_office"]),
+        ("PERSONAL_DATA_DAYS", ["order_queue_1", "order_queue_2", "order_queue_3"]),
+    ],
+)
+def test_a_setting_of_the_owner_reaches_every_service_that_reads_it(variable: str, readers: list[str]) -> None:
+    for name in readers:
+        assert SERVICES[name]["environment"].get(variable) == f"${{{variable}:-}}", name
