@@ -18,6 +18,7 @@ import httpx
 import pytest
 import uvicorn
 import yaml
+from starlette.middleware.gzip import GZipMiddleware
 from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 
@@ -192,12 +193,22 @@ def site(caddy: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site
         running_authority(home, lifetime_s=86_400) as authority,
         serving(api) as orchestrator,
         serving(PlainTextResponse("back office")) as back_office,
-        serving(page_app(8081, Proxy("127.0.0.1", unused, PAGE / "unavailable.html"))) as frontend,
+        serving(compressing(page_app(8081, Proxy("127.0.0.1", unused, PAGE / "unavailable.html")))) as frontend,
         running_site(
             caddy, CADDYFILE, home, authority, ORCHESTRATOR=orchestrator, BACK_OFFICE=back_office, FRONTEND=frontend
         ) as site,
     ):
         yield site
+
+
+def compressing(app: Any) -> Any:
+    """Like nginx, it compresses nothing for a request that names a proxy."""
+
+    async def serve(scope: dict[str, Any], receive: Any, send: Any) -> None:
+        chosen = app if "Via" in Request(scope).headers else GZipMiddleware(app)
+        await chosen(scope, receive, send)
+
+    return serve
 
 
 async def api(scope: dict[str, Any], receive: Any, send: Any) -> None:
@@ -223,6 +234,14 @@ def test_responses_are_compressed(site: Site) -> None:
     response = site.request(f"/js/{script.name}", **{"Accept-Encoding": "gzip"})
     assert response.content == script.read_bytes()
     assert response.num_bytes_downloaded < len(response.content) / 2
+
+
+def test_caddy_holds_no_compressor_for_a_response(caddy: Path) -> None:
+    adapted = subprocess.check_output(
+        [caddy, "adapt", "--config", CADDYFILE], env={"SHOP_DOMAIN": DOMAIN, "ACME_CA": "https://localhost"}, text=True
+    )
+    assert '"handler":"reverse_proxy"' in adapted
+    assert '"handler":"encode"' not in adapted
 
 
 def test_http_redirects_to_https(site: Site) -> None:
