@@ -43,10 +43,10 @@ until sleep 2 && is_ready; do
     fi
 done
 
-lab=${LAB_LINK_PATH:+$(await_lab)}
-
 echo "The shop is ready: open ${SHOP_URL:-http://$address}"
-[ -z "$lab" ] || echo "$lab"
+# A lab that is slow or down must not hold back the other lines.
+is_lab_late=
+[ -z "${LAB_LINK_PATH:-}" ] || lab_line || is_lab_late=yes
 echo "Back office: $BACK_OFFICE_URL/office/" \
     '(`docker compose exec back_office python -m bookstore back-office link` sets its password)'
 if [ "${LOG_FORMAT:-}" = json ]; then
@@ -56,3 +56,4 @@ if [ -e "${MODEL_MISSING_PATH:-}" ]; then
     echo 'The build could not download the embedding model, so search matches only words until the shop has it.' \
         'The shop tries every minute: see `docker compose logs suggestions`.'
 fi
+[ -z "$is_lab_late" ] || await_lab

@@ -61,8 +61,9 @@ def test_a_live_shop_says_that_it_has_no_lab(tmp_path: Path) -> None:
 
 
 def test_a_lab_that_does_not_start_does_not_hold_back_the_shops_address(tmp_path: Path) -> None:
-    ready, lab, *_ = announce(tmp_path, LAB_LINK_PATH="link")
+    ready, back_office, lab = announce(tmp_path, LAB_LINK_PATH="link")
     assert ready.startswith("The shop is ready")
+    assert back_office.startswith("Back office")
     assert lab.startswith("The lab does not respond yet. `docker compose logs lab`")
 
 

@@ -111,7 +111,7 @@ class Compose:
         built = time.monotonic()
         self.up()
         eventually(is_ready, "the system in containers is ready", READY_TIMEOUT_S)
-        eventually(lambda: "The shop is ready" in self("logs", "frontend"), "the shop is announced", READY_TIMEOUT_S)
+        eventually(self._is_announced, "the shop is announced", READY_TIMEOUT_S)
         self.start_log = self("logs", "--no-color", "--no-log-prefix").splitlines()
         self._become_operator()
         self.figures = [
@@ -165,6 +165,11 @@ class Compose:
         """Returns the `docker inspect` output of each service's container, running or not."""
         described = json.loads(docker("inspect", *self("ps", "--all", "--quiet").split()))
         return {container["Config"]["Labels"]["com.docker.compose.service"]: container for container in described}
+
+    def _is_announced(self) -> bool:
+        """The line about the lab comes last if the lab starts late."""
+        banner = self("logs", "frontend").lower()
+        return all(words in banner for words in ("the shop is ready", "back office", " lab"))
 
     def _become_operator(self) -> None:
         """Makes this process and its children present the operator's certificate when they call any container."""
