@@ -5,6 +5,7 @@ gRPC channels, and then runs the module. Unlike the hooks of in_process.py, thes
 a partition must not restart its process. While there is no fault, they only read a byte for each message.
 """
 
+import asyncio
 import contextlib
 import inspect
 import os
@@ -20,6 +21,8 @@ from utils.imports import no_garbage_collection
 # The variables that name the link's file, and the protocol of the process's server: "grpc" or "http".
 LINK_FILE: Final = "LAB_NETWORK_FILE"
 PROTOCOL: Final = "LAB_NETWORK_PROTOCOL"
+# Reading a held HTTP request stops after this many parts, so that an upload cannot fill the memory.
+_PARTS_HELD_MAX: Final = 16
 
 _Handler = Callable[..., Any]
 
@@ -44,6 +47,8 @@ def _wrap_http_server(link: Link) -> None:
 
 
 def _lossy_app(app: _Handler, link: Link) -> _Handler:
+    from utils.tasks import background  # noqa: PLC0415
+
     async def serve(scope: Any, receive: Any, send: Callable[[Any], Awaitable[None]]) -> None:
         outgoing = link.outgoing()
 
@@ -51,10 +56,37 @@ def _lossy_app(app: _Handler, link: Link) -> _Handler:
             await outgoing.deliver()
             await send(message)
 
-        await link.incoming().deliver()
-        await app(scope, receive, send_lossily)
+        incoming = link.incoming()
+        if not incoming.loss_percent:
+            await app(scope, receive, send_lossily)
+            return
+        request = _HeldRequest()
+        async with background(request.read(receive)):
+            await incoming.deliver()
+            if request.is_abandoned:
+                # On a real network, this client could not have connected. The server still expects a response.
+                await send({"type": "http.response.start", "status": 408, "headers": []})
+                await send({"type": "http.response.body", "body": b""})
+            else:
+                await app(scope, request.messages.get, send_lossily)
 
     return serve
+
+
+class _HeldRequest:
+    """An HTTP request that is read ahead, because ASGI reports a disconnect only after the body."""
+
+    def __init__(self) -> None:
+        self.messages: asyncio.Queue[Any] = asyncio.Queue(_PARTS_HELD_MAX)
+        self.is_abandoned = False
+
+    async def read(self, receive: Callable[[], Awaitable[Any]]) -> None:
+        while (message := await receive())["type"] != "http.disconnect":
+            await self.messages.put(message)
+        self.is_abandoned = True
+        # Every further read of the application gets the disconnect.
+        while True:
+            await self.messages.put(message)
 
 
 def _wrap_grpc_server(link: Link) -> None:

@@ -172,6 +172,7 @@ async def _lose(
 ) -> None:
     if links is None:
         raise OSError("this lab has no network hooks")
+    await until(lambda: not links.is_starting(process))
     is_at_point = bool(run.fault.point)
     with links.losing(process, percent, both_ways=both_ways), run.in_effect(is_noted=is_at_point):
         if is_at_point:

@@ -31,6 +31,12 @@ class Links:
                     stack.enter_context(process.wrapped(in_network.__name__, environment))
             yield
 
+    def is_starting(self, process: Process) -> bool:
+        """Returns whether the process runs, and may yet install its hooks."""
+        if process.pid is None or process.healthy:
+            return False
+        return not packet_loss.obeys(self._file(process), process.pid)
+
     def losing(self, process: Process, percent: int, *, both_ways: bool) -> AbstractContextManager[None]:
         """Within the block, the process loses a share of its incoming packets, or of all. Raises OSError."""
         if process.pid is None:

@@ -7,6 +7,8 @@ while the process is paused.
 
 | what happens | result |
 |---|---|
+| An HTTP client leaves while its request is held. | The request never arrives. |
+| The process is starting. | The fault begins once the hooks are installed. |
 | The process restarts during a fault. | The fault continues. |
 | The launcher is killed during a fault. | Its processes die with it, and the next launcher deletes their files. |
 | The process cannot create its file. | It runs without hooks, and a fault reports that it has no effect. |
@@ -39,10 +41,14 @@ _RETRANSMISSION_S_MAX: Final = 0.8
 _BACKLOG_S: Final = 0.02
 
 
+def obeys(file: Path, pid: int) -> bool:
+    return file.exists() and file.read_bytes()[_PID_OFFSET:] == _PID.pack(pid)
+
+
 @contextlib.contextmanager
 def losing(file: Path, pid: int, *, incoming_percent: int, outgoing_percent: int) -> Iterator[None]:
     """The lab's side. Raises OSError if process `pid` does not obey `file`."""
-    if not file.exists() or file.read_bytes()[_PID_OFFSET:] != _PID.pack(pid):
+    if not obeys(file, pid):
         raise OSError(f"process {pid} runs without the lab's network hooks")
     with file.open("r+b", buffering=0) as link:
         os.pwrite(link.fileno(), bytes((incoming_percent, outgoing_percent)), 0)

@@ -20,6 +20,7 @@ from bookstore.launcher.system import HOST, ProcessSpec, free_ports
 from lab.faults.fault import Fault, FaultKind
 from lab.faults.injector import Faults
 from lab.faults.links import Links
+from lab.faults.packet_loss import Link
 from tests.integration.bookstore.fake_prober import WAIT_S, FakeProber
 from tests.support.waiting import eventually_async
 from utils.pb.links_pb2 import PingRequest, PingResponse
@@ -138,6 +139,18 @@ async def test_a_partitioned_web_server_responds_after_the_fault(tmp_path: Path)
         assert await victim.begin(FaultKind.PARTITION) == f"process {victim.process.pid} loses 100% of its packets"
         (response,) = await respond_only_after_healing(victim, http.get(url))
         assert response.status_code == 200
+
+
+async def test_a_process_that_is_starting_can_be_partitioned(tmp_path: Path) -> None:
+    victim = Victim(tmp_path, "frontend", "http", {})
+    # This process plays the victim, so that the test decides when the hooks are installed.
+    victim.process.pid = os.getpid()
+    effect = asyncio.ensure_future(victim.begin(FaultKind.PARTITION))
+    await eventually_async(lambda: victim.faults.active, "the fault is requested")
+    link = Link(tmp_path / "links" / f"{NAME}.link")
+    assert await effect == f"process {os.getpid()} loses 100% of its packets"
+    assert link.incoming().loss_percent == 100
+    await victim.faults.end()
 
 
 async def test_a_process_without_hooks_runs_and_its_fault_says_so(tmp_path: Path) -> None:
