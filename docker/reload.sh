@@ -23,4 +23,9 @@ fi
 case $(stat -f -c %T utils) in
 ext*) export WATCHFILES_FORCE_POLLING="${WATCHFILES_FORCE_POLLING:-false}" ;;
 esac
+# `make up` leaves private __pycache__ folders. A recursive watch fails at the first one, or with
+# --ignore-permission-denied silently skips the remaining source. A list of folders misses only those created later.
+if [ -n "$(find $watched -type d ! -perm -o=rx -print -quit 2>/dev/null)" ]; then
+    watched="$(find $watched -name __pycache__ -prune -o -name '.*' -prune -o -type d -print) --non-recursive"
+fi
 exec python -P -m watchfiles --target-type command --sigint-timeout 9 "$*" $watched

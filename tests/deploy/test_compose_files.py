@@ -1,7 +1,11 @@
 """Every variant of the Compose project builds each image once, pulls none of ours, and passes the settings on."""
 
 import dataclasses
+import os
+import subprocess
+import sys
 from collections import Counter
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -90,3 +94,17 @@ def test_every_node_reloads_its_source_in_development() -> None:
 def test_a_setting_of_the_owner_reaches_every_service_that_reads_it(variable: str, readers: list[str]) -> None:
     for name in readers:
         assert SERVICES[name]["environment"].get(variable) == f"${{{variable}:-}}", name
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="the script needs the container's GNU find")
+def test_the_reloader_leaves_out_the_private_bytecode_of_make_up(tmp_path: Path) -> None:
+    folders = ["payment", "payment/shop", "shop_rules", "utils"]
+    for folder in folders:
+        (tmp_path / folder).mkdir()
+    (tmp_path / "payment/__pycache__").mkdir(mode=0o700)
+    (tmp_path / "python").write_text('#!/bin/sh\necho "$@"\n')
+    (tmp_path / "python").chmod(0o755)
+    command = [ROOT / "docker/reload.sh", "python", "-m", "payment"]
+    environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    arguments = subprocess.check_output(command, cwd=tmp_path, env=environment, text=True).split()
+    assert arguments[-5:] == [*folders, "--non-recursive"]
