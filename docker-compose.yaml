@@ -230,7 +230,6 @@ services:
       PORT: 50054
       QUEUE_MEMORY_MIB: 1024
       BILL_READ_INTERVAL_S: ${BILL_READ_INTERVAL_S:-}
-      PERSONAL_DATA_DAYS: ${PERSONAL_DATA_DAYS:-}
       DATABASE_URL_FILE: /run/secrets/database_url
       TEXT_KEY_FILE: /run/secrets/text_key
       # This file is empty without QUEUE_READS_OLD_TEXTS=on (docs/operate/upgrading.md).

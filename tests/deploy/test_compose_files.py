@@ -84,16 +84,9 @@ def test_every_node_reloads_its_source_in_development() -> None:
         assert development[name]["entrypoint"].split()[-1] == "/app/docker/reload.sh"
 
 
-@pytest.mark.parametrize(
-    ("variable", "readers"),
-    [
-        ("TRUSTED_PROXIES", ["frontend", "orchestrator", "back_office"]),
-        ("PERSONAL_DATA_DAYS", ["order_queue_1", "order_queue_2", "order_queue_3"]),
-    ],
-)
-def test_a_setting_of_the_owner_reaches_every_service_that_reads_it(variable: str, readers: list[str]) -> None:
-    for name in readers:
-        assert SERVICES[name]["environment"].get(variable) == f"${{{variable}:-}}", name
+def test_every_http_server_gets_the_trusted_proxies() -> None:
+    for name in ("frontend", "orchestrator", "back_office"):
+        assert SERVICES[name]["environment"].get("TRUSTED_PROXIES") == "${TRUSTED_PROXIES:-}", name
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="the script needs the container's GNU find")
