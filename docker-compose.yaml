@@ -130,7 +130,7 @@ services:
     volumes: [lab:/run/lab:ro, model:/run/model:ro]
     networks: [page]
     ports: ["${PAGE_ADDRESS:-8080}:80"]
-    # The storefront waits for the orchestrator by itself. Compose would give up on a slow machine.
+    # The storefront waits for the orchestrator by itself, so `up frontend` works without the other services.
     depends_on:
       orchestrator:
         condition: service_started
@@ -165,6 +165,8 @@ services:
     healthcheck:
       <<: *healthcheck
       interval: 5s
+      # `up` gives up after this time, which must be enough for the first start on a slow machine.
+      start_period: 900s
       test: ["CMD", "timeout", "--signal=KILL", "8", "docker/probe.sh", "5000", "/readyz"]
 
   # 3. Validates the items, the customer and the card.
@@ -541,6 +543,10 @@ services:
     <<: *operator
     # A schedule removes old files of its name, and the owner's own schedule may use shop.backup.
     command: backup live.backup --every ${BACKUP_EVERY:-6h} --keep ${BACKUP_KEEP:-28} --when live
+    # This also makes `up --detach` return only when the shop is ready, which scripts rely on.
+    depends_on:
+      orchestrator:
+        condition: service_healthy
 
   # `--profile backups` adds this schedule, which backs up a demonstration shop too.
   demonstration_backups:

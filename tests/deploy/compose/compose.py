@@ -50,6 +50,7 @@ class Compose:
         self.figures: list[str] = []
         # What the containers had logged when the shop was announced.
         self.start_log: list[str] = []
+        self.health_after_up = ""
         # The directory with the operator's TLS files, used as TLS_DIR.
         self.operator: Path | None = None
         # Unless a test names its own BACKUP_DIR, the backups stay out of the repository.
@@ -110,6 +111,7 @@ class Compose:
         self.build()
         built = time.monotonic()
         self.up()
+        self.health_after_up = self.containers()["orchestrator"]["State"]["Health"]["Status"]
         eventually(is_ready, "the system in containers is ready", READY_TIMEOUT_S)
         eventually(self._is_announced, "the shop is announced", READY_TIMEOUT_S)
         self.start_log = self("logs", "--no-color", "--no-log-prefix").splitlines()

@@ -50,6 +50,10 @@ def test_the_start_says_where_the_shop_is_and_logs_no_warning(compose: Compose) 
         assert ("pre-candidate", "pre-candidate") not in pairwise(roles), node
 
 
+def test_a_detached_start_returns_when_the_shop_is_ready(compose: Compose) -> None:
+    assert compose.health_after_up == "healthy"
+
+
 def test_a_second_build_changes_no_image_and_no_setting(compose: Compose) -> None:
     """Either change would recreate containers. Compose 2.38 also recreates them for a label that it has left out."""
 
