@@ -1146,6 +1146,7 @@ components:
       required: [orderId, status]
       properties:
         orderId: {$ref: "#/components/schemas/OrderId"}
+        orderNumber: {type: string, description: A short number for people.}
         status: {enum: [PENDING]}
         orderPath: {$ref: "#/components/schemas/OrderPath"}
     Order:
@@ -1342,6 +1343,7 @@ components:
       required: [orderId, events, missing]
       properties:
         orderId: {$ref: "#/components/schemas/OrderId"}
+        orderNumber: {type: string, description: A short number for people.}
         events:
           type: array
           items: {$ref: "#/components/schemas/Event"}
