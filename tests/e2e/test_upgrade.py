@@ -21,7 +21,7 @@ from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(900)]
 
-RELEASES = {"1.0": "3636c48", "1.1": "a8c005e", "1.2": "73c8774"}
+RELEASES = {"1.0": "3636c48", "1.1": "a8c005e", "1.2": "73c8774", "1.3": "e243b95"}
 UNFINISHED = "The upgrade is not finished"
 
 
@@ -142,8 +142,9 @@ def test_a_shop_returns_to_release_1_1_until_its_upgrade_is_finished(tmp_path: P
         owner.sell()
 
 
-def test_a_shop_of_release_1_2_has_no_upgrade_to_finish_and_can_return(tmp_path: Path) -> None:
-    owner = Owner(tmp_path, "1.2", MUTUAL_TLS="on")
+@pytest.mark.parametrize("release", ["1.2", "1.3"])
+def test_a_shop_with_the_current_formats_has_no_upgrade_to_finish_and_can_return(tmp_path: Path, release: str) -> None:
+    owner = Owner(tmp_path, release, MUTUAL_TLS="on")
     with owner.running(owner.old_code):
         old_order = owner.sell()
     with owner.running(NEW_CODE):

@@ -34,7 +34,8 @@ def every_country_name() -> list[str]:
 
 
 @pytest.mark.parametrize(
-    ("commit", "edition"), [("34aec63", 0), ("62656be", 1), ("3636c48", 2), ("a8c005e", 2), ("73c8774", 3)]
+    ("commit", "edition"),
+    [("34aec63", 0), ("62656be", 1), ("3636c48", 2), ("a8c005e", 2), ("73c8774", 3), ("e243b95", 3)],
 )
 def test_an_edition_is_printed_as_its_release_printed_it(tmp_path: Path, commit: str, edition: int) -> None:
     orders = [specimen for topic in specimens.TOPICS for specimen in topic(edition)]

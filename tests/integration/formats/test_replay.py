@@ -37,6 +37,7 @@ sys.stdout.buffer.write(machine.snapshot())
         ("3636c48", 15, 400),
         ("a8c005e", 16, 400),
         ("73c8774", 17, 200),
+        ("e243b95", 17, 200),
     ],
 )
 def test_a_released_log_replays_to_the_same_orders(tmp_path: Path, commit: str, version: int, orders: int) -> None:
