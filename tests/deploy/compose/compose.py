@@ -111,7 +111,7 @@ class Compose:
         self.build()
         built = time.monotonic()
         self.up()
-        self.health_after_up = self.containers()["orchestrator"]["State"]["Health"]["Status"]
+        self.health_after_up = self.inspect()["orchestrator"]["State"]["Health"]["Status"]
         eventually(is_ready, "the system in containers is ready", READY_TIMEOUT_S)
         eventually(self._is_announced, "the shop is announced", READY_TIMEOUT_S)
         self.start_log = self("logs", "--no-color", "--no-log-prefix").splitlines()
