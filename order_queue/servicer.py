@@ -148,7 +148,7 @@ class QueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
             for record in filter(None, (self._machine.record(one.order_id) for one in results)):
                 _record_for_lab(record)
         for record in result.records:
-            _log_order("order completed", record)
+            log.info("order completed", **_log_fields(record))
             measure(record)
         for alarm in result.alarms:
             count("order_queue.alarms")
@@ -247,7 +247,7 @@ class QueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
         match result:
             case commands.Registered(record, is_new):
                 if is_new:
-                    _log_order("order registered", record)
+                    log.info("order registered", **_log_fields(record))
                     measure(record)
                 if is_new or record.state is OrderState.PENDING:
                     _record_for_lab(record)
@@ -315,9 +315,14 @@ def _wants_leader(request: pb.GetOrderRequest) -> bool:
     return request.check_bill
 
 
-def _log_order(event: str, record: OrderRecord) -> None:
-    """`bookstore logs --order` finds the id for an order number in these lines."""
-    log.info(event, order_id=record.order_id, order_number=record.number, state=record.state, position=record.position)
+def _log_fields(record: OrderRecord) -> dict[str, object]:
+    """`bookstore logs --order` finds the id for an order number in these fields."""
+    return {
+        "order_id": record.order_id,
+        "order_number": record.number,
+        "state": record.state,
+        "position": record.position,
+    }
 
 
 def _record_for_lab(record: OrderRecord) -> None:
