@@ -115,8 +115,8 @@ def test_a_rolling_upgrade_fails_no_order(compose: Compose) -> None:
     docker("exec", after["authority"], "python", "-m", "utils.identity", "show", "/granted/lab")
     assert compose.inspect()["authority"]["RestartCount"] == 0
     # The upgrade recreates every container except the chaos container, a test helper that keeps the size-limited
-    # volumes mounted, and the scheduled backups.
-    assert {service for service in before if before[service] == after[service]} == {"chaos", "backups"}
+    # volumes mounted, and the two that the manual leaves to the following `up`.
+    assert {service for service in before if before[service] == after[service]} == {"chaos", "backups", "lab"}
     assert "nothing to finish" in compose("run", "--rm", "--no-deps", "-T", "operator", "upgrade", "finish")
 
 
