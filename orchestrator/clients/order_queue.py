@@ -4,6 +4,7 @@ from collections.abc import Coroutine, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from contextvars import Context
+from functools import partial
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -59,9 +60,10 @@ class BlockingOrderQueue:
         self._runtime = runtime
         self._groups = groups or OrderGroups()
         self._shutdown = shutdown or ShutdownDeadline()
-        channel = runtime.open(
-            ClusterChannel, addresses, linger_s=LINGER_S, origin=Origin(ORCHESTRATOR), try_timeout_s=TRY_TIMEOUT_S
-        )
+        new_channel = partial(ClusterChannel, addresses, origin=Origin(ORCHESTRATOR), try_timeout_s=TRY_TIMEOUT_S)
+        # A group is a batch already, so the batching delay would only hold it up.
+        self._enqueue = order_queue_pb2_grpc.OrderQueueServiceStub(runtime.open(new_channel)).Enqueue
+        channel = runtime.open(new_channel, linger_s=LINGER_S)
         self._stub = order_queue_pb2_grpc.OrderQueueServiceStub(channel)
         self._changes = change_pb2_grpc.ChangeServiceStub(channel)
         self._customers = customer_pb2_grpc.CustomerServiceStub(channel)
@@ -92,7 +94,7 @@ class BlockingOrderQueue:
 
         async def call() -> pb.EnqueueResponse:
             waited_s = await self._groups.wait(order.order_id, "queue")
-            return await self._stub.Enqueue(request, timeout=timeout_s - waited_s)
+            return await self._enqueue(request, timeout=timeout_s - waited_s)
 
         return self._opened(self._run(call()).record)
 

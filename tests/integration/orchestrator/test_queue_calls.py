@@ -20,6 +20,7 @@ from tests.unit.orchestrator.fakes import SEALER, FakePrices, FakeVerifier, body
 from utils.pb.order_queue_pb2 import EnqueueRequest
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.errors import NotLeader, ResourceExhausted
+from utils.rpc.stream import LINGER_CALLS_MIN
 
 Order = Callable[..., OrderRecord]
 NEVER_S = 3_600
@@ -32,12 +33,13 @@ def order_and_wait(
     key: str | None = None,
     within_s: float = TIMEOUT_S,
     shutdown: ShutdownDeadline | None = None,
+    queue: BlockingOrderQueue | None = None,
 ) -> OrderRecord:
     checkout = ShopCheckout(
         identities=Identities("a secret of some length"),
         books=FakePrices(),
         verifier=FakeVerifier(),
-        queue=BlockingOrderQueue(runtime, [address], shutdown=shutdown),
+        queue=queue or BlockingOrderQueue(runtime, [address], shutdown=shutdown),
         sealer=SEALER,
         limits=CheckoutLimits(accept_s=within_s, wait_s=within_s),
         shutdown=shutdown,
@@ -132,3 +134,22 @@ def test_a_shutdown_ends_the_call_in_flight(cluster: Cluster, order: Order, monk
     with pytest.raises(OrderUnconfirmed):
         order(within_s=NEVER_S, shutdown=shutdown)
     assert held.cancelled.wait(TIMEOUT_S)
+
+
+def test_an_order_does_not_wait_for_the_batching_delay_of_polls(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("orchestrator.clients.order_queue.LINGER_S", NEVER_S)
+    monkeypatch.setattr("orchestrator.clients.order_queue.TRY_TIMEOUT_S", NEVER_S)
+    monkeypatch.setattr("utils.rpc.stream.LINGER_CALL_AGE_S_MAX", NEVER_S)
+    # A ping would end the delay, too.
+    monkeypatch.setattr("utils.rpc.stream.PING_INTERVAL_S", NEVER_S)
+    monkeypatch.setattr("utils.rpc.peer.IDLE_PING_INTERVAL_S", NEVER_S)
+    cluster.hooks |= {"GetOrder": lambda _: asyncio.Event().wait(), "Enqueue": full}
+    with closing(BlockingRuntime()) as runtime:
+        queue = BlockingOrderQueue(runtime, [cluster.address])
+        for count in range(1, LINGER_CALLS_MIN + 1):
+            queue.watch(f"{count:032x}", wait_s=NEVER_S)
+            cluster.wait_for("GetOrder", count)
+        with pytest.raises(QueueFull):
+            order_and_wait(runtime, address=cluster.address, queue=queue)
