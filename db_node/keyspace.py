@@ -8,10 +8,10 @@ from itertools import islice, starmap, takewhile
 import msgspec
 from sortedcontainers import SortedList
 
-from db_node import stock_history
+from db_node import json_values, stock_history
 from utils.db_client.keys import PRICE_PREFIX, STOCK_PREFIX, details_key, stock_key
 from utils.domain.movements import Cause, MovementKind
-from utils.domain.order import REASONS_MAX, TITLE_LENGTH_MAX, Reason
+from utils.domain.order import REASONS_MAX, Reason
 from utils.two_phase_commit.messages import Attempt, VoteKind
 from utils.two_phase_commit.participant import HoldResult
 
@@ -87,12 +87,6 @@ class Refusal(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
     message: str
     # The key that made a transaction fail.
     key: str = ""
-
-
-class _Titled(msgspec.Struct):
-    """A book's details, reduced to the title, which is the only field that the database needs."""
-
-    title: str = ""
 
 
 WriteResult = Written | StockLeft | Refusal
@@ -284,11 +278,8 @@ class Keyspace:
 
     def _title(self, key: str) -> str:
         """Returns the current title of the book with this key, for a message to the customer."""
-        details = self.stored.get(details_key(key))
-        try:
-            return (details and msgspec.json.decode(str(details.value), type=_Titled).title[:TITLE_LENGTH_MAX]) or key
-        except msgspec.DecodeError:
-            return key
+        details = self.stored.get(details_key(key), _UNWRITTEN)
+        return json_values.title_in(str(details.value)) or key
 
     def _refuse_version(self, key: str, expected: int | None) -> Refusal | None:
         version = self.stored.get(key, _UNWRITTEN).version

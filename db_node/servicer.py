@@ -4,7 +4,7 @@ import secrets
 from collections.abc import Awaitable, Callable
 from itertools import accumulate, count, takewhile
 
-from db_node import capacity, stock_history
+from db_node import capacity, json_values, stock_history
 from db_node.database_machine import ClientWrite, DatabaseMachine, DecrementStock, Transact, Write, WriteAll, encode
 from db_node.freshness import Freshness
 from db_node.keyspace import (
@@ -159,7 +159,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         _check_key(request.key)
         _check_writer(context.caller, request.key)
         expected_version = request.expected_version if request.HasField("expected_version") else None
-        value, request_id = _value(request.value), self._request_id(request)
+        value, request_id = _value(request.key, request.value), self._request_id(request)
         command: ClientWrite = Write(request.key, value, expected_version, request_id)
         if self._exceeds_released_limit(1):
             command = Transact((Operation(request.key, value, None, expected_version),), request_id)
@@ -172,7 +172,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             raise InvalidArgument(f"a call writes at least one value, and at most {WRITTEN_BYTES_MAX} bytes")
         for key in request.values:
             _check_key(key)
-        values = {key: _value(value) for key, value in request.values.items()}
+        values = {key: _value(key, value) for key, value in request.values.items()}
         request_id = self._request_id(request)
         command: ClientWrite = WriteAll(values, request_id)
         if self._exceeds_released_limit(len(values)):
@@ -311,7 +311,7 @@ def _operation(message: pb.Operation) -> Operation:
     _check_key(message.key)
     return Operation(
         message.key,
-        _value(message.put) if message.HasField("put") else None,
+        _value(message.key, message.put) if message.HasField("put") else None,
         message.add if message.HasField("add") else None,
         message.expected_version if message.HasField("expected_version") else None,
     )
@@ -336,7 +336,7 @@ def _check_writer(caller: Identity | None, key: str) -> None:
         raise PermissionDenied(f"{caller.uri} may write only the price and stock of its own books, not {key!r}")
 
 
-def _value(message: pb.Value) -> Value:
+def _value(key: str, message: pb.Value) -> Value:
     kind = message.WhichOneof("kind")
     if kind is None:
         raise InvalidArgument("value is missing")
@@ -344,6 +344,7 @@ def _value(message: pb.Value) -> Value:
         return message.integer
     if len(message.text) > TEXT_LENGTH_MAX:
         raise InvalidArgument(f"a text value has at most {TEXT_LENGTH_MAX} characters")
+    json_values.check_write(key, message.text)
     return message.text
 
 

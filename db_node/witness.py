@@ -3,11 +3,10 @@
 import secrets
 from collections.abc import Callable
 from itertools import count
-from typing import Any, Final
-
-import msgspec
+from typing import Any
 
 from db_node.database_machine import Command, DatabaseMachine, OrderedCopies, Prepare, Seed, Transact, encode
+from db_node.json_values import IDENTITY_KEY, accepted_losses_in
 from db_node.keyspace import Operation, Refusal
 from db_node.remembered_requests import RequestId
 from utils.identity.permissions import DB_NODE
@@ -19,13 +18,11 @@ from utils.rpc.errors import FailedPrecondition
 from utils.two_phase_commit.convert import attempt_from_proto
 from utils.witnesses import WITNESS_TIMEOUT_S, known_order, newest_orders
 
-IDENTITY_KEY: Final = "identity:1"
-
 
 def precedes_accepted_loss(machine: DatabaseMachine, position: int) -> bool:
     """Whether the order at `position` was placed before the owner last accepted a loss of the database."""
     identity = machine.keyspace.get(IDENTITY_KEY)
-    accepted: dict[str, int] = msgspec.json.decode(str(identity.value)).get("accepted", {}) if identity else {}
+    accepted = accepted_losses_in(str(identity.value)) if identity else {}
     return 0 < position <= accepted.get(DB_NODE, 0)
 
 

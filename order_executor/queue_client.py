@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from order_executor.ports import Claimed, ClaimedOrder, UnfinishedRefund
 from order_executor.retry_policy import OPERATION_TIMEOUT_S
 from utils.clocks.history import EventHistory
+from utils.domain.order import REASON_CODE_LENGTH_MAX, TEXT_LENGTH_MAX, Reason
 from utils.domain.order_result import OrderResult
 from utils.pb import order_queue_pb2, refund_pb2
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
@@ -50,7 +51,7 @@ class OrderQueueClient:
                 epoch=result.epoch,
                 approved=result.approved,
                 confirmation_code=result.confirmation_code,
-                reasons=[convert.reason_to_proto(reason) for reason in result.reasons],
+                reasons=[convert.reason_to_proto(_storable(reason)) for reason in result.reasons],
                 story=result.story,
                 clock=convert.packed_clock_to_proto(result.clock),
             )
@@ -71,6 +72,13 @@ class OrderQueueClient:
     async def complete_refund(self, order_id: str, refund_code: str, history: EventHistory) -> None:
         request = refund_pb2.CompleteRefundRequest(order_id=order_id, refund_code=refund_code, story=history)
         await self._refunds.CompleteRefund(request, timeout=OPERATION_TIMEOUT_S)
+
+
+def _storable(reason: Reason) -> Reason:
+    """Fits a participant's reason to the queue's limits. A decision is final, so a refusal would block its order."""
+    code, message, field = (text.replace("\0", "") for text in (reason.code, reason.message, reason.field))
+    code = code[:REASON_CODE_LENGTH_MAX]
+    return Reason(code if code.strip() else "rejected", message[:TEXT_LENGTH_MAX], field[:TEXT_LENGTH_MAX])
 
 
 def _refund_from_proto(message: refund_pb2.UnfinishedRefund) -> UnfinishedRefund:

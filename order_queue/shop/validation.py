@@ -23,6 +23,7 @@ from utils.domain.order import (
     LABEL_LENGTH_MAX,
     ORDER_ID,
     QUANTITY_MAX,
+    REASON_CODE_LENGTH_MAX,
     REASONS_MAX,
     TEXT_LENGTH_MAX,
     TITLE_LENGTH_MAX,
@@ -180,7 +181,7 @@ def report(message: bill_pb2.BillEvent) -> Report | None:
 def reasons(messages: Sequence[order_pb2.Reason]) -> tuple[Reason, ...]:
     _bounded("reasons", messages, 1, REASONS_MAX)
     for message in messages:
-        required_text("a reason's code", message.code)
+        required_text("a reason's code", message.code, REASON_CODE_LENGTH_MAX)
         _storable(message)
     return tuple(convert.reason_from_proto(message) for message in messages)
 

@@ -64,7 +64,7 @@ def decode(key: str, text: str) -> BookDetails | None:
         details = _DECODER.decode(text)
         if details.version > VERSION:
             raise FormatTooNewError("a book's details", details.version, VERSION, key)
-    except (msgspec.DecodeError, FormatTooNewError) as error:
+    except (msgspec.DecodeError, RecursionError, FormatTooNewError) as error:
         log.warning("the details of a book cannot be read", key=key, error=str(error))
         return None
     return details

@@ -61,7 +61,7 @@ def decode(entries: Mapping[str, int | str]) -> ShopSettings:
         return msgspec.json.decode(data, type=ShopSettings)
     except KeyError as error:
         raise ValueError(f"the stored settings are damaged: the key {error} is missing") from error
-    except msgspec.DecodeError as error:
+    except (msgspec.DecodeError, RecursionError) as error:
         raise ValueError(f"the stored settings are damaged: {error}") from error
 
 

@@ -26,6 +26,7 @@ ATTRIBUTE_LENGTH_MAX: Final = 100
 TEXT_LENGTH_MAX: Final = 500
 # The maximum number of reasons for one rejection.
 REASONS_MAX: Final = 50
+REASON_CODE_LENGTH_MAX: Final = 100
 
 
 class PaymentMethod(enum.StrEnum):

@@ -192,8 +192,9 @@ def test_later_settings_are_never_overwritten(shop: Shop, database: LocalDatabas
         store(shop, DEMO)
 
 
-def test_an_import_repairs_damaged_settings(shop: Shop, database: LocalDatabase) -> None:
-    overwrite(database, {stored.HEADER_KEY: "oops"})
+@pytest.mark.parametrize("header", ["oops", '{"parts of": ' + "[" * 16_000], ids=["no JSON", "too deep"])
+def test_an_import_repairs_damaged_settings(shop: Shop, database: LocalDatabase, header: str) -> None:
+    overwrite(database, {stored.HEADER_KEY: header})
     with pytest.raises(RefusedError, match="damaged"):
         read_settings(shop)
     store(shop, POUNDS)

@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from shop_rules.catalogue import load_catalogue
-from shop_rules.catalogue.details import BookDetails, book_of, details_of, encode
+from shop_rules.catalogue.details import BookDetails, book_of, decode, details_of, encode
 
 
 def test_an_own_book_keeps_its_released_id_when_its_title_is_corrected() -> None:
@@ -20,3 +20,7 @@ def test_an_edited_sample_keeps_its_id_and_its_other_fields() -> None:
 
 def test_a_removal_is_readable_by_the_previous_release() -> None:
     assert encode(BookDetails(title="Kelp", removed=True)) == '{"removed":true,"title":"Kelp"}'
+
+
+def test_details_that_are_too_deep_to_decode_are_unreadable() -> None:
+    assert decode("Kelp", '{"shelves": ' + "[" * 16_000) is None

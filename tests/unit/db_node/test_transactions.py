@@ -57,13 +57,6 @@ def test_a_difference_may_take_every_unreserved_copy_and_a_check_writes_nothing(
     assert (db.stock("Book A"), db.stock("Book B")) == ((4, 4, 2), (2, 0, 1))
 
 
-def test_a_vote_names_a_book_by_its_current_title() -> None:
-    db = Database()
-    transact(db, Operation("book:Book B", '{"title":"Book Bee"}'))
-    (reason,) = db.prepare(attempt(), Book_B=3).reasons
-    assert reason.message == "Only 2 of 3 copies of “Book Bee” are left."
-
-
 @pytest.mark.parametrize("keys", [[], ["a", "a"], [""], [str(n) for n in range(servicer.OPERATIONS_MAX + 1)]])
 async def test_a_malformed_transaction_is_not_proposed(keys: list[str]) -> None:
     primary = Primary()

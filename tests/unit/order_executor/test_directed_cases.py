@@ -16,9 +16,12 @@ from order_executor.servicer import ExecutorServicer
 from tests.support.waiting import eventually_async
 from tests.unit.order_executor.setup import Setup
 from tests.unit.order_executor.world import Message, World, order_id, queued_order
+from utils.domain.order import Reason
 from utils.pb import two_phase_commit_pb2 as pb
 from utils.rpc.errors import NotLeader
+from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.convert import attempt_to_proto, resolution_from_proto
+from utils.two_phase_commit.decision_log import RecordDecision
 from utils.two_phase_commit.messages import Attempt, Decision, ResolutionKind, Transaction
 
 ORDER = order_id(1)
@@ -101,3 +104,22 @@ async def test_only_the_leader_resolves_an_inquiry_and_never_too_early() -> None
         await b.all_complete()
         assert await ask(b, second) is ResolutionKind.COMMITTED
         assert await ask(b, first) is ResolutionKind.ABORTED
+
+
+@pytest.mark.parametrize(
+    ("decided", "stored"),
+    [
+        (Reason("out_of_stock", "“A\0B” is sold out."), Reason("out_of_stock", "“AB” is sold out.")),
+        (Reason("x" * 101, "y" * 501, "z" * 501), Reason("x" * 100, "y" * 500, "z" * 500)),
+        (Reason(" ", "No."), Reason("rejected", "No.")),
+    ],
+    ids=["a NUL", "too long", "no code"],
+)
+async def test_a_recorded_rejection_completes_whatever_its_reason_holds(decided: Reason, stored: Reason) -> None:
+    world = World()
+    world.queue.put(queued_order(1))
+    setup = Setup(world, term=2)
+    setup.decisions.record(RecordDecision(OrderDecision(Attempt(ORDER, 1, 1), 1, commit=False, reasons=(decided,))))
+    async with setup.running():
+        await setup.all_complete()
+    assert world.queue.records[ORDER].reasons == (stored,)

@@ -12,8 +12,8 @@ from bookstore.backup import restore
 from bookstore.shop.books import movements
 from bookstore.shop.sales.order_timeline import timeline
 from db_node.database_machine import DatabaseMachine
+from db_node.json_values import IDENTITY_KEY
 from db_node.replicated_participant import ReplicatedParticipant
-from db_node.witness import IDENTITY_KEY
 from order_executor.failing_steps import FailingSteps
 from order_executor.shop.bills import Bills
 from shop_rules.billing import bill_events as events
