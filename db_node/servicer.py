@@ -56,6 +56,7 @@ _HISTORY_BYTES_MAX = 100_000
 _LAB_KEYS = (price_key(LAB_EDITION), stock_key(LAB_EDITION))
 # No key of the back office sorts after this one.
 _LAST_OFFICE_KEY = OFFICE_PREFIX.ljust(KEY_LENGTH_MAX, "\U0010ffff")
+_REUSED_REQUEST_ID = "request_id was already used for another kind of write"
 
 _WriteRequest = pb.WriteRequest | pb.WriteAllRequest | pb.TransactRequest | pb.DecrementStockRequest
 
@@ -164,7 +165,8 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         if self._exceeds_released_limit(1):
             command = Transact((Operation(request.key, value, None, expected_version),), request_id)
         result = await self._write(command, context)
-        assert isinstance(result, Written), result
+        if not isinstance(result, Written):
+            raise InvalidArgument(_REUSED_REQUEST_ID)
         return pb.WriteResponse(version=result.version)
 
     async def WriteAll(self, request: pb.WriteAllRequest, context: CallContext) -> pb.WriteAllResponse:
@@ -189,7 +191,8 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             raise InvalidArgument("quantity is at least 1")
         command = DecrementStock(request.book, request.quantity, self._request_id(request))
         result = await self._write(command, context)
-        assert isinstance(result, StockLeft), result
+        if not isinstance(result, StockLeft):
+            raise InvalidArgument(_REUSED_REQUEST_ID)
         return pb.DecrementStockResponse(stock=result.stock, version=result.version)
 
     async def GetStatus(
@@ -340,12 +343,11 @@ def _value(key: str, message: pb.Value) -> Value:
     kind = message.WhichOneof("kind")
     if kind is None:
         raise InvalidArgument("value is missing")
-    if kind == "integer":
-        return message.integer
     if len(message.text) > TEXT_LENGTH_MAX:
         raise InvalidArgument(f"a text value has at most {TEXT_LENGTH_MAX} characters")
-    json_values.check_write(key, message.text)
-    return message.text
+    value = message.integer if kind == "integer" else message.text
+    json_values.check_write(key, str(value))
+    return value
 
 
 def _refused(refusal: Refusal) -> ServiceError:

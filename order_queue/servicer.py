@@ -12,12 +12,11 @@ from order_queue.replica import QueueReplica, known, now_ms, poll_deadline, queu
 from order_queue.shop import validation
 from order_queue.wakeups import WORK, completion_of
 from shop_rules.record.order_record import OrderRecord, OrderState
-from utils.clocks.history import last_clock
 from utils.observe import recording
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import order_queue_pb2 as pb, order_queue_pb2_grpc
-from utils.rpc.convert import clock_to_proto, packed_history_from_proto, queued_order_to_proto
+from utils.rpc.convert import onward_clock_to_proto, packed_history_from_proto, queued_order_to_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotLeader, ResourceExhausted
 
@@ -342,5 +341,5 @@ def _claimed_orders(records: Iterable[OrderRecord]) -> Iterable[pb.ClaimedOrder]
         yield pb.ClaimedOrder(
             order=queued_order_to_proto(record.order),
             position=record.position,
-            clock=clock_to_proto(last_clock(record.story).entries),
+            clock=onward_clock_to_proto(record.story),
         )

@@ -12,7 +12,7 @@ import msgspec
 from google.protobuf.message import Message
 
 from shop_rules import changes
-from shop_rules.billing.bill_events import Opened, Report
+from shop_rules.billing.bill_events import Noticed, Opened, Report
 from shop_rules.changes.change import Change
 from shop_rules.convert import event_from_proto
 from shop_rules.settings.charges import items_cents
@@ -175,6 +175,7 @@ def report(message: bill_pb2.BillEvent) -> Report | None:
         raise InvalidArgument("an executor cannot report the request of an owner or a customer")
     _storable_field("event", event)
     _require(not isinstance(event, Opened) or bool(event.session_id and event.url), "url is missing")
+    _require(not isinstance(event, Noticed) or bool(event.key and event.text), "a notice needs a key and a text")
     return event
 
 

@@ -7,7 +7,19 @@ from typing import get_type_hints
 import msgspec
 from msgspec.structs import asdict
 
-from utils.clocks.history import CACHED_MAX, EventHistory, HistoryEvent, PackedClock, pack_clock, unpack, unpack_clock
+from utils.clocks.history import (
+    CACHED_MAX,
+    DATABASE,
+    ORDER_EXECUTOR,
+    PAYMENT,
+    EventHistory,
+    HistoryEvent,
+    PackedClock,
+    last_clock,
+    pack_clock,
+    unpack,
+    unpack_clock,
+)
 from utils.clocks.vector_clock import ClockItems, VectorClock
 from utils.domain.amounts import AmountLine
 from utils.domain.money import CURRENCY_CODE
@@ -31,9 +43,12 @@ from utils.domain.order import (
     QueuedOrder,
     Reason,
 )
+from utils.observe.logging import get_logger
 from utils.pb import order_pb2, order_queue_pb2, vector_clock_pb2
 from utils.rpc.errors import InvalidArgument
 from utils.rpc.mirror import fields_of, flat_from_proto, struct_from_proto
+
+log = get_logger()
 
 _METHODS_TO_PROTO = {method: order_pb2.PaymentMethod.Value(f"PAYMENT_METHOD_{method.name}") for method in PaymentMethod}
 _METHODS_FROM_PROTO = {number: method for method, number in _METHODS_TO_PROTO.items()}
@@ -48,6 +63,9 @@ _EVENTS_MAX = 64
 _EVENT_BYTES_MAX = 1_024
 _NAME_LENGTH_MAX = 100
 _COUNT_MAX = 2**63 - 1
+# These hosts add to an order's clock after the queue. Their entries, and the rest of an event, fit in these bytes.
+_LATER_HOSTS = frozenset((ORDER_EXECUTOR, DATABASE, PAYMENT))
+_LATER_BYTES = 128
 _HISTORY_TOO_LARGE = f"an event history has at most {_EVENTS_MAX} events of at most {_EVENT_BYTES_MAX} bytes"
 
 
@@ -96,6 +114,23 @@ def packed_clock_from_proto(message: vector_clock_pb2.VectorClock) -> PackedCloc
     return pack_clock(bounded_clock_from_proto(message))
 
 
+def onward_clock_to_proto(history: EventHistory) -> vector_clock_pb2.VectorClock:
+    """Returns the clock from which the executors and the participants continue an order's history.
+
+    It is empty if the last clock has no room for their events, because they would refuse every message about the order.
+    """
+    clock = last_clock(history)
+    counts = clock.entries
+    has_room = (
+        len(counts.keys() | _LATER_HOSTS) <= CLOCK_ENTRIES_MAX
+        and len(pack_clock(clock)) <= _EVENT_BYTES_MAX - _LATER_BYTES
+        and all(len(host) <= _NAME_LENGTH_MAX and count <= _COUNT_MAX // 2 for host, count in counts.items())
+    )
+    if not has_room:
+        log.warning("an order's vector clock is too large, so its history continues from an empty one")
+    return clock_to_proto(counts if has_room else {})
+
+
 def history_to_proto(history: EventHistory) -> list[vector_clock_pb2.StoryEvent]:
     return [
         vector_clock_pb2.StoryEvent(
@@ -131,8 +166,10 @@ def _valid_event(data: bytes) -> bytes:
         event = unpack(data)
     except (msgspec.DecodeError, ValueError, IndexError):
         raise InvalidArgument("an event in the history cannot be decoded") from None
-    if not event.name.isprintable() or not 1 <= event.clock[event.host] <= _COUNT_MAX:
+    if not event.name.isprintable() or not event.clock[event.host]:
         raise InvalidArgument("an event needs a printable name, and a positive clock entry for its host")
+    if max(event.clock.entries.values()) > _COUNT_MAX or min(event.epoch, event.number) < 0:
+        raise InvalidArgument(f"an event's counts are at most {_COUNT_MAX}, and its attempt is not negative")
     return data
 
 

@@ -108,7 +108,8 @@ class DecisionLog:
 
     def page(self, after: int, decisions_max: int) -> list[OrderDecision]:
         """Returns up to `decisions_max` decisions, oldest first. `after` is the number of decisions to skip."""
-        return list(itertools.islice(self._decisions.values(), after, after + decisions_max))
+        first = min(after, len(self._decisions))
+        return list(itertools.islice(self._decisions.values(), first, first + decisions_max))
 
     @property
     def retained_count(self) -> int:

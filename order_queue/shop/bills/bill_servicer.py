@@ -15,11 +15,10 @@ from order_queue.wakeups import loop_time
 from shop_rules.billing import bill_events
 from shop_rules.billing.bill_steps import Step, StepKind
 from shop_rules.changes.money import ReportOnBill
-from utils.clocks.history import last_clock
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb, billing_pb2_grpc
-from utils.rpc.convert import clock_to_proto
+from utils.rpc.convert import onward_clock_to_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, NotFound, Unavailable
 from utils.rpc.mirror import fields_of, struct_from_proto
@@ -128,7 +127,7 @@ class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
     def _task(self, order_id: str, step: Step) -> pb.BillTask:
         record = self._machine.record(order_id)
         assert record is not None, "an order with a step is not evicted"
-        clock = clock_to_proto(last_clock(record.story).entries)
+        clock = onward_clock_to_proto(record.story)
         return pb.BillTask(record=self._replica.message_of(record), step=fields_of(step), clock=clock)
 
     async def _apply_report(self, order_id: str, event: bill_events.Report, context: CallContext) -> None:

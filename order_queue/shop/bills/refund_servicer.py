@@ -11,11 +11,10 @@ from order_queue.shop.change_servicer import ShopServicer
 from order_queue.shop.wakeups import REFUNDS
 from shop_rules.changes.money import FinishRefund
 from shop_rules.record.order_record import OrderRecord
-from utils.clocks.history import last_clock
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import refund_pb2 as pb, refund_pb2_grpc
-from utils.rpc.convert import clock_to_proto, packed_history_from_proto, priced_item_to_proto
+from utils.rpc.convert import onward_clock_to_proto, packed_history_from_proto, priced_item_to_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, NotFound
 
@@ -63,5 +62,5 @@ def _unfinished(record: OrderRecord) -> pb.UnfinishedRefund:
         items=[priced_item_to_proto(item) for item in record.order.items],
         amount_cents=record.order.amount_cents,
         restock=record.refund.restock,
-        clock=clock_to_proto(last_clock(record.story).entries),
+        clock=onward_clock_to_proto(record.story),
     )

@@ -62,7 +62,7 @@ async def test_decisions_are_paged_and_the_last_page_lists_the_unacknowledged_on
     assert await primary.page(0) == (decisions[:3], True, [])
     unfinished = [decision.order_id for decision in decisions if decision is not decisions[2]]
     assert await primary.page(3) == (decisions[3:], False, unfinished)
-    assert await primary.page(5) == ([], False, unfinished)
+    assert await primary.page(5) == await primary.page(2**64 - 1) == ([], False, unfinished)
 
 
 async def test_fully_acknowledged_decisions_are_garbage_collected_and_counted(primary: Primary) -> None:

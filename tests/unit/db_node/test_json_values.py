@@ -38,21 +38,23 @@ def test_a_logged_order_names_a_book_by_its_current_title_or_else_by_its_key(det
 
 
 @pytest.mark.parametrize(
-    ("key", "text"),
+    ("key", "value"),
     [
         pytest.param("book:Book B", nested(1_500), id="details that crash a replica of release 1.4"),
+        pytest.param(IDENTITY_KEY, 7, id="an identity that is a number"),
         pytest.param(IDENTITY_KEY, "mine", id="an identity that is no JSON"),
         pytest.param(IDENTITY_KEY, '{"accepted": 1}', id="an identity with a wrong type"),
         pytest.param(IDENTITY_KEY, nested(1_500), id="a deep identity"),
     ],
 )
-async def test_a_value_that_would_stop_the_shop_is_not_proposed(key: str, text: str) -> None:
+async def test_a_value_that_would_stop_the_shop_is_not_proposed(key: str, value: str | int) -> None:
     primary = Primary()
-    transaction = pb.TransactRequest(operations=[pb.Operation(key=key, put=pb.Value(text=text))])
+    put = pb.Value(text=value) if isinstance(value, str) else pb.Value(integer=value)
+    transaction = pb.TransactRequest(operations=[pb.Operation(key=key, put=put)])
     with pytest.raises(InvalidArgument, match=key):
-        await primary.write(key, text)
+        await primary.write(key, value)
     with pytest.raises(InvalidArgument, match=key):
-        await primary.write_all({key: text})
+        await primary.write_all({key: value})
     with pytest.raises(InvalidArgument, match=key):
         await primary.Transact(transaction, Context())
     assert primary.consensus.commands == []

@@ -75,6 +75,19 @@ async def test_a_write_with_an_incomplete_request_id_or_without_a_value_is_refus
         await primary.write("price:Book A", 1, expected_version=0)
 
 
+async def test_a_request_id_that_was_used_for_another_kind_of_write_is_refused(primary: Primary) -> None:
+    request_id = primary.request_id()
+    await primary.write("motd", "x", request_id=request_id)
+    with pytest.raises(InvalidArgument, match="request_id"):
+        await primary.DecrementStock(
+            pb.DecrementStockRequest(book="Book A", quantity=1, request_id=request_id), Context()
+        )
+    request_id = primary.request_id()
+    await primary.DecrementStock(pb.DecrementStockRequest(book="Book A", quantity=1, request_id=request_id), Context())
+    with pytest.raises(InvalidArgument, match="request_id"):
+        await primary.write("motd", "x", request_id=request_id)
+
+
 async def test_a_write_without_request_id_takes_effect_each_time(primary: Primary) -> None:
     write = pb.WriteRequest(key="stock:Book A", value=pb.Value(integer=5))
     decrement = pb.DecrementStockRequest(book="Book A", quantity=2)

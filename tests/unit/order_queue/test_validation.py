@@ -19,7 +19,7 @@ from utils.domain.order import (
     TEXT_LENGTH_MAX,
     TITLE_LENGTH_MAX,
 )
-from utils.pb import order_pb2, order_queue_pb2 as pb
+from utils.pb import bill_pb2, order_pb2, order_queue_pb2 as pb
 from utils.rpc.convert import queued_order_to_proto
 from utils.rpc.errors import InvalidArgument
 
@@ -211,3 +211,9 @@ async def test_a_wrong_poll_is_refused(fields: dict[str, Any], named: str) -> No
 
 def test_a_poll_gets_no_more_orders_than_fit_into_one_response() -> None:
     assert validation.handed_out_max("max_orders", 10**6) == validation.HANDED_OUT_MAX
+
+
+@pytest.mark.parametrize("notice", [{"key": "dispute"}, {"text": "Look at this."}])
+def test_a_notice_that_no_client_could_read_back_is_refused(notice: dict[str, str]) -> None:
+    with pytest.raises(InvalidArgument, match="a notice needs a key and a text"):
+        validation.report(bill_pb2.BillEvent(noticed=notice))
