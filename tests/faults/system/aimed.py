@@ -121,7 +121,7 @@ async def during_a_rush(shop: Shop) -> None:
 
 async def beside_a_deposed_leader(shop: Shop, cluster: str = "") -> None:
     """A leader sleeps through an election in the middle of an order. It resumes with its clients, but without peers."""
-    cluster = cluster or shop.rng.choice(shop.replicated)
+    cluster = cluster or shop.rng.choice(shop.replicated or shop.raft_clusters)
     shop.customers.add_visitor(is_varied=True)
     await shop.events.next(shop.rng.choice(STEPS), within_s=_WAIT_S_MAX / 4)
     old = shop.leader(cluster)
@@ -154,7 +154,7 @@ async def between_the_votes(shop: Shop) -> None:
 
 async def after_a_busy_snapshot(shop: Shop) -> None:
     """Clusters restart from snapshots in which one order is decided but unacknowledged, and another is prepared."""
-    late = shop.rng.choice((DATABASE, PAYMENT)) if PAYMENT in shop.replicated else PAYMENT
+    late = shop.rng.choice((DATABASE, PAYMENT)) if PAYMENT in shop.raft_clusters else PAYMENT
     nodes = [node for cluster in shop.raft_clusters if cluster != late for node in shop.clusters[cluster]]
     shop.customers.add_visitor()
     if await shop.events.next(_DECIDED, within_s=_WAIT_S_MAX) is None:
@@ -221,7 +221,7 @@ def possible_in(shop: Shop) -> list[Scenario]:
         beside_a_deposed_leader,
         after_a_busy_snapshot,
     ]
-    if PAYMENT not in shop.replicated:
+    if PAYMENT not in shop.raft_clusters:
         plots.append(between_the_votes)
     if shop.setup.bully:
         plots.append(before_a_late_decision)

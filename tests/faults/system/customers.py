@@ -78,7 +78,7 @@ class Customers:
         self._system = system
         self._rng = random.Random(system.rng.random())
         origin = Origin(system.orchestrator.name)
-        channel: Any = ClusterChannel(system.addresses(QUEUE), origin=origin, try_timeout_s=_TRY_TIMEOUT_S)
+        channel: Any = ClusterChannel(system.configured_addresses(QUEUE), origin=origin, try_timeout_s=_TRY_TIMEOUT_S)
         self._queue: Any = OrderQueueServiceStub(channel)
         self._refunds: Any = RefundServiceStub(channel)
         self._arrivals: asyncio.Task[None] | None = None

@@ -27,6 +27,7 @@ _ALARMS_AFTER_LOST_JOURNAL: Final = (
 _THROTTLED_S: Final = 0.4
 _RUNNING_S: Final = 0.01
 _CRASHES_AFTER_S: Final = 0.3
+_CLOCK_STEPS_S: Final = (1, 3_600, 400 * 86_400)
 
 
 def _host_fault(inject: Callable[[Host], Iterator[None]]) -> HostFault:
@@ -98,6 +99,15 @@ def erroring(host: Host) -> Iterator[None]:
         await asyncio.sleep(_CRASHES_AFTER_S)
 
     yield from _repeated(crash)
+
+
+@_host_fault
+def clock_stepped(host: Host) -> Iterator[None]:
+    """The wall clock jumps forwards or backwards, and is later corrected."""
+    step_s = host.network.rng.choice((-1, 1)) * host.network.rng.choice(_CLOCK_STEPS_S)
+    host.clock.offset_s += step_s
+    yield
+    host.clock.offset_s -= step_s
 
 
 def _held_down(host: Host) -> Iterator[None]:

@@ -20,11 +20,11 @@ async def add_and_remove_a_node(shop: Shop, cluster: str) -> None:
     """A new node joins, perhaps leads, and is removed again. Other faults may be going on."""
     node = shop.add_node(cluster, f"{cluster}_new")
     node.start()
-    await _insist(shop, "add", cluster, node.name, node.address)
+    await add_for_sure(shop, cluster, node)
     with contextlib.suppress(CommandFailed):
         await shop.cluster("transfer", cluster, node.name)
     await asyncio.sleep(shop.rng.uniform(0, 3))
-    await _insist(shop, "remove", cluster, node.name, done_if=f"{node.name} is not a member: the members are")
+    await remove_for_sure(shop, cluster, node)
     # The removed node keeps running, which must do no harm.
     shop.clusters[cluster].remove(node)
 
@@ -99,6 +99,14 @@ def _restart_from(images: dict[Host, DiskImage]) -> None:
     with faults.together(map(faults.dead, images)):
         for node, image in images.items():
             node.disk.restore(image)
+
+
+async def add_for_sure(shop: Shop, cluster: str, node: Host) -> None:
+    await _insist(shop, "add", cluster, node.name, node.address)
+
+
+async def remove_for_sure(shop: Shop, cluster: str, node: Host) -> None:
+    await _insist(shop, "remove", cluster, node.name, done_if=f"{node.name} is not a member: the members are")
 
 
 async def _insist(shop: Shop, *words: str, done_if: str | None = None) -> None:

@@ -12,6 +12,7 @@ from bookstore.cli import cluster as cluster_command
 from bookstore.launcher.health import PROBE_TIMEOUT_S
 from bookstore.shop.checks.advice import advise
 from tests.faults.system.customers import STOCK, Customers
+from tests.faults.system.world.patches import OUTPUT
 from tests.faults.system.world.postgres import POSTGRES
 from tests.faults.system.world.system import DATABASE, QUEUE, System
 from utils.cluster.node_status import ask_each, is_serving
@@ -46,7 +47,7 @@ class Shop(System):
             self.loop.schedule(self.rng.randint(0, 300_000), node.start)
         assert self.orchestrator.process is not None
         self.customers = self.orchestrator.process.context.run(Customers, self)
-        self.database = DatabaseClient(self.addresses(DATABASE))
+        self.database = DatabaseClient(self.configured_addresses(DATABASE))
         stock = {stock_key(title): copies for title, copies in STOCK.items()}
         async with self.within(_START_S_MAX, "the new shop sells"):
             await self.database.write_all(stock, timeout_s=_START_S_MAX)
@@ -96,18 +97,19 @@ class Shop(System):
         return names
 
     async def cluster(self, *words: str) -> str:
-        """Runs `bookstore cluster WORDS`, and returns its output. Raises CommandFailed. Run one command at a time."""
+        """Runs `bookstore cluster WORDS`, and returns its output. Raises CommandFailed."""
         parser = argparse.ArgumentParser()
         cluster_command.add_parser(parser.add_subparsers())
         arguments = parser.parse_args(["cluster", *words])
         self.events.add("owner", f"RUNS cluster {' '.join(words)}")
         output = io.StringIO()
+        token = OUTPUT.set(output)
         try:
-            with contextlib.redirect_stdout(output):
-                await cluster_command.act(self.addresses(arguments.cluster), arguments, queue=self.addresses(QUEUE))
+            await cluster_command.act(self.addresses(arguments.cluster), arguments, queue=self.addresses(QUEUE))
         except (SystemExit, ServiceError) as error:
             output.write(str(error))
             raise CommandFailed(f"`cluster {' '.join(words)}` failed: {error}") from None
         finally:
-            self.events.add("owner", "READS", output=output.getvalue().splitlines())
+            OUTPUT.reset(token)
+            self.events.add("owner", "READS", command=" ".join(words), output=output.getvalue().splitlines())
         return output.getvalue()

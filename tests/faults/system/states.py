@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Final
 
-from tests.faults.system import aimed
+from tests.faults.system import aimed, resizing
 from tests.faults.system.world.events import Event
 from tests.faults.system.world.patches import FENCED
 
@@ -35,6 +35,15 @@ _OBSERVED: Final = {
     "a deposed leader runs beside its successor": "AIMS AT a deposed leader",
     "a deposed Bully leader writes a decision": FENCED,
     "payment rebuilds its journal between the votes": "AIMS AT a lost vote",
+    "a cluster grows from one node": resizing.GROWS_FROM_ONE,
+    "a cluster shrinks to one node": resizing.SHRINKS_TO_ONE,
+    "a cluster grows to five nodes": resizing.GROWS_TO_FIVE,
+    "a removed id returns empty, with recovery": resizing.RETURNS[True],
+    "a removed id returns empty, without recovery": resizing.RETURNS[False],
+    "a partition interrupts a node that catches up": resizing.CATCHING_UP,
+    "a node is removed during an election": resizing.DURING_AN_ELECTION,
+    "two removals run concurrently": resizing.TWO_REMOVALS,
+    "a command is interrupted": resizing.INTERRUPTED,
     "a snapshot is taken in the middle of an order": "AIMS AT a busy snapshot",
 }
 _AIMED: Final = {f'a fault follows "{step}"': f"AIMS AT {step}" for step in (*aimed.STEPS, *aimed.RARE_STEPS)}

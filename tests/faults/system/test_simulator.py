@@ -14,8 +14,9 @@ import pytest
 from db_node.config import DatabaseConfig
 from order_executor.config import ExecutorConfig
 from order_queue.config import QueueConfig
+from payment.config import PaymentConfig
 from tests.faults.mutants.mutants import MUTANTS
-from tests.faults.system import aimed, faults, states, thresholds
+from tests.faults.system import aimed, faults, resizing, states, thresholds
 from tests.faults.system.campaign import Job, run_all
 from tests.faults.system.guarantees import check_guarantees
 from tests.faults.system.lasting import Cell, Injection
@@ -39,9 +40,9 @@ def test_the_printed_command_replays_a_seed_to_the_microsecond() -> None:
 
 
 def test_every_threshold_that_a_seed_may_shrink_exists() -> None:
-    configs = (QueueConfig, ExecutorConfig, DatabaseConfig)
+    configs = (QueueConfig, ExecutorConfig, DatabaseConfig, PaymentConfig)
     variables = {field.metadata.get("variable") for config in configs for field in fields(config)}
-    assert {*thresholds.VARIABLES, *thresholds.CAPACITIES} <= variables
+    assert {*thresholds.VARIABLES, *thresholds.CAPACITIES, *thresholds.UNEVEN_VARIABLES} <= variables
     for name, values in thresholds.CONSTANTS.items():
         assert max(values) < pkgutil.resolve_name(name), name
 
@@ -54,7 +55,7 @@ def test_a_run_fails_if_its_threshold_does_not_exist() -> None:
 def test_the_services_still_log_the_events_that_the_simulator_waits_for() -> None:
     root = Path(__file__).parents[3]
     source = "".join(file.read_text() for package in CURRENT.packages for file in (root / package).rglob("*.py"))
-    texts = (*aimed.STEPS, *aimed.RARE_STEPS, aimed.REBUILD_WAITS, *states.LOGGED.values())
+    texts = (*aimed.STEPS, *aimed.RARE_STEPS, aimed.REBUILD_WAITS, resizing.JOINED, *states.LOGGED.values())
     missing = [text for text in texts if not re.search(rf'log\.\w+\(\s*"{text}"', source)]
     assert not missing
 

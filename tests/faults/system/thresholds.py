@@ -25,6 +25,7 @@ VARIABLES: Final = {
 CONSTANTS: Final = {
     "db_node.database_machine._PART_KEYS": (1, 2),
     "db_node.decision_servicer.PAGE": (2, 5),
+    "order_executor.leader_epoch._COMMANDS_PER_ENTRY": (1, 3),
     "order_executor.leader_epoch.HELD_FACTOR": (1, 2),
     "order_executor.leader_epoch.PUBLISH_POSITIONS": (1, 4, 12),
     "order_queue.shop.completed.record_pages.CACHED_PAGES_MAX": (1, 2),
@@ -45,6 +46,19 @@ RAFT_LIMITS: Final = {
     "committed_per_ready": (1, 4),
     "bytes_per_chunk": (1_000, 4_000),
 }
+# The usual batch is larger than any crowd of simulated customers.
+BATCHING: Final = {
+    "items_max": (1, 2),
+    "calls_max": (1, 2),
+    "hold_s": (0.0, 0.2),
+}
+# These differ between nodes during a rollout, and so does each variable that the seed has shrunk.
+UNEVEN_VARIABLES: Final = {
+    "ELECTION_TIMEOUT_MS": (300, 350, 600, 1_000),
+    "PAYMENT_SEED": ("bookstore", "another"),
+    "QUEUE_AGEING": (0, 2),
+    "SNAPSHOT_ENTRIES": (10, 10_000),
+}
 
 
 def shrink(setup: Setup, seed: int, *, may_refuse: bool) -> Setup:
@@ -54,7 +68,14 @@ def shrink(setup: Setup, seed: int, *, may_refuse: bool) -> Setup:
         environment={name: str(value) for name, value in variables.items()} | dict(setup.environment),
         constants=_choose(CONSTANTS, seed),
         raft_limits=_choose(RAFT_LIMITS, seed),
+        batching=_choose(BATCHING, seed),
     )
+
+
+def make_uneven(setup: Setup) -> Setup:
+    shrunk = {name: values for name, values in (VARIABLES | CAPACITIES).items() if name in setup.environment}
+    uneven = {name: tuple(map(str, values)) for name, values in {**shrunk, **UNEVEN_VARIABLES}.items()}
+    return replace(setup, uneven_environment=uneven)
 
 
 def _choose(thresholds: Mapping[str, Sequence[float]], seed: int) -> dict[str, float]:

@@ -26,8 +26,7 @@ _STEPS: Final = 5
 
 
 def plan(seed: int, release: Release) -> tuple[Scenario, Setup]:
-    _, setup = seeds.plan(seed)
-    return _play, replace(setup, release=release)
+    return _play, replace(seeds.usual_setup(seed), release=release)
 
 
 def half_upgraded(cell: Cell, release: Release) -> tuple[Scenario, Setup]:

@@ -29,7 +29,7 @@ class Events:
         self._awaited: dict[asyncio.Future[Event], tuple[str, ...]] = {}
 
     def add(self, source: str, text: str, /, **fields: Any) -> None:
-        event = Event(self._loop.time(), source, text, fields)
+        event = Event(self._loop.now_s, source, text, fields)
         self.all.append(event)
         for future, texts in self._awaited.items():
             if text in texts and not future.done():

@@ -11,7 +11,7 @@ from typing import Any, Final, TypeVar
 from order_executor.retry_policy import OPERATION_TIMEOUT_S
 from tests.faults.system.world.disk import Disk
 from tests.faults.system.world.events import Events
-from tests.faults.system.world.loop import HostProcess
+from tests.faults.system.world.loop import Clock, HostProcess
 from tests.faults.system.world.network import Network
 from tests.faults.system.world.releases import is_from_earlier_release
 from utils.config import ConfigError
@@ -41,6 +41,7 @@ class Host:
         self.name = name
         self.address = address_of(name)
         self.disk = Disk(root / name, network.rng)
+        self.clock = Clock()
         # The next process gets these variables.
         self.environment = {"DATA_DIR": str(self.disk.directory)}
         self.process: HostProcess | None = None
@@ -66,7 +67,7 @@ class Host:
             return
         self.events.add(self.name, "STARTS")
         self.network.powered_off.discard(self.name)
-        self.process = HostProcess(self.name, dict(self.environment), self.disk, self.cut_power)
+        self.process = HostProcess(self.name, dict(self.environment), self.disk, self.clock, self.cut_power)
         self.spawn(self._run(self.process))
 
     def spawn(self, work: Coroutine[Any, Any, _T]) -> asyncio.Task[_T]:
@@ -141,4 +142,4 @@ class Host:
         handover = latest.get("stepping down after an interruption")
         if handover is None or handover.fields["epoch"] != epoch:
             return False
-        return self._loop.time() - handover.at_s >= _HANDOVER_S_MIN
+        return (self._loop.now_s - handover.at_s) * self.clock.rate >= _HANDOVER_S_MIN

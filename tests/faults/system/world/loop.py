@@ -7,20 +7,32 @@ import itertools
 import random
 from collections.abc import Callable
 from concurrent.futures import Executor
+from dataclasses import dataclass
 from typing import Any
 
 from tests.faults.simulation.loop import _PROCESS, Handle, Process, ProcessEnded, SimulatedLoop, _work
 from tests.faults.system.world.disk import Disk
 
 _CANCELLATIONS_MAX = 100
+_BEGINS_AT_S = 1_800_000_000
+
+
+@dataclass
+class Clock:
+    """A host's clocks. Both run at `rate` times the true speed, and the wall clock is also wrong by `offset_s`."""
+
+    rate: float = 1.0
+    offset_s: float = 0.0
 
 
 class HostProcess(Process):
     """One run of a program on a simulated host."""
 
-    def __init__(self, name: str, environment: dict[str, str], disk: Disk, power_failed: Callable[[], None]) -> None:
+    def __init__(
+        self, name: str, environment: dict[str, str], disk: Disk, clock: Clock, power_failed: Callable[[], None]
+    ) -> None:
         super().__init__(
-            clock_rate=1.0,
+            clock_rate=clock.rate,
             disk_delay_us=disk.delay_us,
             point=lambda _: None,
             power_failed=power_failed,
@@ -31,6 +43,7 @@ class HostProcess(Process):
         self.name = name
         self.environment = environment
         self.disk = disk
+        self.clock = clock
         # This event stands for SIGTERM.
         self.stopping = asyncio.Event()
         # Returns the term in which the process leads its cluster, or 0.
@@ -113,10 +126,16 @@ class SystemLoop(SimulatedLoop):
             for task in self._tasks:
                 task.cancel()
 
-    # The methods that asyncio and the code under test call
-
-    def time(self) -> float:
+    @property
+    def now_s(self) -> float:
+        """The true time. `time` reads the calling process's clock."""
         return self.now_us / 1e6
+
+    def wall_time(self) -> float:
+        process = _PROCESS.get()
+        return _BEGINS_AT_S + self.time() + (process.clock.offset_s if isinstance(process, HostProcess) else 0.0)
+
+    # The methods that asyncio and the code under test call
 
     def create_future(self) -> asyncio.Future[Any]:
         future = _Future(loop=self._as_loop)

@@ -7,12 +7,14 @@ import math
 import random
 import secrets
 import sqlite3
+import sys
 import threading
 import time
 from collections.abc import Callable
+from contextvars import ContextVar
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, Final, NoReturn
+from typing import Any, Final, NoReturn, TextIO
 
 import grpc
 import pytest
@@ -30,6 +32,7 @@ from utils.observe import logging, metrics
 from utils.raft.io import failure, storage
 from utils.raft.io.disk_thread import DiskThread
 from utils.raft.io.node import RaftNode
+from utils.rpc.batching import Batcher
 from utils.storage.disk_watcher import CHECK_PAUSE_S, DiskWatcher
 from utils.two_phase_commit.decision_log import DecisionLog, RecordDecision
 from utils.two_phase_commit.fenced_log import Epoch, FencedLog
@@ -37,7 +40,8 @@ from utils.two_phase_commit.io.journal import IN_MEMORY
 
 # The event of a database node that refuses the decision of a deposed Bully leader.
 FENCED: Final = "FENCES A LATE DECISION"
-_BEGINS_AT_S: Final = 1_800_000_000
+# Where the current task prints.
+OUTPUT: Final[ContextVar[TextIO]] = ContextVar("output")
 # Small log files roll over within a run, and are cheap to copy.
 _FILE_SIZES: Final = {"space_bytes": 4_096, "file_bytes_max": 65_536}
 # Hashing pauses after this much real time, which no seed decides.
@@ -54,13 +58,24 @@ def install(system: System, patch: pytest.MonkeyPatch) -> None:
         _replace_thresholds(system.setup, patch, release)
         system.postgres.install(patch, release)
     _observe_unlogged_states(system, patch)
+    patch.setattr(sys, "stdout", _Stdout(sys.stdout))
+
+
+class _Stdout:
+    """Gives each of the owner's commands its own output, although they run concurrently."""
+
+    def __init__(self, real: TextIO) -> None:
+        self._real = real
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(OUTPUT.get(self._real), name)
 
 
 def _replace_time_and_chance(system: System, patch: pytest.MonkeyPatch) -> None:
     loop = system.loop
     _replace_in_this_thread(patch, time, "monotonic", loop.time)
-    _replace_in_this_thread(patch, time, "time", lambda: _BEGINS_AT_S + loop.time())
-    _replace_in_this_thread(patch, time, "time_ns", lambda: _BEGINS_AT_S * 10**9 + loop.now_us * 1_000)
+    _replace_in_this_thread(patch, time, "time", loop.wall_time)
+    _replace_in_this_thread(patch, time, "time_ns", lambda: round(loop.wall_time() * 1e6) * 1_000)
     rng = random.Random(system.rng.random())
     for name in ("random", "choice", "randrange", "randint", "uniform"):
         _replace_in_this_thread(patch, random, name, getattr(rng, name))
@@ -156,6 +171,8 @@ def _replace_thresholds(setup: Setup, patch: pytest.MonkeyPatch, release: Releas
     create_node = release.own(RaftNode).__init__
     limits = dataclasses.replace(create_node.__kwdefaults__["limits"], **setup.raft_limits)
     _replace_default(patch, create_node, "limits", limits)
+    for name, value in setup.batching.items():
+        _replace_default(patch, release.own(Batcher).__init__, name, value)
 
 
 def _observe_unlogged_states(system: System, patch: pytest.MonkeyPatch) -> None:

@@ -50,6 +50,7 @@ class Release:
 
 
 CURRENT: Final = Release("current", levels=(NEWEST_LEVEL,))
+RELEASE_1_4: Final = Release("1.4", "cbb886e", levels=(17,))
 RELEASE_1_2: Final = Release("1.2", "73c8774", levels=(17,))
 # Only its payment starts at level 16. The queue follows once all its nodes are upgraded.
 RELEASE_1_1: Final = Release("1.1", "a8c005e", levels=(15, 16))
@@ -60,7 +61,7 @@ RELEASE_1_0: Final = Release(
     {"order_queue.shop.": "order_queue.", "shop_rules.record.": "utils.domain."},
     levels=(15,),
 )
-EARLIER: Final = {release.name: release for release in (RELEASE_1_0, RELEASE_1_1, RELEASE_1_2)}
+EARLIER: Final = {release.name: release for release in (RELEASE_1_0, RELEASE_1_1, RELEASE_1_2, RELEASE_1_4)}
 
 
 def is_from_earlier_release(function: object) -> bool:

@@ -3,7 +3,7 @@
 import asyncio
 import itertools
 import random
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
@@ -41,18 +41,39 @@ _VARIABLES: Final = {
 @dataclass(frozen=True, kw_only=True)
 class Setup:
     bully: bool = False
+    # The number of founding members of each cluster. Payment with one is a single process, unless it is `resized`.
     executors: int = 3
     payment_nodes: int = 1
+    queue_nodes: int = 3
+    database_nodes: int = 3
+    # This cluster has five hosts whatever its members, and its callers know them all.
+    resized: str = ""
     # Every service gets these variables.
     environment: Mapping[str, str] = field(default_factory=dict)
+    # Each node gets one of the values of each of these variables instead.
+    uneven_environment: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    # How much faster or slower a node's clock may run, as a share, and how wrong its wall clock may be.
+    clock_drift: float = 0.0
+    clock_skew_s: float = 0.0
     # Other values for the services' constants, by their full names, and for the fields of Raft's `CoreLimits`.
     constants: Mapping[str, float] = field(default_factory=dict)
     raft_limits: Mapping[str, float] = field(default_factory=dict)
+    # Other defaults for the arguments of `Batcher`.
+    batching: Mapping[str, float] = field(default_factory=dict)
     # The mean delay of a message.
     latency_us: int = 500
     iteration_us: int = 5
     # Every node starts with this code.
     release: Release = CURRENT
+
+    @property
+    def recovers(self) -> bool:
+        return self.environment.get("RAFT_RECOVERY") != "off"
+
+    def uses_raft(self, cluster: str) -> bool:
+        if cluster == PAYMENT:
+            return self.payment_nodes > 1 or self.resized == PAYMENT
+        return cluster != EXECUTORS or not self.bully
 
 
 class System:
@@ -66,12 +87,12 @@ class System:
         self.postgres = Postgres(self.network)
         self.hosts: dict[str, Host] = {}
         self._root = root
-        payment_nodes = tuple(f"payment_{number + 1}" for number in range(setup.payment_nodes))
+        self._seed = seed
         self._founders = {
-            QUEUE: topology.nodes_of(QUEUE),
-            EXECUTORS: topology.nodes_of(EXECUTORS, setup.executors),
-            DATABASE: topology.nodes_of(DATABASE),
-            PAYMENT: payment_nodes if setup.payment_nodes > 1 else (topology.PAYMENT,),
+            QUEUE: _names(QUEUE, setup.queue_nodes),
+            EXECUTORS: _names(EXECUTORS, setup.executors),
+            DATABASE: _names(DATABASE, setup.database_nodes),
+            PAYMENT: _names(PAYMENT, setup.payment_nodes) if setup.uses_raft(PAYMENT) else (topology.PAYMENT,),
         }
         self.clusters: dict[str, list[Host]] = {cluster: [] for cluster in PROGRAMS}
         for cluster, names in self._founders.items():
@@ -83,7 +104,7 @@ class System:
 
     @property
     def now_s(self) -> float:
-        return self.loop.time()
+        return self.loop.now_s
 
     @property
     def nodes(self) -> list[Host]:
@@ -95,7 +116,14 @@ class System:
 
     @property
     def raft_clusters(self) -> list[str]:
-        return [cluster for cluster in self.replicated if cluster != EXECUTORS or not self.setup.bully]
+        return list(filter(self.setup.uses_raft, self.clusters))
+
+    def configured_names(self, cluster: str) -> tuple[str, ...]:
+        """Returns the hosts that the cluster's callers know of."""
+        return _names(cluster, topology.CLUSTER_NODES_MAX) if cluster == self.setup.resized else self._founders[cluster]
+
+    def configured_addresses(self, cluster: str) -> list[str]:
+        return list(map(address_of, self.configured_names(cluster)))
 
     def addresses(self, cluster: str) -> list[str]:
         return [node.address for node in self.clusters[cluster]]
@@ -111,7 +139,11 @@ class System:
     def add_node(self, cluster: str, name: str) -> Host:
         """Returns a host that is not started yet. Unless it is a founding member, it will ask to join."""
         node = self._add_host(name, self.setup.release.own(PROGRAMS[cluster]).main)
+        setup, rng = self.setup, random.Random(f"{name} {self._seed}")
         node.environment |= self._environment(cluster, name)
+        node.environment |= {variable: rng.choice(values) for variable, values in setup.uneven_environment.items()}
+        node.clock.rate = 1 + rng.uniform(-setup.clock_drift, setup.clock_drift)
+        node.clock.offset_s = rng.uniform(-setup.clock_skew_s, setup.clock_skew_s)
         self.clusters[cluster].append(node)
         return node
 
@@ -135,16 +167,23 @@ class System:
             "TEXT_KEY": "simulated",
             "EXECUTOR_ELECTION": "bully" if self.setup.bully else "raft",
         }
-        for other, names in self._founders.items():
-            environment[_VARIABLES[other]] = ",".join(map(address_of, names))
+        for other, variable in _VARIABLES.items():
+            environment[variable] = ",".join(self.configured_addresses(other))
         founders = self._founders[cluster]
-        peers = environment[_VARIABLES[cluster]]
+        peers = ",".join(map(address_of, founders))
         if name not in founders:
-            environment["RAFT_JOIN"] = peers
+            environment["RAFT_JOIN"] = environment[_VARIABLES[cluster]]
             peers = address_of(name)
         if cluster == DATABASE:
             role = "primary" if name == founders[0] else "replica"
             environment |= {"DB_NODE_ID": name, "DB_PORT": str(PORT), "DB_PEERS": peers, "DB_ROLE": role}
-        elif len(founders) > 1:
+            environment["DB_NODE_COUNT"] = str(len(founders))
+        elif cluster != PAYMENT or self.setup.uses_raft(PAYMENT):
             environment["RAFT_PEERS"] = peers
         return environment | dict(self.setup.environment)
+
+
+def _names(cluster: str, count: int) -> tuple[str, ...]:
+    if cluster == PAYMENT:
+        return tuple(f"payment_{number + 1}" for number in range(count))
+    return topology.nodes_of(cluster, count)
