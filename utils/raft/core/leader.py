@@ -93,6 +93,14 @@ class LeaderState:
         return self._log.commit_term == self.term
 
     @property
+    def _is_term_durable(self) -> bool:
+        """A candidate stores its term before it asks for votes, but a lone voter wins without asking.
+
+        A lone voter commits its first entry as soon as that entry is durable, and with it the term.
+        """
+        return self.has_committed or self._log.configuration.voters.keys() != {self._node_id}
+
+    @property
     def is_removing_itself(self) -> bool:
         """True if the latest configuration no longer includes this leader as a voter.
 
@@ -164,6 +172,9 @@ class LeaderState:
 
     def requests(self) -> list[tuple[str, AppendEntriesRequest | InstallSnapshotRequest | TimeoutNowRequest]]:
         """Returns the (recipient, request) pairs to send now."""
+        if not self._is_term_durable:
+            # After a crash, this node could lead the same term again, and send other entries with the same indexes.
+            return []
         requests: list[tuple[str, AppendEntriesRequest | InstallSnapshotRequest | TimeoutNowRequest]] = []
         requests += self.replication.requests(self.reads.newest_id)
         transfer = self._transfer

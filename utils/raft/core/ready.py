@@ -3,7 +3,7 @@
 The owner handles each Ready in these steps. Readies may be pipelined, as long as each step sees them in order.
 
 1. Send `early_messages` immediately: a leader replicates in parallel with its own disk write (dissertation, 10.2.1).
-   ReadIndex messages are early too, because they promise nothing about the sender's disk.
+   Its term is already durable. ReadIndex messages are early too, because they promise nothing about the disk.
 2. Persist `snapshot`, `compaction`, `hard_state` and `entries`, in this order. `entries` are consecutive, and
    overwrite the stored log from their first index on.
 3. Only then send `messages`, because they acknowledge what was persisted. If there were entries, then call

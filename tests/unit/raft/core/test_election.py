@@ -5,7 +5,15 @@ A suffix on a test name cites the Raft paper (`_5_2` is section 5.2) or the diss
 
 import pytest
 
-from tests.unit.raft.core.support import ELECTION_TICKS, FIVE, HEARTBEAT_TICKS, Bench, entries_of, leader
+from tests.unit.raft.core.support import (
+    ELECTION_TICKS,
+    FIVE,
+    HEARTBEAT_TICKS,
+    Bench,
+    configuration_entry,
+    entries_of,
+    leader,
+)
 from utils.raft.core.messages import (
     AppendEntriesRequest,
     AppendEntriesResponse,
@@ -228,3 +236,14 @@ def test_suspecting_a_node_other_than_the_leader_changes_nothing() -> None:
     leader.core.suspect("a")
     leader.core.suspect("b")
     assert leader.is_ready()
+
+
+def test_a_lone_voter_sends_nothing_before_its_new_term_is_durable() -> None:
+    bench = Bench(voters=("a",), term=3, log=[configuration_entry(1, 3, "a", learners="b")])
+    bench.is_disk_slow = True
+    assert bench.tick(ELECTION_TICKS + HEARTBEAT_TICKS) == []
+    assert bench.role() is RaftRole.LEADER
+    bench.core.persisted(2, 4)
+    bench.drain()
+    [request] = bench.sent_to("b", AppendEntriesRequest)
+    assert request.term == 4
