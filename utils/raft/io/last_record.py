@@ -30,7 +30,8 @@ class LastRecord:
         self.is_damaged = frame is None and any(content)
         # A lower bound for the log's next sequence number at startup. A restore and earlier versions write no file.
         self.next_sequence = 0 if frame is None else frame.sequence
-        self._file = files.open(self._path) if content else files.create(self._path)
+        with full_disk(self._path):
+            self._file = files.open(self._path) if content else files.create(self._path)
         files.sync_directory(directory)
         self._synced_for: LogFile | None = None
 

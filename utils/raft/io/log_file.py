@@ -70,7 +70,8 @@ class LogFile:
     ) -> "LogFile":
         """Creates a log file with these records atomically, by renaming a temporary file. Raises StorageFullError."""
         temporary = path.with_suffix(".new")
-        opened = files.create(temporary)
+        with full_disk(path):
+            opened = files.create(temporary)
         try:
             file = cls(opened, path, end=0, size=0, sequence=header.first_sequence, space_bytes=space_bytes)
             # Sequence numbers count records only, so the header's frame always uses 0.
@@ -78,7 +79,8 @@ class LogFile:
             frames += [encode_frame(file.sequence + offset, payload) for offset, payload in enumerate(payloads)]
             file._write(b"".join(frames))
             file.sequence += len(payloads)
-            files.rename(temporary, path)
+            with full_disk(path):
+                files.rename(temporary, path)
             files.sync_directory(path.parent)
         except BaseException:
             opened.close()

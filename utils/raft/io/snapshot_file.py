@@ -44,18 +44,20 @@ def write_snapshot(files: Files, path: Path, snapshot: RaftSnapshot, *, cluster_
     )
     start = encode_frame(0, msgspec.msgpack.encode(header)) + encode_frame_header(1, snapshot.data)
     temporary = path.with_suffix(".new")
-    file = files.create(temporary)
+    with full_disk(path):
+        file = files.create(temporary)
     try:
         with full_disk(path):
             file.write(start, 0)
             _write_pieces(file, snapshot.data, len(start))
         file.sync()
+        with full_disk(path):
+            files.rename(temporary, path)
     except BaseException:
         files.remove(temporary)
         raise
     finally:
         file.close()
-    files.rename(temporary, path)
     files.sync_directory(path.parent)
 
 

@@ -31,7 +31,16 @@ from utils.raft.core.ready import HardState
 from utils.raft.errors import LogDamagedError
 from utils.raft.io.files import File, Files, OsFiles
 from utils.raft.io.last_record import LastRecord
-from utils.raft.io.log_file import HEADER_BYTES_MAX, SPACE_BYTES, VERSION, FileHeader, LogFile, header_of, read_file
+from utils.raft.io.log_file import (
+    HEADER_BYTES_MAX,
+    SPACE_BYTES,
+    VERSION,
+    FileHeader,
+    LogFile,
+    full_disk,
+    header_of,
+    read_file,
+)
 from utils.raft.io.salvage import intact_records, keep_damaged
 from utils.raft.io.snapshot_file import SnapshotHeader, read_snapshot, write_snapshot
 
@@ -69,8 +78,8 @@ class Storage(Protocol):
     def open(self) -> StoredState:
         """Locks the directory and reads it.
 
-        Raises ConfigError if the directory is in use or belongs to another node. May also raise LogDamagedError or
-        FormatTooNewError.
+        Raises ConfigError if the directory is in use or belongs to another node. May also raise LogDamagedError,
+        FormatTooNewError or StorageFullError.
         """
 
     def append(self, hard_state: HardState | None, entries: Sequence[LogEntry]) -> None:
@@ -137,8 +146,9 @@ class FileStorage:
 
     def open(self) -> StoredState:
         try:
-            self._files.make_directory(self._directory)
-            self._lock = self._files.lock(self._directory / "lock")
+            with full_disk(self._directory):
+                self._files.make_directory(self._directory)
+                self._lock = self._files.lock(self._directory / "lock")
         except BlockingIOError:
             raise ConfigError(f"DATA_DIR: {self._directory} is in use by another process") from None
         except OSError as error:

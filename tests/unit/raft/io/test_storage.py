@@ -1,6 +1,8 @@
 """The log on disk: acknowledged writes survive a restart, and a corrupt log is rejected."""
 
+import errno
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
@@ -9,6 +11,7 @@ from utils.config import ConfigError
 from utils.raft.core.messages import LogBase, RaftSnapshot
 from utils.raft.core.ready import HardState
 from utils.raft.errors import LogDamagedError
+from utils.raft.io.files import OsFiles
 from utils.raft.io.log_file import StorageFullError
 from utils.raft.io.storage import Storage, StoredState
 
@@ -143,3 +146,34 @@ def test_a_write_to_a_full_disk_can_be_retried_when_there_is_space(tmp_path: Pat
     state = reopened(tmp_path)
     assert state.hard_state == HardState(2, "node_1")
     assert [(entry.index, len(entry.data)) for entry in state.entries] == [(1, 4), (2, 4), (3, 2_000_000)]
+
+
+def _no_space(patch: pytest.MonkeyPatch, call: str) -> None:
+    patch.setattr(OsFiles, call, mock.Mock(side_effect=OSError(errno.ENOSPC, "No space left on device")))
+
+
+@pytest.mark.parametrize("call", ["create", "rename"])
+def test_a_new_file_on_a_full_disk_can_be_retried_when_there_is_space(call: str, tmp_path: Path) -> None:
+    storage = storage_in(tmp_path, file_bytes_max=1)
+    storage.open()
+    snapshot = RaftSnapshot(1, 1, b"", b"state")
+    for write in (
+        lambda: storage.append(HardState(1), [entry(1)]),
+        lambda: storage.save_snapshot(snapshot),
+        lambda: storage.begin_log(LogBase(1, 1), None, [entry(2)]),
+    ):
+        with pytest.MonkeyPatch.context() as patch:
+            _no_space(patch, call)
+            with pytest.raises(StorageFullError):
+                write()
+        write()
+    storage.close()
+    assert reopened(tmp_path) == StoredState(HardState(1), snapshot, LogBase(1, 1), (entry(2),))
+
+
+def test_a_full_disk_is_not_blamed_on_the_setting_of_the_directory(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    _no_space(monkeypatch, "make_directory")
+    with pytest.raises(StorageFullError, match="No space left on device"):
+        storage_in(tmp_path).open()
