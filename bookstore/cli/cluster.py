@@ -20,7 +20,7 @@ import functools
 import shlex
 import sys
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from pathlib import Path
 from typing import TypeVar
 
@@ -106,22 +106,23 @@ async def act(
         await _act_without_raft(addresses, arguments, error.message)
         return
     _check_name(cluster.state)
-    match arguments.action:
-        case "status":
-            _show(cluster)
-        case "add":
-            await _add(cluster, arguments.node, arguments.address, wait_s=arguments.wait)
-        case "remove":
-            await _remove(cluster, arguments.node)
-        case "replace":
-            await _replace(cluster, arguments)
-        case "recover":
-            async with _witnesses(cluster, queue) as witnesses:
-                await _recover(cluster, arguments, command, witnesses)
-        case "transfer":
-            await _transfer(cluster, arguments.node)
-        case "snapshot":
-            await _snapshot(cluster, arguments.node)
+    with cluster.reporting_unknown_outcome():
+        match arguments.action:
+            case "status":
+                _show(cluster)
+            case "add":
+                await _add(cluster, arguments.node, arguments.address, wait_s=arguments.wait)
+            case "remove":
+                await _remove(cluster, arguments.node)
+            case "replace":
+                await _replace(cluster, arguments)
+            case "recover":
+                async with _witnesses(cluster, queue) as witnesses:
+                    await _recover(cluster, arguments, command, witnesses)
+            case "transfer":
+                await _transfer(cluster, arguments.node)
+            case "snapshot":
+                await _snapshot(cluster, arguments.node)
 
 
 def _check_name(state: clusters.ClusterState) -> None:
@@ -144,6 +145,23 @@ class _Cluster:
         self.addresses = list(addresses)
         self._command = command
         self.state = clusters.ClusterState(name, 0, {}, {})
+        # True from a call that got no definite response until the request is known to have taken effect.
+        self._is_outcome_unknown = False
+
+    @contextlib.contextmanager
+    def reporting_unknown_outcome(self) -> Iterator[None]:
+        """Keeps a failure of the command from suggesting that a request which may be in force had no effect."""
+        try:
+            yield
+        except (SystemExit, ServiceError) as error:
+            if not self._is_outcome_unknown:
+                raise
+            why = error.message if isinstance(error, ServiceError) else error.code
+            status = self._command("cluster", "status", self.state.name)
+            sys.exit(
+                "The outcome is unknown: the request may have taken effect, or may do so later. Stop no node and "
+                f"delete no data. Once `{status}` shows a leader, run this command again.\n{why}"
+            )
 
     async def refresh(self) -> None:
         """Fetches the state of every node. Exits if none responds."""
@@ -179,9 +197,10 @@ class _Cluster:
             if leader_id in self.state.nodes:
                 with contextlib.suppress(Unavailable, DeadlineExceeded):
                     await self.call(leader_id, method, request)
-                    return
+                    break
             await asyncio.sleep(_POLL_INTERVAL_S)
             await self.refresh()
+        self._is_outcome_unknown = False
 
     async def until(self, condition: Callable[[], object], wait_s: float, meanwhile: _Step | None = None) -> bool:
         """Polls the nodes, and returns whether the condition was met in time."""
@@ -207,7 +226,11 @@ class _Cluster:
     async def call(self, node_id: str, method: _AdminMethod[_Request, _Response], request: _Request) -> _Response:
         async with contextlib.aclosing(Channel(self.state.addresses[node_id])) as channel:
             stub = raft_pb2_grpc.RaftAdminServiceStub(channel)
-            return await method(stub)(request, timeout=TIMEOUT_S)
+            try:
+                return await method(stub)(request, timeout=TIMEOUT_S)
+            except ServiceError as error:
+                self._is_outcome_unknown |= error.outcome_unknown
+                raise
 
     def _why_no_leader(self, leader_id: str) -> str:
         if not leader_id or leader_id in self.state.nodes:
@@ -253,9 +276,10 @@ async def _add(cluster: _Cluster, node: str, address: str, wait_s: float) -> Non
 
 async def _remove(cluster: _Cluster, node: str) -> None:
     members = [member.node_id for member in cluster.state.newest.members]
+    # A node leaves the list before its removal is committed, so only the leader's response shows that it is gone.
+    await cluster.call_leader(lambda admin: admin.RemoveNode, raft_pb2.RemoveNodeRequest(node_id=node))
     if node not in members:
         sys.exit(f"{node} is not a member: the members are {', '.join(members)}")
-    await cluster.call_leader(lambda admin: admin.RemoveNode, raft_pb2.RemoveNodeRequest(node_id=node))
     print(f"{node} is removed: its process can be stopped, and its disk deleted.")
 
 

@@ -77,10 +77,7 @@ class Invariants:
         """Checks Election Safety, Leader Completeness, and that a majority voted for the leader in its term."""
         leader = self._leaders.setdefault(term, node_id)
         require(leader == node_id, "election safety", f"{leader} and {node_id} both lead in term {term}")
-        votes = sum(
-            self._votes.get((voter, term)) == node_id or (voter, term, node_id) in self._votes_of_lost_disks
-            for voter in voters
-        )
+        votes = sum(voter == node_id or self._has_voted(voter, term, node_id) for voter in voters)
         require(votes > len(voters) // 2, "election by majority", f"{node_id} has {votes} votes in term {term}")
         for index in range(self.committed_index, 0, -1):
             prefix, committed_in_term = self._committed[index]
@@ -88,6 +85,9 @@ class Invariants:
                 detail = f"{node_id} leads in term {term} without entry {index}, committed in term {committed_in_term}"
                 require(log.holds(index, prefix), "leader completeness", detail)
                 return
+
+    def _has_voted(self, voter: str, term: int, candidate: str) -> bool:
+        return self._votes.get((voter, term)) == candidate or (voter, term, candidate) in self._votes_of_lost_disks
 
     def committed(self, log: HashChain, previous_index: int, voters_before: Collection[str], core: RaftCore) -> None:
         """Checks the commit index and the committed entries.

@@ -17,6 +17,7 @@ from utils.raft.io.storage import FileStorage
 from utils.storage.disk_watcher import DiskWatcher
 
 _SCENARIO = "tests/unit/raft/scenarios/test_lasting_faults.py::test_"
+_REMOVALS = "tests/unit/raft/scenarios/test_removals.py::test_"
 _IO = "tests/unit/raft/io/test_"
 _WITHOUT_DNS = f"{_IO}transport.py::test_the_first_vote_request_arrives_while_dns_is_down"
 
@@ -39,7 +40,7 @@ def leads_with_a_hung_disk(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(DiskWatcher, "is_hung", property(lambda _: False))
 
 
-@mutant(killer=f"{_SCENARIO}a_removal_that_would_leave_no_working_majority_is_refused")
+@mutant(killer=f"{_REMOVALS}a_removal_that_would_leave_no_working_majority_is_refused")
 def removes_a_voter_that_the_majority_needs(patch: pytest.MonkeyPatch) -> None:
     """Mutant: naming the wrong node stops the cluster."""
     patch.setattr(RaftAdminServicer, "_check_removal", lambda *_: asyncio.sleep(0))

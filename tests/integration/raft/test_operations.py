@@ -16,6 +16,7 @@ from tests.support.journal import Journal
 from tests.support.raft_cluster import Member, raft_cluster
 from tests.support.waiting import eventually_async
 from utils.raft.core.ready import RaftRole
+from utils.raft.io.admin_servicer import RaftAdminServicer
 
 # These are column indexes in a row of `status`. The columns after the role are counted from the end, because a role may
 # have several words.
@@ -150,3 +151,22 @@ async def test_operators_see_each_nodes_lag_transfer_leadership_and_get_clear_er
         assert nobody == (1, f"no node answers at 127.0.0.1:{port}")
         monkeypatch.setattr(command_line, "TIMEOUT_S", 1.0)
         assert "majority of the voters" in await failing_command(first, "remove", "node_4")
+
+
+async def test_a_removal_that_is_in_force_but_not_committed_is_reported_as_unknown(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with raft_cluster(tmp_path, Journal) as cluster:
+        leader = await cluster.leader()
+        removed, needed = others_than(cluster, leader)
+        check_removal = RaftAdminServicer._check_removal
+
+        async def check_and_partition(servicer: RaftAdminServicer, node_id: str) -> None:
+            await check_removal(servicer, node_id)
+            cluster.partition([leader], [removed], [needed])
+
+        monkeypatch.setattr(RaftAdminServicer, "_check_removal", check_and_partition)
+        monkeypatch.setattr(command_line, "TIMEOUT_S", 2.0)
+        output = await failing_command(leader, "remove", removed.config.node_id)
+        assert removed.config.node_id not in addresses(leader)
+        assert output.startswith("The outcome is unknown: the request may have taken effect")

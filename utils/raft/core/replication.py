@@ -129,6 +129,7 @@ class Replication:
             return True
         has_lost_entries = False
         progress.is_active = True
+        progress.response_count += 1
         match response:
             case AppendEntriesResponse(is_keepalive=True):
                 pass
@@ -180,6 +181,10 @@ class Replication:
     def is_active(self, member: str) -> bool:
         """Returns True if `member` has responded within the last one or two election timeouts."""
         return member == self._node_id or self._peers[member].was_recently_active
+
+    @property
+    def response_counts(self) -> dict[str, int]:
+        return {peer: progress.response_count for peer, progress in self._peers.items()}
 
     def has_caught_up(self, learner: str) -> bool:
         is_in_doubt = self.recoveries.doubt_of(learner)

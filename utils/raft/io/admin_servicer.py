@@ -2,11 +2,13 @@
 
 import asyncio
 import contextlib
-from collections.abc import Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from functools import partial
 from typing import Any, Protocol
 
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.core.configuration import AddLearner, Change, Remove, majority_of
+from utils.raft.core.ready import RaftRole
 from utils.raft.io.service_errors import raft_errors
 from utils.raft.io.servicer import status_to_proto
 from utils.raft.io.status import MemberStatus, RaftStatus, StatusChange
@@ -19,6 +21,8 @@ _LATEST_TERMS = 10
 # A voter may be only briefly late, so a removal that needs it waits this long before it is refused.
 _LATE_VOTER_S = 1.8
 
+Guard = Callable[[], Awaitable[None]]
+
 
 class AdministeredNode(Protocol):
     @property
@@ -27,6 +31,8 @@ class AdministeredNode(Protocol):
     def status(self) -> RaftStatus: ...
     @property
     def members(self) -> tuple[MemberStatus, ...]: ...
+    @property
+    def response_counts(self) -> dict[str, int]: ...
     @property
     def snapshot_index(self) -> int: ...
     @property
@@ -37,7 +43,7 @@ class AdministeredNode(Protocol):
     def latest_terms(self, count: int) -> list[int]: ...
     async def heard_from_peer(self) -> None: ...
     async def read_barrier(self, *, timeout_s: float) -> None: ...
-    async def change_membership(self, change: Change, *, timeout_s: float) -> None: ...
+    async def change_membership(self, change: Change, *, timeout_s: float, guard: Guard | None = None) -> None: ...
     async def transfer_leadership(self, to: str | None = None, *, timeout_s: float) -> None: ...
     async def take_snapshot(self, *, timeout_s: float) -> int: ...
 
@@ -86,8 +92,7 @@ class RaftAdminServicer(raft_pb2_grpc.RaftAdminServiceServicer):
     async def RemoveNode(
         self, request: raft_pb2.RemoveNodeRequest, context: CallContext
     ) -> raft_pb2.RemoveNodeResponse:
-        await self._check_removal(request.node_id)
-        await self._change(Remove(request.node_id), context)
+        await self._change(Remove(request.node_id), context, partial(self._check_removal, request.node_id))
         return raft_pb2.RemoveNodeResponse()
 
     async def TransferLeadership(
@@ -135,23 +140,35 @@ class RaftAdminServicer(raft_pb2_grpc.RaftAdminServiceServicer):
         )
 
     async def _check_removal(self, node_id: str) -> None:
-        """A configuration takes effect at once, and without a working majority nobody could undo it."""
+        """Waits for new responses from a majority of the remaining voters, and refuses the removal without them.
+
+        A configuration takes effect immediately, and without a working majority nobody could undo it. An earlier
+        response does not count, because its sender may have died since.
+        """
+        responses_before = self._node.response_counts
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_LATE_VOTER_S):
-                while self._missing_for_majority(without=node_id):
+                while self._missing_for_majority(node_id, responses_before):
                     await self._node.heard_from_peer()
-        if missing := self._missing_for_majority(without=node_id):
+        if missing := self._missing_for_majority(node_id, responses_before):
             raise FailedPrecondition(
                 f"removing {node_id} would stop the cluster: first repair or remove what is down or recovering "
                 f"({', '.join(missing)})"
             )
 
-    def _missing_for_majority(self, *, without: str) -> list[str]:
-        """Returns the unavailable voters, unless the others are a majority."""
-        voters = {it.node_id: it for it in self._node.members if it.is_voter and it.node_id != without}
-        unavailable = [it.node_id for it in voters.values() if it.is_active is False or it.is_in_doubt]
+    def _missing_for_majority(self, removed: str, responses_before: Mapping[str, int]) -> list[str]:
+        """Returns the remaining voters that are unavailable, unless the others are a majority."""
+        status = self._node.status
+        voters = {member.node_id: member for member in self._node.members if member.is_voter}
+        # A repeated request must not be refused, because the first one is already in force.
+        if status.role is not RaftRole.LEADER or removed not in voters:
+            return []
+        del voters[removed]
+        counts = self._node.response_counts
+        responded = {status.node_id} | {peer for peer in counts if counts[peer] > responses_before.get(peer, 0)}
+        unavailable = [voter for voter, member in voters.items() if voter not in responded or member.is_in_doubt]
         return unavailable if len(voters) - len(unavailable) < majority_of(voters) else []
 
-    async def _change(self, change: Change, context: CallContext) -> None:
+    async def _change(self, change: Change, context: CallContext, guard: Guard | None = None) -> None:
         with raft_errors():
-            await self._node.change_membership(change, timeout_s=context.time_remaining())
+            await self._node.change_membership(change, timeout_s=context.time_remaining(), guard=guard)

@@ -1,14 +1,11 @@
 """Joins a cluster: a node with an empty disk calls Join until the leader has added it as a learner.
 
-With RAFT_RECOVERY=on, the node is in doubt meanwhile (core/recovery.py), and stops calling if it recovers as a member.
+The node may have been a member before, and have forgotten its votes and entries. While it copies the log, it also
+passes through old configurations in which it was a voter, and by which it could help to elect a second leader. So it
+starts in doubt (core/recovery.py), whatever RAFT_RECOVERY says, and counts in no majority until it has the log.
 
-Otherwise the node ignores all messages until then, because it may be a former voter that has lost its persistent state.
-Before the leader adds a former member again, it commits that member's removal, so that no majority depends on the lost
-state any more.
-
-The node may also have voted in an election that is still in progress. Two rules prevent it from voting twice: it grants
-no vote while it has no configuration (core/election.py), and once it knows the leader of a term, it votes for no other
-node in that term (core/follower.py).
+With RAFT_RECOVERY=on, a node that is still a member recovers as that member, and stops calling. Otherwise it ignores
+all messages until it has joined, which the leader refuses until the operator has removed the former member.
 """
 
 import contextlib

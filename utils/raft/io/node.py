@@ -15,7 +15,7 @@ from utils.raft.core.messages import Doubt, RaftMessage
 from utils.raft.core.replication import CoreLimits
 from utils.raft.errors import MembershipBusyError, RaftError, TransferFailedError
 from utils.raft.io.addresses import Addresses
-from utils.raft.io.admin_servicer import RaftAdminServicer
+from utils.raft.io.admin_servicer import Guard, RaftAdminServicer
 from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
 from utils.raft.io.joining import is_initial_voter, join_cluster
 from utils.raft.io.owner import Owner
@@ -97,8 +97,8 @@ class RaftNode:
     async def start(self) -> None:
         """Reads the log and starts the node. With `RaftConfig.join` and an empty disk, it first joins the cluster.
 
-        Raises FormatTooNewError, ConfigError if the log belongs to another node, and LogDamagedError unless
-        `RaftConfig.recovery` is on.
+        Raises FormatTooNewError, ConfigError if the log belongs to another node, StorageFullError if it needs a new
+        file and the disk is full, and LogDamagedError unless `RaftConfig.recovery` is on.
         """
         if self._owner.core is not None:
             raise RuntimeError("a RaftNode starts only once; after a stop, create another one")
@@ -108,10 +108,10 @@ class RaftNode:
         )
         if self._directory is not None:
             self._kept_damage = await asyncio.to_thread(kept_damage, self._directory)
-        if self._config.join and (stored.is_empty or stored.hard_state.doubt >= Doubt.EMPTY):
-            self._joining = self._tasks.start(self._join())
         self._transport.start(self._addresses)
         self._owner.start(stored, is_initial_voter=is_initial)
+        if self._config.join and (self._owner.must_join_first or self.status.doubt >= Doubt.EMPTY):
+            self._joining = self._tasks.start(self._join())
         if self._file_storage is not None:
             self._tasks.start(keep_running(self._exit_when_log_is_deleted, self._file_storage))
 
@@ -158,12 +158,14 @@ class RaftNode:
         self._owner.wake()
         await within(timeout_s, self._taken_over(core, term, target), "leadership was not handed over")
 
-    async def change_membership(self, change: Change, *, timeout_s: float) -> None:
+    async def change_membership(self, change: Change, *, timeout_s: float, guard: Guard | None = None) -> None:
         """Returns once the change is committed. If another change is in flight, waits for that one first.
 
-        Raises the same errors as `propose`, and MembershipRefusedError if the change is invalid.
+        `guard` may raise an error to prevent the change. It is awaited before each try, and nothing else runs between
+        its return and the append. Raises the same errors as `propose`, and MembershipRefusedError if the change is
+        invalid.
         """
-        await within(timeout_s, self._change(change), "the change of membership was not committed")
+        await within(timeout_s, self._change(change, guard), "the change of membership was not committed")
 
     async def take_snapshot(self, *, timeout_s: float) -> int:
         """Waits until a durable snapshot covers all entries applied so far, and returns its last index.
@@ -208,6 +210,12 @@ class RaftNode:
         )
 
     @property
+    def response_counts(self) -> dict[str, int]:
+        """How often each peer has responded to this leader in its term. Empty on other nodes."""
+        core = self._owner.core
+        return core.replication.response_counts if core is not None and core.replication is not None else {}
+
+    @property
     def snapshot_index(self) -> int:
         """The last index that the newest durable snapshot covers."""
         return self._owner.applier.snapshot_index
@@ -240,18 +248,19 @@ class RaftNode:
     def receive(self, messages: list[RaftMessage], address: str = "", direct_port: int = 0) -> None:
         """Queues messages from the peer that advertises `address`. Never blocks.
 
-        The node drops messages until it has read its log, and while it is joining a cluster without being in doubt.
+        The node drops messages until it has read its log and, without RAFT_RECOVERY, until it has joined its cluster.
         `direct_port`, the peer's optional port for a direct connection, is accepted and not used, because all messages
         travel over gRPC.
         """
         core = self._owner.core
         if core is None:
             return
-        if self._joining is not None and not self._joining.done() and not core.doubt:
-            if not self._config.recovers:
+        if self._joining is not None and not self._joining.done():
+            if self._owner.must_join_first:
                 return
-            # The node has recovered as the member that it was, so it need not join.
-            self._joining.cancel()
+            if not core.doubt:
+                # The node has recovered as the member that it was, so it need not join.
+                self._joining.cancel()
         for message in messages:
             if core.is_from_another_founding(message):
                 # The core ignores the message, and the sender's address must not replace a member's.
@@ -289,8 +298,10 @@ class RaftNode:
         if core.current_term == term:
             raise TransferFailedError(f"{target} has not taken over in time")
 
-    async def _change(self, change: Change) -> None:
+    async def _change(self, change: Change, guard: Guard | None) -> None:
         while True:
+            if guard is not None:
+                await guard()
             core = self._owner.leading_core()
             try:
                 index = core.change_membership(change)

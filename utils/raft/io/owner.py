@@ -175,6 +175,12 @@ class Owner:
         """True if this node is the leader. Always False while the node is not running or cannot write."""
         return self.core is not None and not self._is_inactive and self.core.role is RaftRole.LEADER
 
+    @property
+    def must_join_first(self) -> bool:
+        """True for an empty node with RAFT_JOIN that may not recover as the member that it was."""
+        is_empty = self.core is not None and not self.core.current_term
+        return is_empty and bool(self._config.join) and not self._config.recovers
+
     def leading_core(self) -> RaftCore:
         """Raises NotLeaderError if this node does not lead."""
         if self.core is None or not self.leads:
@@ -213,7 +219,8 @@ class Owner:
             ready=core.is_ready and not self._is_inactive,
             configuration_index=core.configuration_index,
             voted_for=core.voted_for,
-            doubt=core.doubt,
+            # A node that is yet to join is not recovering, and `cluster recover` could not reach it.
+            doubt=Doubt.NONE if self.must_join_first else core.doubt,
             last_log_term=core.last_term,
             founding_id=core.founding_id,
             disk_problem=disk_problem_of(self.disk),
@@ -222,8 +229,9 @@ class Owner:
     def _restored_core(self, stored: StoredState, *, is_initial_voter: bool) -> RaftCore:
         config = self._config
         hard_state = stored.hard_state
-        if config.join and hard_state.doubt is Doubt.EMPTY:
-            # RAFT_JOIN says that the cluster exists, so this node must not help to found one.
+        if config.join and (hard_state.doubt is Doubt.EMPTY or not hard_state.current_term):
+            # RAFT_JOIN says that the cluster exists, so this node must not help to found one. It may also have been a
+            # member before (joining.py).
             hard_state = HardState(hard_state.current_term, hard_state.voted_for, Doubt.DAMAGED)
         # A node that recovers may be an initial voter that has lost its disk, and then no log entry lists the voters.
         # If it is a new node instead, it stays in doubt until it has such an entry.

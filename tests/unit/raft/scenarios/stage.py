@@ -16,11 +16,11 @@ from utils.raft.io.node import RaftNode
 
 
 class Stage:
-    def __init__(self, *, snapshot_entries: int = 1_000, recovery: str = "off", seed: int = 1) -> None:
+    def __init__(self, *, snapshot_entries: int = 1_000, recovery: str = "off", seed: int = 1, size: int = 3) -> None:
         rng = random.Random(seed)
         self.loop = SimulatedLoop()
         self.invariants = Invariants(lambda: {node.node_id: node.durable_logs for node in self.nodes})
-        node_ids = ["node_1", "node_2", "node_3"]
+        node_ids = [f"node_{number}" for number in range(1, size + 1)]
         self.world = World(
             rng,
             self.loop,
@@ -32,6 +32,7 @@ class Stage:
             recovery=recovery,
         )
         self.nodes = [SimulatedNode(node_id, self.world) for node_id in node_ids]
+        self.world.nodes.update({node.node_id: node for node in self.nodes})
         self._network = SimulatedNetwork(rng, self.loop, self._deliver)
         for node in self.nodes:
             node.network = self._network
@@ -73,6 +74,12 @@ class Stage:
         """Proposes a new command."""
         command = self.world.commands.next()[1]
         return self.ask(node, lambda raft: raft.propose(command, timeout_s=timeout_s))
+
+    def commit(self, leader: SimulatedNode, count: int = 1) -> None:
+        for _ in range(count):
+            proposal = self.propose(leader)
+            self.run_while(lambda proposal=proposal: not proposal.done())
+            assert proposal.exception() is None
 
     def isolate(self, node: SimulatedNode) -> None:
         self._network.separate([node.node_id], [other.node_id for other in self.others(node)])
