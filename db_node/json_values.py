@@ -26,13 +26,26 @@ class _Details(msgspec.Struct):
 
 
 class _Identity(msgspec.Struct):
+    """The fields that the queue decodes, as in `order_queue.witnesses.rules.Identity`."""
+
+    shop_id: str = ""
+    version: int = 0
+    key: str = ""
+    election: str = ""
+    test_below: int = 0
     accepted: dict[str, int] = {}
+    is_queue_recovering: bool = False
+    format_level: int = 0
 
 
 def title_in(details: str) -> str:
     """Returns a title that the queue can store, or "" if the details have none or are unreadable."""
     decoded = _decode(details, _Details)
     return decoded.title.replace("\0", "")[:TITLE_LENGTH_MAX] if decoded else ""
+
+
+def is_identity(text: str) -> bool:
+    return _decode(text, _Identity) is not None
 
 
 def accepted_losses_in(identity: str) -> dict[str, int]:
@@ -45,7 +58,7 @@ def check_write(key: str, text: str) -> None:
     """Raises InvalidArgument if the text would crash the queue, or a replica of an earlier release."""
     if key.startswith(DETAILS_PREFIX) and _depth(text) > _RELEASED_DEPTH_MAX:
         raise InvalidArgument(f"{key} holds JSON that is nested at most {_RELEASED_DEPTH_MAX} deep")
-    if key == IDENTITY_KEY and _decode(text, _Identity) is None:
+    if key == IDENTITY_KEY and not is_identity(text):
         raise InvalidArgument(f"{key} holds the shop's identity, as the queue writes it")
 
 

@@ -6,7 +6,7 @@ from itertools import count
 from typing import Any
 
 from db_node.database_machine import Command, DatabaseMachine, OrderedCopies, Prepare, Seed, Transact, encode
-from db_node.json_values import IDENTITY_KEY, accepted_losses_in
+from db_node.json_values import IDENTITY_KEY, accepted_losses_in, is_identity
 from db_node.keyspace import Operation, Refusal
 from db_node.remembered_requests import RequestId
 from utils.identity.permissions import DB_NODE
@@ -21,9 +21,14 @@ from utils.witnesses import WITNESS_TIMEOUT_S, known_order, newest_orders
 
 def precedes_accepted_loss(machine: DatabaseMachine, position: int) -> bool:
     """Whether the order at `position` was placed before the owner last accepted a loss of the database."""
-    identity = machine.keyspace.get(IDENTITY_KEY)
-    accepted = accepted_losses_in(str(identity.value)) if identity else {}
-    return 0 < position <= accepted.get(DB_NODE, 0)
+    return 0 < position <= accepted_losses_in(_identity(machine)).get(DB_NODE, 0)
+
+
+def _identity(machine: DatabaseMachine) -> str:
+    """Up to release 1.4, a client could store any text. That counts as a lost identity, which the queue can replace."""
+    stored = machine.keyspace.get(IDENTITY_KEY)
+    text = str(stored.value) if stored else ""
+    return text if is_identity(text) else ""
 
 
 class DatabaseWitness(witness_pb2_grpc.WitnessServiceServicer):
@@ -38,13 +43,12 @@ class DatabaseWitness(witness_pb2_grpc.WitnessServiceServicer):
         with raft_errors():
             await self._node.read_barrier(timeout_s=WITNESS_TIMEOUT_S)
         machine, approved = self._machine, request.approved
-        identity = machine.keyspace.get(IDENTITY_KEY)
         records = newest_orders(machine.records.by_order_id.values(), request.orders_max)
         return pb.Marks(
             orders=[known_order(record) for record in records if record.position],
             finished_below=machine.records.finished_below,
             is_behind=bool(approved.order_id) and not machine.is_committed(approved.order_id, approved.position),
-            identity=str(identity.value) if identity else "",
+            identity=_identity(machine),
             database_index=machine.changes.revision,
             last_applied=self._node.status.last_applied,
             writes=machine.keyspace.writes,
@@ -58,14 +62,13 @@ class DatabaseWitness(witness_pb2_grpc.WitnessServiceServicer):
         try:
             await self._settle(request)
         except FailedPrecondition:
-            stored = self._machine.keyspace.get(IDENTITY_KEY)
-            if stored is None or stored.value != request.identity:
+            if _identity(self._machine) != request.identity:
                 raise
         return pb.SettleResponse()
 
     async def _settle(self, request: pb.SettleRequest) -> None:
         stored = self._machine.keyspace.get(IDENTITY_KEY)
-        if (stored.value if stored else "") != request.replaces:
+        if _identity(self._machine) != request.replaces:
             raise FailedPrecondition("the shop's identity has changed meanwhile")
         # A database with any key serves reads, so the sample books come first.
         if unseeded := self._unseeded():

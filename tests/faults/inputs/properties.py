@@ -12,13 +12,15 @@ from google.protobuf.descriptor import MethodDescriptor
 
 from order_executor.bully.fenced_log_client import FencedLogClient
 from order_queue.shop.records import record_store
+from order_queue.witnesses.rules import identity_in
 from shop_rules.billing.bill_steps import StepKind
 from shop_rules.convert import order_record_from_proto
 from tests.faults.inputs.random_requests import ORDER_IDS, TITLES, RandomRequests
 from tests.faults.inputs.services import Node, Services
 from tests.unit.order_executor.virtual_time import VirtualTimeLoop
 from utils.db_client.keys import stock_key
-from utils.pb import database_pb2, order_queue_pb2, story_pb2
+from utils.identity.permissions import DB_NODE
+from utils.pb import database_pb2, order_queue_pb2, story_pb2, witness_pb2
 from utils.rpc.errors import InvalidArgument, NotFound, ServiceError
 from utils.tasks import background
 from utils.two_phase_commit.decision_log import RecordDecision
@@ -148,6 +150,7 @@ async def check_that_the_database_accepts_the_decisions(services: Services) -> N
 async def check_reads(services: Services) -> None:
     await services.database.call("ReadAll", database_pb2.ReadAllRequest())
     await services.database.call("ReadStockHistories", database_pb2.ReadStockHistoriesRequest())
+    identity_in({DB_NODE: await services.database.call("GetMarks", witness_pb2.GetMarksRequest())}, DB_NODE)
     for order_id in ORDER_IDS:
         for node in services.nodes:
             with contextlib.suppress(NotFound):

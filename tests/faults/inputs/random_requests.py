@@ -28,7 +28,13 @@ _TEXTS: Final = (
 _JSON: Final = (
     *(json.dumps({"title": text}) for text in ("", "\0", "a\0b", "\n", "“”", "📚" * 501)),
     *('{"shelves": ' + "[" * depth + "]" * depth + "}" for depth in (30, 800, 1_500, 8_000)),
-    *('{"title": 1}', r'{"title": "\ud800"}', '{"accepted": []}', '{"title": "Emma II", "year": 1e999}'),
+    *(
+        '{"title": 1}',
+        r'{"title": "\ud800"}',
+        '{"accepted": []}',
+        '{"version": "new"}',
+        '{"title": "Emma II", "year": 1e999}',
+    ),
 )
 _NUMBERS: Final = (0, 1, 2, 100, 10_000, 99_999_999, 2**31 - 1, 2**32 - 1, 253_402_300_799_999, 2**43, 2**62)
 _EXTREME_NUMBERS: Final = (2**63 - 2, 2**63 - 1, 2**63, 2**64 - 1, -1, -(2**62), -(2**63))

@@ -11,6 +11,7 @@ from db_node.decision_servicer import DecisionLogServicer
 from db_node.freshness import Freshness
 from db_node.replicated_participant import ReplicatedParticipant
 from db_node.servicer import DatabaseServicer
+from db_node.witness import DatabaseWitness
 from order_executor.consensus_election import ConsensusElection
 from order_executor.executor import Executor
 from order_executor.leader_epoch import LeaderEpoch
@@ -161,6 +162,7 @@ def _database() -> Node:
     node = Node(DatabaseMachine())
     node.servicers = (
         DatabaseServicer(node.log, node.machine, Freshness(node.log)),
+        DatabaseWitness(node.log, node.machine, dict),
         DecisionLogServicer(node.log, node.machine),
         ParticipantServicer(ReplicatedParticipant(node.log, node.machine)),
     )

@@ -3,6 +3,7 @@
 import pytest
 
 from db_node.json_values import IDENTITY_KEY
+from order_queue.witnesses.rules import Identity
 from tests.unit.db_node.primary import Context, Primary
 from tests.unit.db_node.words import Database
 from tests.unit.two_phase_commit_participant.builders import attempt
@@ -43,7 +44,11 @@ def test_a_logged_order_names_a_book_by_its_current_title_or_else_by_its_key(det
         pytest.param("book:Book B", nested(1_500), id="details that crash a replica of release 1.4"),
         pytest.param(IDENTITY_KEY, 7, id="an identity that is a number"),
         pytest.param(IDENTITY_KEY, "mine", id="an identity that is no JSON"),
-        pytest.param(IDENTITY_KEY, '{"accepted": 1}', id="an identity with a wrong type"),
+        *(
+            pytest.param(IDENTITY_KEY, f'{{"{field}": []}}', id=f"an identity with a wrong type of {field}")
+            for field in Identity.__struct_fields__
+        ),
+        pytest.param(IDENTITY_KEY, '{"accepted": 1}', id="an identity with a number for its accepted losses"),
         pytest.param(IDENTITY_KEY, nested(1_500), id="a deep identity"),
     ],
 )
