@@ -15,6 +15,7 @@ from msgspec import inspect
 from shop_rules import changes
 from utils.clocks import history
 from utils.clocks.vector_clock import VectorClock
+from utils.db_client.keys import STOCK_PREFIX
 from utils.pb import database_pb2, order_pb2, order_queue_pb2, vector_clock_pb2
 
 TITLES: Final = ("Emma", "Kelp")
@@ -110,6 +111,9 @@ class RandomRequests:
             message.ClearField("reasons")
         elif isinstance(message, database_pb2.WriteAllRequest):
             self._fill(message.values[self._rng.choice(_KEYS)])
+        elif isinstance(message, database_pb2.WriteRequest) and not message.key.startswith(STOCK_PREFIX):
+            # A key keeps the type of its first value, so an integer would keep all JSON out of it.
+            message.value.text = self._rng.choice(_JSON)
 
     def _fill_part(self, message: Any, field: FieldDescriptor) -> None:
         part = getattr(message, field.name)
