@@ -35,6 +35,9 @@ _OBSERVED: Final = {
     "a deposed leader runs beside its successor": "AIMS AT a deposed leader",
     "a deposed Bully leader writes a decision": FENCED,
     "payment rebuilds its journal between the votes": "AIMS AT a lost vote",
+    "a snapshot is taken in the middle of an order": "AIMS AT a busy snapshot",
+}
+OF_MEMBERSHIP: Final = {
     "a cluster grows from one node": resizing.GROWS_FROM_ONE,
     "a cluster shrinks to one node": resizing.SHRINKS_TO_ONE,
     "a cluster grows to five nodes": resizing.GROWS_TO_FIVE,
@@ -44,10 +47,9 @@ _OBSERVED: Final = {
     "a node is removed during an election": resizing.DURING_AN_ELECTION,
     "two removals run concurrently": resizing.TWO_REMOVALS,
     "a command is interrupted": resizing.INTERRUPTED,
-    "a snapshot is taken in the middle of an order": "AIMS AT a busy snapshot",
 }
 _AIMED: Final = {f'a fault follows "{step}"': f"AIMS AT {step}" for step in (*aimed.STEPS, *aimed.RARE_STEPS)}
-STATES: Final = LOGGED | _OBSERVED | _AIMED
+STATES: Final = LOGGED | _OBSERVED | OF_MEMBERSHIP | _AIMED
 
 
 def reached(events: Iterable[Event]) -> set[str]:

@@ -35,7 +35,7 @@ def test_the_guarantees_hold_in_each_plot(seed: int) -> None:
 
 def test_the_guarantees_hold_under_aimed_faults_with_small_thresholds() -> None:
     reached: set[str] = set()
-    for seed in (8, 9, 28):
+    for seed in (8, 21):
         reached |= states.reached(simulate(*seeds.plan(seed), seed=seed).events)
     assert reached >= {
         "decisions are garbage-collected",
@@ -47,3 +47,10 @@ def test_the_guarantees_hold_under_aimed_faults_with_small_thresholds() -> None:
         "a reset loses a response",
         "a deposed leader runs beside its successor",
     }
+
+
+def test_the_guarantees_hold_while_clusters_grow_and_shrink() -> None:
+    reached: set[str] = set()
+    for seed in (23, 25):
+        reached |= states.reached(simulate(*seeds.plan(seed), seed=seed).events)
+    assert reached >= states.OF_MEMBERSHIP.keys()

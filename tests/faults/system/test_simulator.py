@@ -6,6 +6,7 @@ import pkgutil
 import re
 import subprocess
 import sys
+import time
 from dataclasses import fields, replace
 from pathlib import Path
 
@@ -50,6 +51,22 @@ def test_every_threshold_that_a_seed_may_shrink_exists() -> None:
 def test_a_run_fails_if_its_threshold_does_not_exist() -> None:
     with pytest.raises(AttributeError, match="RENAMED"):
         simulate(check_guarantees, Setup(constants={"order_queue.servicer.RENAMED": 1}))
+
+
+def test_each_node_has_its_own_clocks_and_settings() -> None:
+    async def read_clocks() -> tuple[float, float]:
+        began_s = time.monotonic()
+        await asyncio.sleep(1)
+        assert time.monotonic() - began_s == pytest.approx(1, abs=0.01)
+        return time.time(), time.monotonic()
+
+    async def scenario(shop: Shop) -> None:
+        wall, monotonic = zip(*await asyncio.gather(*(node.spawn(read_clocks()) for node in shop.nodes)), strict=True)
+        assert max(wall) - min(wall) > 60
+        assert max(monotonic) - min(monotonic) > 0.01
+        assert {node.environment["QUEUE_AGEING"] for node in shop.nodes} == {"0", "2"}
+
+    simulate(scenario, Setup(clock_drift=0.1, clock_skew_s=3_600, uneven_environment={"QUEUE_AGEING": ("0", "2")}))
 
 
 def test_the_services_still_log_the_events_that_the_simulator_waits_for() -> None:

@@ -14,9 +14,10 @@ from tests.faults.system.operations import LOST_STORE
 from tests.faults.system.run import simulate
 from tests.faults.system.shop import Shop
 from tests.faults.system.upgrades import erasable_order, erase, switch
-from tests.faults.system.world.releases import CURRENT, EARLIER, RELEASE_1_0, RELEASE_1_1, RELEASE_1_2
+from tests.faults.system.world.releases import CURRENT, EARLIER, RELEASE_1_0, RELEASE_1_1, RELEASE_1_2, RELEASE_1_4
 from tests.faults.system.world.system import DATABASE, PAYMENT, QUEUE, Setup
 from utils.cluster.upgrades import active_level
+from utils.db_client.keys import details_key
 from utils.pb.backup_pb2 import CaptureStateRequest
 from utils.pb.backup_pb2_grpc import BackupServiceStub
 from utils.pb.upgrade_pb2_grpc import UpgradeServiceStub
@@ -152,6 +153,22 @@ def test_a_shop_of_release_1_2_keeps_its_level_without_its_queue_and_can_still_r
             await shop.customers.buy()
 
     simulate(scenario, Setup(release=RELEASE_1_2))
+
+
+def test_a_shop_of_release_1_4_upgrades_node_by_node_completes_its_stuck_order_and_goes_back() -> None:
+    async def scenario(shop: Shop) -> None:
+        await shop.database.write(details_key("last"), r'{"title": "A\u0000B"}', timeout_s=5)
+        stuck = asyncio.create_task(shop.customers.buy({"last": 10}))
+        await asyncio.sleep(4)
+        assert "must not hold a NUL character" in await shop.status()
+        for release in (CURRENT, RELEASE_1_4):
+            for node in shop.nodes:
+                await switch(shop, [node], release)
+                await shop.customers.buy()
+            assert stuck.done()
+        await check_guarantees(shop)
+
+    simulate(scenario, Setup(release=RELEASE_1_4))
 
 
 def test_an_upgrade_stays_finished_if_the_queue_is_lost_immediately() -> None:
