@@ -361,7 +361,9 @@ class RaftCore:
         state = self._state
         if state.role is not RaftRole.FOLLOWER or state.leader_id is None:
             return None
-        response = AppendEntriesResponse(state.current_term, success=False, is_keepalive=True)
+        response = AppendEntriesResponse(
+            state.current_term, success=False, doubt=state.doubt, recovery_id=state.recovery_id, is_keepalive=True
+        )
         return state.message_to(state.leader_id, response)
 
     def _take_read_index_requests(self) -> list[tuple[str, Body]]:

@@ -121,7 +121,8 @@ class Follower:
         # Commit only up to `last_index`, because any later entries in this log may have come from a different leader
         # (paper, figure 2, rule 5).
         log.commit_to(min(request.leader_commit, last_index))
-        if state.doubt and self._has_recovered(request, last_index):
+        # A node that knows no voters could take part in no election, so it must not count as a working one.
+        if state.doubt and state.voters and self._has_recovered(request, last_index):
             state.set_doubt(Doubt.NONE)
         return AppendEntriesResponse(
             term=request.term,

@@ -32,7 +32,7 @@ class Progress:
         # the same information for the previous interval.
         self.is_active = True
         self._was_active = True
-        # The number of responses in this term. Unlike `is_active`, it does not give a new leader's peers any credit.
+        # Counts this term's responses to AppendEntries, each of which says whether the follower is in doubt.
         self.response_count = 0
         self.newest_read_sent = 0
         # True if the latest commit did not need this follower, because a majority had acknowledged before it did.

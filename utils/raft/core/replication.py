@@ -129,7 +129,7 @@ class Replication:
             return True
         has_lost_entries = False
         progress.is_active = True
-        progress.response_count += 1
+        progress.response_count += isinstance(response, AppendEntriesResponse)
         match response:
             case AppendEntriesResponse(is_keepalive=True):
                 pass

@@ -313,6 +313,9 @@ class RaftNode:
             self._owner.proposals.follow(index, core.current_term, proposal)
             self._owner.wake()
             await proposal.future
+        else:
+            # The change was made before, unless this node is a deposed leader with an old configuration.
+            await self._owner.read(allow_follower=False)
 
     async def _hand_over(self) -> None:
         """Transfers leadership before a stop, with a short timeout, so that followers need not wait for an election."""

@@ -285,3 +285,10 @@ def test_a_node_has_recovered_once_it_has_the_log_that_was_confirmed_to_it(is_fo
     request = AppendEntriesRequest(2, 0, 0, entries_of(1, 2, 2)[:entries], 0, **confirmed)
     assert bench.response_to("b", request, AppendEntriesResponse).doubt is doubt
     assert bench.hard_state == HardState(2, "b", doubt)
+
+
+def test_a_node_that_knows_no_voters_stays_in_doubt() -> None:
+    """An initial voter with RAFT_JOIN may list only itself, and then no entry tells it that its vote is needed."""
+    bench = in_doubt(DAMAGED, voters=())
+    request = AppendEntriesRequest(2, 0, 0, entries_of(2), 0, recovery_id=recovery_id(bench), recovery_index=1)
+    assert bench.response_to("b", request, AppendEntriesResponse).doubt is DAMAGED

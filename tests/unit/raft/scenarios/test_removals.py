@@ -11,8 +11,9 @@ from tests.faults.simulation.node import SimulatedNode
 from tests.faults.simulation.simulation import processes_that_can_end
 from tests.unit.raft.scenarios.stage import Stage
 from utils.pb.raft_pb2 import RemoveNodeRequest
-from utils.raft.core.configuration import AddLearner
+from utils.raft.core.configuration import AddLearner, Move
 from utils.raft.io.admin_servicer import RaftAdminServicer
+from utils.rpc.errors import NotLeader
 
 
 @pytest.fixture(autouse=True)
@@ -55,6 +56,17 @@ def test_a_removal_that_would_leave_no_working_majority_is_refused(state: str, m
     stage.commit(leader)
 
 
+def test_a_removal_does_not_count_on_a_recovering_voter_whose_first_response_waits_for_its_disk() -> None:
+    stage, leader = _settled()
+    emptied, healthy = stage.others(leader)
+    emptied.kill()
+    emptied.damage_disk(damage.emptied)
+    emptied.start()
+    stage.run_while(lambda: emptied.core is None)
+    emptied.process.disk_delay_us = lambda: 3_000_000
+    assert f"down or recovering ({emptied.node_id})" in str(_remove(stage, leader, healthy))
+
+
 def test_a_removal_goes_ahead_as_soon_as_a_late_voter_responds(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("utils.raft.io.admin_servicer._LATE_VOTER_S", 3_600)
     stage, leader = _settled()
@@ -87,13 +99,14 @@ def test_a_removal_does_not_count_on_a_voter_that_has_just_died() -> None:
     stage.commit(leader)
 
 
-def test_the_second_of_two_concurrent_removals_is_checked_against_the_result_of_the_first() -> None:
+def test_removals_that_wait_behind_another_change_are_checked_when_their_turn_comes() -> None:
     stage, leader = _settled(size=4)
     dead, *healthy = stage.others(leader)
     dead.kill()
-    # A slow disk keeps the first removal in flight while the voters respond to the second one.
+    # Slow disks keep the other change in flight while the voters respond.
     for node in healthy:
-        node.process.disk_delay_us = lambda: 300_000
+        node.process.disk_delay_us = lambda: 500_000
+    stage.ask(leader, lambda raft: raft.change_membership(Move(dead.node_id, "elsewhere:1"), timeout_s=5))
     calls = [_begin_removal(stage, leader, node) for node in healthy]
     stage.run_while(lambda: not all(call.done() for call in calls))
     [refusal] = [call.exception() for call in calls if call.exception()]
@@ -113,6 +126,19 @@ def test_a_repeated_removal_that_is_in_force_is_not_refused() -> None:
     assert "would stop the cluster" not in str(repeated.exception())
 
 
+def test_a_deposed_leader_does_not_report_a_node_as_removed_that_its_successor_has_added() -> None:
+    stage, deposed = _settled()
+    deposed.stop()
+    stage.isolate(deposed)
+    leader = stage.leader(other_than=deposed)
+    added = stage.add("node_4")
+    stage.isolate(deposed)
+    stage.run_while(lambda: added.node_id not in leader.core.configuration.voters)
+    deposed.resume()
+    assert deposed.leads
+    assert isinstance(_remove(stage, deposed, added), NotLeader)
+
+
 @pytest.mark.parametrize("recovery", ["off", "on"])
 def test_a_node_that_returns_empty_does_not_lead_by_a_configuration_that_it_has_only_replayed(recovery: str) -> None:
     stage, returning = _settled(recovery=recovery, size=2)
@@ -124,7 +150,7 @@ def test_a_node_that_returns_empty_does_not_lead_by_a_configuration_that_it_has_
     assert _remove(stage, returning, returning) is None
     assert stage.leader() is other
 
-    returning.lose_disk()
+    returning.replace_disk()
     returning.start()
     returning.process.disk_delay_us = lambda: 50_000
     stage.run_while(lambda: not returning.core or set(returning.core.configuration.members) != {returning.node_id})
