@@ -4,14 +4,17 @@ import collections
 import dataclasses
 import gc
 import itertools
-import multiprocessing
+import multiprocessing.pool
 import os
 import sys
 import time
 from collections.abc import Iterator
 
+import pytest
 import structlog
 
+from tests.faults.simulation.mutants import MUTANTS
+from tests.faults.simulation.mutation import Mutant
 from tests.faults.simulation.simulation import Report, Simulation, SimulationFailed
 
 _SEEDS_PER_TASK = 5
@@ -43,6 +46,7 @@ class Findings:
         self.totals.update(commands=outcome.commands_committed, elections=outcome.elections)
         self.totals.update(outcome.happened)
         self.totals.update([f"end: {outcome.end}"])
+        self.totals.update(f"voters: {before} to {after}" for before, after in itertools.pairwise(outcome.voters))
         self.totals.update({f"outcome: {name}": count for name, count in outcome.outcomes.items()})
         self.totals.update({f"power cut: {name}": count for name, count in outcome.crash_points.items()})
 
@@ -54,8 +58,7 @@ def run(first_seed: int, seeds: int) -> Findings:
     """Simulates consecutive seeds, starting at `first_seed`, until `seeds` runs have had enough activity to count."""
     findings = Findings()
     began = shown = time.monotonic()
-    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
-    with multiprocessing.Pool(cores, initializer=_prepare_worker, maxtasksperchild=_TASKS_PER_PROCESS) as pool:
+    with _workers() as pool:
         tasks = itertools.islice(itertools.count(first_seed, _SEEDS_PER_TASK), _tasks_max(seeds))
         for outcomes, cpu_s in pool.imap_unordered(_run_task, tasks):
             findings.cpu_s += cpu_s
@@ -70,15 +73,36 @@ def run(first_seed: int, seeds: int) -> Findings:
     return findings
 
 
+def seeds_to_find(mutant: Mutant, first_seed: int, seeds: int) -> int | None:
+    """Simulates up to `seeds` seeds with the mutant, and returns how many ran until one failed, or None."""
+    with _workers(mutant) as pool:
+        tasks = range(first_seed, first_seed + seeds, _SEEDS_PER_TASK)
+        outcomes = itertools.chain.from_iterable(outcomes for outcomes, _ in pool.imap(_run_task, tasks))
+        for count, outcome in enumerate(outcomes, start=1):
+            if isinstance(outcome, str):
+                print(f"found    {mutant.name} after {count} seeds\n           {outcome.splitlines()[0]}", flush=True)
+                return count
+    print(f"MISSED   {mutant.name} in {seeds} seeds", flush=True)
+    return None
+
+
 def silence_logs() -> None:
     """Suppresses the nodes' production logs, which would drown out invariant violations."""
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(50))
 
 
-def _prepare_worker() -> None:
+def _workers(mutant: Mutant | None = None) -> multiprocessing.pool.Pool:
+    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
+    return multiprocessing.Pool(cores, _prepare_worker, (mutant and mutant.name,), _TASKS_PER_PROCESS)
+
+
+def _prepare_worker(mutant_name: str | None) -> None:
     # On macOS a worker is spawned, not forked, so it inherits no settings.
     silence_logs()
     gc.disable()
+    for mutant in MUTANTS:
+        if mutant.name == mutant_name:
+            mutant.apply(pytest.MonkeyPatch())
 
 
 def _tasks_max(seeds: int) -> int:

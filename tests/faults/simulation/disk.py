@@ -55,6 +55,8 @@ class SimulatedFiles:
         self._unsynced: list[dict[str, _Inode | None]] = []
         self._is_locked = False
         self.is_full = False
+        # A full disk may still have room for a file's name, or may have run out of inodes too.
+        self.refuses_new_names = False
         # A power failure is injected at the crash point `cuts_at`, and an I/O error at `fails_at`.
         self.cuts_at: str | None = None
         self.fails_at: str | None = None
@@ -79,6 +81,7 @@ class SimulatedFiles:
 
     def create(self, path: Path) -> "SimulatedFile":
         self.point(f"create {_kind(path)}")
+        self._check_room_for_a_name()
         inode = _Inode()
         is_kept = path.parent.name.startswith("damaged-")
         self._change({f"{path.parent.name}/{path.name}" if is_kept else path.name: inode})
@@ -89,6 +92,7 @@ class SimulatedFiles:
 
     def rename(self, path: Path, new_path: Path) -> None:
         self.point(f"rename {_kind(path)}")
+        self._check_room_for_a_name()
         self._change({new_path.name: self._seen[path.name], path.name: None})
 
     def remove(self, path: Path) -> None:
@@ -148,6 +152,10 @@ class SimulatedFiles:
             raise PowerCut(label)
         if self.fails_at == label:
             raise OSError(errno.EIO, "Input/output error")
+
+    def _check_room_for_a_name(self) -> None:
+        if self.refuses_new_names:
+            raise OSError(errno.ENOSPC, "No space left on device")
 
     def _change(self, change: dict[str, _Inode | None]) -> None:
         _rename(self._seen, change)

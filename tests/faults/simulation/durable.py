@@ -103,8 +103,10 @@ class Witness:
 
 def _after_restart(stored: HardState) -> list[HardState]:
     """A restart never ends a doubt. It adds one if the last write was torn, or if nothing has been written yet."""
-    added = Doubt.EMPTY if stored == HardState() else max(stored.doubt, Doubt.UNCONFIRMED)
-    return [stored, replace(stored, doubt=added)]
+    if stored in (HardState(), HardState(doubt=Doubt.EMPTY)):
+        # This doubt is not on the disk, so it depends on the node's RAFT_RECOVERY.
+        return [HardState(), HardState(doubt=Doubt.EMPTY)]
+    return [stored, replace(stored, doubt=max(stored.doubt, Doubt.UNCONFIRMED))]
 
 
 class WitnessedStorage:

@@ -7,7 +7,8 @@ from tests.faults.simulation import damage
 from tests.faults.simulation.loop import AFTER_WORK, BEFORE_WORK
 from tests.faults.simulation.network import SimulatedNetwork
 from tests.faults.simulation.node import SimulatedNode, World
-from utils.raft.core.configuration import Remove
+from tests.faults.simulation.settings import random_settings
+from utils.raft.core.configuration import Configuration
 
 _LONGEST_BETWEEN_FAULTS_US = 1_500_000
 _LONGEST_FAULT_US = 1_500_000
@@ -25,7 +26,7 @@ CRASH_POINTS = (
 class Disks(enum.StrEnum):
     """Which disks lose data in a run."""
 
-    # One disk, whose node knows it and joins as a new member. This is the only run without RAFT_RECOVERY.
+    # Only disks whose nodes know it, and get RAFT_JOIN. These are the only runs without RAFT_RECOVERY.
     REPLACED = "replaced"
     # Any disks, unannounced, as long as the nodes that have not recovered are a minority.
     MINORITY = "minority"
@@ -34,17 +35,18 @@ class Disks(enum.StrEnum):
 
 
 class Faults:
-    def __init__(self, world: World, network: SimulatedNetwork, nodes: Sequence[SimulatedNode], disks: Disks) -> None:
+    def __init__(self, world: World, network: SimulatedNetwork, disks: Disks, never_emptied: SimulatedNode) -> None:
+        """If the disk of `never_emptied` were emptied too, the nodes would rightly found a new cluster."""
         self._world = world
         self._rng = world.rng
         self._network = network
-        self._nodes = nodes
+        self._nodes = list(world.nodes.values())
+        self._membership = world.invariants.membership
         self._is_over = False
-        self._is_any_replaced = self._is_any_removed = False
+        # A bad network and slow disks leave time for only a few changes of membership.
+        self._is_calm = world.rng.random() < 0.4
         self._disks = disks
-        # If every disk were emptied, the nodes would rightly found a new cluster.
-        self._never_emptied = self._rng.choice(world.node_ids)
-        membership = (self._add_a_node, self._add_a_node, self._remove_a_node)
+        self._never_emptied = never_emptied
         damages = (
             self._damage_a_disk,
             self._damage_a_disk,
@@ -62,18 +64,26 @@ class Faults:
             self._stop_one,
             self._partition,
             self._partition,
+            self._isolate_one,
             self._break_links,
             self._clog_links,
             self._fill_a_disk,
             self._fail_a_sync,
             self._suspect_a_leader,
-            *(membership if disks is not Disks.MAJORITY else (self._damage_several_disks,)),
-            *(damages if disks is not Disks.REPLACED else (self._replace_a_node,)),
+            *((self._damage_several_disks,) if disks is Disks.MAJORITY else ()),
+            *(damages if disks is not Disks.REPLACED else ()),
+            *((self._replace_a_node,) if disks is Disks.MINORITY else ()),
+            # A node in doubt waits for every voter, so only a cluster without recovery outlives a dead machine.
+            *((self._replace_a_node, *[self._kill_a_machine] * 3) if world.recovery == "off" else ()),
         )
 
     def begin(self) -> None:
         for node in self._nodes:
             node.went_down = self._went_down
+            node.took_configuration = self._took_configuration
+            self._change_settings(node)
+            if not node.is_spare:
+                node.start()
         self._change_conditions()
         self._soon(_LONGEST_BETWEEN_FAULTS_US, self._inject)
 
@@ -85,7 +95,7 @@ class Faults:
         self._network.delay_us_max = 1_000
         for node in self._nodes:
             node.sync_us_max = 1_000
-            node.files.is_full = False
+            self._empty_a_disk(node)
             node.files.cuts_at = node.files.fails_at = None
             self._revive(node)
 
@@ -102,30 +112,50 @@ class Faults:
         """Schedules the node's restart."""
         self._soon(1_000 if self._is_over else _LONGEST_FAULT_US, self._revive, node)
 
+    def _took_configuration(self, node: SimulatedNode, configuration: Configuration) -> None:
+        """A node that copies the log passes through old configurations, and a random fault would miss that moment.
+
+        So a voter in an old configuration is often left alone with the nodes that have been removed since.
+        """
+        is_old_voter = node.node_id in configuration.voters and configuration not in self._membership.possible
+        if is_old_voter and not self._is_over and self._rng.random() < 0.5:
+            removed = [other for other in self._nodes if not self._membership.may_be_member(other.node_id)]
+            self._isolate_briefly([node, *removed])
+
     def _revive(self, node: SimulatedNode) -> None:
-        if node.is_spare:
+        if node.is_spare or node.is_dead:
             return
         if node.process is None:
+            if self._rng.random() < 0.3:
+                self._change_settings(node)
             node.start()
             self._world.happened["restarts"] += 1
         elif node.process.is_stopped:
             node.resume()
 
+    def _change_settings(self, node: SimulatedNode) -> None:
+        recovery = self._world.recovery
+        node.settings = random_settings(self._rng, self._rng.choice(("off", "on")) if recovery == "mixed" else recovery)
+
     def _victim(self) -> SimulatedNode:
         """Chooses a node for a fault, with a bias towards leaders."""
         leaders = [node for node in self._nodes if node.leads]
-        return self._rng.choice(leaders if leaders and self._rng.random() < 0.5 else self._nodes)
+        started = [node for node in self._nodes if not node.is_spare]
+        return self._rng.choice(leaders if leaders and self._rng.random() < 0.5 else started)
 
     def _change_conditions(self) -> None:
         """Picks new random loss rates and delays. A delay can outlast an election, so nodes receive stale messages."""
         if self._is_over:
             return
-        self._network.loss = self._rng.choice((0.0, 0.01, 0.1, 0.3))
-        self._network.duplication = self._rng.choice((0.0, 0.05, 0.5))
-        self._network.delay_us_max = self._rng.choice((1_000, 10_000, 50_000, 200_000))
+        self._network.loss = self._level(0.0, 0.01, 0.1, 0.3)
+        self._network.duplication = self._level(0.0, 0.05, 0.5)
+        self._network.delay_us_max = int(self._level(1_000, 10_000, 50_000, 200_000))
         for node in self._nodes:
-            node.sync_us_max = self._rng.choice((1_000, 20_000, 200_000))
+            node.sync_us_max = int(self._level(1_000, 20_000, 200_000))
         self._soon(_LONGEST_CONDITIONS_US, self._change_conditions)
+
+    def _level(self, *from_best_to_worst: float) -> float:
+        return self._rng.choice(from_best_to_worst[:2] if self._is_calm else from_best_to_worst)
 
     # Node faults
 
@@ -159,35 +189,28 @@ class Faults:
             node.stop()
             self._soon(_LONGEST_FAULT_US, self._revive, node)
 
-    # Membership changes
+    def _kill_a_machine(self) -> None:
+        """The cluster must stay available without this machine, whatever its operators try to remove.
 
-    def _add_a_node(self) -> None:
-        spares = [node for node in self._nodes if node.is_spare]
-        if spares:
-            spares[0].is_spare = False
-            spares[0].start()
-
-    def _remove_a_node(self) -> None:
-        """Removes a random voter if there are more than three.
-
-        The removed node keeps running, and must not disrupt the cluster.
+        A response that arrives after its sender's death would mislead any leader, so none is left on its way.
         """
-        for leader in [node for node in self._nodes if node.leads]:
-            assert leader.core is not None
-            voters = list(leader.core.configuration.voters)
-            if len(voters) > 3 and (self._disks is Disks.REPLACED or self._faulty() <= 1):
-                self._is_any_removed = True
-                leader.change_membership(Remove(self._rng.choice(voters)), done=lambda: None)
+        node = self._victim()
+        is_any_paused = any(other.process is not None and not other.is_awake for other in self._nodes)
+        if not is_any_paused and self._survives_loss_of(node):
+            node.is_dead = True
+            self._network.disconnect(node.node_id)
+            if node.process is not None:
+                node.cut_power()
+            self._world.happened["dead machines"] += 1
 
     def _replace_a_node(self) -> None:
-        """Wipes one node's disk.
-
-        This happens at most once per run, because committed data may not survive the loss of several disks.
-        """
-        if not self._is_any_replaced:
-            self._is_any_replaced = True
-            self._rng.choice([node for node in self._nodes if not node.is_spare]).lose_disk()
+        node = self._victim()
+        if not node.is_dead and self._survives_loss_of(node):
+            node.replace_disk()
             self._world.happened["lost disks"] += 1
+
+    def _survives_loss_of(self, node: SimulatedNode) -> bool:
+        return self._membership.survives(self._world.faulty | {node.node_id})
 
     def _suspect_a_leader(self) -> None:
         """Makes the followers falsely suspect that their leader is down."""
@@ -206,7 +229,7 @@ class Faults:
 
     def _damage_the_only_other_copy(self) -> None:
         """Lets a bare majority commit, damages one of its disks, and then leaves the election to the others."""
-        nodes = self._initial_nodes()
+        nodes = [self._world.nodes[voter] for voter in self._membership.committed.voters]
         self._rng.shuffle(nodes)
         nodes.sort(key=lambda node: node.leads)
         lagging, (victim, *intact) = nodes[: len(nodes) // 2], nodes[len(nodes) // 2 :]
@@ -239,26 +262,21 @@ class Faults:
     def _may_damage(self, node: SimulatedNode, kind: damage.Damage) -> bool:
         if node.is_spare or node.witness.is_damaged:
             return False
-        if self._disks is Disks.MAJORITY:
-            has_entries = self._world.nodes[self._never_emptied].witness.has_had_entries
-            return has_entries and (kind is not damage.emptied or node.node_id != self._never_emptied)
-        # A removal may leave three voters.
-        faulty_max = 1 if self._is_any_removed else len(self._world.node_ids) // 2
-        return self._faulty() + (not node.is_faulty) <= faulty_max
-
-    def _faulty(self) -> int:
-        return sum(node.is_faulty for node in self._nodes if not node.is_spare)
+        if not self._never_emptied.witness.has_had_entries or (kind is damage.emptied and node is self._never_emptied):
+            return False
+        return self._disks is Disks.MAJORITY or self._survives_loss_of(node)
 
     def _initial_nodes(self) -> list[SimulatedNode]:
         return [self._world.nodes[node_id] for node_id in self._world.node_ids]
 
     def _fill_a_disk(self) -> None:
         node = self._victim()
-        node.files.is_full = True
+        node.files.is_full = self._rng.random() < 0.7
+        node.files.refuses_new_names = not node.files.is_full or self._rng.random() < 0.5
         self._soon(_LONGEST_FAULT_US, self._empty_a_disk, node)
 
     def _empty_a_disk(self, node: SimulatedNode) -> None:
-        node.files.is_full = False
+        node.files.is_full = node.files.refuses_new_names = False
 
     def _fail_a_sync(self) -> None:
         self._victim().files.fails_at = self._rng.choice(("sync log", "sync snapshot", "sync names"))
@@ -273,6 +291,13 @@ class Faults:
         bridge = self._rng.randint(0, 1)
         self._network.separate(nodes[:cut], nodes[cut + bridge :])
         self._soon(_LONGEST_FAULT_US, self._network.heal)
+
+    def _isolate_one(self) -> None:
+        self._isolate_briefly([self._victim()])
+
+    def _isolate_briefly(self, nodes: Sequence[SimulatedNode]) -> None:
+        self._isolate(nodes)
+        self._soon(2 * _LONGEST_FAULT_US, self._network.heal)
 
     def _isolate(self, nodes: Sequence[SimulatedNode]) -> None:
         others = [node.node_id for node in self._nodes if node not in nodes]

@@ -8,8 +8,16 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 
 from tests.faults.simulation.chain import EMPTY, HashChain
 from tests.faults.simulation.machines import Applied, SimulatedMachine, decode
+from tests.faults.simulation.membership import Membership
 from utils.raft.core.core import RaftCore
-from utils.raft.core.messages import EntryKind, LogEntry, RaftMessage, RequestVoteRequest, RequestVoteResponse
+from utils.raft.core.messages import (
+    AppendEntriesRequest,
+    EntryKind,
+    LogEntry,
+    RaftMessage,
+    RequestVoteRequest,
+    RequestVoteResponse,
+)
 from utils.raft.core.ready import HardState, RaftRole
 
 # The number of entries between full comparisons of the state machines. Digests are compared after every entry.
@@ -28,8 +36,11 @@ def require(holds: bool, invariant: str, detail: object) -> None:
 class Invariants:
     """Observes all nodes and records their history, because the nodes lose theirs when they crash or compact a log."""
 
-    def __init__(self, durable_logs: Callable[[], Mapping[str, Iterable[HashChain]]]) -> None:
+    def __init__(
+        self, initial_voters: Iterable[str], durable_logs: Callable[[], Mapping[str, Iterable[HashChain]]]
+    ) -> None:
         """`durable_logs()` returns the durable logs of each node, by node id."""
+        self.membership = Membership(initial_voters)
         self._durable_logs = durable_logs
         self._leaders: dict[int, str] = {}
         # `_votes` maps (voter, term) to the candidate. Votes that a node cast before losing its disk are kept in a
@@ -70,6 +81,8 @@ class Invariants:
         for entry in entries:
             prefix = log.at(entry.index)
             assert prefix is not None
+            if (entry.index, entry.term) not in self._prefixes and entry.index > self.committed_index:
+                self.membership.appended(entry)
             known = self._prefixes.setdefault((entry.index, entry.term), prefix)
             require(known == prefix, "log matching", f"two logs differ at or before {entry.index} of term {entry.term}")
 
@@ -125,8 +138,12 @@ class Invariants:
             self._note_commit(entry)
 
     def message_sent(self, message: RaftMessage, durable: HardState) -> None:
-        """Checks that a node votes once per term, and that the vote is durable before it is sent."""
+        """Checks that a node votes once per term, and that its vote or leadership is durable before it is sent."""
         match message.body:
+            case AppendEntriesRequest(term=term):
+                detail = f"{message.sender} says it leads in {term}, its disk: {durable}"
+                require(durable.current_term >= term, "durable leadership", detail)
+                return
             case RequestVoteRequest(term=term):
                 candidate = message.sender
             case RequestVoteResponse(term=term, granted=True):
@@ -146,6 +163,11 @@ class Invariants:
         """
         for term in [term for voter, term in self._votes if voter == node_id]:
             self._votes_of_lost_disks.add((node_id, term, self._votes.pop((node_id, term))))
+
+    def term_forgotten(self, term: int) -> None:
+        """Lets a term be used again, because its leader was a lone voter that crashed before it had stored it."""
+        self._leaders.pop(term, None)
+        self._prefixes = {key: prefix for key, prefix in self._prefixes.items() if key[1] != term}
 
     def terms_forgotten(self, *, after: int) -> None:
         """Lets a cluster use the terms above `after` again, because the operator has accepted their loss."""
@@ -198,6 +220,7 @@ class Invariants:
         self.outcomes["read" if leads else "follower read"] += 1
 
     def _note_commit(self, entry: LogEntry) -> None:
+        self.membership.entry_committed(entry)
         if entry.kind is not EntryKind.COMMAND:
             return
         number = decode(entry.data).number

@@ -93,6 +93,7 @@ class SimulatedLoop:
         self._ready: deque[Handle] = deque()
         self._agenda: list[tuple[int, int, Handle]] = []
         self._order = itertools.count()
+        self._tasks: list[asyncio.Task[Any]] = []
 
     def run_until(self, end_us: int) -> None:
         """Runs all callbacks that are due by `end_us`.
@@ -123,6 +124,13 @@ class SimulatedLoop:
         process.is_stopped = False
         self._ready.extend(process.backlog)
         process.backlog.clear()
+
+    def close_coroutines(self) -> None:
+        """Ends a run. The garbage collector would close inner coroutines first, which can crash Python 3.11."""
+        while self._tasks:
+            task = self._tasks.pop()
+            if not task.done() and (coroutine := task.get_coro()) is not None:
+                coroutine.close()
 
     # The methods that asyncio and the code under test call
 
@@ -155,7 +163,9 @@ class SimulatedLoop:
     def create_task(
         self, coro: Coroutine[Any, Any, Any] | Generator[Any, None, Any], **options: Any
     ) -> asyncio.Task[Any]:
-        return asyncio.Task(coro, loop=self._as_loop, **options)
+        task = asyncio.Task(coro, loop=self._as_loop, **options)
+        self._tasks.append(task)
+        return task
 
     def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
         process = _PROCESS.get()

@@ -5,6 +5,7 @@ from tests.faults.simulation import (
     mutants_founding,
     mutants_lasting_faults,
     mutants_membership,
+    mutants_operations,
     mutants_recovery,
     mutants_replication,
     mutants_runtime,
@@ -21,4 +22,5 @@ MUTANTS = mutants_in(
     mutants_recovery,
     mutants_founding,
     mutants_lasting_faults,
+    mutants_operations,
 )

@@ -1,6 +1,5 @@
 """Mutants of the rules that keep a cluster working while a fault lasts. See mutation.py."""
 
-import asyncio
 from pathlib import Path
 
 import pytest
@@ -9,7 +8,6 @@ from tests.faults.simulation.mutation import mutant
 from utils.raft.core.core import RaftCore
 from utils.raft.core.state import ElectionTimer
 from utils.raft.io import transport
-from utils.raft.io.admin_servicer import RaftAdminServicer
 from utils.raft.io.files import OsFiles
 from utils.raft.io.last_record import LastRecord
 from utils.raft.io.owner import Owner
@@ -17,7 +15,6 @@ from utils.raft.io.storage import FileStorage
 from utils.storage.disk_watcher import DiskWatcher
 
 _SCENARIO = "tests/unit/raft/scenarios/test_lasting_faults.py::test_"
-_REMOVALS = "tests/unit/raft/scenarios/test_removals.py::test_"
 _IO = "tests/unit/raft/io/test_"
 _WITHOUT_DNS = f"{_IO}transport.py::test_the_first_vote_request_arrives_while_dns_is_down"
 
@@ -38,12 +35,6 @@ def never_waits_longer_for_votes(patch: pytest.MonkeyPatch) -> None:
 def leads_with_a_hung_disk(patch: pytest.MonkeyPatch) -> None:
     """Mutant: the heartbeats of a leader that can commit nothing prevent an election."""
     patch.setattr(DiskWatcher, "is_hung", property(lambda _: False))
-
-
-@mutant(killer=f"{_REMOVALS}a_removal_that_would_leave_no_working_majority_is_refused")
-def removes_a_voter_that_the_majority_needs(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: naming the wrong node stops the cluster."""
-    patch.setattr(RaftAdminServicer, "_check_removal", lambda *_: asyncio.sleep(0))
 
 
 @mutant(killer=f"{_IO}deleted_log.py::test_a_leader_whose_directory_is_deleted_exits")

@@ -20,6 +20,7 @@ class SimulatedNetwork:
         self._loop = loop
         self._deliver = deliver
         self._broken_links: set[tuple[str, str]] = set()
+        self._disconnected: set[str] = set()
         # The messages held back on each clogged link.
         self._clogged: dict[tuple[str, str], list[RaftMessage]] = {}
         self.loss = self.duplication = 0.0
@@ -46,6 +47,10 @@ class SimulatedNetwork:
                 self.break_link(one, other)
                 self.break_link(other, one)
 
+    def disconnect(self, node_id: str) -> None:
+        """Drops the node's messages for good, also those that are on their way."""
+        self._disconnected.add(node_id)
+
     def clog(self, sender: str, recipient: str) -> None:
         self._clogged.setdefault((sender, recipient), [])
 
@@ -59,7 +64,7 @@ class SimulatedNetwork:
 
     def _arrive(self, message: RaftMessage) -> None:
         link = (message.sender, message.recipient)
-        if link in self._broken_links:
+        if link in self._broken_links or message.sender in self._disconnected:
             return
         if link in self._clogged:
             self._clogged[link].append(message)

@@ -1,7 +1,7 @@
 """A real RaftNode that runs as a process in virtual time, on a simulated disk."""
 
 import asyncio
-import contextlib
+import contextvars
 import copy
 import dataclasses
 import errno
@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Coroutine, Sequence
 from pathlib import Path
 from typing import Any
 
+from tests.faults.simulation import commands
 from tests.faults.simulation.chain import HashChain
 from tests.faults.simulation.damage import Damage, is_flip_refused
 from tests.faults.simulation.disk import SimulatedFiles
@@ -19,38 +20,27 @@ from tests.faults.simulation.invariants import Invariants, require
 from tests.faults.simulation.loop import Handle, Process, SimulatedLoop
 from tests.faults.simulation.machines import Commands, SimulatedMachine
 from tests.faults.simulation.network import SimulatedNetwork, SimulatedTransport
+from tests.faults.simulation.settings import Settings
 from utils.raft.config import RaftConfig
-from utils.raft.core.configuration import AddLearner, Change, Remove
+from utils.raft.core.configuration import Configuration
 from utils.raft.core.core import RaftCore
 from utils.raft.core.messages import Doubt, RaftMessage
 from utils.raft.core.ready import RaftRole, Ready
-from utils.raft.core.replication import CoreLimits
 from utils.raft.errors import (
     NotLeaderError,
     OutcomeUnknownError,
     ProposalDroppedError,
     ProposalRefusedError,
-    RaftError,
     TransferFailedError,
 )
 from utils.raft.io.log_file import StorageFullError
 from utils.raft.io.node import RaftNode
 from utils.raft.io.storage import FileStorage
+from utils.rpc.errors import ServiceError
 
-ELECTION_TIMEOUT_MS = 400
-HEARTBEAT_INTERVAL_MS = 120
-# The limits are small, so that simulated runs reach every limit.
-LIMITS = CoreLimits(
-    entries_per_message=8,
-    bytes_per_message=600,
-    messages_in_flight=3,
-    committed_per_ready=10,
-    bytes_per_chunk=700,
-    busy_entries=1,
-    busy_intervals=2,
-)
 _FILE_BYTES_MAX = 4_000
 _SPACE_BYTES = 1_000
+_ABANDONED_WITHIN_US = 300_000
 _DIRECTORY = Path("/raft")
 
 
@@ -69,25 +59,13 @@ class World:
     nodes: "dict[str, SimulatedNode]" = dataclasses.field(default_factory=dict)
     # Event counts, by event name.
     happened: Counter[str] = dataclasses.field(default_factory=Counter)
-    # The nodes' RAFT_RECOVERY.
+    # The nodes' RAFT_RECOVERY, or "mixed" if each start chooses it.
     recovery: str = "off"
 
-
-@dataclasses.dataclass
-class _Admission:
-    """Tracks the progress of a node that joins the cluster with an empty disk.
-
-    If the node loses its disk again, it starts over.
-    """
-
-    was_removed: bool
-    was_added: bool = False
-
-    def removed(self) -> None:
-        self.was_removed = True
-
-    def added(self) -> None:
-        self.was_added = True
+    @property
+    def faulty(self) -> set[str]:
+        """The nodes that count in no majority, although no restart and no repair of the network is due."""
+        return {node.node_id for node in self.nodes.values() if node.is_dead or node.lacks_data}
 
 
 class SimulatedNode:
@@ -100,15 +78,19 @@ class SimulatedNode:
         # The logs that were on this node's disk when the disk was lost or damaged.
         self._lost: list[HashChain] = []
         self._was_damaged = False
+        self.settings = Settings(world.recovery)
         self.sync_us_max = 1_000
         # A spare node may join later.
         self.is_spare = node_id not in world.node_ids
-        # True if the node must join: it is not an initial voter, or it has lost its disk.
+        # A dead machine never returns.
+        self.is_dead = False
+        # True if the node has RAFT_JOIN: it is not an initial voter, or it has got a new disk.
         self._joins = self.is_spare
-        self._admission = _Admission(was_removed=True)
         self.network: SimulatedNetwork | None = None
         # Called whenever the node's process exits or crashes.
         self.went_down: Callable[[SimulatedNode], None] = lambda _: None
+        self.was_elected: Callable[[], None] = lambda: None
+        self.took_configuration: Callable[[SimulatedNode, Configuration], None] = lambda *_: None
         self.process: Process | None = None
         self.machine: SimulatedMachine | None = None
         self.raft: RaftNode | None = None
@@ -117,6 +99,8 @@ class SimulatedNode:
         self._commit_index = 0
         self._voters: Collection[str] = ()
         self._led_term = 0
+        # The nodes that this process is asked to remove.
+        self._removals: list[str] = []
 
     @property
     def core(self) -> RaftCore | None:
@@ -131,7 +115,7 @@ class SimulatedNode:
         return self.witness.chain, *self._lost
 
     @property
-    def is_faulty(self) -> bool:
+    def lacks_data(self) -> bool:
         """True if the node has no data yet, or has not durably recovered from a damage."""
         stored = self.witness.hard_state
         return (
@@ -141,14 +125,24 @@ class SimulatedNode:
         )
 
     @property
+    def has_lost_data(self) -> bool:
+        return self._was_damaged and self.lacks_data
+
+    @property
     def is_joining(self) -> bool:
-        is_member = self._world.recovery == "on" and not self.is_faulty
-        return self._joins and not self.is_spare and not self._admission.was_added and not is_member
+        return self.raft is not None and self.raft._joining is not None and not self.raft._joining.done()
+
+    @property
+    def is_awake(self) -> bool:
+        return self.process is not None and not self.process.is_stopped
 
     @property
     def leads(self) -> bool:
-        is_awake = self.process is not None and not self.process.is_stopped
-        return is_awake and self.raft is not None and self.raft._owner.leads
+        return self.is_awake and self.raft is not None and self.raft._owner.leads
+
+    @property
+    def address(self) -> str:
+        return f"{self.node_id}:{self.settings.port}"
 
     def start(self) -> None:
         assert self.process is None
@@ -164,17 +158,21 @@ class SimulatedNode:
         self.machine = SimulatedMachine(
             world.rng, lambda index, machine: world.invariants.applied(self.node_id, index, machine)
         )
+        settings = self.settings
+        # An initial voter that was not removed must keep its RAFT_PEERS, because no log entry may list the voters.
+        keeps_peers = not self._joins or (self._was_damaged and self.node_id in world.node_ids)
+        listed = world.node_ids if keeps_peers or settings.lists_initial_voters else ()
         config = RaftConfig(
             node_id=self.node_id,
-            port=1,
-            peers={node_id: f"{node_id}:1" for node_id in (*world.node_ids, self.node_id)},
+            port=settings.port,
+            peers={node_id: f"{node_id}:1" for node_id in listed} | {self.node_id: self.address},
             join=("anybody:1",) if self._joins else (),
             data_dir="",
-            election_timeout_ms=ELECTION_TIMEOUT_MS,
-            heartbeat_interval_ms=HEARTBEAT_INTERVAL_MS,
+            election_timeout_ms=settings.election_timeout_ms,
+            heartbeat_interval_ms=settings.heartbeat_interval_ms,
             snapshot_entries=world.snapshot_entries,
             snapshot_log_bytes=world.snapshot_log_bytes,
-            recovery=world.recovery,
+            recovery=settings.recovery,
         )
         self.raft = RaftNode(
             config,
@@ -182,7 +180,7 @@ class SimulatedNode:
             storage=WitnessedStorage(self._storage(self.files), self.witness),
             transport=SimulatedTransport(self._send),
             random_ticks=world.rng.randint,
-            limits=LIMITS,
+            limits=settings.limits,
         )
         self._spawn(self._start(self.raft))
 
@@ -195,19 +193,16 @@ class SimulatedNode:
         self._drop_process()
         self.files.cut_power(self._world.rng)
 
-    def lose_disk(self) -> None:
-        """Replaces the node with a new node that has the same id and an empty disk.
-
-        The new node joins the cluster after the old node has been removed.
-        """
+    def replace_disk(self, *, joins: bool = True) -> None:
+        """Replaces the node with a new one that has the same id and an empty disk. `joins` gives it RAFT_JOIN."""
         if self.process is not None:
             self._drop_process()
         self._lost.append(self.witness.chain)
         self._world.invariants.disk_lost(self.node_id)
         self.files = SimulatedFiles()
         self.witness = Witness(self.node_id, self._world.invariants.prefix)
-        self._joins = True
-        self._admission = _Admission(was_removed=False)
+        self._joins = joins
+        self._was_damaged = self._world.invariants.membership.may_be_member(self.node_id)
 
     def damage_disk(self, damage: Damage) -> None:
         """Damages the disk of this node, which must be down. It is started as before, and nobody is told."""
@@ -217,7 +212,6 @@ class SimulatedNode:
         self._lost.append(copy.deepcopy(self.witness.chain))
         self._world.invariants.disk_lost(self.node_id)
         self.witness.is_damaged = self._was_damaged = True
-        self._admission = _Admission(was_removed=True)
 
     def shut_down(self) -> None:
         """Shuts down gracefully, as on SIGTERM."""
@@ -241,10 +235,12 @@ class SimulatedNode:
         process, raft = self.process, self.raft
         if process is None or raft is None:
             return
+        sender = self._world.nodes.get(message.sender)
+        arguments = ([message], sender.address if sender else "")
         if process.is_stopped:
-            process.backlog.append(Handle(raft.receive, ([message],), process.context, 0.0))
+            process.backlog.append(Handle(raft.receive, arguments, process.context, 0.0))
         else:
-            process.context.run(raft.receive, [message])
+            process.context.run(raft.receive, *arguments)
 
     # Client requests
 
@@ -267,10 +263,18 @@ class SimulatedNode:
         assert self.raft is not None
         self._spawn(self._transfer(self.raft, to))
 
-    def change_membership(self, change: Change, *, done: Callable[[], None]) -> None:
-        """Calls `done()` if the change succeeds."""
+    def administer(self, command: commands.Command, node_id: str) -> list[str]:
+        """Starts an operator's call, which its caller may abandon. The returned list gets the outcome, if any."""
         assert self.raft is not None
-        self._spawn(self._change(self.raft, change, done))
+        world, outcome = self._world, list[str]()
+        call = commands.Call(self.raft, world.invariants, node_id, timeout_s=world.rng.choice((0.05, 2.0, 5.0)))
+        if command is commands.remove:
+            self._removals.append(node_id)
+            world.invariants.membership.removals[node_id] += 1
+        task = self._spawn(self._administer(command, call, outcome))
+        if world.rng.random() < 0.1:
+            world.loop.schedule(world.rng.randint(1, _ABANDONED_WITHIN_US), task.cancel)
+        return outcome
 
     async def _propose(self, raft: RaftNode, number: int, command: bytes, term: int | None) -> None:
         invariants = self._world.invariants
@@ -308,32 +312,44 @@ class SimulatedNode:
         require(not leads, "a completed transfer ends leadership", f"{self.node_id} still leads in term {term}")
         self._world.happened["transfers"] += 1
 
-    async def _change(self, raft: RaftNode, change: Change, done: Callable[[], None]) -> None:
-        with contextlib.suppress(RaftError):
-            await raft.change_membership(change, timeout_s=2.0)
-            self._world.happened[f"membership: {type(change).__name__}"] += 1
-            done()
+    async def _administer(self, command: commands.Command, call: commands.Call, outcome: list[str]) -> None:
+        result = "abandoned"
+        try:
+            await command(call)
+            result = "done"
+        except ServiceError as error:
+            result = "unknown" if error.outcome_unknown else type(error).__name__
+        finally:
+            # The coroutine of a killed process ends only when it is garbage-collected.
+            if call.raft is self.raft:
+                outcome.append(result)
+                self._world.happened[f"{command.__name__}: {result}"] += 1
+                if command is commands.remove:
+                    self._end_removal(call.node_id)
+
+    def _end_removal(self, node_id: str) -> None:
+        self._removals.remove(node_id)
+        self._world.invariants.membership.removals[node_id] -= 1
 
     async def _join(self) -> None:
-        """Simulates `join_cluster`: keeps asking the leaders to add this node as a learner until the node is added.
-
-        If the node has lost its disk, it is first removed from the cluster, as it would be by an operator.
-        """
-        admission = self._admission
-        while not admission.was_added:
+        """Simulates `join_cluster`. An operator reads each refusal in the log, and removes the former member."""
+        outcomes: list[list[str]] = []
+        while ["done"] not in outcomes:
+            is_refused = ["FailedPrecondition"] in outcomes
+            outcomes = [outcome for outcome in outcomes if not outcome]
             for leader in [node for node in self._world.nodes.values() if node.leads]:
-                if admission.was_removed:
-                    leader.change_membership(AddLearner(self.node_id, f"{self.node_id}:1"), done=admission.added)
+                if is_refused and self._world.invariants.membership.survives(self._world.faulty):
+                    leader.administer(commands.remove, self.node_id)
                 else:
-                    leader.change_membership(Remove(self.node_id), done=admission.removed)
-            await asyncio.sleep(0.5)
+                    outcomes.append(leader.administer(commands.join, self.node_id))
+            await asyncio.sleep(0.2)
 
     # The lifecycle of the process
 
     async def _start(self, raft: RaftNode) -> None:
         world = self._world
         if (
-            world.recovery == "off"
+            self.settings.recovery == "off"
             and world.rng.random() < 0.1
             and is_flip_refused(self.files, world.rng, self._storage)
         ):
@@ -351,7 +367,6 @@ class SimulatedNode:
         self._log.put(entries.entries_between(base + 1, entries.last_index))
         self._commit_index = core.commit_index
         self._voters = core.configuration.voters
-        self._led_term = 0
         take_ready = core.ready
 
         def ready() -> Ready | None:
@@ -377,17 +392,23 @@ class SimulatedNode:
     def _drop_process(self) -> None:
         assert self.process is not None
         self.process.is_alive = False
+        for node_id in list(self._removals):
+            self._end_removal(node_id)
+        if self._led_term > self.witness.hard_state.current_term:
+            self._world.invariants.term_forgotten(self._led_term)
+        self._led_term = 0
         self.process = self.raft = self.machine = None
         self.went_down(self)
 
-    def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         assert self.process is not None
-        self.process.context.run(self._world.loop.create_task, self._guarded(work))
+        task = self.process.context.run(self._world.loop.create_task, work)
+        # The simulator must learn of a failure, even if the process dies first.
+        task.add_done_callback(self._note_failure, context=contextvars.Context())
+        return task
 
-    async def _guarded(self, work: Coroutine[Any, Any, None]) -> None:
-        try:
-            await work
-        except Exception as error:  # noqa: BLE001 a task would swallow it
+    def _note_failure(self, task: asyncio.Task[None]) -> None:
+        if not task.cancelled() and isinstance(error := task.exception(), Exception):
             self._world.loop.failure = error
 
     def _send(self, message: RaftMessage) -> None:
@@ -408,12 +429,15 @@ class SimulatedNode:
         if log.commit_index != self._commit_index:
             invariants.committed(self._log, self._commit_index, self._voters, core)
             self._commit_index = log.commit_index
-        self._voters = log.configuration.voters
+        if log.configuration.voters is not self._voters:
+            self._voters = log.configuration.voters
+            self.took_configuration(self, log.configuration)
         if core.role is RaftRole.LEADER and self._led_term != core.current_term:
             self._led_term = core.current_term
             is_member = self.node_id in self._world.node_ids or log.configuration is not log.bootstrap
             require(is_member, "only a member leads", f"{self.node_id} leads, but no log entry has added it")
             invariants.elected(self.node_id, core.current_term, self._log, core.configuration.voters)
+            self.was_elected()
 
     def _storage(self, files: SimulatedFiles) -> FileStorage:
         return FileStorage(
@@ -423,5 +447,5 @@ class SimulatedNode:
             file_bytes_max=_FILE_BYTES_MAX,
             space_bytes=_SPACE_BYTES,
             files=files,
-            recovers=self._world.recovery == "on",
+            recovers=self.settings.recovery == "on",
         )

@@ -7,9 +7,11 @@ nodes must elect a leader, commit new commands and converge to the same state.
 import contextlib
 import dataclasses
 import gc
+import itertools
 import random
 from collections import Counter
 from collections.abc import Iterator
+from concurrent.futures import Executor
 from unittest import mock
 
 from tests.faults.simulation.faults import Disks, Faults
@@ -17,7 +19,9 @@ from tests.faults.simulation.invariants import Invariants
 from tests.faults.simulation.loop import SimulatedLoop, end_process, join_cluster
 from tests.faults.simulation.machines import Commands
 from tests.faults.simulation.network import SimulatedNetwork
-from tests.faults.simulation.node import ELECTION_TIMEOUT_MS, SimulatedNode, World
+from tests.faults.simulation.node import SimulatedNode, World
+from tests.faults.simulation.operators import VOTERS_MAX, Operators
+from tests.faults.simulation.settings import ELECTION_TIMEOUT_MS
 from utils.raft.core.messages import Doubt, RaftMessage
 from utils.raft.io import (
     applier as applier_module,
@@ -33,6 +37,7 @@ SAFETY_PHASE_US_MAX = 15_000_000
 LIVENESS_PHASE_US = 3_000_000
 _JOINING_US_MAX = 10_000_000
 _LONGEST_BETWEEN_REQUESTS_US = 50_000
+_OPERATOR_PAUSES_US_MAX = (300_000, 1_000_000, 5_000_000)
 
 COMMITTED_MIN = 100
 ELECTIONS_MIN = 2
@@ -55,7 +60,8 @@ class Report:
     """Statistics of a run. All except the last three cover only the safety phase."""
 
     seed: int
-    nodes: int
+    # The number of voters at the start, and after each committed change of that number.
+    voters: tuple[int, ...]
     commands_committed: int
     elections: int
     happened: dict[str, int]
@@ -81,42 +87,49 @@ class Simulation:
         """Without `recovers`, the nodes trust their disks also in the runs that damage them."""
         self._seed = seed
         self._rng = rng = random.Random(seed)
-        self.disks = rng.choice((Disks.REPLACED, Disks.MINORITY, Disks.MINORITY, Disks.MAJORITY))
+        self.disks = rng.choice((Disks.REPLACED, Disks.REPLACED, Disks.MINORITY, Disks.MINORITY, Disks.MAJORITY))
+        recovery = rng.choice(("off", "off", "mixed")) if self.disks is Disks.REPLACED else "on"
         self._loop = SimulatedLoop()
         self._is_healed = self._is_quiet = False
         self._end = "unaided"
-        node_ids = [f"node_{number}" for number in range(1, rng.choice((3, 3, 3, 5)) + 1)]
-        self.invariants = Invariants(lambda: {node_id: node.durable_logs for node_id, node in self.nodes.items()})
+        node_ids = [f"node_{number}" for number in range(1, rng.choice((1, 1, 2, 3, 3, 3, 4, 5)) + 1)]
+        spares = [f"spare_{number}" for number in range(1, max(1, VOTERS_MAX - len(node_ids)) + 1)]
+        self.invariants = Invariants(node_ids, lambda: {name: node.durable_logs for name, node in self.nodes.items()})
         self.world = World(
             rng,
             self._loop,
             self.invariants,
             Commands(rng),
             node_ids,
-            snapshot_entries=rng.choice((10, 30, 100)),
+            snapshot_entries=rng.choice((10, 30, 100, 1_000)),
             snapshot_log_bytes=rng.choice((2_000, 100_000)),
-            recovery="on" if recovers and self.disks is not Disks.REPLACED else "off",
+            recovery=recovery if recovers else "off",
         )
         self.nodes = self.world.nodes
-        for node_id in (*node_ids, "spare_1", "spare_2"):
+        for node_id in (*node_ids, *spares):
             self.nodes[node_id] = SimulatedNode(node_id, self.world)
         self._network = SimulatedNetwork(rng, self._loop, self._deliver)
-        self._faults = Faults(self.world, self._network, list(self.nodes.values()), self.disks)
+        never_emptied = self.nodes[rng.choice(node_ids)]
+        self._faults = Faults(self.world, self._network, self.disks, never_emptied)
+        self._operators = Operators(self.world, never_emptied, pause_us_max=rng.choice(_OPERATOR_PAUSES_US_MAX))
 
     def run(self) -> Report:
         """Runs the simulation, and raises SimulationFailed if the run fails."""
         try:
-            with without_garbage_collection(), processes_that_can_end():
+            with without_garbage_collection(), processes_that_can_end(), contextlib.ExitStack() as stack:
+                stack.callback(self._loop.close_coroutines)
                 for node in self.nodes.values():
                     node.network = self._network
-                    if not node.is_spare:
-                        node.start()
                 self._faults.begin()
+                # After a lost majority, the checks must know the voters without asking a leader.
+                if self.disks is not Disks.MAJORITY:
+                    self._operators.begin()
                 self._keep_requesting()
                 self._run_for(SAFETY_PHASE_US)
                 while not (report := self._report()).counts and self._loop.now_us < SAFETY_PHASE_US_MAX:
                     self._run_for(SAFETY_PHASE_US // 7)
                 self._is_healed = True
+                self._operators.end()
                 self._faults.end()
                 if self._wait_for_recoveries() or self._accept_data_loss():
                     self._live()
@@ -128,9 +141,10 @@ class Simulation:
         )
 
     def _report(self) -> Report:
+        sizes = (len(configuration.voters) for configuration in self.invariants.membership.history)
         return Report(
             seed=self._seed,
-            nodes=len(self.world.node_ids),
+            voters=tuple(size for size, _ in itertools.groupby(sizes)),
             commands_committed=self.invariants.commands_committed,
             elections=self.invariants.elections,
             happened=dict(self.world.happened),
@@ -147,14 +161,17 @@ class Simulation:
                 lost = [node for node in self._initial_nodes() if node.core and node.core.doubt >= Doubt.EMPTY]
                 may_stop = self.disks is Disks.MAJORITY and self._end == "unaided"
                 assert may_stop, f"the cluster has not recovered: {doubts}"
-                assert len(lost) > len(self.world.node_ids) // 2, f"the cluster stops without a cause: {doubts}"
+                assert 2 * len(lost) >= len(self.world.node_ids), f"the cluster stops without a cause: {doubts}"
                 return False
             self._run_for(LIVENESS_PHASE_US // 10)
         return True
 
     def _has_recovered(self) -> bool:
         leaders = [node for node in self.nodes.values() if node.raft is not None and node.raft.status.ready]
-        return len(leaders) == 1 and all(node.core is not None and not node.core.doubt for node in self._members())
+        if len(leaders) != 1 or self.invariants.membership.removals.total():
+            return False
+        is_any_joining = any(node.is_joining for node in self.nodes.values())
+        return not is_any_joining and all(node.core is not None and not node.core.doubt for node in self._members())
 
     def _accept_data_loss(self) -> bool:
         """Acts as the operator. Returns False if the best log lacks a committed entry, which is then lost for good."""
@@ -178,7 +195,6 @@ class Simulation:
 
     def _live(self) -> None:
         """Checks liveness under load: new commands must commit, and every member must catch up."""
-        self._wait_for_joins()
         outcomes = self.invariants.outcomes
         before = outcomes["result"], outcomes["read"], outcomes["follower read"]
         self._run_for(LIVENESS_PHASE_US // 2)
@@ -186,7 +202,10 @@ class Simulation:
         self._run_for(LIVENESS_PHASE_US // 2)
         assert outcomes["result"] > before[0], "no command was committed after the faults ended"
         assert outcomes["read"] > before[1], "no read succeeded after the faults ended"
-        assert outcomes["follower read"] > before[2], "no follower served a read after the faults ended"
+        has_followers = len(self._members()) > 1
+        assert outcomes["follower read"] > before[2] or not has_followers, (
+            "no follower served a read after the faults ended"
+        )
         for node in self._members():
             assert node.raft is not None
             applied = node.raft.status.last_applied
@@ -194,18 +213,15 @@ class Simulation:
         self._transfer_leadership()
         self._converge()
 
-    def _wait_for_joins(self) -> None:
-        end_us = self._loop.now_us + _JOINING_US_MAX
-        while joining := [node.node_id for node in self.nodes.values() if node.is_joining]:
-            assert self._loop.now_us < end_us, f"{joining} could not join after the faults ended"
-            self._run_for(LIVENESS_PHASE_US // 10)
-
     def _transfer_leadership(self) -> None:
         """Checks that, without faults, a leadership transfer completes within an election timeout."""
         leader = self._leader()
         assert leader.core is not None
-        voters = [node_id for node_id in leader.core.configuration.voters if node_id != leader.node_id]
-        target = self.nodes[self._rng.choice(voters)]
+        voters = leader.core.configuration.voters
+        candidates = [node for node in self._members() if node.node_id in voters and node is not leader]
+        if not candidates:
+            return
+        target = self._rng.choice(candidates)
         leader.transfer_leadership(target.node_id)
         self._run_for(ELECTION_TIMEOUT_MS * 1_000)
         assert target.leads, f"{target.node_id} is not the leader after a transfer to it"
@@ -215,10 +231,10 @@ class Simulation:
         return leader
 
     def _members(self) -> list[SimulatedNode]:
-        """Returns the members in the leader's configuration."""
+        """Returns the members in the leader's configuration, except for dead machines."""
         core = self._leader().core
         assert core is not None
-        return [self.nodes[node_id] for node_id in core.configuration.members]
+        return [self.nodes[node_id] for node_id in core.configuration.members if not self.nodes[node_id].is_dead]
 
     def _converge(self) -> None:
         """Stops the clients, and checks that all members converge to the same state."""
@@ -260,8 +276,10 @@ class Simulation:
 
     def _read_at_a_follower(self) -> None:
         """Sends a read to any node that is awake and does not lead. It may be partitioned, joining or removed."""
-        awake = [node for node in self.nodes.values() if node.process is not None and not node.process.is_stopped]
-        followers = [node for node in awake if not node.leads]
+        members = self.invariants.membership.committed.members
+        # The few reads of the liveness phase go to nodes that can serve them.
+        nodes = [node for node in self.nodes.values() if node.node_id in members or not self._is_healed]
+        followers = [node for node in nodes if node.is_awake and not node.leads]
         if followers and (self._is_healed or self._rng.random() < 0.3):
             self._rng.choice(followers).read()
 
@@ -294,4 +312,6 @@ def processes_that_can_end() -> Iterator[None]:
         for module in (applier_module, node_module, owner_module, writer_module):
             stack.enter_context(mock.patch.object(module, "end_process", end_process))
         stack.enter_context(mock.patch.object(node_module, "join_cluster", join_cluster))
+        # The loop simulates the disk's thread, and nobody would end the real one of a killed process.
+        stack.enter_context(mock.patch.object(writer_module, "DiskThread", return_value=Executor()))
         yield

@@ -1,5 +1,6 @@
 """The short simulation that runs with every test suite."""
 
+import itertools
 import subprocess
 import sys
 
@@ -7,7 +8,7 @@ import pytest
 
 from tests.faults.simulation.damage import DAMAGES
 from tests.faults.simulation.faults import CRASH_POINTS
-from tests.faults.simulation.node import ELECTION_TIMEOUT_MS
+from tests.faults.simulation.settings import ELECTION_TIMEOUT_MS
 from tests.faults.simulation.simulation import Report, Simulation, SimulationFailed
 from tests.unit.raft.scenarios.stage import Stage
 
@@ -31,12 +32,15 @@ def test_the_invariants_hold_under_random_faults() -> None:
 
 def _missed(reports: list[Report]) -> list[str]:
     """Returns the required kinds of event that occurred in none of the runs."""
-    events = ("snapshots installed", "transfers", "damages refused", "failed syncs", "lost disks", "membership: Remove")
+    events = ("snapshots installed", "transfers", "damages refused", "failed syncs", "lost disks", "dead machines")
+    events += ("remove: done", "remove: unknown", "remove: abandoned", "join: done")
+    events += ("returns empty, recovery off", "returns empty, recovery on")
     events += tuple(f"damage: {kind.__name__}" for kind in DAMAGES)
     outcomes = ("result", "read", "follower read", "dropped", "unknown", "refused")
     missed = [event for event in events if not any(report.happened.get(event) for report in reports)]
     missed += [f"outcome {outcome}" for outcome in outcomes if not any(r.outcomes.get(outcome) for r in reports)]
-    missed += [f"{nodes} nodes" for nodes in (3, 5) if not any(report.nodes == nodes for report in reports)]
+    steps = {step for report in reports for step in itertools.pairwise(report.voters)}
+    missed += [f"{old} to {new} voters" for old, new in ((1, 2), (4, 5), (2, 1)) if (old, new) not in steps]
     points = [point for point in CRASH_POINTS if not any(report.crash_points.get(point) for report in reports)]
     return missed + (points if len(points) >= len(CRASH_POINTS) // 3 else [])
 

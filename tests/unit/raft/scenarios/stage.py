@@ -19,8 +19,8 @@ class Stage:
     def __init__(self, *, snapshot_entries: int = 1_000, recovery: str = "off", seed: int = 1, size: int = 3) -> None:
         rng = random.Random(seed)
         self.loop = SimulatedLoop()
-        self.invariants = Invariants(lambda: {node.node_id: node.durable_logs for node in self.nodes})
         node_ids = [f"node_{number}" for number in range(1, size + 1)]
+        self.invariants = Invariants(node_ids, lambda: {node.node_id: node.durable_logs for node in self.nodes})
         self.world = World(
             rng,
             self.loop,

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from tests.faults.simulation.faults import CRASH_POINTS
-from tests.faults.simulation.node import HEARTBEAT_INTERVAL_MS
+from tests.faults.simulation.settings import HEARTBEAT_INTERVAL_MS
 from tests.faults.simulation.simulation import processes_that_can_end
 from tests.unit.raft.scenarios.stage import Stage
 from utils.raft.core.ready import RaftRole

@@ -1,0 +1,104 @@
+"""Operators who change a cluster's members at any moment, through the real RaftAdminServicer."""
+
+from collections.abc import Callable
+
+from tests.faults.simulation import commands
+from tests.faults.simulation.node import SimulatedNode, World
+
+VOTERS_MAX = 5
+_AFTER_ELECTION_US_MAX = 50_000
+
+
+class Operators:
+    """They steer towards a random number of voters, and choose another when the cluster has it."""
+
+    def __init__(self, world: World, never_emptied: SimulatedNode, *, pause_us_max: int) -> None:
+        """Only with RAFT_JOIN does `never_emptied` lose its data, so the initial voters found no second cluster."""
+        self._world = world
+        self._rng = world.rng
+        self._membership = world.invariants.membership
+        self._never_emptied = never_emptied
+        self._pause_us_max = pause_us_max
+        self._wanted_voters = len(world.node_ids)
+        self._is_over = False
+
+    def begin(self) -> None:
+        for node in self._nodes:
+            node.was_elected = self._after_election
+        self._keep_acting()
+
+    def end(self) -> None:
+        self._is_over = True
+
+    @property
+    def _nodes(self) -> list[SimulatedNode]:
+        return list(self._world.nodes.values())
+
+    def _keep_acting(self) -> None:
+        if not self._is_over:
+            self._soon(self._pause_us_max, self._act)
+            self._soon(self._pause_us_max, self._keep_acting)
+
+    def _after_election(self) -> None:
+        if self._rng.random() < 0.3:
+            self._soon(_AFTER_ELECTION_US_MAX, self._act)
+
+    def _soon(self, longest_us: int, action: Callable[[], None]) -> None:
+        self._world.loop.schedule(self._rng.randint(1, longest_us), action)
+
+    def _act(self) -> None:
+        if self._is_over:
+            return
+        voters = len(self._membership.committed.voters)
+        if voters == self._wanted_voters:
+            self._wanted_voters = self._rng.choice((1, *range(1, VOTERS_MAX + 1)))
+        towards_goal = self._add if voters < self._wanted_voters else self._remove
+        for _ in range(self._rng.choice((1, 1, 2, 3))):
+            self._rng.choice((*[towards_goal] * 6, self._add, self._remove, self._transfer, self._snapshot))()
+
+    def _remove(self) -> None:
+        """The operator names any member, so only the leader's guard keeps a dead machine from stopping the cluster.
+
+        The guard cannot know of data that was lost a moment ago, so the operator allows for that loss.
+        """
+        node_id = self._rng.choice(list(self._membership.committed.members))
+        has_lost_data = any(node.has_lost_data for node in self._nodes)
+        if not has_lost_data or self._membership.survives(self._world.faulty, removed=[node_id]):
+            self._send(commands.remove, node_id)
+
+    def _add(self) -> None:
+        """Starts a new node, or brings back a removed one under its old id."""
+        outside = [node for node in self._nodes if not self._membership.may_be_member(node.node_id)]
+        candidates = [node for node in outside if node.is_spare or (node.is_awake and not node.is_joining)]
+        if not candidates or len(self._membership.committed.members) >= VOTERS_MAX:
+            return
+        node = self._rng.choice(candidates)
+        if node.is_spare:
+            node.is_spare = False
+            node.start()
+            return
+        way = self._rng.choice(("empty", "empty", "empty without RAFT_JOIN", "with its data"))
+        if way == "empty without RAFT_JOIN" and not self._may_return_without_joining(node):
+            way = "empty"
+        self._world.happened[f"returns {way}, recovery {self._world.recovery}"] += 1
+        if way != "with its data":
+            node.replace_disk(joins=way == "empty")
+        if way != "empty":
+            self._send(commands.add, node.node_id)
+
+    def _may_return_without_joining(self, node: SimulatedNode) -> bool:
+        """The shop's own nodes return like this. It is safe only with RAFT_RECOVERY=on."""
+        is_initial = node.node_id in self._world.node_ids and node is not self._never_emptied
+        return is_initial and self._world.recovery == "on" and self._never_emptied.witness.has_had_entries
+
+    def _transfer(self) -> None:
+        self._send(commands.transfer, self._rng.choice(("", *self._world.nodes)))
+
+    def _snapshot(self) -> None:
+        self._send(commands.snapshot, "")
+
+    def _send(self, command: commands.Command, node_id: str) -> None:
+        """Like `bookstore cluster`, it looks for a leader, which may be a deposed one."""
+        running = [node for node in self._nodes if node.is_awake]
+        if running:
+            self._rng.choice([node for node in running if node.leads] or running).administer(command, node_id)
