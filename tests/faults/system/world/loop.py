@@ -83,8 +83,6 @@ class SystemLoop(SimulatedLoop):
         super().__init__()
         self._hashes = random.Random(rng.random())
         self._iteration_us = iteration_us
-        # If a killed process's tasks were garbage-collected, their `finally` blocks would run.
-        self._tasks: list[asyncio.Task[Any]] = []
         self._held: dict[Process, None] = {}
 
     def run(self, task: asyncio.Task[Any], limit_s: float) -> None:
@@ -144,6 +142,7 @@ class SystemLoop(SimulatedLoop):
 
     def create_task(self, coro: Any, **options: Any) -> asyncio.Task[Any]:
         task = _Task(coro, self._hashes.getrandbits(30), loop=self, **options)
+        # If a killed process's tasks were garbage-collected, their `finally` blocks would run.
         self._tasks.append(task)
         return task
 
