@@ -52,16 +52,27 @@ class Operators:
         voters = len(self._membership.committed.voters)
         if voters == self._wanted_voters:
             self._wanted_voters = self._rng.choice((1, *range(1, VOTERS_MAX + 1)))
-        towards_goal = self._add if voters < self._wanted_voters else self._remove
+        if voters > self._wanted_voters and self._rng.random() < 0.5:
+            self._shrink()
+            return
+        towards_goal = self._add if voters < self._wanted_voters else self._remove_any
         for _ in range(self._rng.choice((1, 1, 2, 3))):
-            self._rng.choice((*[towards_goal] * 6, self._add, self._remove, self._transfer, self._snapshot))()
+            self._rng.choice((*[towards_goal] * 6, self._add, self._remove_any, self._transfer, self._snapshot))()
 
-    def _remove(self) -> None:
+    def _shrink(self) -> None:
+        """Sends all the removals at once, as a script may."""
+        voters = list(self._membership.committed.voters)
+        for node_id in self._rng.sample(voters, len(voters) - self._wanted_voters):
+            self._remove(node_id)
+
+    def _remove_any(self) -> None:
+        self._remove(self._rng.choice(list(self._membership.committed.members)))
+
+    def _remove(self, node_id: str) -> None:
         """The operator names any member, so only the leader's guard keeps a dead machine from stopping the cluster.
 
         The guard cannot know of data that was lost a moment ago, so the operator allows for that loss.
         """
-        node_id = self._rng.choice(list(self._membership.committed.members))
         has_lost_data = any(node.has_lost_data for node in self._nodes)
         if not has_lost_data or self._membership.survives(self._world.faulty, removed=[node_id]):
             self._send(commands.remove, node_id)

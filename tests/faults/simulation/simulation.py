@@ -38,6 +38,8 @@ LIVENESS_PHASE_US = 3_000_000
 _JOINING_US_MAX = 10_000_000
 _LONGEST_BETWEEN_REQUESTS_US = 50_000
 _OPERATOR_PAUSES_US_MAX = (300_000, 1_000_000, 5_000_000)
+# Entries and bytes. With the last pair the log stays whole, so a node that joins replays every old configuration.
+_SNAPSHOT_THRESHOLDS = ((10, 100_000), (30, 100_000), (100, 2_000), (1_000, 100_000))
 
 COMMITTED_MIN = 100
 ELECTIONS_MIN = 2
@@ -95,14 +97,15 @@ class Simulation:
         node_ids = [f"node_{number}" for number in range(1, rng.choice((1, 1, 2, 3, 3, 3, 4, 5)) + 1)]
         spares = [f"spare_{number}" for number in range(1, max(1, VOTERS_MAX - len(node_ids)) + 1)]
         self.invariants = Invariants(node_ids, lambda: {name: node.durable_logs for name, node in self.nodes.items()})
+        snapshot_entries, snapshot_log_bytes = rng.choice(_SNAPSHOT_THRESHOLDS)
         self.world = World(
             rng,
             self._loop,
             self.invariants,
             Commands(rng),
             node_ids,
-            snapshot_entries=rng.choice((10, 30, 100, 1_000)),
-            snapshot_log_bytes=rng.choice((2_000, 100_000)),
+            snapshot_entries=snapshot_entries,
+            snapshot_log_bytes=snapshot_log_bytes,
             recovery=recovery if recovers else "off",
         )
         self.nodes = self.world.nodes
