@@ -30,7 +30,13 @@ _TABLE_TIMEOUT_S: Final = 3_600
 _SILENCE_S: Final = 60
 # A managed server may limit statements and transactions by default. A backup's snapshot is idle while the services'
 # captures are downloaded.
-_SESSION: Final = "-c DateStyle=ISO -c statement_timeout=0 -c idle_in_transaction_session_timeout=0"
+_SESSION: Final = (
+    "-c statement_timeout=0 -c lock_timeout=0 -c idle_in_transaction_session_timeout=0 -c idle_session_timeout=0"
+)
+# Servers before PostgreSQL 17 lack this setting, and would refuse it as an option.
+_NO_TRANSACTION_TIMEOUT: Final = (
+    "SELECT set_config(name, '0', false) FROM pg_settings WHERE name = 'transaction_timeout'"
+)
 _COLUMNS: Final = """
 SELECT attname FROM pg_attribute
 WHERE attrelid = to_regclass(%s) AND attnum > 0 AND NOT attisdropped AND attgenerated = '' ORDER BY attnum
@@ -38,11 +44,13 @@ WHERE attrelid = to_regclass(%s) AND attnum > 0 AND NOT attisdropped AND attgene
 
 
 @contextlib.asynccontextmanager
-async def connect(database_url: str) -> AsyncIterator[Connection]:
+async def connect(database_url: str) -> AsyncIterator[postgres.Connection]:
     """Rolls back what the block has not committed. Turns PostgreSQL's errors and timeouts into UnavailableError."""
     try:
         connection = await postgres.connect(database_url, "backup", options=_SESSION, silence_s=_SILENCE_S)
         try:
+            async with asyncio.timeout(_TIMEOUT_S):
+                await connection.execute(_NO_TRANSACTION_TIMEOUT)
             await connection.set_autocommit(False)
             yield connection
         finally:

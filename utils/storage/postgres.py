@@ -12,11 +12,14 @@
 | A pooler refuses the session's options. | The error says to connect directly. |
 | A pooler drops them. | The log says the same. No statement is prepared, because clients may share a session. |
 | pgvector is in a schema of its own. | That schema is added to the session's search_path. |
+| The server, the role or the URL has unusual defaults. | The session overrides those that change a result. |
+| The database's encoding lacks characters. | A new shop refuses it. An older one logs a warning, and can back up. |
 """
 
 import asyncio
 import contextlib
 import functools
+import json
 import math
 import os
 import socket
@@ -25,6 +28,7 @@ from typing import Any, Final
 
 import psycopg
 from psycopg.conninfo import conninfo_to_dict
+from psycopg.types.json import set_json_dumps
 
 from utils.observe.logging import get_logger
 
@@ -57,11 +61,26 @@ _SIGNS_OF_OUTAGE: Final = (
     "the database system is",
     "read-only",
 )
+# SQL_ASCII stores the bytes that it is given.
+_COMPLETE_ENCODINGS: Final = ("UTF8", "SQL_ASCII")
 # This is one statement, so that it takes one round trip. pgvector's schema comes last, so no table is created in it.
+# The settings are not among the `options`, because PGDATESTYLE and PGTZ override those, and a pooler drops them.
+# The queue evicts orders that PostgreSQL has confirmed, so a commit must at least have reached the server's disk.
 _BEGIN_SESSION: Final = """
 SELECT
     extract(epoch FROM pg_postmaster_start_time())::text,
     (SELECT source = 'client' FROM pg_settings WHERE name = 'tcp_keepalives_count'),
+    to_regclass('schema_versions') IS NOT NULL OR to_regclass('order_records') IS NOT NULL,
+    set_config('DateStyle', 'ISO, MDY', false),
+    set_config('IntervalStyle', 'postgres', false),
+    set_config('TimeZone', 'UTC', false),
+    set_config('array_nulls', 'on', false),
+    set_config('bytea_output', 'hex', false),
+    set_config('default_transaction_isolation', 'read committed', false),
+    set_config('extra_float_digits', '1', false),
+    set_config('gin_fuzzy_search_limit', '0', false),
+    set_config('standard_conforming_strings', 'on', false),
+    (SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'),
     (
         SELECT set_config('search_path', current_setting('search_path') || ', ' || quote_ident(nspname), false)
         FROM pg_extension JOIN pg_namespace ON pg_namespace.oid = extnamespace
@@ -171,7 +190,8 @@ async def _connect_to(parameters: dict[str, Any]) -> Connection:
     try:
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
             cursor = await connection.execute(_BEGIN_SESSION)
-            ((connection.server, has_options, _),) = await cursor.fetchall()
+            ((connection.server, has_options, has_shop, *_),) = await cursor.fetchall()
+        _check_encoding(connection, has_shop=has_shop)
     except BaseException as error:
         await connection.close()
         if isinstance(error, TimeoutError):
@@ -181,7 +201,27 @@ async def _connect_to(parameters: dict[str, Any]) -> Connection:
         log.warning(_POOLER, host=_name(parameters))
         connection.is_behind_pooler = True
         connection.prepare_threshold = None
+    # With SQL_ASCII, the server rejects JSON that escapes a character outside ASCII.
+    set_json_dumps(_dump_json, connection)
     return connection
+
+
+def _check_encoding(connection: Connection, *, has_shop: bool) -> None:
+    """Raises psycopg.OperationalError. A shop that is already in the database needs it for the backup that moves it."""
+    encoding = connection.info.parameter_status("server_encoding")
+    if encoding in _COMPLETE_ENCODINGS:
+        return
+    problem = (
+        f"the database's encoding is {encoding}, which cannot store every order and book: "
+        "use a database with ENCODING 'UTF8' (docs/operate/postgresql.md)"
+    )
+    if not has_shop:
+        raise psycopg.OperationalError(problem)
+    log.warning(problem)
+
+
+def _dump_json(value: object) -> str:
+    return json.dumps(value, ensure_ascii=False)
 
 
 def _name(parameters: dict[str, Any]) -> str:

@@ -1,0 +1,119 @@
+"""The shop works whatever a server's defaults are, and refuses an encoding that cannot hold its text."""
+
+import contextlib
+from collections.abc import Callable, Iterator
+
+import psycopg
+import pytest
+from msgspec.structs import replace
+from structlog.testing import capture_logs
+
+from bookstore.backup import tables
+from order_queue.shop.commands import encode
+from order_queue.shop.records.record_store import RecordStore
+from shop_rules.record.order_record import OrderRecord, Sent
+from tests.support.postgres import PostgresServer
+from tests.unit.order_queue import words
+from utils.storage.postgres import connect
+
+UNUSUAL = {
+    "DateStyle": "German",
+    "IntervalStyle": "iso_8601",
+    "TimeZone": "Pacific/Chatham",
+    "array_nulls": "off",
+    "bytea_output": "escape",
+    "client_encoding": "LATIN2",
+    "default_transaction_isolation": "serializable",
+    "extra_float_digits": "-15",
+    "gin_fuzzy_search_limit": "1",
+    "standard_conforming_strings": "off",
+    "synchronous_commit": "off",
+}
+# Takes an encoding, and returns the connection string of a new database.
+NewDatabase = Callable[[str], str]
+
+
+@pytest.fixture
+def new_database(postgres: PostgresServer) -> Iterator[NewDatabase]:
+    def create(encoding: str) -> str:
+        postgres.sql(f"CREATE DATABASE shop TEMPLATE template0 ENCODING '{encoding}'")
+        return f"{postgres.dsn} dbname=shop"
+
+    yield create
+    postgres.sql("DROP DATABASE shop WITH (FORCE)")
+
+
+def shipped_by(operator: str) -> OrderRecord:
+    machine = words.machine()
+    machine.apply(1, encode(words.enqueue(1)))
+    machine.apply(2, encode(words.complete(words.approved(1))))
+    (record,) = machine.first_unrecorded(1)
+    return replace(record, sent=Sent(operator, "post", 1_000, 2))
+
+
+async def stored(dsn: str, record: OrderRecord) -> OrderRecord | None:
+    async with contextlib.AsyncExitStack() as stack:
+        store = RecordStore(dsn)
+        stack.push_async_callback(store.close)
+        await store.write([record])
+        return await store.read(record.order_id)
+
+
+async def settings(dsn: str, *names: str) -> list[str]:
+    async with await connect(dsn, "test") as connection:
+        cursor = await connection.execute("SELECT current_setting(name) FROM unnest(%s::text[]) AS name", [list(names)])
+        return [value for (value,) in await cursor.fetchall()]
+
+
+async def test_no_default_of_the_database_the_url_or_the_environment_reaches_a_session(
+    postgres: PostgresServer, new_database: NewDatabase, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    dsn = new_database("UTF8")
+    usual = await settings(dsn, *UNUSUAL)
+    for name, value in UNUSUAL.items():
+        postgres.sql(f"ALTER DATABASE shop SET {name} = '{value}'")
+    record = shipped_by("anna")
+    assert await stored(dsn, record) == record
+    options = " ".join(f"-c {name}={value}" for name, value in UNUSUAL.items())
+    monkeypatch.setenv("PGDATESTYLE", "SQL, DMY")
+    assert await settings(f"{dsn} options='{options}'", *UNUSUAL) == usual
+
+
+async def test_stronger_durability_is_kept(postgres: PostgresServer) -> None:
+    dsn = f"{postgres.dsn} options='-c synchronous_commit=remote_apply'"
+    assert await settings(dsn, "synchronous_commit") == ["remote_apply"]
+
+
+async def test_no_time_limit_of_the_server_ends_a_backup(postgres: PostgresServer, new_database: NewDatabase) -> None:
+    dsn = new_database("UTF8")
+    limits = postgres.sql(
+        "SELECT name FROM pg_settings WHERE name ~ '^(statement|lock|transaction|idle.*session)_timeout$'"
+    )
+    for name in limits:
+        postgres.sql(f"ALTER DATABASE shop SET {name} = '1min'")
+    async with tables.connect(dsn) as connection:
+        cursor = await connection.execute("SELECT DISTINCT setting FROM pg_settings WHERE name = ANY (%s)", [limits])
+        assert await cursor.fetchall() == [("0",)]
+
+
+async def test_a_new_shop_refuses_an_encoding_that_lacks_characters(new_database: NewDatabase) -> None:
+    with pytest.raises(psycopg.OperationalError, match=r"encoding is LATIN1.* ENCODING 'UTF8'") as raised:
+        await connect(new_database("LATIN1"), "test")
+    assert not getattr(raised.value, "is_outage", False)
+
+
+async def test_a_shop_that_has_such_a_database_already_is_warned_and_keeps_it(new_database: NewDatabase) -> None:
+    dsn = new_database("LATIN1")
+    async with await psycopg.AsyncConnection.connect(dsn) as earlier_release:
+        await tables.create(earlier_release)
+    record = shipped_by("Zoë")
+    with capture_logs() as lines:
+        assert await stored(dsn, record) == record
+    assert "encoding is LATIN1" in lines[0]["event"]
+
+
+async def test_a_database_without_an_encoding_stores_any_text(new_database: NewDatabase) -> None:
+    record = shipped_by("“Łucja” 📚")
+    with capture_logs() as lines:
+        assert await stored(new_database("SQL_ASCII"), record) == record
+    assert lines == []
