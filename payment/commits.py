@@ -34,6 +34,19 @@ def restore(commits: Commits, records: StoredRecords[Charge], payments: Payments
     return sum(_restore(order, records, payments, gateway) for order in commits.orders)
 
 
+def restore_acknowledgements(commits: Commits, records: StoredRecords[Charge]) -> None:
+    """Ends the votes whose commit the journal has acknowledged and then lost, so that `restore` does not skip them.
+
+    The queue has a confirmation code only from such an acknowledgement. This is not part of `restore`, because that is
+    a command of a cluster's log, whose meaning must not change.
+    """
+    in_doubt = set(records.in_doubt())
+    for order in commits.orders:
+        if order.confirmation_code and order.attempt in in_doubt:
+            code = order.confirmation_code
+            records.put(Record(order.attempt, Phase.COMMITTED, order.position, confirmation_code=code))
+
+
 def _restore(order: Commit, records: StoredRecords[Charge], payments: Payments, gateway: SimulatedGateway) -> bool:
     attempt = order.attempt
     code = order.confirmation_code or gateway.confirmation_code(attempt)

@@ -4,11 +4,15 @@ The service cannot tell a new shop from a lost disk, so it fills every new journ
 add. It serves meanwhile: a new order needs no old record, and the coordinator retries a commit or a refund that finds
 none. A lost vote needs no repair unless it led to a commit.
 
+A single process also compares an existing journal with the orders at every start, because SQLite silently drops the end
+of a damaged write-ahead log. That journal is probably complete, so backups and the audit do not wait.
+
 | what happens | the result |
 |---|---|
 | The executors, the queue or PostgreSQL is slow or down. | The page is requested again. |
 | PostgreSQL has lost orders. | The rebuild adds the others, and starts over once the loss is repaired or accepted. |
-| The journal is an old copy, which lacks the queue's latest capture. | It is filled in the same way (GetMarks). |
+| A single process's journal is an old copy, or has lost its end. | The start fills it, and `status` warns. |
+| A journal lacks the queue's latest capture. | It is filled like a new one (GetMarks). |
 | This process crashes. | The marker file is still there, so the rebuild starts over. Every step is idempotent. |
 | The leader of a cluster changes. | The log has no FinishRebuild yet, so the next leader starts over. |
 | A vote or a refund from the lost journal takes effect later. | Unsettled orders are read again until they settle. |
@@ -21,7 +25,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 from typing import Final
 
-from payment.commits import Commit, Commits, restore
+from payment.commits import Commit, Commits, restore, restore_acknowledgements
 from payment.payments import Charge, Payments
 from payment.simulated_gateway import SimulatedGateway
 from utils.observe.logging import get_logger
@@ -118,18 +122,20 @@ class Rebuild(CommitReader):
     def __init__(
         self, participant: JournalledParticipant[Charge], payments: Payments, gateway: SimulatedGateway
     ) -> None:
-        super().__init__(
-            lambda commits: participant.ask(lambda: restore(commits, participant.records, payments, gateway))
-        )
+        def store(commits: Commits) -> int:
+            restore_acknowledgements(commits, participant.records)
+            return restore(commits, participant.records, payments, gateway)
+
+        super().__init__(lambda commits: participant.ask(lambda: store(commits)))
 
     async def keep_complete(
         self, marker: Path, executors: Sequence[str], is_behind: asyncio.Event, origin: Origin | None = None
     ) -> None:
-        """Rebuilds a marked journal, and rebuilds it again whenever `is_behind` is set. Runs until it is cancelled."""
+        """Adds what the journal lacks, now and whenever `is_behind` is set. Runs until it is cancelled."""
         while True:
+            async with contextlib.aclosing(ClusterChannel(executors, origin=origin)) as channel:
+                await self.run(CoordinatorServiceStub(channel))
             if await asyncio.to_thread(marker.exists):
-                async with contextlib.aclosing(ClusterChannel(executors, origin=origin)) as channel:
-                    await self.run(CoordinatorServiceStub(channel))
                 await asyncio.to_thread(marker.unlink)
                 await asyncio.to_thread(sync_directory, marker.parent)
             await is_behind.wait()
@@ -140,7 +146,7 @@ class Rebuild(CommitReader):
 
 def _log_failure(error: ServiceError, failures: int) -> None:
     if is_worth_logging(failures):
-        log.info("the new journal cannot be compared with the orders yet", error=str(error), tries=failures)
+        log.info("the journal cannot be compared with the orders yet", error=str(error), tries=failures)
 
 
 def _commit(order: pb.CommittedOrder) -> Commit:

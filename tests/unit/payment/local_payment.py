@@ -1,6 +1,7 @@
 """The payment service's real journal and servicers in the test's process."""
 
 from collections.abc import Awaitable, Callable
+from pathlib import Path
 from typing import Any
 
 from payment.payments import Charge, Payments, open_journal
@@ -29,8 +30,8 @@ class Stub:
 class LocalPayment:
     """Create it inside the event loop, and close its `participant`."""
 
-    def __init__(self) -> None:
-        journal = open_journal(IN_MEMORY)
+    def __init__(self, path: Path = IN_MEMORY) -> None:
+        journal = open_journal(path)
         self.payments = Payments(journal.database, GATEWAY)
         self.participant = JournalledParticipant(journal, self.payments, Record[Charge], host=PAYMENT)
         self.servicer = PaymentServicer(self.participant, self.payments)

@@ -1,6 +1,7 @@
 """The payment service loses its journal, and rebuilds it from the real queue and decision log."""
 
 import asyncio
+import shutil
 from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 from types import SimpleNamespace
@@ -31,6 +32,7 @@ from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.pb.payment_pb2 import ListCapturesRequest
 from utils.pb.witness_pb2 import GetMarksRequest
 from utils.rpc.errors import Unavailable
+from utils.tasks import background
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command, DecisionLog, PublishFinished, RecordDecision, RecordFinished
 from utils.two_phase_commit.messages import Attempt, Compensation, Decision, Transaction, VoteKind
@@ -154,6 +156,40 @@ async def test_a_journal_that_lacks_a_capture_is_rebuilt_although_it_is_not_new(
         await eventually_async(lambda: world.listings and not marker.exists(), "the journal is complete")
         rebuilding.cancel()
     assert len(await world.captures()) == 2
+
+
+@pytest.mark.parametrize("first_lost", ["vote", "commit", "refund"])
+async def test_a_start_restores_what_a_flipped_bit_in_the_write_ahead_log_has_dropped(
+    world: World, tmp_path: Path, first_lost: str
+) -> None:
+    path, write_ahead_log = tmp_path / "before/payment.sqlite", tmp_path / "before/payment.sqlite-wal"
+    await world.payment.participant.close()
+    world.payment = LocalPayment(path)
+    await world.prepare(1)
+    ends = {"vote": write_ahead_log.stat().st_size}
+    world.decide(1)
+    world.queue.commit(words.complete(words.approved(1, code=await world.deliver(1))))
+    ends["commit"] = write_ahead_log.stat().st_size
+    world.queue.commit(words.request_refund(1))
+    world.queue.commit(words.change(words.order_id(1), FinishRefund(await world.refund(1))))
+    ends["refund"] = write_ahead_log.stat().st_size
+    captures = await world.captures()
+    # The copy is what a crash leaves. SQLite takes the damage for a torn write, and drops the log from there on.
+    crashed = shutil.copytree(path.parent, tmp_path / "after")
+    content = bytearray(write_ahead_log.read_bytes())
+    content[ends[first_lost] - 1] ^= 1
+    (crashed / write_ahead_log.name).write_bytes(content)
+    await world.payment.participant.close()
+
+    marker = mark_if_new(crashed / path.name)
+    world.payment = LocalPayment(crashed / path.name)
+    assert await world.captures() != captures
+    rebuilder = Rebuild(world.payment.participant, world.payment.payments, GATEWAY)
+    with mock.patch.object(rebuild, "CoordinatorServiceStub", return_value=world):
+        async with background(rebuilder.keep_complete(marker, ["127.0.0.1:1"], asyncio.Event())):
+            await eventually_async(rebuilder.problem, "`status` reports the loss")
+    assert await world.captures() == captures
+    assert await world.payment.participant.in_doubt() == []
 
 
 async def test_a_refund_from_the_lost_journal_keeps_its_code(world: World) -> None:
