@@ -15,6 +15,7 @@ from typing import IO, Any, Final
 
 from bookstore.backup import archive, report, tables
 from bookstore.backup.cut import download, find_leader, take_cut
+from bookstore.backup.turn import take_turn
 from bookstore.shop.checks import health
 from bookstore.shop.checks.dates import SKEW
 from bookstore.shop.connection import Shop
@@ -157,9 +158,10 @@ def _run_to_its_end(shop: Shop, call: Callable[[], Awaitable[None]]) -> None:
 
 
 async def _write(source: Source, file: IO[bytes], recipients: Sequence[Any]) -> None:
-    files = _read_files(source.data_directory)
     async with contextlib.AsyncExitStack() as stack:
         postgres = await stack.enter_async_context(tables.connect(source.database_url))
+        await take_turn(postgres)
+        files = _read_files(source.data_directory)
         stubs: dict[str, BackupServiceStub] = {}
         for name, nodes in source.addresses.items():
             channel = await stack.enter_async_context(contextlib.aclosing(ClusterChannel(nodes)))

@@ -16,6 +16,7 @@
 | A participant is rebuilding its journal. | It refuses, and the queue resumes immediately. |
 | The queue's leader changes, or an old one comes back. | Step 4 fails. |
 | Another cluster's leader changes. | The new leader is captured. If the old one had a capture, its download fails. |
+| Another backup is running. | This one waits before step 1 (turn.py). |
 | This process dies. | The pause expires, and the services drop their captures later. |
 """
 

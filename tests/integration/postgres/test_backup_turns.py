@@ -1,0 +1,70 @@
+"""Concurrent backups take turns, because each service keeps only one capture."""
+
+import asyncio
+import io
+from pathlib import Path
+from unittest import mock
+
+import pytest
+
+from bookstore.backup import archive, create, tables, turn
+from tests.support.postgres import PostgresServer
+from tests.support.waiting import eventually_async
+from tests.unit.payment.local_payment import Stub
+from utils.cluster.backup_service import BackupServicer, Capture
+from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE
+from utils.pb import backup_pb2 as pb
+from utils.rpc.dispatch import CallContext
+
+SERVICES = (ORDER_QUEUE, ORDER_EXECUTOR, DB_NODE)
+
+
+class SlowService(BackupServicer):
+    def __init__(self) -> None:
+        super().__init__(mock.AsyncMock(return_value=Capture(lambda: io.BytesIO(b"state"), index=1)))
+
+    async def ReadCapture(self, request: pb.ReadCaptureRequest, context: CallContext) -> pb.ReadCaptureResponse:
+        await asyncio.sleep(0.02)
+        return await super().ReadCapture(request, context)
+
+    async def ResumeWork(self, request: pb.ResumeWorkRequest, context: CallContext) -> pb.ResumeWorkResponse:
+        return pb.ResumeWorkResponse()
+
+
+@pytest.fixture(autouse=True)
+def _quick_polls(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(turn, "_POLL_S", 0.01)
+
+
+async def test_two_slow_backups_both_succeed_at_their_first_attempt(postgres: PostgresServer, tmp_path: Path) -> None:
+    (tmp_path / "secrets").mkdir()
+    for key in create.KEYS:
+        (tmp_path / key).write_text("key")
+    source = create.Source(tmp_path, {name: [name] for name in SERVICES}, postgres.dsn, "on")
+    stubs = {name: Stub(SlowService()) for name in SERVICES}
+    paths = [tmp_path / "first", tmp_path / "second"]
+    with (
+        mock.patch.object(create, "ClusterChannel", lambda nodes: mock.AsyncMock(stub=stubs[nodes[0]])),
+        mock.patch.object(create, "BackupServiceStub", lambda channel: channel.stub),
+        paths[0].open("wb") as first,
+        paths[1].open("wb") as second,
+    ):
+        await asyncio.gather(create._write(source, first, ()), create._write(source, second, ()))
+    for path in paths:
+        with archive.reading(path, ()) as (_, parts):
+            assert [name for name, pieces in parts if b"".join(pieces) == b"state"] == [
+                ORDER_EXECUTOR,
+                ORDER_QUEUE,
+                DB_NODE,
+            ]
+
+
+async def test_a_frozen_backup_loses_its_turn(postgres: PostgresServer, capsys: pytest.CaptureFixture[str]) -> None:
+    async with tables.connect(postgres.dsn) as frozen, tables.connect(postgres.dsn) as other:
+        await turn.take_turn(frozen)
+        waiting = asyncio.create_task(turn.take_turn(other))
+        await eventually_async(lambda: "another backup" in capsys.readouterr().err, "the wait is announced")
+        # A session may take its own lock again, which here shortens the limit.
+        with mock.patch.object(turn, "_IDLE_S_MAX", 0.2):
+            await turn.take_turn(frozen)
+        await asyncio.wait_for(waiting, 30)
