@@ -9,7 +9,7 @@ from pathlib import Path
 from bookstore.cli import hints, warnings
 from bookstore.cli.nodes import Commands, exit_on
 from bookstore.cli.table import print_table, process_table
-from bookstore.launcher import lifecycle, state
+from bookstore.launcher import etcd_keys, lifecycle, state
 from bookstore.launcher.certificates import call_as
 from bookstore.launcher.memory import memory_by_process
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
@@ -32,6 +32,8 @@ def _down(data_directory: Path, _: argparse.Namespace) -> None:
 def _reset(data_directory: Path, arguments: argparse.Namespace) -> None:
     _down(data_directory, arguments)
     stored = ", ".join(name for name, secret in OWNER_SECRETS.items() if secret.is_stored(data_directory))
+    if (data_directory / state.LOCK_FILE).exists() and (warning := etcd_keys.delete(data_directory)):
+        print(f"Warning: {warning}")
     if lifecycle.delete_data(data_directory):
         print(f"Deleted {data_directory}" + (f", including the stored {stored}." if stored else "."))
     else:

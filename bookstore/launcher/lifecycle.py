@@ -13,7 +13,7 @@ from typing import Literal, NamedTuple
 import msgspec
 import psutil
 
-from bookstore.launcher import state, system
+from bookstore.launcher import etcd_keys, state, system
 from utils.cluster.topology import CLUSTER_NODES, CLUSTER_NODES_MAX
 from utils.storage.durable_files import write_durably
 
@@ -53,6 +53,7 @@ def claim(data_directory: Path, *, is_empty: bool, on_free_ports: bool, settings
             ports = system.free_ports(ports)
         own_settings = _read_settings(settings_file, ports) if settings_file else {}
         _check_machine(data_directory, ports)
+        etcd_keys.remember_endpoints(data_directory)
         # Publish the pid early, so that `down` can interrupt a slow start.
         state.write_state(data_directory, state.SystemState(os.getpid(), ready=False, page="", processes=()))
         yield Plan(data_directory, ports, own_settings)

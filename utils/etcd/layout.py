@@ -1,6 +1,7 @@
 """The layout of the keys in etcd, and all transactions on them.
 
-The keys begin with `/bookstore/v1/<cluster id>/`, where v1 is the version of this format:
+The keys begin with `/bookstore/v1/<namespace>/<cluster id>/`, where v1 is the version of this format. The namespace
+identifies a shop, and is left out if it is empty.
 
     now/leader                the current leader, attached to its lease; the key's create revision is the term
     now/head                  the index of the last command in the log
@@ -14,6 +15,8 @@ atomically with the write, so a deposed leader cannot write, even if it still be
 A node that has applied nothing yet also checks for keys of a later format version. Otherwise the node would start an
 empty log beside those keys.
 """
+
+from collections.abc import Sequence
 
 import msgspec
 
@@ -68,8 +71,9 @@ _snapshot_decoder = msgspec.msgpack.Decoder(SnapshotPointer)
 class Layout:
     """The keys of one cluster. It builds their transactions and decodes the responses, without any I/O."""
 
-    def __init__(self, cluster_id: str) -> None:
-        root = b"%b%d/%b/" % (_ROOT, VERSION, cluster_id.encode())
+    def __init__(self, cluster_id: str, namespace: str = "") -> None:
+        name = f"{namespace}/{cluster_id}" if namespace else cluster_id
+        root = self.prefix = b"%b%d/%b/" % (_ROOT, VERSION, name.encode())
         # Followers watch this key range, which changes whenever the leader changes or the log grows.
         self.watch_start = root + b"now/"
         self.watch_end = root + b"now0"
@@ -107,7 +111,7 @@ class Layout:
     def campaign(self, leader: EtcdLeader, lease_id: int) -> pb.TxnRequest:
         """Creates the leader key for `leader`, unless the key already exists. Decode the response with `term_won`."""
         return pb.TxnRequest(
-            compare=[_is_absent(self._leader)],
+            compare=[self.is_leaderless()],
             success=[_put(self._leader, _encode(leader), lease_id)],
             failure=[_get(self._leader)],
         )
@@ -185,6 +189,9 @@ class Layout:
         found = response.responses[0].response_range.kvs
         return found[0].value if found else None
 
+    def is_leaderless(self) -> pb.Compare:
+        return _is_absent(self._leader)
+
     def _leads(self, term: int) -> pb.Compare:
         return pb.Compare(target=pb.Compare.CREATE, key=self._leader, create_revision=term)
 
@@ -197,6 +204,14 @@ class Layout:
 
     def _chunk_key(self, index: int, number: int) -> bytes:
         return self._chunks + b"%016x/%08x" % (index, number)
+
+
+def delete_unless_led(layouts: Sequence[Layout]) -> pb.TxnRequest:
+    """Deletes all keys of the clusters, unless one of them has a leader."""
+    return pb.TxnRequest(
+        compare=[layout.is_leaderless() for layout in layouts],
+        success=[_delete(layout.prefix, layout.prefix.removesuffix(b"/") + b"0") for layout in layouts],
+    )
 
 
 def _get(key: bytes, range_end: bytes = b"", limit: int = 0) -> pb.RequestOp:

@@ -59,7 +59,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
     def __init__(self, config: EtcdConfig, machine: StateMachine) -> None:
         self._config = config
         self._client = EtcdClient(config.etcd_endpoints, config.etcd_credentials)
-        self._layout = Layout(config.cluster_id)
+        self._layout = Layout(config.cluster_id, config.etcd_namespace)
         schedule = SnapshotSchedule(entries=config.snapshot_entries, log_bytes=config.snapshot_log_bytes)
         self._replica = Replica(self._client, self._layout, machine, schedule)
         self._self = EtcdLeader(config.node_id, config.peers[config.node_id])
