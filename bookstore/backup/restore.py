@@ -104,8 +104,11 @@ def read_keys(path: Path, identities: Sequence[Any] = ()) -> dict[str, bytes]:
 def restore(path: Path, target: Target, identities: Sequence[Any] = ()) -> Restored:
     """Raises ShopError or OSError, and then leaves no shop behind."""
     manifest = verify(path, identities)
+    backup_id = manifest.created_at.isoformat()
+    if target.finish_interrupted(backup_id):
+        return _describe(path, target, identities)
     is_repeated = target.is_unfinished()
-    with target.claimed(manifest.sample_books) as database_url:
+    with target.claimed(manifest.sample_books, backup_id) as database_url:
         try:
             return asyncio.run(_restore(path, target, database_url, identities, is_repeated=is_repeated))
         except FormatTooNewError as error:
@@ -134,6 +137,16 @@ def restore_records(
         return counts
 
     return asyncio.run(load())
+
+
+def _describe(path: Path, target: Target, identities: Sequence[Any]) -> Restored:
+    """Returns what a restore of this backup has done, and writes nothing."""
+    with archive.reading(path, identities) as (manifest, parts):
+        restored = Restored(manifest, without_volume=target.without_volume(manifest.journals))
+        for name, pieces in parts:
+            if name == ORDER_QUEUE:
+                restored_queue(b"".join(pieces), manifest.clusters[name].index, restored)
+    return restored
 
 
 async def _restore(

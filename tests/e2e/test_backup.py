@@ -219,6 +219,15 @@ def test_a_restore_that_was_killed_after_postgresql_s_commit_is_repeated_only_ov
     assert rows(volumes.database_url, "SELECT DISTINCT changed_index FROM order_records") == [(1,)]
 
 
+def test_a_restore_that_was_killed_while_it_removed_its_markers_is_finished_and_reports_again(volumes: Target) -> None:
+    path = Path(__file__).with_name("version-1.backup")
+    with mock.patch.object(Target, "_remove_markers"):
+        first = restore.restore(path, volumes)
+    (volumes.directory / "db-node1" / UNFINISHED_RESTORE).unlink()
+    assert restore.restore(path, volumes) == first
+    assert not list(volumes.directory.rglob(UNFINISHED_RESTORE))
+
+
 def test_a_backup_has_none_of_the_secrets_that_the_owner_has_stored(backed_up: tuple[Path, str]) -> None:
     with archive.reading(backed_up[0], ()) as (_, parts):
         contents = {name: b"".join(pieces) for name, pieces in parts}
