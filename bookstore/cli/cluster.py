@@ -307,7 +307,12 @@ async def _recover(
     if state.down and not state.has_leader:
         sys.exit(cluster.with_advice("Nothing was changed, because every voter must take part in a recovery."))
     if not state.has_lost_majority:
-        sys.exit(cluster.with_advice(f"Nothing was changed, because {state.name} needs no recovery."))
+        # An interrupted recovery leaves a cluster that has a leader, and a loss that is not accepted.
+        if not (witnesses and state.has_leader and await cluster_loss.show_unaccepted(witnesses, state.name, command)):
+            sys.exit(cluster.with_advice(cluster_loss.why_nothing_is_done(state.name, command)))
+        _require_consent(arguments)
+        await cluster_loss.accept(witnesses, state.name, command, arguments.wait)
+        return
     for node in state.voters:
         status = state.nodes[node].status
         print(f"{node} has {status.last_log_index:,} log entries. {status.disk_fault}".rstrip())
@@ -316,8 +321,7 @@ async def _recover(
         f"The cluster will continue from the log of {best.node_id}. Whatever only {', '.join(state.without_data)} had "
         f"is lost for good. That may include {_AT_RISK.get(state.name, 'committed commands')}."
     )
-    if not arguments.yes and not _is_confirmed():
-        sys.exit("Nothing was changed. In a script, use --yes.")
+    _require_consent(arguments)
     if state.name == "order_queue":
         assert witnesses, "the queue's own nodes are its witnesses"
         await cluster_loss.announce(witnesses)
@@ -333,6 +337,11 @@ async def _recover(
         print("Now run the audit, which says what is missing.")
     if not await cluster.until(lambda: cluster.state.is_whole, arguments.wait):
         sys.exit(cluster.with_advice(too_late))
+
+
+def _require_consent(arguments: argparse.Namespace) -> None:
+    if not arguments.yes and not _is_confirmed():
+        sys.exit("Nothing was changed. In a script, use --yes.")
 
 
 def _is_confirmed() -> bool:

@@ -7,7 +7,7 @@ from typing import Final
 
 from bookstore.shop.checks import witnesses
 from bookstore.shop.checks.clusters import FormatCommand
-from utils.identity.permissions import ORDER_EXECUTOR
+from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR
 from utils.pb.witness_pb2 import AcceptStoreLossRequest, AnnounceQueueLossRequest
 from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
 from utils.rpc.errors import FailedPrecondition, ServiceError
@@ -25,6 +25,29 @@ async def announce(queue: CrossCheckServiceStub) -> None:
         pass
     except FailedPrecondition as error:
         sys.exit(f"Nothing was changed, because {error.message}.")
+
+
+async def show_unaccepted(queue: CrossCheckServiceStub, store: str, command: FormatCommand) -> bool:
+    """Prints the store's loss if that stops the shop, and returns whether it does. Exits if something else stops it."""
+    if store not in ACCEPTABLE:
+        return False
+    verdict = await witnesses.ask(queue)
+    if any(finding.store == store for finding in verdict.findings):
+        print(*witnesses.losses(verdict, command), f"This command now accepts the loss of {store}.", sep="\n")
+        return True
+    if verdict.is_open:
+        return False
+    unknown = f"The stores cannot be compared without {names(verdict.unreachable)}. Afterwards, run this command again."
+    causes = witnesses.losses(verdict, command) or [unknown]
+    sys.exit("\n".join((f"Nothing was changed, because {store} has not lost its majority.", *causes)))
+
+
+def why_nothing_is_done(store: str, command: FormatCommand) -> str:
+    """The database and the executors may have orders to settle even though no witness knows of their loss."""
+    text = f"Nothing was changed, because {store} needs no recovery."
+    if store in (DB_NODE, ORDER_EXECUTOR):
+        text += f" If its last one was interrupted, finish that with `{command('audit', '--accept-loss', store)}`."
+    return text
 
 
 async def accept(queue: CrossCheckServiceStub, store: str, command: FormatCommand, wait_s: float) -> None:
