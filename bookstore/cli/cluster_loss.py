@@ -33,7 +33,7 @@ async def show_unaccepted(queue: CrossCheckServiceStub, store: str, command: For
         return False
     verdict = await witnesses.ask(queue)
     if any(finding.store == store for finding in verdict.findings):
-        print(*witnesses.losses(verdict, command), f"This command now accepts the loss of {store}.", sep="\n")
+        print(*witnesses.losses(verdict, command), f"This command can also accept the loss of {store}.", sep="\n")
         return True
     if verdict.is_open:
         return False
