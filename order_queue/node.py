@@ -169,7 +169,7 @@ class QueueNode(Service):
             log.warning("DATABASE_URL is not set: order records are not written to PostgreSQL")
             return
         yield self._keeper.run()
-        yield OrderRecorder(
+        recorder = OrderRecorder(
             self._node,
             self.machine,
             self.wakeups,
@@ -179,7 +179,9 @@ class QueueNode(Service):
             keys_remembered_s=config.keys_remembered_s,
             remembered_max=config.remembered_max,
             keeper=self._keeper,
-        ).run()
+        )
+        self._server.report_problem(recorder.problem)
+        yield recorder.run()
         if config.personal_data_days:
             yield self._eraser.run(config.personal_data_days)
 

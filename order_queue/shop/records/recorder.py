@@ -16,6 +16,8 @@ live shop evicts by age only what a backup has, and no order is evicted before t
 from dataclasses import dataclass
 from typing import Final
 
+import psycopg
+
 from order_queue.shop.commands import Evict, Evicted, MarkRecorded
 from order_queue.shop.log_format import encode
 from order_queue.shop.machine import ShopMachine
@@ -61,6 +63,17 @@ class OrderRecorder:
         self._outage = Outage()
         self._backoff = Backoff(first_s=self.interval_s, longest_s=self.backoff_s_max, jitter=0)
         self._failures = 0
+        # The SQLSTATE with which PostgreSQL has rejected the data of the latest batch. Its message may quote a row.
+        self._rejection: str | None = None
+
+    def problem(self) -> str:
+        """See `RpcServer.report_problem`. Unlike an outage, no other check notices a rejected order."""
+        if not self._rejection or not self.node.status.ready:
+            return ""
+        return (
+            f"cannot record orders, because PostgreSQL rejects one with SQLSTATE {self._rejection}. "
+            "Check the database's encoding (docs/operate/postgresql.md)."
+        )
 
     async def run(self) -> None:
         try:
@@ -106,11 +119,13 @@ class OrderRecorder:
         try:
             await self.store.write(records)
             self._outage.end()
+            self._rejection = None
             if self.keeper is not None:
                 self.keeper.note_write(self.store.server)
             up_to_index = records[-1].changed_index
             await self.node.propose(encode(MarkRecorded(up_to_index)), timeout_s=PROPOSE_TIMEOUT_S)
         except STORE_ERRORS as error:
+            self._rejection = error.sqlstate if isinstance(error, psycopg.DataError) else None
             if self._outage.should_log():
                 unrecorded = self.machine.unrecorded_count
                 log.warning("order records were not written to PostgreSQL", error=str(error), unrecorded=unrecorded)

@@ -45,7 +45,7 @@ class FakeStore(RecordStore):
 @contextlib.asynccontextmanager
 async def recording(
     queue: Harness, store: FakeStore, interval_s: float = 0.001, remembered_max: int = 9_999
-) -> AsyncIterator[None]:
+) -> AsyncIterator[OrderRecorder]:
     recorder = OrderRecorder(
         queue.consensus,
         queue.machine,
@@ -58,7 +58,7 @@ async def recording(
     )
     task = asyncio.create_task(recorder.run())
     try:
-        yield
+        yield recorder
     finally:
         task.cancel()
         await asyncio.wait((task,))

@@ -83,6 +83,16 @@ async def test_nothing_is_marked_until_postgresql_recovers(failure: Exception) -
     assert [entry["log_level"] for entry in logs] == ["warning", "info"]
 
 
+async def test_an_order_that_postgresql_rejects_is_reported_until_it_is_written() -> None:
+    queue, store = Harness(), FakeStore()
+    queue.commit(words.rejection(1))
+    store.failures = [psycopg.errors.UntranslatableCharacter("a row")] * 4
+    async with recording(queue, store) as recorder:
+        assert "SQLSTATE 22P05" in await eventually_async(recorder.problem, "`status` reports it")
+        await eventually_async(lambda: queue.machine.unrecorded_count == 0, "all orders are recorded")
+        assert recorder.problem() == ""
+
+
 async def test_orders_that_were_written_but_not_marked_are_written_again() -> None:
     queue, store = Harness(), FakeStore()
     queue.commit(words.rejection(1))
