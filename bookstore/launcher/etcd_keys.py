@@ -5,7 +5,7 @@
 | etcd is slow or down, or refuses the command. | stay, and the owner is told how to delete them |
 | A node still leads one of the logs, as that of a copy of the directory may. | the same |
 | The shop has no namespace, so other shops may have the same keys. | the same |
-| The command is interrupted. | are deleted by the next `reset`, because the directory goes last |
+| The command is interrupted. | are deleted by the next `reset`, because the directory is deleted last |
 """
 
 import asyncio
@@ -52,15 +52,19 @@ def remember_endpoints(data_directory: Path) -> None:
 
 def delete(data_directory: Path) -> str:
     """Deletes a stopped shop's keys. If any may be left, returns a warning that says how to delete them."""
+    on_etcd = [cluster for cluster in NODE_PREFIXES if _is_on_etcd(data_directory, cluster)]
+    if not on_etcd:
+        # ETCD_ENDPOINTS may have been set for another program.
+        return ""
     name = _read(data_directory / NAMESPACE_FILE)
     endpoints = _read(data_directory / _ENDPOINTS_FILE)
-    if name and endpoints:
-        layouts = [Layout(cluster, name) for cluster in NODE_PREFIXES]
-        cause = asyncio.run(_delete(tuple(endpoints.split(",")), layouts))
-    else:
-        layouts = [Layout(cluster, name) for cluster in NODE_PREFIXES if _is_on_etcd(data_directory, cluster)]
-        cause = "its address is unknown" if name else "another shop may use the same keys"
-    if not cause or not layouts:
+    # A cluster that has left etcd still has keys there. Without a namespace, they may be another shop's instead.
+    layouts = [Layout(cluster, name) for cluster in (NODE_PREFIXES if name else on_etcd)]
+    if not name:
+        cause = "another shop may use the same keys"
+    elif not endpoints:
+        cause = "its address is unknown"
+    elif not (cause := asyncio.run(_delete(tuple(endpoints.split(",")), layouts))):
         return ""
     program = f"etcdctl --endpoints={endpoints}" if endpoints else "etcdctl"
     commands = "".join(f"\n  {program} del --prefix {layout.prefix.decode()}" for layout in layouts)

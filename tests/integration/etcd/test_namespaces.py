@@ -119,3 +119,12 @@ async def test_reset_names_the_keys_if_etcd_is_down(
     config = up(tmp_path / "shop")
     assert f"del --prefix /bookstore/v1/{config.etcd_namespace}/db_node/" in await reset(tmp_path / "shop", capsys)
     assert not (tmp_path / "shop").exists()
+
+
+async def test_reset_does_not_contact_an_etcd_that_the_shop_does_not_use(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("STORE", "raft")
+    monkeypatch.setenv("ETCD_ENDPOINTS", f"127.0.0.1:{reserve_ports(1)[0]}")
+    up(tmp_path / "shop")
+    assert "Warning" not in await reset(tmp_path / "shop", capsys)
