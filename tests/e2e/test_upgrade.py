@@ -21,7 +21,7 @@ from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(900)]
 
-RELEASES = {"1.0": "3636c48", "1.1": "a8c005e", "1.2": "73c8774", "1.3": "e243b95"}
+RELEASES = {"1.0": "3636c48", "1.1": "a8c005e", "1.2": "73c8774", "1.3": "e243b95", "1.4": "cbb886e"}
 UNFINISHED = "The upgrade is not finished"
 
 
@@ -159,4 +159,26 @@ def test_a_shop_with_the_current_formats_has_no_upgrade_to_finish_and_can_return
     with owner.running(NEW_CODE):
         owner.run("backup", backup)
     with owner.running(owner.old_code, backup):
+        owner.sell()
+
+
+@needs_etcd
+@pytest.mark.parametrize("engine", ["etcd"], indirect=True)
+def test_a_shop_of_release_1_4_keeps_its_keys_in_etcd_beside_new_shops(tmp_path: Path, engine: dict[str, str]) -> None:
+    engine |= {"CLUSTER_NODES": "1"}
+    owner = Owner(tmp_path, "1.4", **engine)
+    with owner.running(owner.old_code):
+        old_order = owner.sell()
+    with owner.running(NEW_CODE):
+        owner.sell()
+        owner.run("orders", "refund", old_order, "--reason", "Torn.")
+        for _ in range(2):
+            with RunningSystem(tmp_path / "other", engine | {"PAYMENT_CARD_SUCCESS_RATE": "1"}) as other:
+                with shop_http(other) as http:
+                    assert http.get(f"/v2/orders/{old_order}").status_code == 404
+                    last_copy = http.post("/checkout", json=order_body(("Book F", 1))).json()
+                assert last_copy["status"] == "Order Approved"
+            assert "Warning" not in output_of(other.data_directory, "reset")
+    with owner.running(owner.old_code):
+        assert "Torn." in owner.run("orders", "show", old_order)
         owner.sell()
