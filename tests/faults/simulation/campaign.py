@@ -74,12 +74,16 @@ def run(first_seed: int, seeds: int) -> Findings:
 
 
 def seeds_to_find(mutant: Mutant, first_seed: int, seeds: int) -> int | None:
-    """Simulates up to `seeds` seeds with the mutant, and returns how many ran until one failed, or None."""
+    """Simulates up to `seeds` seeds with the mutant, and returns how many ran until one failed, or None.
+
+    Raises SimulationFailed if that seed also fails without the mutant.
+    """
     with _workers(mutant) as pool:
         tasks = range(first_seed, first_seed + seeds, _SEEDS_PER_TASK)
         outcomes = itertools.chain.from_iterable(outcomes for outcomes, _ in pool.imap(_run_task, tasks))
         for count, outcome in enumerate(outcomes, start=1):
             if isinstance(outcome, str):
+                Simulation(first_seed + count - 1).run()
                 print(f"found    {mutant.name} after {count} seeds\n           {outcome.splitlines()[0]}", flush=True)
                 return count
     print(f"MISSED   {mutant.name} in {seeds} seeds", flush=True)

@@ -242,7 +242,14 @@ class Simulation:
     def _converge(self) -> None:
         """Stops the clients, and checks that all members converge to the same state."""
         self._is_quiet = True
-        self._run_for(LIVENESS_PHASE_US // 4)
+        # The leader may still promote each node and store its new address, one change at a time.
+        for _ in range(2 * VOTERS_MAX):
+            index = self.invariants.committed_index
+            self._run_for(LIVENESS_PHASE_US // 4)
+            if self.invariants.committed_index == index:
+                break
+        else:
+            raise AssertionError("the log keeps growing without clients")
         for node in self._members():
             assert node.raft is not None
             assert node.machine is not None
