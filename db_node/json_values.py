@@ -8,7 +8,6 @@ import msgspec
 
 from utils.db_client.keys import DETAILS_PREFIX
 from utils.domain.order import TITLE_LENGTH_MAX
-from utils.rpc.errors import InvalidArgument
 
 _T = TypeVar("_T")
 IDENTITY_KEY: Final = "identity:1"
@@ -54,12 +53,13 @@ def accepted_losses_in(identity: str) -> dict[str, int]:
     return decoded.accepted if decoded else {}
 
 
-def check_write(key: str, text: str) -> None:
-    """Raises InvalidArgument if the text would crash the queue, or a replica of an earlier release."""
+def why_refused(key: str, text: str) -> str:
+    """Returns "" unless writing the text would crash the queue, or a replica of an earlier release."""
     if key.startswith(DETAILS_PREFIX) and _depth(text) > _RELEASED_DEPTH_MAX:
-        raise InvalidArgument(f"{key} holds JSON that is nested at most {_RELEASED_DEPTH_MAX} deep")
+        return f"{key} holds JSON that is nested at most {_RELEASED_DEPTH_MAX} deep"
     if key == IDENTITY_KEY and not is_identity(text):
-        raise InvalidArgument(f"{key} holds the shop's identity, as the queue writes it")
+        return f"{key} holds the shop's identity, as the queue writes it"
+    return ""
 
 
 def _decode(text: str, kind: type[_T]) -> _T | None:

@@ -346,7 +346,8 @@ def _value(key: str, message: pb.Value) -> Value:
     if len(message.text) > TEXT_LENGTH_MAX:
         raise InvalidArgument(f"a text value has at most {TEXT_LENGTH_MAX} characters")
     value = message.integer if kind == "integer" else message.text
-    json_values.check_write(key, str(value))
+    if why := json_values.why_refused(key, str(value)):
+        raise InvalidArgument(why)
     return value
 
 

@@ -18,7 +18,7 @@ _ANYBODY = f"{_PROPERTY}[serve_anybody]"
 def decodes_details_at_any_depth(patch: pytest.MonkeyPatch) -> None:
     """Mutant: the database accepts and decodes deeply nested details, so an order for that book crashes it."""
     patch.setattr(json_values, "_depth", lambda _: 0)
-    patch.setattr(json_values, "check_write", lambda _key, _text: None)
+    patch.setattr(json_values, "why_refused", lambda _key, _text: "")
 
 
 @mutant(killer=_CLIENTS)

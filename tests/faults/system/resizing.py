@@ -6,7 +6,7 @@ Each step adds or removes one or two nodes. The owner then repeats its commands 
 import asyncio
 import contextlib
 import random
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
@@ -34,6 +34,8 @@ DURING_AN_ELECTION: Final = "AIMS AT a removal during an election"
 TWO_REMOVALS: Final = "REMOVES TWO NODES"
 INTERRUPTED: Final = "INTERRUPTS A COMMAND"
 
+# The words that follow `bookstore cluster`, for each command.
+_Commands = Sequence[tuple[str, ...]]
 _SIZE_FIELDS: Final = {
     QUEUE: "queue_nodes",
     EXECUTORS: "executors",
@@ -122,13 +124,13 @@ class _Owner:
 
     # Each of these runs the commands beside one kind of fault, and returns when both have ended.
 
-    async def _no_fault(self, _changing: list[Host], commands: list[tuple[str, ...]]) -> None:
+    async def _no_fault(self, _changing: list[Host], commands: _Commands) -> None:
         await self._run(commands)
 
-    async def _storm(self, changing: list[Host], commands: list[tuple[str, ...]]) -> None:
+    async def _storm(self, changing: list[Host], commands: _Commands) -> None:
         await asyncio.gather(Storm(self._shop, changing).blow(_STORM_S), self._run(commands))
 
-    async def _failover(self, changing: list[Host], commands: list[tuple[str, ...]]) -> None:
+    async def _failover(self, changing: list[Host], commands: _Commands) -> None:
         """No removal may stop a cluster that can work without its dead leader."""
         shop = self._shop
         is_removal = commands[0][0] == "remove"
@@ -142,7 +144,7 @@ class _Owner:
                 async with shop.within(2 * STALL_S_MAX, "the shop sells while only one node is down"):
                     await shop.customers.buy()
 
-    async def _partition_while_catching_up(self, changing: list[Host], commands: list[tuple[str, ...]]) -> None:
+    async def _partition_while_catching_up(self, changing: list[Host], commands: _Commands) -> None:
         """The new nodes and some others are separated from the rest. They may know only an old configuration."""
         shop = self._shop
 
@@ -157,7 +159,7 @@ class _Owner:
 
         await asyncio.gather(partition(), self._run(commands))
 
-    async def _run(self, commands: list[tuple[str, ...]]) -> None:
+    async def _run(self, commands: _Commands) -> None:
         """Runs the commands concurrently, and up to two that change no membership."""
         calls = [self._shop.cluster(*words) for words in commands]
         others = [self._other_command() for _ in range(self._rng.randint(0, 2))]
