@@ -14,7 +14,7 @@ from tests.unit.raft.scenarios.stage import Stage
 
 FIRST_SEED = 100
 SEEDS_THAT_COUNT = 25
-# Some events are rare: only one seed in twenty has a dropped proposal.
+# Some events are rare: only one seed in thirty has a dropped proposal.
 SEEDS_RUN_MAX = 200
 
 
