@@ -63,7 +63,7 @@ class Suggestions(Service):
         encoder = QueryEncoder(find_files, partial(open_encoder, config.embedder, model=model))
         ai = open_generative_ai(config)
         chooser = Chooser(ai) if ai is not None else None
-        sales = SalesWatcher(store, catalogue.listings)
+        sales = SalesWatcher(store, catalogue.listings, catalogue.is_shop_live)
         recommender = Recommender(store, catalogue.listings, stock.sold_out, chooser, sales.sales)
         verification = VerificationPeer(SUGGESTIONS)
         server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)

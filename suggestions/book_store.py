@@ -9,7 +9,7 @@ from psycopg.rows import TupleRow
 from suggestions import queries
 from suggestions.book_rows import plain_sku, plain_title
 from suggestions.encoder import ENGLISH, Model
-from suggestions.listings import Candidate, Listing
+from suggestions.listings import DESCRIPTION_LENGTH_MIN, Candidate, Listing
 from suggestions.postgres import Postgres, TableMissingError
 from utils.domain.order import Book
 from utils.domain.spelling import without_accents
@@ -59,8 +59,10 @@ class BookStore(Postgres):
         }
         rows = await self.fetch(queries.NEAREST_TO_TASTE, parameters, timeout_s)
         return [
-            Candidate(Listing(key, book_id, title, author, isbn, tuple(subjects)), similarity)
-            for key, book_id, title, author, isbn, subjects, similarity in rows
+            Candidate(
+                Listing(key, book_id, title, author, isbn, tuple(subjects), length >= DESCRIPTION_LENGTH_MIN), cosine
+            )
+            for key, book_id, title, author, isbn, subjects, length, cosine in rows
         ]
 
     async def nearest_to_vector(
@@ -111,9 +113,12 @@ class BookStore(Postgres):
         parameters = {"customer_hash": customer_hash, "orders": _ORDERS_MAX}
         return frozenset(key for (key,) in await self._from_orders(queries.BOUGHT, parameters, timeout_s))
 
-    async def orders_by_book(self, *, timeout_s: float) -> dict[str, int]:
-        """Returns the keys of the books that sold best lately, best first, each with its number of paid orders."""
-        parameters = {"orders": _SALES_ORDERS_MAX, "books": _SALES_BOOKS_MAX}
+    async def orders_by_book(self, *, is_live: bool = False, timeout_s: float) -> dict[str, int]:
+        """Returns the keys of the books that sold best lately, best first, each with its number of paid orders.
+
+        Orders under review do not count. Nor do simulated ones, if the shop `is_live`.
+        """
+        parameters = {"orders": _SALES_ORDERS_MAX, "books": _SALES_BOOKS_MAX, "is_live": is_live}
         return dict(await self._from_orders(queries.ORDERS_BY_BOOK, parameters, timeout_s))
 
     async def _from_orders(self, query: str, parameters: dict[str, Any], timeout_s: float) -> list[TupleRow]:

@@ -1,4 +1,4 @@
-"""Follows the catalogue in the database cluster."""
+"""Follows the catalogue and the shop's settings in the database cluster."""
 
 import time
 from collections.abc import AsyncGenerator, Sequence
@@ -7,12 +7,18 @@ from typing import Final
 
 from shop_rules.catalogue import CatalogueBook
 from shop_rules.catalogue.details import book_of, decode, own_book_id
+from shop_rules.settings import stored
 from suggestions.listings import Listings
 from utils.db_client.client import DatabaseClient, DatabaseEntry
 from utils.db_client.keys import DETAILS_PREFIX
 from utils.db_client.watch import Watcher
+from utils.observe.logging import get_logger
+from utils.storage.formats import FormatTooNewError
+
+log = get_logger()
 
 CURRENT_S: Final = 10.0
+_PREFIXES: Final = (stored.PREFIX, DETAILS_PREFIX)
 
 
 @dataclass
@@ -33,8 +39,9 @@ class LiveCatalogue:
         self.listings = Listings(samples)
         self._samples = {sample.key: sample for sample in samples}
         self._edited_samples: set[str] = set()
+        self._settings: dict[str, int | str] = {}
         self._database = database
-        self._watcher = Watcher(database, (DETAILS_PREFIX,))
+        self._watcher = Watcher(database, _PREFIXES)
         self._starts_over = False
 
     @property
@@ -55,6 +62,14 @@ class LiveCatalogue:
         """Returns the sample books that have no details in the database. `updates` never yields these books."""
         return [sample for key, sample in self._samples.items() if key not in self._edited_samples]
 
+    def is_shop_live(self) -> bool:
+        """Whether the shop takes real payments. It is assumed to if its settings are unreadable."""
+        try:
+            return stored.decode(self._settings).is_live
+        except (FormatTooNewError, ValueError) as error:
+            log.warning("the shop's settings cannot be read: counting only real sales", cause=str(error))
+            return True
+
     def id_of(self, key: str) -> str:
         """Returns the id of the book with this key, even if the book has been removed."""
         sample = self._samples.get(key)
@@ -62,7 +77,7 @@ class LiveCatalogue:
 
     def read_again(self) -> None:
         """Makes `updates` yield the whole catalogue again. The old listings are kept until the database responds."""
-        self._watcher = Watcher(self._database, (DETAILS_PREFIX,))
+        self._watcher = Watcher(self._database, _PREFIXES)
         self._starts_over = True
 
     async def updates(self) -> AsyncGenerator[Update, None]:
@@ -77,12 +92,16 @@ class LiveCatalogue:
     def _start_over(self) -> Update:
         self._starts_over = False
         self._edited_samples.clear()
+        self._settings.clear()
         self.listings.reset(self._samples.values())
         return Update(starts_over=True)
 
     def _apply(self, entries: Sequence[DatabaseEntry]) -> Update:
         update = Update()
         for entry in entries:
+            if entry.key.startswith(stored.PREFIX):
+                self._settings[entry.key] = entry.value
+                continue
             key = entry.key.removeprefix(DETAILS_PREFIX)
             details, sample = decode(key, str(entry.value)), self._samples.get(key)
             if sample is not None:

@@ -2,14 +2,14 @@
 
 from collections import Counter
 from collections.abc import Collection, Container, Iterable
-from itertools import filterfalse, islice
+from itertools import filterfalse, islice, product
 from typing import Final, NamedTuple
 
 import msgspec
 
-from shop_rules.catalogue import CatalogueBook
-from suggestions.people import Person, people_of
-from suggestions.titles import volume_number_of
+from shop_rules.catalogue import CatalogueBook, is_sample
+from shop_rules.catalogue.volumes import Volume, volumes_of
+from suggestions.people import Person, people_of, share_person
 from utils.domain.order import Book
 
 # These limits make the cost of finding candidates independent of the size of the catalogue.
@@ -19,6 +19,12 @@ SUBJECTS_COMPARED_MAX: Final = 12
 INDEXED_PER_AUTHOR_MAX: Final = 2_000
 COMPARED_PER_AUTHOR_MAX: Final = 50
 AUTHORS_COMPARED_MAX: Final = 6
+_LATER_VOLUMES: Final = 3
+# A shorter text, such as "Paperback, good condition", does not say what a book is about.
+DESCRIPTION_LENGTH_MIN: Final = 40
+# A subject such as "Fiction" is too broad to relate two books. It has at least this many books, and this share of all.
+_BROAD_BOOKS_MIN: Final = 25
+_BROAD_SHARE_MIN: Final = 0.03
 
 
 class Listing(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -30,6 +36,7 @@ class Listing(msgspec.Struct, frozen=True, array_like=True, gc=False):
     author: str
     isbn: str = ""
     subjects: tuple[str, ...] = ()
+    has_description: bool = False
 
     @property
     def book(self) -> Book:
@@ -46,7 +53,9 @@ _DECODER: Final = msgspec.msgpack.Decoder(Listing)
 
 
 def listing_of(book: CatalogueBook) -> Listing:
-    return Listing(book.key, book.book_id, book.title, book.author, book.isbn, tuple(dict.fromkeys(book.subjects)))
+    subjects = tuple(dict.fromkeys(book.subjects))
+    has_description = len(book.description) >= DESCRIPTION_LENGTH_MIN
+    return Listing(book.key, book.book_id, book.title, book.author, book.isbn, subjects, has_description)
 
 
 class Listings:
@@ -110,37 +119,45 @@ class Listings:
         """Returns the listings for these keys, and skips any key that is not listed."""
         return [listing for listing in map(self.get, keys) if listing is not None]
 
+    def is_broad(self, subject: str) -> bool:
+        books_min = max(_BROAD_BOOKS_MIN, _BROAD_SHARE_MIN * len(self))
+        return len(self._by_subject.get(subject, ())) >= min(books_min, INDEXED_PER_SUBJECT_MAX)
+
     def by_same_authors(self, books: Iterable[Listing], sold_out: Container[str]) -> list[Listing]:
         """Returns books in stock by the authors of `books`. The next volumes of their series are among them."""
-        wanted: dict[str, Person] = {}
-        for book in books:
-            if len(wanted) >= AUTHORS_COMPARED_MAX:
-                break
-            number = volume_number_of(book.title)
-            for person in people_of(book.author)[:AUTHORS_COMPARED_MAX]:
-                wanted[person.key] = person
-                if number is not None:
-                    wanted[_volume_name(person, number + 1)] = person
-        found: list[Listing] = []
-        for name, person in wanted.items():
+        wanted: dict[str, tuple[Person, ...]] = {}
+        for book in islice(books, AUTHORS_COMPARED_MAX):
+            people = people_of(book.author)[:AUTHORS_COMPARED_MAX]
+            wanted |= {person.key: people for person in people}
+            for volume, step in product(volumes_of(book.title), range(1, _LATER_VOLUMES + 1)):
+                wanted |= dict.fromkeys(_volume_names(people, volume, int(volume.last) + step), people)
+        found: dict[str, Listing] = {}
+        for name, people in wanted.items():
             in_stock = map(self.get, filterfalse(sold_out.__contains__, self._by_author.get(name, ())))
-            own = (book for book in in_stock if book is not None and any(map(person.is_same, people_of(book.author))))
-            found += islice(own, COMPARED_PER_AUTHOR_MAX)
-        return found
+            own = (book for book in in_stock if book and (not people or share_person(people, people_of(book.author))))
+            found |= {book.key: book for book in islice(own, COMPARED_PER_AUTHOR_MAX)}
+            if len(found) >= AUTHORS_COMPARED_MAX * COMPARED_PER_AUTHOR_MAX:
+                break
+        return list(found.values())
 
     def on_same_subjects(self, books: Collection[Listing], sold_out: Container[str], limit: int) -> list[Candidate]:
-        """Returns other books in stock. Their similarity is the share of the subjects of `books` that they have."""
+        """Returns other books in stock. Their similarity is the share of the subjects of `books` that they have.
+
+        Broad subjects do not count. For sample books they do, and unrelated books fill up the list.
+        """
 
         def in_stock(keys: Iterable[str]) -> Iterable[str]:
             return islice(filterfalse(sold_out.__contains__, keys), COMPARED_PER_SUBJECT_MAX)
 
         subjects = sorted({subject for book in books for subject in book.subjects} & self._by_subject.keys())
+        if not are_samples(books):
+            subjects = list(filterfalse(self.is_broad, subjects))
         # Put the rarest subjects first, because they say more about a reader's taste than common ones do.
         subjects.sort(key=lambda subject: len(self._by_subject[subject]))
         shared: Counter[str] = Counter()
         for subject in subjects[:SUBJECTS_COMPARED_MAX]:
             shared.update(in_stock(self._by_subject[subject]))
-        if len(shared) < limit + len(books):
+        if len(shared) < limit + len(books) and are_samples(books):
             shared.update(dict.fromkeys(in_stock(islice(self._encoded, INDEXED_PER_SUBJECT_MAX)), 0))
         for book in books:
             del shared[book.key]
@@ -149,14 +166,20 @@ class Listings:
         return [Candidate(book, shared[book.key] / compared) for book in most_similar]
 
 
+def are_samples(books: Iterable[Listing]) -> bool:
+    return all(is_sample(book.book) for book in books)
+
+
 def _author_index_names(listing: Listing) -> set[str]:
     """A numbered volume has a second entry, so that it is found even among an author's hundreds of books."""
-    people, number = people_of(listing.author), volume_number_of(listing.title)
+    people = people_of(listing.author)
     names = {person.key for person in people}
-    if number is not None:
-        names.update(_volume_name(person, number) for person in people)
+    for volume in volumes_of(listing.title):
+        names.update(_volume_names(people, volume, int(volume.first)))
     return names
 
 
-def _volume_name(person: Person, number: int) -> str:
-    return f"{person.key} #{number}"
+def _volume_names(people: Iterable[Person], volume: Volume, number: int) -> list[str]:
+    """A series that has no author is indexed by its own name."""
+    names = [person.key for person in people] or [" ".join(sorted(volume.series))]
+    return [f"{name} #{number}" for name in names]

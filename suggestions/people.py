@@ -1,22 +1,20 @@
 """Recognises an author despite initials, middle names, titles and the order of the names."""
 
 import re
+from collections.abc import Collection, Iterable
 from difflib import SequenceMatcher
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from shop_rules.catalogue.authors import authors_of, natural_order
+from shop_rules.catalogue.authors import authors_of, bare_name, has_coauthors, is_nobody, natural_order
 from utils.domain import spelling
 
 _WORD: Final = re.compile(r"[^\W\d_]+")
+_TWO_WORDS: Final = re.compile(r"([a-z]+) ([a-z]+)")
 _REMARK: Final = re.compile(r"\(.*?\)|['’]")
 _TITLES: Final = frozenset({"dr", "sir", "dame", "prof", "jr", "sr", "ii", "iii", "iv", "phd", "md"})
 # Lists write "Le Guin" and "LeGuin", so a particle is joined to the surname.
 _PARTICLES: Final = frozenset({"da", "de", "del", "der", "di", "du", "la", "le", "mac", "mc", "st", "van", "von"})
-# These stand in the author field of unrelated books.
-_NOBODY: Final = frozenset(
-    {"anon", "anonymous", "unknown", "unknownauthor", "various", "variousauthors", "na", "unbekannt", "diverse"}
-)
 # The least similarity (difflib) of two spellings of a surname, such as "Dostoevsky" and "Dostojewski".
 _SIMILARITY_MIN: Final = 0.65
 
@@ -49,10 +47,38 @@ class Person(NamedTuple):
 @lru_cache(maxsize=4_096)
 def people_of(author: str) -> tuple[Person, ...]:
     """Returns the people in a book's author field. The result is empty if the author is unknown."""
-    if spelling.key(author) in _NOBODY:
-        return ()
-    names = (_words_of(natural_order(name)) for name in authors_of(author))
-    return tuple(_person(words) for words in names if words)
+    # Most names are this simple, and the whole catalogue passes through here.
+    if (plain := _TWO_WORDS.fullmatch(author.lower())) and _TITLES.isdisjoint(plain.groups()):
+        return () if is_nobody(author) else (Person(*plain.groups()),)
+    return tuple(person for name in authors_of(author) for person in _readings(name))
+
+
+@lru_cache(maxsize=4_096)
+def writers_of(author: str) -> tuple[Person, ...]:
+    """Leaves out the people who may only have translated, illustrated or introduced the book."""
+    people = people_of(author)
+    if len(people) <= 1 or has_coauthors(author):
+        return people
+    return next(map(_readings, authors_of(author)), ())
+
+
+def have_same_author(author: str, other: str) -> bool:
+    """Each book's writer must have a part in the other book, so a shared translator is not enough."""
+    return share_person(writers_of(author), people_of(other)) and share_person(writers_of(other), people_of(author))
+
+
+def share_person(people: Iterable[Person], others: Collection[Person]) -> bool:
+    return any(person.is_same(other) for person in people for other in others)
+
+
+def _readings(name: str) -> tuple[Person, ...]:
+    """A name such as "Ann Bell, Moss" is one person, or an author and an illustrator who has only one name."""
+    name = bare_name(name)
+    readings = [_words_of(natural_order(name))]
+    first, _, rest = name.partition(",")
+    if len(first.split()) > 1 and len(rest.split()) == 1:
+        readings.append(_words_of(first))
+    return tuple(_person(words) for words in readings if words)
 
 
 def _words_of(name: str) -> list[str]:

@@ -51,9 +51,11 @@ NEAREST_TO_TASTE: Final = """
         WHERE model = %(model)s AND book_id = ANY(%(also)s::text[])
             AND book_id <> ALL(ARRAY(SELECT book_id FROM owned))
     )
-    SELECT coalesce(key, title), book_id, title, author, isbn, subjects, 1 - distance
+    SELECT coalesce(key, title), book_id, title, author, isbn, subjects, length(description), 1 - distance
     FROM (SELECT * FROM near UNION SELECT * FROM also WHERE 1 - distance >= %(also_similarity_min)s) AS found,
-        LATERAL (SELECT key, title, author, isbn, subjects FROM books WHERE book_id = found.book_id LIMIT 1) AS book
+        LATERAL (
+            SELECT key, title, author, isbn, subjects, description FROM books WHERE book_id = found.book_id LIMIT 1
+        ) AS book
     ORDER BY distance, book_id
 """
 
@@ -168,15 +170,17 @@ BOUGHT: Final = """
 """
 
 # An order has the status 'approved' once it is paid. It counts once, however many copies it has, so that one school's
-# order makes no best seller.
+# order makes no best seller. Rows of earlier versions have NULL in the derived columns.
 ORDERS_BY_BOOK: Final = """
     SELECT item ->> 'title' AS key, count(DISTINCT position) AS orders
     FROM (
-        SELECT position, items FROM order_records
+        SELECT position, items, needs_review, coalesce(is_simulated, terms IS NULL) AS is_simulated
+        FROM order_records
         WHERE status = 'approved'
         ORDER BY position DESC
         LIMIT %(orders)s
     ) AS latest, jsonb_array_elements(items) AS item
+    WHERE needs_review IS NOT TRUE AND NOT (is_simulated AND %(is_live)s)
     GROUP BY 1
     ORDER BY orders DESC, key
     LIMIT %(books)s

@@ -1,50 +1,89 @@
 """Decides which books are suggested, and in which order. `make bench-suggest` measures the effect of the weights."""
 
 from collections import Counter
-from collections.abc import Collection, Container, Iterable, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Sequence
+from enum import StrEnum
+from functools import lru_cache
 from typing import Final
 
-from suggestions.audience import is_for_children
-from suggestions.listings import Candidate, Listing
-from suggestions.people import Person, people_of
+from shop_rules.catalogue import is_sample
+from shop_rules.catalogue.audience import is_for_children
+from shop_rules.catalogue.volumes import plain, volumes_of
+from suggestions.listings import Candidate, Listing, are_samples
+from suggestions.people import have_same_author, people_of
 from suggestions.sales import Sales
-from suggestions.titles import title_of
+from suggestions.series import Place, places_in_series
 from suggestions.works import Works
 
-# These are added to a candidate's similarity, which is at most 1. The first two are so large that they sort the books
-# into three groups: the next volume, the author's other books, and the rest.
-NEXT_VOLUME_BONUS: Final = 4.0
-AUTHOR_BONUS: Final = 2.0
+# Two descriptions are related from this cosine similarity on. Books on different subjects need more.
+_SIMILARITY_MIN: Final = 0.35
+_ACROSS_SUBJECTS_MIN: Final = 0.4
+# These are added to a candidate's similarity, which is at most 1. They order the books that have the same reason.
 EARLIER_AUTHOR_BONUS: Final = 0.3
 BEST_SELLER_BONUS: Final = 0.6
 SUBJECT_BONUS: Final = 0.2
+# A reader who is new to a series starts at its first volume.
+LATER_VOLUME_PENALTY: Final = 0.3
 # An author's top books keep their rank, up to this many. Any others move to the end of the list.
 BOOKS_BY_AUTHOR_MAX: Final = 3
 
 
+class Reason(StrEnum):
+    """Why a book is suggested, from the strongest reason to the weakest."""
+
+    NEXT_IN_SERIES = "next_in_series"
+    SAME_SERIES = "same_series"
+    SAME_AUTHOR = "same_author"
+    SIMILAR = "similar"
+
+
 def ranked(
-    candidates: Iterable[Candidate], basket: Collection[Listing], bought: Collection[Listing], sales: Sales
-) -> list[Listing]:
-    """Sorts the candidates, best first. If the basket has a book for children, only such books remain."""
-    if any(map(is_for_children, basket)):
-        candidates = [candidate for candidate in candidates if is_for_children(candidate.book)]
+    candidates: Collection[Candidate],
+    basket: Collection[Listing],
+    bought: Collection[Listing],
+    sales: Sales,
+    is_broad: Callable[[str], bool],
+) -> dict[Listing, Reason]:
+    """Returns the candidates for which there is a reason, best first. Sales affect only their order.
+
+    If the basket has a book for children, only such books and the basket's series remain.
+    """
+    places = places_in_series([candidate.book for candidate in candidates], basket, bought)
+    wants_childrens_books = any(is_for_children(book.subjects) for book in basket)
     authors, earlier_authors = _Authors(basket), _Authors(bought)
     subjects = _subjects_of(basket)
+    topics = _Topics(basket or bought, is_broad)
+    # Clients of a demonstration expect suggestions for each order, even for the lab's books, which are not listed.
+    is_demonstration = are_samples(basket)
 
-    def score(candidate: Candidate) -> float:
-        book = candidate.book
-        total = candidate.similarity + BEST_SELLER_BONUS * sales.popularity_of(book)
-        if not subjects.isdisjoint(_subjects_of([book])):
-            total += SUBJECT_BONUS
-        if by_same_author := authors.books_by_author_of(book):
-            total += AUTHOR_BONUS
-            if any(_is_next_volume(book, other) for other in by_same_author):
-                total += NEXT_VOLUME_BONUS
-        elif earlier_authors.books_by_author_of(book):
-            total += EARLIER_AUTHOR_BONUS
-        return total
+    in_series: list[tuple[Place, Listing]] = []
+    by_author: list[tuple[float, Listing]] = []
+    similar: list[tuple[float, Listing]] = []
+    for book, similarity in candidates:
+        if place := places.get(book.key):
+            in_series += [] if place.is_owned else [(place, book)]
+            continue
+        is_for_child = is_for_children(book.subjects)
+        if wants_childrens_books and not is_for_child:
+            continue
+        if authors.have_written(book):
+            group, score = by_author, similarity
+        elif bought and earlier_authors.have_written(book):
+            group, score = similar, similarity + EARLIER_AUTHOR_BONUS
+        elif topics.include(book, similarity, is_for_child) or (is_demonstration and is_sample(book.book)):
+            group, score = similar, similarity
+        else:
+            continue
+        score += BEST_SELLER_BONUS * sales.popularity_of(book)
+        score += SUBJECT_BONUS * (not subjects.isdisjoint(_folded(book.subjects)))
+        if any(volume.is_marked and volume.last > 1 for volume in volumes_of(book.title)):
+            score -= LATER_VOLUME_PENALTY
+        group.append((score, book))
 
-    return [candidate.book for candidate in sorted(candidates, key=score, reverse=True)]
+    in_series.sort(key=lambda pair: pair[0])
+    reasons = {book: Reason.NEXT_IN_SERIES if place.is_next else Reason.SAME_SERIES for place, book in in_series}
+    reasons |= dict.fromkeys(_best_first(by_author), Reason.SAME_AUTHOR)
+    return reasons | dict.fromkeys(_best_first(similar), Reason.SIMILAR)
 
 
 def arranged(
@@ -75,28 +114,57 @@ def arranged(
 
 
 class _Authors:
-    """Some books, indexed by author."""
+    """The authors of some books."""
 
     def __init__(self, books: Iterable[Listing]) -> None:
-        self._by_key: dict[str, list[tuple[Person, Listing]]] = {}
+        self._by_key: dict[str, set[str]] = {}
         for book in books:
             for person in people_of(book.author):
-                self._by_key.setdefault(person.key, []).append((person, book))
+                self._by_key.setdefault(person.key, set()).add(book.author)
 
-    def books_by_author_of(self, book: Listing) -> Sequence[Listing]:
-        return [
-            other
-            for person in people_of(book.author)
-            for author, other in self._by_key.get(person.key, ())
-            if person.is_same(author)
-        ]
+    def have_written(self, book: Listing) -> bool:
+        for person in people_of(book.author):
+            if person.key in self._by_key and any(
+                have_same_author(book.author, each) for each in self._by_key[person.key]
+            ):
+                return True
+        return False
 
 
-def _is_next_volume(book: Listing, earlier: Listing) -> bool:
-    volume = title_of(book.title, book.author).volume
-    earlier_volume = title_of(earlier.title, earlier.author).volume
-    return volume is not None and earlier_volume is not None and volume.follows(earlier_volume)
+class _Topics:
+    """What some books are about. Their titles do not tell: "Gone Girl" is not like "Gone with the Wind"."""
+
+    def __init__(self, books: Collection[Listing], is_broad: Callable[[str], bool]) -> None:
+        self._has_description = any(book.has_description for book in books)
+        self._has_book_for_children = any(is_for_children(book.subjects) for book in books)
+        self._subjects = _subjects_of(books)
+        # A subject that only repeats a word of the title says no more than the title.
+        self._narrow_subjects = {
+            subject.casefold()
+            for book in books
+            for subject in book.subjects
+            if not is_broad(subject) and plain(subject) not in plain(book.title)
+        }
+
+    def include(self, book: Listing, similarity: float, is_for_child: bool) -> bool:
+        if is_for_child and not self._has_book_for_children:
+            return False
+        subjects = _folded(book.subjects)
+        if not subjects.isdisjoint(self._narrow_subjects):
+            return True
+        subjects_differ = subjects and self._subjects and subjects.isdisjoint(self._subjects)
+        similarity_min = _ACROSS_SUBJECTS_MIN if subjects_differ else _SIMILARITY_MIN
+        return self._has_description and book.has_description and similarity >= similarity_min
+
+
+def _best_first(scored: Sequence[tuple[float, Listing]]) -> list[Listing]:
+    return [book for _, book in sorted(scored, key=lambda pair: pair[0], reverse=True)]
 
 
 def _subjects_of(books: Iterable[Listing]) -> set[str]:
-    return {subject.casefold() for book in books for subject in book.subjects}
+    return {subject for book in books for subject in _folded(book.subjects)}
+
+
+@lru_cache(maxsize=1_024)
+def _folded(subjects: tuple[str, ...]) -> frozenset[str]:
+    return frozenset(map(str.casefold, subjects))

@@ -1,7 +1,8 @@
 """Suggests books for a basket and a customer.
 
 The candidates are the books by the same authors, and similar books: by vector, or by subject if PostgreSQL is
-unavailable. ranking.py sorts them. If a generative model is configured, it chooses among the best.
+unavailable. ranking.py keeps those for which there is a reason, and sorts them. If a generative model is configured, it
+chooses among the best.
 
 All work fits within the caller's deadline:
 
@@ -14,19 +15,20 @@ All work fits within the caller's deadline:
 
 import asyncio
 import math
-from collections.abc import Callable, Collection, Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
+from itertools import islice
 from typing import Final, Literal
 
 from shop_rules.catalogue import placeholders
 from suggestions.book_store import BookStore
 from suggestions.cache import LruCache, ReadThroughCache
 from suggestions.chooser import Chooser
-from suggestions.listings import Candidate, Listing, Listings
+from suggestions.listings import Candidate, Listing, Listings, are_samples
 from suggestions.postgres import StoreUnavailableError
-from suggestions.ranking import arranged, ranked
+from suggestions.ranking import Reason, arranged, ranked
 from suggestions.sales import Sales
 from utils.domain.order import Book
 from utils.generative_ai.config import AI_SHARE
@@ -39,6 +41,9 @@ log = get_logger()
 # How many nearest books to fetch. Sold-out books and duplicates of a work are filtered out afterwards, so more are
 # fetched than needed. If too few remain, the query is repeated with the next count.
 NEAR_COUNTS: Final = (40, 160, 640)
+# A best seller is a candidate only if it is at most this much less similar than the last of the nearest books. A fixed
+# threshold is not enough, because a model finds all texts similar in a language that it does not know.
+_BEST_SELLER_MARGIN: Final = 0.07
 ENTRIES_CACHED_MAX: Final = 4_096
 # There is a separate cache for each value in NEAR_COUNTS. Each cache holds the results of this many nearest books. The
 # authors' books and the best sellers can double that, to about 20 MB.
@@ -67,6 +72,8 @@ class Suggestions:
 
     books: tuple[Book, ...]
     source: Source
+    # Why each book is suggested. Only `recommend` gives reasons, because an order does not store them.
+    reasons: tuple[Reason, ...] = field(default=(), compare=False)
 
     @classmethod
     def of(cls, listings: Sequence[Listing], source: Source) -> "Suggestions":
@@ -89,8 +96,13 @@ class Taste:
 class _Near:
     """The ranked candidates of a query by vector. `is_complete` means that a larger query would find no more."""
 
-    books: Sequence[Listing]
+    books: Mapping[Listing, Reason]
     is_complete: bool
+    has_vectors: bool
+
+    def rules_out_all(self, sold_out: Container[str]) -> bool:
+        """Given that none of the books can be suggested, returns True unless vectors or stock are lacking."""
+        return self.has_vectors and self.is_complete and not any(book.key in sold_out for book in self.books)
 
 
 class Recommender:
@@ -158,7 +170,8 @@ class Recommender:
         store_deadline = loop.time() + (wait_until - loop.time()) * store_share
         taste = Taste(frozenset(keys), await self._bought_by(customer_hash, store_deadline))
         if chooser is None:
-            return Suggestions.of(*await self._candidates(taste, limit, store_deadline))
+            near, source = await self._candidates(taste, limit, store_deadline)
+            return Suggestions.of(list(near), source)
         choices, sold_out = self._choices, self._sold_out()
         chosen = choices.get((taste, limit))
         if chosen is None or any(listing.key in sold_out for listing in chosen):
@@ -171,7 +184,7 @@ class Recommender:
             try:
                 books = await chooser.choose(titles, list(by_book), limit, timeout_s=wait_until - loop.time())
             except GenerativeAiError:
-                return Suggestions.of(near[:limit], source)
+                return Suggestions.of(list(near)[:limit], source)
             chosen = [by_book[book] for book in books]
             # If the model had to choose from fallback candidates, cache its choice only briefly, so that a better one
             # replaces it soon after PostgreSQL recovers.
@@ -181,7 +194,8 @@ class Recommender:
 
     async def recommend(self, keys: Collection[str], limit: int, *, deadline: float = math.inf) -> Suggestions:
         """Returns books for a basket before checkout, without calling the generative model. Never fails."""
-        return Suggestions.of(*await self._candidates(Taste(frozenset(keys)), limit, deadline - RESERVE_S))
+        near, source = await self._candidates(Taste(frozenset(keys)), limit, deadline - RESERVE_S)
+        return Suggestions(tuple(listing.book for listing in near), source, tuple(near.values()))
 
     async def _bought_by(self, customer_hash: str, deadline: float) -> frozenset[str]:
         """Returns the customer's past purchases, or an empty set if there is no hash or PostgreSQL is unavailable."""
@@ -190,23 +204,26 @@ class Recommender:
         except (StoreUnavailableError, TimeoutError):
             return frozenset()
 
-    async def _candidates(self, taste: Taste, limit: int, deadline: float) -> tuple[list[Listing], Source]:
+    async def _candidates(self, taste: Taste, limit: int, deadline: float) -> tuple[dict[Listing, Reason], Source]:
         keys = taste.keys
         owned = self._listings.of(keys)
         has_placeholder = any(listing.book in placeholders() for listing in self._listings.of(taste.basket))
         hidden = frozenset() if has_placeholder else placeholders()
 
-        def best_of(found: Iterable[Listing]) -> list[Listing]:
+        def best_of(found: Mapping[Listing, Reason]) -> dict[Listing, Reason]:
             eligible = (listing for listing in found if listing.key not in keys and listing.book not in hidden)
-            return arranged(eligible, owned, self._sold_out(), limit)
+            return {listing: found[listing] for listing in arranged(eligible, owned, self._sold_out(), limit)}
 
-        books: list[Listing] = []
+        books: dict[Listing, Reason] = {}
         for cache in self._near.values():
             try:
                 near = await cache.get(taste, deadline=deadline)
             except (StoreUnavailableError, TimeoutError):
                 break
             books = best_of(near.books)
+            # A search by subject would add only what the vectors have just ruled out.
+            if not books and near.rules_out_all(self._sold_out()):
+                return books, "vectors"
             if len(books) >= limit or near.is_complete:
                 break
         if books:
@@ -218,7 +235,7 @@ class Recommender:
                 break
         return books, "static"
 
-    def _ranked(self, taste: Taste, similar: Sequence[Candidate]) -> list[Listing]:
+    def _ranked(self, taste: Taste, similar: Sequence[Candidate]) -> dict[Listing, Reason]:
         """Ranks the similar books together with the other books by the same authors."""
         basket = self._listings.of(sorted(taste.basket))
         bought = self._listings.of(sorted(taste.bought))
@@ -227,7 +244,7 @@ class Recommender:
         least = min((candidate.similarity for candidate in similar), default=0.0)
         for book in self._listings.by_same_authors([*basket, *bought], self._sold_out()):
             candidates.setdefault(book.key, Candidate(book, least))
-        return ranked(candidates.values(), basket, bought, self._sales())
+        return ranked(candidates.values(), basket, bought, self._sales(), self._listings.is_broad)
 
     async def _query_near(self, count: int, taste: Taste) -> _Near:
         best_sellers = [book.book_id for book in self._sales().best_sellers]
@@ -235,8 +252,15 @@ class Recommender:
             similar = await self._store.nearest_to_taste(
                 taste.basket, taste.bought, count, also=best_sellers, timeout_s=QUERY_TIMEOUT_S
             )
-        books = self._ranked(taste, similar) if similar else []
-        return _Near(books[: 2 * count], is_complete=len(similar) < count)
+        if len(similar) > count:
+            least = similar[count - 1].similarity - _BEST_SELLER_MARGIN
+            similar = [candidate for candidate in similar if candidate.similarity >= least]
+        books = self._ranked(taste, similar) if similar else {}
+        # If most of the nearest books are unrelated, more distant ones will be too. Sample books need no relation.
+        related = sum(reason is Reason.SIMILAR for reason in books.values())
+        is_exhausted = related < count // 2 and not are_samples(self._listings.of(taste.basket))
+        is_complete = len(similar) < count or is_exhausted
+        return _Near(dict(islice(books.items(), 2 * count)), is_complete, has_vectors=bool(similar))
 
     async def _query_bought(self, customer_hash: str) -> frozenset[str]:
         with self._pause_after_failure():

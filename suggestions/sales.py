@@ -55,7 +55,8 @@ class Sales:
 class SalesWatcher:
     """Counts the sales in a single background task."""
 
-    def __init__(self, store: BookStore, listings: Listings) -> None:
+    def __init__(self, store: BookStore, listings: Listings, is_live: Callable[[], bool] = lambda: False) -> None:
+        self._is_live = is_live
         self._store = store
         self._listings = listings
         self._sales = Sales()
@@ -90,5 +91,5 @@ class SalesWatcher:
 
     async def refresh(self) -> None:
         """Raises StoreUnavailableError, and the previous counts then stay."""
-        orders = await self._store.orders_by_book(timeout_s=QUERY_TIMEOUT_S)
+        orders = await self._store.orders_by_book(is_live=self._is_live(), timeout_s=QUERY_TIMEOUT_S)
         self._sales = Sales({book: orders[book.key] for book in self._listings.of(orders)})

@@ -76,7 +76,9 @@ class DiscoveryServicer(pb_grpc.DiscoveryServiceServicer):
         _check_request(request.titles, request.limit)
         deadline = asyncio.get_running_loop().time() + context.time_remaining()
         suggestions = await self._recommender.recommend(request.titles, request.limit, deadline=deadline)
-        return pb.RecommendBooksResponse(books=map(book_to_proto, suggestions.books), source=suggestions.source)
+        return pb.RecommendBooksResponse(
+            books=map(book_to_proto, suggestions.books), source=suggestions.source, reasons=suggestions.reasons
+        )
 
     async def SearchBooks(self, request: pb.SearchBooksRequest, context: CallContext) -> pb.SearchBooksResponse:
         if not request.query.strip() or len(request.query) > QUERY_LENGTH_MAX or "\0" in request.query:

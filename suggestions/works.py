@@ -4,7 +4,7 @@ This is looser than shop_rules/catalogue/works.py, which imports and stock use. 
 but there it would merge the stock of two books.
 """
 
-from collections.abc import Iterable
+from collections.abc import Hashable, Iterable
 
 from suggestions.listings import Listing
 from suggestions.people import people_of
@@ -26,7 +26,7 @@ class Works:
     """A set of works, each represented by one of its editions."""
 
     def __init__(self, books: Iterable[Listing] = ()) -> None:
-        self._by_name: dict[str, list[Listing]] = {}
+        self._by_name: dict[Hashable, list[Listing]] = {}
         for book in books:
             self.add(book)
 
@@ -43,7 +43,7 @@ class Works:
         return None
 
 
-def _names_of(book: Listing) -> Iterable[str]:
+def _names_of(book: Listing) -> Iterable[Hashable]:
     """Two editions of a work share at least one of these names."""
-    title = title_of(book.title, book.author)
-    return filter(None, (title.main, title.subtitle, book.isbn))
+    names = title_of(book.title, book.author).names
+    return (*names, book.isbn) if book.isbn else names

@@ -11,7 +11,7 @@ from shop_rules.catalogue.attributes import AddedAttributes
 from utils.config import from_environment, variable
 from utils.domain.order import QUANTITY_MAX, TITLE_LENGTH_MAX, Book
 
-__all__ = ["BOOKS_FILE", "CatalogueBook", "load_catalogue", "placeholders", "sample_books"]
+__all__ = ["BOOKS_FILE", "CatalogueBook", "is_sample", "load_catalogue", "placeholders", "sample_books"]
 
 BOOKS_FILE: Final = Path(__file__).with_name("books.json")
 
@@ -83,3 +83,13 @@ def placeholders() -> frozenset[Book]:
     A shop's own book never equals one of them, because it has another id. Nor does a sample with a new title or author.
     """
     return frozenset(sample.book for sample in load_catalogue() if "sampler" in sample.subjects)
+
+
+def is_sample(book: Book) -> bool:
+    """Returns False for a sample with a new title or author, which the shop has made its own."""
+    return book in _samples()
+
+
+@cache
+def _samples() -> frozenset[Book]:
+    return frozenset(sample.book for sample in load_catalogue())

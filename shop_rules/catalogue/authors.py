@@ -6,8 +6,19 @@ from typing import Final
 from utils.domain import spelling
 
 _CONJUNCTION: Final = re.compile(r",? (?:and|und|et|&) ")
+_MAY_BE_LIST: Final = re.compile(rf"[,;]|{_CONJUNCTION.pattern}")
 # These follow a whole name after a comma. Digits are the years of a life.
-_SUFFIX: Final = re.compile(r"(?:[JS]n?r|II|III|IV|Ph\.? ?D|Inc|Ltd)\.?|\(?\d.*")
+_DEGREE: Final = r"[JS]n?r|II|III|IV|Ph\.? ?D|M\.? ?D|MBA|MPH|Esq"
+_SUFFIX: Final = re.compile(rf"(?:{_DEGREE}|Inc|Ltd)\.?|\(?\d.*")
+# A degree, a role in brackets or the years of a life may follow a name.
+_AFTER_NAME: Final = re.compile(rf"(?i)[ ,]+(?:(?:{_DEGREE}|et al)\b\.?(?= *(?:$|[,(\[]))|[(\[\d]).*")
+_SURNAME_AND_MD: Final = re.compile(r"\S+, M\.? ?D\.?")
+# These stand in the author field of unrelated books.
+_NOBODY: Final = re.compile(
+    r"anon(?:ym(?:e|o?us|os)?|imo)?|unknown(?:author)?|various(?:authors|artists)?|na|unbekannt|diverse(?:autoren)?"
+    r"|verschiedene(?:autoren)?|collectif|(?:auteur)?inconnu|divers|vvaa|aavv|varios(?:autores)?|autoresvarios"
+    r"|(?:autor)?desconocido|"
+)
 _PARTICLE: Final = "(?i:da|de|del|della|der|des|di|dos|du|la|le|ten|ter|van|von|zu)"
 # Only the words can tell two surnames and two given names from two people. These are given names, but rarely surnames.
 _LAST_GIVEN_NAME: Final = (
@@ -23,6 +34,9 @@ _ONLY_GIVEN_NAMES: Final = re.compile(
 
 def authors_of(text: str) -> list[str]:
     """Splits a list of names. "Herbert, Frank" and "Arkady and Boris Strugatsky" are not split."""
+    # Most books have one author, and the whole catalogue passes through here.
+    if not _MAY_BE_LIST.search(text):
+        return [text.strip()] if text.strip() else []
     authors: list[str] = []
     for part in filter(None, map(str.strip, text.split(";"))):
         names = _CONJUNCTION.split(part)
@@ -36,9 +50,29 @@ def authors_of(text: str) -> list[str]:
 def natural_order(name: str) -> str:
     """Returns "Martin Luther King Jr." for "King, Martin Luther, Jr."."""
     surname, *others = _parts(name) or [name]
-    if others and not _SUFFIX.fullmatch(others[0]):
+    if others and (_has_initials_md(name) or not _SUFFIX.fullmatch(others[0])):
         return " ".join((others[0], surname, *others[1:]))
     return " ".join((surname, *others))
+
+
+def bare_name(name: str) -> str:
+    """Returns "Ann Bell" for "Ann Bell, M.D." and "Ann Bell (Editor)", and "" for a placeholder such as "Various"."""
+    bare = name if _has_initials_md(name) else _AFTER_NAME.sub("", name)
+    return "" if is_nobody(bare) else bare
+
+
+def is_nobody(name: str) -> bool:
+    return _NOBODY.fullmatch(spelling.key(name)) is not None
+
+
+def has_coauthors(text: str) -> bool:
+    """Whether a conjunction joins the names. In a plain list, later names are often translators or illustrators."""
+    return _CONJUNCTION.search(text) is not None
+
+
+def _has_initials_md(name: str) -> bool:
+    """After a lone surname, as in "Bell, M. D.", these letters are no degree."""
+    return _SURNAME_AND_MD.fullmatch(name) is not None
 
 
 def _split_at_commas(text: str) -> list[str]:

@@ -1,12 +1,14 @@
 """Decides whether two titles, authors, conditions or books are the same despite differences in spelling."""
 
 import re
+from functools import lru_cache
 from typing import Final
 
 from utils.domain import spelling
 
 _ARTICLE: Final = re.compile(r"\A\s*(the|an?)\s+", re.IGNORECASE)
 _SHARP: Final = re.compile(r"(?<=\w)#")
+_BETWEEN_WORDS: Final = re.compile(r"[\W_]+")
 _NEW_NAMES: Final = frozenset(
     "new brandnew neu neuware verlagsneu neuf nuevo nuovo nieuw novo nowa nowy ny uus uusi".split()  # noqa: SIM905
 )
@@ -17,15 +19,17 @@ def is_one_off(condition: str) -> bool:
     return bool(condition) and spelling.key(condition) not in _NEW_NAMES
 
 
+# Indexing a book needs its title's key several times in a row.
+@lru_cache(maxsize=16)
 def loose_title(title: str) -> str:
     """Drops case, accents, punctuation and a leading article. "C", "C++" and "C#" stay different."""
-    title = _SHARP.sub("sharp", title).replace("++", "plusplus")
+    title = (_SHARP.sub("sharp", title) if "#" in title else title).replace("++", "plusplus")
     return spelling.key(_ARTICLE.sub("", title).replace("&", " and "))
 
 
 def author_key(author: str) -> str:
     """Returns the same key for "Herbert, Frank" and "Frank Herbert"."""
-    words = re.split(r"[\W_]+", spelling.without_accents(author).casefold())
+    words = _BETWEEN_WORDS.split(spelling.without_accents(author).casefold())
     return "".join(sorted(word for word in words if word != "and"))
 
 

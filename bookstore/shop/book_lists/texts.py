@@ -13,6 +13,7 @@ import nh3
 from bookstore.shop.book_lists.cells import Cell
 from bookstore.shop.book_lists.problems import CellError, TooLongError
 from shop_rules.catalogue.attributes import ATTRIBUTES
+from shop_rules.catalogue.authors import bare_name
 from utils.domain import spelling
 
 SUBJECTS_MAX: Final = 8
@@ -157,7 +158,9 @@ def authors(cell: Cell) -> str:
             names.append(text)
     if len(names) > 1 and all(each.count(",") == 1 for each in names):
         names = [" ".join(reversed(each.split(", "))) for each in names]
-    return ", ".join(names)
+    # With a comma, "Ann Bell; Moss" would be read as one person, like "García Márquez, Gabriel".
+    has_single_name = any(len(bare_name(each).split()) <= 1 for each in names)
+    return "; ".join(names) if has_single_name else ", ".join(names)
 
 
 def year(cell: Cell) -> int:

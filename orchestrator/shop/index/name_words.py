@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from orchestrator.shop.index.words import indexed_words, words_in_order
-from shop_rules.catalogue.authors import authors_of, natural_order
+from shop_rules.catalogue.authors import authors_of, bare_name, natural_order
 
 # People write these both apart from the rest of a surname and joined to it. Other words are not joined, because
 # "good man" does not mean Goodman.
@@ -19,8 +19,6 @@ _PREFIXES: Final = frozenset(
 # The most prefixes that a surname has, as in "van der Post".
 _PREFIXES_MAX: Final = 2
 _TWO_WORDS: Final = re.compile(r"([a-z]+) ([a-z]{2,})")
-# A role in brackets, a title or the years of a life may follow a name.
-_AFTER_SURNAME: Final = re.compile(r"(?i)[ ,]+(?:(?:[JS]n?r|II|III|IV|Ph\.? ?D|et al)\b|[(\[\d]).*")
 
 
 class NameWords(NamedTuple):
@@ -57,5 +55,5 @@ def prefixed_names(words: Sequence[str]) -> Iterator[Sequence[str]]:
 
 def _surname(name: str) -> str:
     """Returns the last word, unless a comma shows a longer surname, as in "García Márquez, Gabriel"."""
-    surname, comma, _ = _AFTER_SURNAME.sub("", name).partition(",")
+    surname, comma, _ = bare_name(name).partition(",")
     return surname if comma else surname.rpartition(" ")[2]

@@ -96,6 +96,7 @@ async def test_recommendations_match_the_basket(postgres: PostgresServer) -> Non
         await service.eventually_healthy(SERVING, SEMANTIC_SEARCH)
         first = await service.recommend("Dune")
         assert (first.source, [book.title for book in first.books]) == ("vectors", ["Dracula", "Faust", "Momo"])
+        assert first.reasons == ["similar"] * 3
         second = await service.recommend("Dune", "Dracula")
         assert [book.title for book in second.books][:2] == ["Faust", "Momo"]
         assert len((await service.recommend("no such book")).books) == 3

@@ -69,6 +69,15 @@ async def test_the_latest_paid_orders_count_once_for_each_of_their_books(
     assert [*(await store.orders_by_book(timeout_s=5)).items()] == [("Emma", 2), ("Dune", 1), ("Faust", 1)]
 
 
+async def test_a_live_shop_counts_no_simulated_order_and_no_shop_counts_one_under_review(
+    store: BookStore, postgres: PostgresServer
+) -> None:
+    await write(postgres, *(completed(number, ADA, title) for number, title in enumerate(["Dune", "Emma", "Faust"], 1)))
+    postgres.sql("UPDATE order_records SET is_simulated = position = 1, needs_review = position = 3")
+    assert await store.orders_by_book(timeout_s=5) == {"Dune": 1, "Emma": 1}
+    assert await store.orders_by_book(is_live=True, timeout_s=5) == {"Emma": 1}
+
+
 async def test_the_service_reads_sales_and_purchases_once_postgresql_has_started(postgres: PostgresServer) -> None:
     await write(postgres, completed(1, ADA, "1984"))
     postgres.stop()

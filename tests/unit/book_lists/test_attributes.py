@@ -129,3 +129,7 @@ def test_the_longest_details_fit_in_one_database_value() -> None:
 )
 def test_an_ampersand_separates_only_inverted_names(cell: str, author: str) -> None:
     assert values(read("Title|Author", f"Kelp|{cell}"), "author") == [(author,)]
+
+
+def test_a_person_with_one_name_does_not_become_the_given_name_of_another() -> None:
+    assert values(read("Title|Author", "Kelp|Ann Vale; so-bin"), "author") == [("Ann Vale; so-bin",)]

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -10,15 +11,19 @@ from suggestions import listings as limits
 from suggestions.book_store import BookStore
 from suggestions.chooser import Chooser
 from suggestions.listings import Candidate, Listings, listing_of
-from suggestions.recommender import Recommender
-from suggestions.sales import SalesWatcher
+from suggestions.recommender import NEAR_COUNTS, Recommender
+from suggestions.sales import Sales, SalesWatcher
 from utils.domain.order import Book
 
 CUSTOMER = "c" * 32
 
 
 def book(title: str, author: str, subject: str = "Fiction") -> CatalogueBook:
-    return CatalogueBook(title.lower(), title, author, 2000, 100, 1, (subject,), "")
+    return CatalogueBook(title.lower(), title, author, 2000, 100, 1, (subject,), "It is about the sea. " * 2)
+
+
+def bare(title: str, author: str = "Ada Marsh", *subjects: str) -> CatalogueBook:
+    return CatalogueBook(title.lower(), title, author, 2000, 100, 1, subjects, "")
 
 
 @dataclass
@@ -39,7 +44,7 @@ class Store(BookStore):
     async def bought(self, customer_hash: str, *, timeout_s: float) -> frozenset[str]:
         return frozenset(each.key for each in self.earlier)
 
-    async def orders_by_book(self, *, timeout_s: float) -> dict[str, int]:
+    async def orders_by_book(self, **_: object) -> dict[str, int]:
         return dict(self.orders)
 
 
@@ -120,7 +125,7 @@ def potter(name: str, number: int) -> CatalogueBook:
 
 
 async def test_the_next_volume_comes_first_if_it_is_in_stock(shop: Shop) -> None:
-    guide = book("A Guide to Harry Potter", "Ida Quill", "Juvenile Nonfiction")
+    guide = book("A Guide to Harry Potter", "Ida Quill", "Juvenile Fiction")
     first, second = potter("Sorcerer's Stone", 1), potter("Chamber of Secrets", 2)
     basket, fifth = [potter("Goblet of Fire", 4)], potter("Order of the Phoenix", 5)
     near = [guide, second, first]
@@ -133,7 +138,12 @@ async def test_the_next_volume_is_of_the_same_series_and_is_found_among_many_boo
     other_series = book("Gale (The Mage Winds, Book 2)", "Ada Marsh")
     second = book("Flood : Book Two of The Mage Storms", "Ada Marsh", "Fantasy")
     found = await shop.suggests([book("Ebb (Mage Storms Trilogy #1)", "Ada Marsh")], [other_series], [*many, second])
-    assert found[:2] == [second, other_series]
+    assert found == [second, *many[:2]]
+
+
+async def test_another_series_is_offered_from_its_first_volume(shop: Shop) -> None:
+    near = [book("Gale (Winds, #2)", "Ada Marsh"), book("Calm (Winds, #1)", "Ada Marsh")]
+    assert await shop.suggests([BASKET], near) == near[::-1]
 
 
 @pytest.mark.parametrize("with_it", [[], [BASKET]])
@@ -142,7 +152,7 @@ async def test_only_books_for_children_follow_one_even_if_they_are_too_few(
 ) -> None:
     basket = [book("Charlie and the Chocolate Factory", "Roald Dahl", "Juvenile Fiction"), *with_it]
     for_adults = [book("Candy", "Luke Davies"), book("My Uncle Oswald", "Roald Dahl")]
-    for_children = book("Stuart Little", "E. B. White", "Children's stories")
+    for_children = book("Stuart Little", "E. B. White", "Juvenile Fiction")
     assert await shop.suggests(basket, [*for_adults, for_children], orders={for_adults[0]: 99}) == [for_children]
     assert await shop.suggests(basket, for_adults) == []
 
@@ -173,4 +183,95 @@ async def test_the_first_sale_makes_no_best_seller() -> None:
 
 async def test_a_shared_subject_decides_between_similar_books(shop: Shop) -> None:
     near = [book("Salt Mining", "Leo Fern", "Technology"), book("Kelp", "Ida Quill", "Fiction")]
-    assert await shop.suggests([BASKET], near) == near[::-1]
+    # Without vectors, nothing relates a book on another subject.
+    assert await shop.suggests([BASKET], near) == (near[1:] if shop.source == "static" else near[::-1])
+
+
+async def test_neither_a_shared_word_nor_sales_are_a_reason(shop: Shop) -> None:
+    basket, same_author = bare("Gone with the Wind", "Margaret Mitchell"), bare("Lost Laysen", "Margaret Mitchell")
+    near = [bare("Gone Girl", "Gillian Flynn"), book("Goodnight Moon", "Margaret Wise Brown")]
+    assert await shop.suggests([basket], near, orders={near[0]: 30}) == []
+    assert await shop.suggests([basket], near, [same_author], orders={near[0]: 30}) == [same_author]
+
+
+async def test_without_descriptions_only_a_narrow_subject_is_a_reason(shop: Shop) -> None:
+    novels = [bare(f"Harbour {number}", f"Leo Fern{'s' * number}", "Novel") for number in range(30)]
+    near = [novels[0], bare("Air Law", "Tom Reed", "Air"), bare("Kelp", "Ida Quill", "Sailing")]
+    basket = bare("Thin Air", "Ada Marsh", "Novel", "Air", "Sailing")
+    assert await shop.suggests([basket], near, novels) == near[2:]
+
+
+async def test_a_best_seller_must_be_about_as_similar_as_the_nearest_books() -> None:
+    nearest = [book(f"Harbour {number}", f"Leo Fern{'s' * number}") for number in range(NEAR_COUNTS[0])]
+    close, distant = OTHERS[:2]
+    found = [*((each, 0.8) for each in nearest), (close, 0.75), (distant, 0.6)]
+    store = Mock(nearest_to_taste=AsyncMock(return_value=[Candidate(listing_of(b), cosine) for b, cosine in found]))
+    sales = Sales({listing_of(close): 30, listing_of(distant): 30})
+    recommender = Recommender(store, Listings([BASKET]), frozenset, sales=lambda: sales)
+    assert (await recommender.recommend([BASKET.key], 2)).books == (close.book, nearest[0].book)
+
+
+async def test_a_translator_is_not_the_author_but_a_coauthor_is(shop: Shop) -> None:
+    far = [bare("Kelp", "Ida Quill"), bare("Wrack", "Tom Reed, Ida Quill"), bare("Flood", "Ada Marsh, Leo Fern")]
+    assert await shop.suggests([bare("Ebb", "Ada Marsh, Ida Quill")], far) == far[2:]
+    assert await shop.suggests([bare("Ebb", "Eva Stone and Ida Quill")], far) == far[:1]
+
+
+@pytest.mark.parametrize("author", ["Kugane Maruyama; so-bin", "Kugane Maruyama, so-bin"])
+async def test_an_illustrator_with_one_name_does_not_hide_the_author(shop: Shop, author: str) -> None:
+    other = bare("Flood", "Kugane Maruyama")
+    assert await shop.suggests([bare("Ebb", author)], [other]) == [other]
+
+
+async def reasons(basket: str, *titles: str, author: str = "Ada Marsh") -> list[tuple[str, str]]:
+    listings = Listings(bare(title, author) for title in (basket, *titles))
+    found = await Recommender(Store([], (), {}), listings, frozenset).recommend([basket], 5)
+    return [(each.title, reason) for each, reason in zip(found.books, found.reasons, strict=True)]
+
+
+@pytest.mark.parametrize(
+    ("basket", "others", "next_volume"),
+    [
+        ("The Royal Tutor 5", ["The Royal Tutor 15", "The Royal Tutor 4"], "The Royal Tutor. Bd.6"),
+        ("Percy Jackson 2: Im Bann des Zyklopen", ["Percy Jackson 7: Zorn"], "Percy Jackson 03. Der Fluch"),
+        ("Naruto T01", ["Naruto T11", "Boruto T02"], "Naruto - Tome 2"),
+        ("Naruto nº 01/72", ["Naruto nº 11/72"], "Naruto nº 02/72"),
+        ("Tides, deel 1", ["Tides, deel 3"], "Tides, deel 2"),
+        ("Marées, I : Le Sel", ["Marées, III : Le Port"], "Marées, II : Le Varech"),
+        ("Astérix - Le Sel - n°1", ["Astérix - Le Port - n°3"], "Astérix - Le Varech - n°2"),
+        ("Ebbe - Gezeiten 1", ["Sturm - Winde 2"], "Flut - Gezeiten 2"),
+        ("Tides - Novel 01", ["Winds - Novel 02"], "Flood / Tides - Novel Bd.2"),
+        ("Kaiju No. 8 Bd.2", ["Kaiju No. 8 - Band 9"], "Kaiju No. 8 - Band 3"),
+        ("One Piece Vol 1", ["One Piece Omnibus Vol 2"], "One Piece Vol 2"),
+        ("Tides 01 Hardcover", ["Tides 02"], "Tides 02 Hardcover"),
+        ("Ebb (Tides, #3)", ["Neap (Tides, #3.5)", "Box (Tides, #4-6)"], "Flood (Tides, #4)"),
+    ],
+)
+async def test_the_next_volume_of_the_same_edition_comes_first(
+    basket: str, others: list[str], next_volume: str
+) -> None:
+    first, *rest = await reasons(basket, *others, next_volume)
+    assert first == (next_volume, "next_in_series")
+    assert "next_in_series" not in [reason for _, reason in rest]
+
+
+@pytest.mark.parametrize(
+    "box", ["The Tides Trilogy (Tides, #1-3)", "Tides Box Set (Books 1-3)", "Coffret Tides T1 à 3"]
+)
+async def test_a_box_is_followed_by_the_next_volume_and_never_by_its_own(box: str) -> None:
+    assert await reasons(box, "Flood (Tides, #2)", "Neap (Tides, #4)") == [("Neap (Tides, #4)", "next_in_series")]
+    assert await reasons("Flood (Tides, #2)", box) == []
+
+
+async def test_a_series_is_in_reading_order_and_a_lone_number_is_no_volume() -> None:
+    assert await reasons("Tides 2", "Fahrenheit 3", "Tides 1", "Tides 10", "Tides 4") == [
+        ("Tides 4", "same_series"),
+        ("Tides 10", "same_series"),
+        ("Tides 1", "same_series"),
+        ("Fahrenheit 3", "same_author"),
+    ]
+    assert await reasons("Fahrenheit 451", "Harbour 452") == [("Harbour 452", "same_author")]
+
+
+async def test_nobody_has_no_other_books_but_can_have_a_series() -> None:
+    assert await reasons("Tides 1", "Kelp", "Winds 2", "Tides 2", author="Collectif") == [("Tides 2", "next_in_series")]

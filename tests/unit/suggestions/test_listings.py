@@ -21,11 +21,11 @@ def similar(listings: Listings, *keys: str, sold_out: Container[str] = ()) -> li
 
 
 def test_books_that_share_most_subjects_come_first() -> None:
-    assert similar(Listings(CATALOGUE), "War") == ["Mars", "Moon", "Cooking"]
+    assert similar(Listings(CATALOGUE), "War") == ["Mars", "Moon"]
 
 
 def test_ties_keep_the_catalogue_order() -> None:
-    assert similar(Listings(CATALOGUE), "Moon") == ["Mars", "War", "Cooking"]
+    assert similar(Listings(CATALOGUE), "Moon") == ["Mars", "War"]
     assert similar(Listings(CATALOGUE), "unknown") == ["Cooking", "Mars", "Moon", "War"]
 
 
@@ -40,7 +40,7 @@ def test_edits_and_removals_change_the_suggestions() -> None:
     assert listings.put(book("Mars", "food"))
     assert listings.remove("Moon")
     assert not listings.remove("Moon")
-    assert similar(listings, "War") == ["Cooking", "Mars"]
+    assert similar(listings, "War") == ["Cooking"]
 
 
 def test_an_author_s_books_follow_edits_and_removals() -> None:
@@ -62,5 +62,5 @@ def test_a_rare_subject_is_found_among_many_books_with_bounded_work() -> None:
     many = [book(f"Novel {number}", "fiction") for number in range(5_000)]
     listings = Listings([*many, book("Kelp", "fiction", "seaweed"), book("Wrack", "fiction", "seaweed")])
     sold_out = Counting()
-    assert similar(listings, "Kelp", sold_out=sold_out)[0] == "Wrack"
+    assert similar(listings, "Kelp", sold_out=sold_out) == ["Wrack"]
     assert sold_out.lookups <= 2 * module.COMPARED_PER_SUBJECT_MAX

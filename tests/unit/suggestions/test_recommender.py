@@ -2,11 +2,13 @@
 
 import asyncio
 from collections.abc import Collection, Sequence
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from hypothesis import given, strategies as st
 
 from shop_rules.catalogue import CatalogueBook, load_catalogue
+from shop_rules.catalogue.audience import is_for_children
 from shop_rules.catalogue.details import own_book_id
 from suggestions import recommender as module
 from suggestions.book_store import BookStore
@@ -42,9 +44,10 @@ class FakeStore(BookStore):
         self.queries.append((set(basket), set(bought)))
         self.limits.append(limit)
         await self._respond()
-        return [
-            Candidate(Listing(book.title, book.book_id, book.title, book.author), 0.5) for book in self.books[:limit]
-        ]
+        found = (
+            Listing(book.title, book.book_id, book.title, book.author, has_description=True) for book in self.books
+        )
+        return [Candidate(book, 0.5) for book in found][:limit]
 
     async def bought(self, customer_hash: str, *, timeout_s: float) -> frozenset[str]:
         self.customers.append(customer_hash)
@@ -339,3 +342,13 @@ def test_no_book_in_the_basket_or_bought_before_is_ever_suggested(
     titles = [book.title for book in suggested.books]
     assert len(set(titles)) == len(titles)
     assert sold_out.isdisjoint(titles)
+
+
+@pytest.mark.parametrize("unavailable", [False, True])
+async def test_each_sample_book_has_suggestions_however_little_they_resemble_it(unavailable: bool) -> None:
+    near = [Candidate(listing, 0.1) for listing in LISTINGS.of(book.key for book in CATALOGUE[-10:])]
+    recommender = Recommender(Mock(nearest_to_taste=AsyncMock(return_value=near)), LISTINGS, frozenset)
+    recommender.is_store_available = not unavailable
+    for book in CATALOGUE:
+        if unavailable or not is_for_children(book.subjects):
+            assert len((await recommender.suggest([book.key], 3)).books) == 3, book.title

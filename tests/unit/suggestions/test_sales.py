@@ -27,7 +27,7 @@ class Store(BookStore):
         self.cause = cause
         self.queries = 0
 
-    async def orders_by_book(self, *, timeout_s: float) -> dict[str, int]:
+    async def orders_by_book(self, **_: object) -> dict[str, int]:
         self.queries += 1
         if self.cause is not None:
             raise StoreUnavailableError(str(self.cause)) from self.cause

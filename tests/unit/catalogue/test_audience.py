@@ -2,12 +2,11 @@
 
 import pytest
 
-from suggestions.audience import is_for_children
-from suggestions.listings import Listing
+from shop_rules.catalogue.audience import is_for_children
 
 
 def marks(subject: str) -> bool:
-    return is_for_children(Listing("key", "id", "Title", "Author", subjects=("Fantasy", subject)))
+    return is_for_children(("Fantasy", subject))
 
 
 @pytest.mark.parametrize(
@@ -16,6 +15,10 @@ def marks(subject: str) -> bool:
         "Juvenile Fiction", "JUVENILE NONFICTION / Animals / Dogs", "Dogs -- Juvenile literature.", "JUV037000",
         "children", "Children’s stories", "Childrens Books", "Children's / Teenage fiction: Fantasy", "Kids 5-8",
         "Picture Books", "Middle grade", "Kinderbuch", "Bilderbücher", "Littérature jeunesse", "Literatura infantil",
+        "Ages 5-8", "3-5 years", "Early Readers", "Books > Children > Animals", "Children & Young Adult",
+        "Pappbilderbuch", "Kinderbuch ab 6", "Kinder- und Jugendbücher", "Startseite/Bücher/Kinder", "ab 3 Jahren",
+        "Enfants", "Albums jeunesse", "Livres pour enfants", "Romans dès 9 ans", "Premières lectures", "Tout-petits",
+        "Infantil y juvenil", "Libros para niños", "De 3 a 5 años", "A partir de 7 años",
     ],
 )  # fmt: skip
 def test_these_subjects_mark_a_book_for_children(subject: str) -> None:
@@ -27,7 +30,9 @@ def test_these_subjects_mark_a_book_for_children(subject: str) -> None:
     [
         "Fiction", "Young Adult Fiction", "Juvenile delinquency", "Children of the rich", "Children's rights",
         "Children -- Nutrition", "Child psychology", "Children's literature -- History and criticism",
-        "Kindererziehung", "Psicología infantil",
+        "Kindererziehung", "Psicología infantil", "Ages 14+", "Erotik ab 18", "Geschichte ab 1945", "Jugendbücher",
+        "PSYCHOLOGY / Developmental / Children", "Kinderheilkunde", "Droits des enfants", "Guerre de 30 ans",
+        "Middle Ages", "Novela juvenil", "Bücher ab 5 Euro",
     ],
 )  # fmt: skip
 def test_books_about_children_or_for_teenagers_are_not_for_children(subject: str) -> None:

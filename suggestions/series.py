@@ -1,0 +1,116 @@
+"""Finds the books that continue the series in a basket."""
+
+from collections.abc import Collection, Iterable, Iterator
+from functools import lru_cache
+from typing import NamedTuple
+
+from shop_rules.catalogue.volumes import Volume, plain, significant_words, volumes_of
+from suggestions.listings import Listing
+from suggestions.people import people_of, share_person
+
+
+class Place(NamedTuple):
+    """Where a book stands in a series, seen from a volume in the basket. The lowest place is the best to suggest."""
+
+    # Whether the customer has this volume, in a box or alone.
+    is_owned: bool
+    is_earlier: bool
+    # Boxes, and novellas between two volumes, come after the ordinary volumes.
+    is_extra: bool
+    distance: float
+    # The number of words that only one of the two titles has. It is lowest for the same edition.
+    other_words: int
+
+    @property
+    def is_next(self) -> bool:
+        return not self.is_earlier and not self.is_extra and self.distance <= 1
+
+
+def places_in_series(
+    candidates: Collection[Listing], basket: Iterable[Listing], bought: Iterable[Listing]
+) -> dict[str, Place]:
+    """Returns the place of each candidate that is in one of the basket's series, by its key."""
+    basket = _numbered(basket)
+    boxes = [book for book in bought if any(volume.is_box for volume in volumes_of(book.title))]
+    numbered = _numbered(candidates) if basket or boxes else []
+    places: dict[str, Place] = {}
+    for book in basket:
+        for other, place in _places_after(book, numbered):
+            known = places.get(other.key, place)
+            places[other.key] = max(known, place) if known.is_owned or place.is_owned else min(known, place)
+    # Of the earlier purchases, only boxes matter. The editions of a single volume are recognised as one work.
+    for book in boxes:
+        places |= {other.key: place for other, place in _places_after(book, numbered) if place.is_owned}
+    return places
+
+
+def _numbered(books: Iterable[Listing]) -> list[Listing]:
+    return [book for book in books if volumes_of(book.title)]
+
+
+def _places_after(book: Listing, candidates: Iterable[Listing]) -> Iterator[tuple[Listing, Place]]:
+    others = [other for other in candidates if other.key != book.key and _share_author(book, other)]
+    pairs = [
+        _Pair(book, volume, other, other_volume)
+        for volume in volumes_of(book.title)
+        for other in others
+        for other_volume in volumes_of(other.title)
+    ]
+    best: dict[Listing, Place] = {}
+    for pair in _confirmed(filter(_Pair.is_one_series, pairs)) or _confirmed(filter(_Pair.may_be_one_series, pairs)):
+        place = pair.place()
+        best[pair.other] = min(place, best.get(pair.other, place))
+    yield from best.items()
+
+
+class _Pair(NamedTuple):
+    """A number in the title of the customer's book, and one in a candidate's."""
+
+    book: Listing
+    volume: Volume
+    other: Listing
+    other_volume: Volume
+
+    def is_one_series(self) -> bool:
+        book, volume, other, other_volume = self
+        # Editions name a series in many ways if it is not part of the title: "Ebb (The Tides of Marsh, #2)".
+        if volume.is_aside and volume.series == volume.name and self.may_be_one_series():
+            return True
+        is_in_box = _is_box_of(book, volume, other_volume) or _is_box_of(other, other_volume, volume)
+        return is_in_box or volume.is_same_series(other_volume)
+
+    def may_be_one_series(self) -> bool:
+        return self.volume.may_be_same_series(self.other_volume)
+
+    def place(self) -> Place:
+        book, volume, other, other_volume = self
+        is_earlier = other_volume.last < volume.first
+        return Place(
+            is_owned=volume.overlaps(other_volume),
+            is_earlier=is_earlier,
+            is_extra=other_volume.first % 1 > 0 or (other_volume.is_box and not volume.is_box),
+            distance=volume.first - other_volume.last if is_earlier else other_volume.first - volume.last,
+            other_words=len(_words_of(book.title) ^ _words_of(other.title)),
+        )
+
+
+def _confirmed(pairs: Iterable[_Pair]) -> list[_Pair]:
+    """A number is a volume's only if another book has a different one. The 8 of "Kaiju No. 8, Vol. 2" never changes."""
+    pairs = list(pairs)
+    volumes = {pair.volume for pair in pairs if pair.volume.numbers != pair.other_volume.numbers}
+    return [pair for pair in pairs if pair.volume in volumes]
+
+
+def _is_box_of(box: Listing, numbers: Volume, volume: Volume) -> bool:
+    """A box has further words in its title, as in "Tides Box Set (Books 1-3)"."""
+    return numbers.is_box and numbers.is_marked and volume.series <= _words_of(box.title)
+
+
+def _share_author(book: Listing, other: Listing) -> bool:
+    people, other_people = people_of(book.author), people_of(other.author)
+    return share_person(people, other_people) or not (people or other_people)
+
+
+@lru_cache(maxsize=1_024)
+def _words_of(title: str) -> frozenset[str]:
+    return significant_words(plain(title))

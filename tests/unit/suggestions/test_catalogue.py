@@ -1,0 +1,26 @@
+"""LiveCatalogue knows whether the shop takes real payments."""
+
+from structlog.testing import capture_logs
+
+from shop_rules.settings import stored
+from shop_rules.settings.schema import ShopSettings, Stripe
+from suggestions.catalogue import LiveCatalogue
+from tests.unit.suggestions.fake_database import FakeDatabase
+
+
+async def test_the_shop_is_live_as_its_settings_say_and_if_they_are_unreadable() -> None:
+    database = FakeDatabase()
+    catalogue = LiveCatalogue((), database)
+
+    async def is_live_after(entries: dict[str, str]) -> bool:
+        for key, value in entries.items():
+            database.put(key, value)
+        assert not [update async for update in catalogue.updates() if update.books or update.removed]
+        return catalogue.is_shop_live()
+
+    assert not await is_live_after({})
+    assert await is_live_after(stored.encode(ShopSettings(stripe=Stripe())))
+    assert not await is_live_after(stored.encode(ShopSettings()))
+    with capture_logs() as logs:
+        assert await is_live_after({stored.HEADER_KEY: "damaged"})
+    assert [line["log_level"] for line in logs] == ["warning"]
