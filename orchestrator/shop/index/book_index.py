@@ -1,5 +1,7 @@
 """Searches, filters, counts and sorts the catalogue's rows in memory."""
 
+import math
+import re
 import threading
 from array import array
 from bisect import bisect_left, insort
@@ -17,6 +19,7 @@ from orchestrator.shop.index.postings import Mask, Postings, grown
 from orchestrator.shop.index.word_index import WordIndex
 from orchestrator.shop.index.words import folded
 from shop_rules.catalogue import CatalogueBook, placeholders
+from shop_rules.catalogue.volumes import volume_number_of, with_bare_numbers
 from shop_rules.catalogue.works import is_one_off
 
 # The number of values of a facet that are offered, apart from the chosen ones.
@@ -27,6 +30,9 @@ _KEPT_MAX: Final = 64
 _ROUND_PRICES: Final = (10, 15, 20, 30, 50, 100)
 # Titles are sorted by their first bytes.
 _TITLE_BYTES: Final = 64
+_NUMBER: Final = re.compile(r"[ ,.:(-]*([0-9]+)")
+# Higher volume numbers count as this one.
+_VOLUME_MAX: Final = 255
 
 
 class Offer(msgspec.Struct, frozen=True, gc=False):
@@ -48,6 +54,7 @@ class BookIndex:
         self._titles: dict[int, bytes] = {}
         self._by_title = array("i")
         self._years = np.zeros(0, np.int32)
+        self._volumes = np.zeros(0, np.uint8)
         self._prices = np.zeros(0, np.int64)
         self._is_listed, self._in_stock, self._is_one_off = (np.zeros(0, np.bool_) for _ in range(3))
 
@@ -89,7 +96,7 @@ class BookIndex:
         allowed = _passing(shown, filters)
         found = matches & allowed
         return Results(
-            self._sorted(found, query.sort, scores, part),
+            self._sorted(found, query, scores, part),
             int(np.count_nonzero(found)),
             corrected,
             self._counts(query, matches, filters) if with_counts else Counts({}, 0, {}),
@@ -119,7 +126,8 @@ class BookIndex:
         in_stock = int(np.count_nonzero(_passing(matches, filters) & self._in_stock))
         return Counts(choices, in_stock, _price_limits(self._prices[_passing(matches, filters, but="price")]))
 
-    def _sorted(self, found: Mask, sort: Sort, scores: NDArray[np.uint8], part: range) -> list[int]:
+    def _sorted(self, found: Mask, query: BookQuery, scores: NDArray[np.uint8], part: range) -> list[int]:
+        sort = query.sort
         rows = np.array(self._by_title, np.int32)
         if sort is Sort.RELEVANCE:
             rows = np.concatenate((rows[rows >= len(self._sample_rows)], self._sample_rows))
@@ -128,6 +136,9 @@ class BookIndex:
             return rows[part.start : part.stop].tolist()  # type: ignore[no-any-return]
         if sort is Sort.RELEVANCE:
             ranks = -2 * scores[rows].astype(np.int64) - self._in_stock[rows]
+            # Equally good matches are in reading order.
+            if query.text:
+                ranks = ranks * (_VOLUME_MAX + 1) + self._volumes[rows]
         elif sort is Sort.NEWEST:
             # Year 0 means unknown.
             ranks = np.where(self._years[rows], -self._years[rows].astype(np.int64), np.iinfo(np.int32).max)
@@ -143,6 +154,7 @@ class BookIndex:
             row, change = self._backlog.popleft()
             if row >= len(self._prices):
                 self._years, self._prices = grown(self._years, row + 1), grown(self._prices, row + 1)
+                self._volumes = grown(self._volumes, row + 1)
                 flags = self._is_listed, self._in_stock, self._is_one_off
                 self._is_listed, self._in_stock, self._is_one_off = (grown(column, row + 1) for column in flags)
             if isinstance(change, CatalogueBook):
@@ -160,7 +172,8 @@ class BookIndex:
             self._facets[facet].put(row, values, replaces=replaces)
         self._years[row] = book.year if abs(book.year) <= np.iinfo(np.int16).max else 0
         self._is_one_off[row] = is_one_off(book.condition)
-        title = _sorting_key(book)
+        self._volumes[row] = volume = min(math.ceil(volume_number_of(book.title)), _VOLUME_MAX)
+        title = _sorting_key(book, volume)
         if title != old_title:
             if old_title is not None:
                 del self._by_title[bisect_left(self._by_title, old_title, key=self._titles.__getitem__)]
@@ -230,10 +243,16 @@ def _price_limits(prices: NDArray[np.int64]) -> dict[int, int]:
     return limits
 
 
-def _sorting_key(book: CatalogueBook) -> bytes:
+def _sorting_key(book: CatalogueBook, volume: int) -> bytes:
     """Ignores case, accents and leading quotes. The id makes the key unique, and the same on every orchestrator."""
-    title = folded(book.title).lstrip("\"'“”„‘’«»¿¡([. ").encode(errors="replace")[:_TITLE_BYTES]
-    return title + b"\0" + book.book_id.removeprefix("own-").encode()
+    title = folded(book.title).lstrip("\"'“”„‘’«»¿¡([. ")
+    if volume or _NUMBER.search(title):
+        # Each number follows its length, so that 2 comes before 10.
+        title = _NUMBER.sub(lambda found: f" {len(found[1]):02}{found[1]}", with_bare_numbers(title))
+    # The volume's number may be beyond the bytes that are kept.
+    return (
+        title.encode(errors="replace")[:_TITLE_BYTES] + bytes((0, volume)) + book.book_id.removeprefix("own-").encode()
+    )
 
 
 def _arranged(samples: Sequence[CatalogueBook]) -> list[int]:

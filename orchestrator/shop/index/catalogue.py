@@ -17,6 +17,7 @@ from orchestrator.shop.index.book_query import BookQuery, Results
 from orchestrator.shop.index.name_index import NameIndex
 from shop_rules.catalogue import CatalogueBook
 from shop_rules.catalogue.details import BookDetails, book_of, decode, own_book_id
+from shop_rules.catalogue.volumes import short_title
 from shop_rules.catalogue.works import is_one_off, loose_title, names_of_work
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import DETAILS_PREFIX, PRICE_PREFIX, STOCK_PREFIX
@@ -244,13 +245,17 @@ def _names(entry: Entry) -> set[str]:
     if entry.removed:
         return {f"id {book.book_id}", *(f"removed {title}" for title in titles)}
     editions = names_of_work(book.title, book.author, book.isbn)
-    return {f"id {book.book_id}", *titles, *editions, *([_sku_name(book.sku)] if book.sku else [])}
+    names = {f"id {book.book_id}", *titles, *editions, *([_sku_name(book.sku)] if book.sku else [])}
+    # Only a search uses this name. An order for "Naruto" must not get one of its volumes.
+    if (short := short_title(book.title)) != book.title and (loose := loose_title(short)):
+        names.add(f"short {loose}")
+    return names
 
 
 def _exact_names(text: str) -> list[str]:
-    """Returns the names of the books whose SKU, ISBN or whole title is this text."""
+    """Returns the names of the books whose SKU, ISBN or title is this text. The title's series may be left out."""
     number = _ISBN.fullmatch(code(text.lower()))
-    names = [_sku_name(text), f"spelling {loose_title(text)}"]
+    names = [_sku_name(text), f"spelling {loose_title(text)}", f"short {loose_title(text)}"]
     if number:
         names.append(f"isbn {_isbn_13(number[1])}")
     return names

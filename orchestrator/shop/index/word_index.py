@@ -14,6 +14,7 @@ from orchestrator.shop.index.name_words import name_words, prefixed_names
 from orchestrator.shop.index.postings import Mask, Postings
 from orchestrator.shop.index.words import folded, indexed_words, query_words, words_in_order
 from shop_rules.catalogue import CatalogueBook
+from shop_rules.catalogue.volumes import volumes_of, with_bare_numbers
 
 # Further words of a query are ignored, because each takes a scan of the index.
 WORDS_MAX: Final = 16
@@ -30,8 +31,6 @@ _WEIGHTS: Final = np.array([3 if bits & _TITLE else 2 if bits & _AUTHOR else bit
 # This exceeds any score of words. It is added for the books of an author whom the query names.
 _AUTHOR_BONUS: Final = 3 * WORDS_MAX + 1
 _EXACT_SCORE: Final = 2 * _AUTHOR_BONUS
-# A surname alone beats a whole title, such as "Babbitt", if it has this many books for each edition of that title.
-_BOOKS_PER_EDITION: Final = 3
 # If no book has every word, these are not required, so that "Dune by Frank Herbert" finds Dune.
 _STOP_WORDS: Final = frozenset(
     "a an and by of the s das der die und von d de du et l la le les par el las los por y".split()  # noqa: SIM905
@@ -56,7 +55,7 @@ class WordIndex:
             _SUBJECTS: indexed_words(" ".join(book.subjects)),
             _GIVEN_NAMES: author.others,
             _SURNAMES: author.surnames,
-            _TITLE: indexed_words(" ".join((book.title, *book.also_called))),
+            _TITLE: indexed_words(" ".join((book.title, *book.also_called))) | _volume_words(book.title),
         }
         for field, postings in self._fields.items():
             postings.put(row, [self._term(word) for word in words[field]], replaces=replaces)
@@ -65,9 +64,16 @@ class WordIndex:
         """Returns each row's score, which is 0 for no match, and the corrected query if it had a typo.
 
         Only the `shown` rows are searched. If one of them has each word of the query, no word is taken for a typo.
-        The `exact` rows match whatever their words. Only the books of an author whom the query names can precede them.
+        The `exact` rows match whatever their words. They come first.
         """
         scores, corrected = self._match(query, shown, exact)
+        # Titles write a volume's number in many ways, so "book 2" also finds "#2" and "T02".
+        if (bare := with_bare_numbers(query)) != query:
+            other_scores, other_corrected = self._match(bare, shown, ())
+            if not scores.any() or (corrected and other_scores.any()):
+                scores, corrected = other_scores, other_corrected
+            elif not other_corrected:
+                scores = np.maximum(scores, other_scores)
         if not scores.any() and (respaced := self._respaced(query, shown)):
             other_scores, other_corrected = self._match(respaced, shown, ())
             # Only a name justifies two guesses. Otherwise "la mer" would become "later".
@@ -171,6 +177,10 @@ class WordIndex:
         return term
 
 
+def _volume_words(title: str) -> set[str]:
+    return {f"{volume.first:.0f}" for volume in volumes_of(title) if volume.first.is_integer()}
+
+
 def _ranked(words: Iterable[_Hits], required: Collection[_Hits], shown: Mask, exact: Sequence[int]) -> Scores:
     """Scores the rows that have the `required` words. An author's books come before books about that author."""
     scores = np.zeros(len(shown), np.uint8)
@@ -188,12 +198,6 @@ def _ranked(words: Iterable[_Hits], required: Collection[_Hits], shown: Mask, ex
     if len(required) > 1:
         is_by_author |= has_whole_name
     scores[rows] = np.maximum(scores[rows], word_scores + is_by_author * np.uint8(_AUTHOR_BONUS))
-
-    # A biography's whole title may be the name. An exact row without the words in its title has matched by a code.
-    namesakes = rows[(scores[rows] == _EXACT_SCORE) & (fields & _TITLE).all(axis=0) & ~has_whole_name]
-    books_min = len(namesakes) * (1 if len(required) > 1 else _BOOKS_PER_EDITION)
-    if np.count_nonzero(is_by_author & has_whole_name) >= books_min:
-        scores[namesakes] = _AUTHOR_BONUS
     return scores
 
 

@@ -23,7 +23,8 @@ def folded(text: str) -> str:
     """Drops case and accents. "C", "C++" and "C#" stay different words."""
     if not text.isascii():
         text = unicodedata.normalize("NFC", without_accents(line(text)))
-    return _SHARP.sub("sharp", text.casefold()).replace("++", "plusplus")
+    text = text.casefold()
+    return (_SHARP.sub("sharp", text) if "#" in text else text).replace("++", "plusplus")
 
 
 def indexed_words(text: str) -> set[str]:
@@ -36,7 +37,8 @@ def indexed_words(text: str) -> set[str]:
     if plain.isascii() and text.isascii() and plain.replace(" ", "").isalnum():
         return set(plain.split())
     words = {"".join(filter(str.isalnum, joined)) for joined in _JOINED.findall(plain)}
-    for unspaced, word in _WORD.findall(f"{plain} {without_joiners(plain)} {_transcribed(text)}"):
+    spellings = plain if text.isascii() else f"{plain} {without_joiners(plain)} {_transcribed(text)}"
+    for unspaced, word in _WORD.findall(spellings):
         words.update((word,) if word else (*unspaced, *_pairs(unspaced)))
     return words
 

@@ -145,10 +145,10 @@ def test_an_authors_books_come_before_books_about_the_author(text: str) -> None:
     assert shop.titles(text) == ["The Hobbit", "The Silmarillion", "A Guide to J.R.R. Tolkien"]
 
 
-def test_a_whole_name_finds_the_author_first_however_many_titles_have_it() -> None:
+def test_a_whole_name_finds_the_author_right_after_that_exact_title() -> None:
     about = ["Jane Austen", "At Home with Jane Austen", "Jane Austen's Gardens"]
     shop = shop_of(*((title, "Ann Bell") for title in about), ("Persuasion", "Jane Austen"))
-    assert shop.titles("jane austen") == ["Persuasion", *about]
+    assert shop.titles("jane austen") == [about[0], "Persuasion", *about[1:]]
 
 
 def test_an_author_and_a_title_find_the_work_before_a_guide_to_it() -> None:
@@ -157,7 +157,14 @@ def test_an_author_and_a_title_find_the_work_before_a_guide_to_it() -> None:
 
 
 @pytest.mark.parametrize(
-    "author", ["Kurt Vonnegut Jr.", "Vonnegut, Kurt, Jr.", "Kurt Vonnegut (Editor)", "Kurt Vonnegut and Ann Bell"]
+    "author",
+    [
+        "Kurt Vonnegut Jr.",
+        "Vonnegut, Kurt, Jr.",
+        "Kurt Vonnegut (Editor)",
+        "Kurt Vonnegut, M.D.",
+        "Kurt Vonnegut and Ann Bell",
+    ],
 )
 def test_a_surname_is_recognised_wherever_it_stands(author: str) -> None:
     shop = shop_of(("Reading Vonnegut", "Cy Dale"), ("Slapstick", author))
@@ -169,16 +176,36 @@ def test_a_surname_is_recognised_wherever_it_stands(author: str) -> None:
     [
         ("Emma", 1, "Emma Bell", 9, "Emma"),
         ("Emma at Sea", 1, "Emma Bell", 9, "Emma at Sea"),
-        ("Babbitt", 1, "Natalie Babbitt", 2, "Babbitt"),
-        ("Tolkien", 1, "J. R. R. Tolkien", 3, "Tale 0"),
+        ("Babbitt", 1, "Natalie Babbitt", 9, "Babbitt"),
+        ("Tolkien", 1, "J. R. R. Tolkien", 3, "Tolkien"),
         ("David Copperfield", 2, "David Copperfield", 1, "David Copperfield"),
     ],
 )
-def test_a_title_that_is_also_a_name_yields_only_to_a_likelier_author(
+def test_a_title_that_is_also_a_name_comes_before_that_author(
     title: str, editions: int, author: str, books: int, first: str
 ) -> None:
     shop = shop_of(*[(title, "Cy Dale")] * editions, *((f"Tale {number}", author) for number in range(books)))
     assert shop.titles(title.removesuffix(" at Sea"))[0] == first
+
+
+@pytest.mark.parametrize("title", ["Twilight (Twilight, #1)", "Twilight, Vol. 1", "Twilight / Dusk Bd.1"])
+def test_a_title_is_exact_without_its_series(title: str) -> None:
+    others = ["After Twilight", "Twilight (Mediator, #6)", "Twilight Companion"]
+    assert shop_of(*((each, "Ann Bell") for each in (*others, title))).titles("twilight")[:2] == [title, others[1]]
+
+
+@pytest.mark.parametrize("text", ["tides 2", "tides 02", "tides book 2", "Tides Vol. II", "tides T2", "tidse band 2"])
+def test_a_volume_is_found_however_its_number_is_written(text: str) -> None:
+    titles = ["Flood (Tides, #2)", "Tides 02", "Tides T02", "Tides, Book Two"]
+    assert set(shop_of(*((title, "Ann Bell") for title in (*titles, "Tides 12"))).titles(text)) == set(titles)
+
+
+def test_volumes_are_listed_by_their_numbers() -> None:
+    titles = ["Tides 1", "Tides, Vol. 2", "Tides 03", "Tides 10"]
+    shop = shop_of(*((title, "Ann Bell") for title in reversed(titles)))
+    assert shop.titles() == shop.titles(sort=Sort.TITLE) == titles
+    titles = ["Neap (Tides, #1)", "Flood (Tides, #2)", "Ebb (Tides, #10)"]
+    assert shop_of(*((title, "Ann Bell") for title in titles)).titles("tides") == titles
 
 
 def test_a_code_comes_before_an_author_of_that_name() -> None:
