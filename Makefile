@@ -187,11 +187,11 @@ bench-fraud: setup ## Prints precision and recall of fraud detection on a labell
 bench-raft: setup ## Compares commits/s of utils/raft, pysyncobj and etcd; FAILOVERS=n adds elections (SECONDS=n, RIVALS=pysyncobj,etcd)
 	@GRPC_VERBOSITY=ERROR $(PYTHON) -m benchmarks.raft $(if $(SECONDS),--seconds $(SECONDS)) $(if $(FAILOVERS),--failovers $(FAILOVERS)) $(if $(RIVALS),--rivals $(RIVALS))
 
-bench-suggest: setup ## Measures the search, or with CATALOGUE=file BASKETS=file the suggestions for real readers (WORKS=file)
+bench-suggest: setup ## Measures the search, or with CATALOGUE=file the suggestions (SEED=n), also for real readers (BASKETS=file WORKS=file)
 ifeq ($(CATALOGUE)$(BASKETS),)
 	@$(PYTHON) -m benchmarks.suggestions
 else
-	@$(PYTHON) -m benchmarks.suggestions.hit_rates $(if $(CATALOGUE),"$(CATALOGUE)") $(if $(BASKETS),"$(BASKETS)") $(if $(WORKS),--works "$(WORKS)")
+	@$(PYTHON) -m benchmarks.suggestions.hit_rates $(if $(CATALOGUE),"$(CATALOGUE)") $(if $(BASKETS),"$(BASKETS)") $(if $(WORKS),--works "$(WORKS)") $(if $(SEED),--seed "$(SEED)")
 endif
 
 ##@ Inject faults and check the protocols

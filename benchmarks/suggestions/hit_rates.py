@@ -1,15 +1,15 @@
-"""Measures how often a shop suggests another book that the same reader has read.
+"""Measures a shop's suggestions and search on a catalogue, and how often it suggests what a reader has also read.
 
-python -m benchmarks.suggestions.hit_rates CATALOGUE BASKETS [--works FILE] [--sales N]
+python -m benchmarks.suggestions.hit_rates CATALOGUE [BASKETS] [--works FILE] [--sales N] [--seed N]
 
 | file | columns |
 |---|---|
-| CATALOGUE | those of `books import`, with an SKU for each book |
+| CATALOGUE | those of `books import`, with an SKU for each book if there are baskets |
 | BASKETS | `reader`, and `SKUs` between spaces |
 | --works | `SKU` and `work`, which the editions of a work share; by default, title and author decide |
 
-A real shop imports the catalogue. It is asked for suggestions before its first sale, and again after it has sold the
-baskets of other readers.
+A real shop imports the catalogue. volumes.py checks its series, and random lists are printed for you to read. With
+baskets, the shop is asked for suggestions before its first sale, and again after it has sold those of other readers.
 """
 
 import argparse
@@ -21,6 +21,7 @@ import time
 from collections.abc import Collection, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from random import Random
 from statistics import fmean
 from typing import Final
 
@@ -31,6 +32,7 @@ from benchmarks.drive import APPROVED, REQUEST_TIMEOUT_S
 from benchmarks.suggestions.baselines import baselines
 from benchmarks.suggestions.metrics import paired_difference
 from benchmarks.suggestions.readers import SUGGESTIONS, Lists, Reader, read_columns, score, split
+from benchmarks.suggestions.volumes import Named, first_volumes, next_volumes
 from bookstore.launcher import postgres
 from bookstore.launcher.system import POSTGRES
 from bookstore.testing.running import RunningSystem
@@ -45,11 +47,12 @@ SALES: Final = 2_000
 _CLIENTS: Final = 4
 _INDEXING_S_MAX: Final = 3_600
 _TRIES_MAX: Final = 10
+_RANDOM_LISTS: Final = 25
 _OURS: Final = "this shop"
 
 
 class Shop:
-    """A running shop that has imported a catalogue, and has computed its vectors. Books are named by their SKUs."""
+    """A running shop that has imported a catalogue, and has computed its vectors. An SKU or an id names a book."""
 
     def __init__(self, system: RunningSystem, client: httpx2.Client, catalogue: Path) -> None:
         self._system = system
@@ -57,12 +60,16 @@ class Shop:
         export = system.data_directory / "books.json"
         self._command("books", "import", str(catalogue.resolve()), "--yes")
         self._command("books", "export", str(export))
-        self.books = {book["SKU"]: book for book in json.loads(export.read_bytes())}
+        self.books = {book["SKU"] or book["Book id"]: book for book in json.loads(export.read_bytes())}
         self._sku_of = {book["Book id"]: sku for sku, book in self.books.items()}
         eventually(lambda: self._vectors() >= len(self.books), "every book has a vector", _INDEXING_S_MAX)
 
     def lists(self, books: Collection[str]) -> Lists:
         return {book: self._suggestions(book) for book in books}
+
+    def first_found(self, text: str) -> str:
+        found = self._client.get("/books/search", params={"q": text, "limit": 1}).raise_for_status().json()["books"]
+        return self._sku_of[found[0]["bookId"]] if found else ""
 
     def sell(self, baskets: Sequence[Sequence[str]]) -> int:
         """Returns the number of approved orders. The shop rejects a basket that has a sold-out book."""
@@ -96,6 +103,33 @@ class Shop:
         with psycopg.connect(url) as connection:
             [(vectors,)] = connection.execute("SELECT count(*) FROM book_embeddings").fetchall()
         return int(vectors)
+
+
+def measure_series(shop: Shop) -> None:
+    books = {sku: Named(book["Title"], book["Author"]) for sku, book in shop.books.items()}
+    following = next_volumes(books)
+    hits = sum(bool(found) and found[0] in following[book] for book, found in shop.lists(following).items())
+    _report_share("Next volume first, for titles with a bare number", hits, len(following))
+    titles = first_volumes(books)
+    hits = sum(books.get(shop.first_found(title)) == books[book] for book, title in titles.items())
+    _report_share("First volumes that a search for their title finds first", hits, len(titles))
+
+
+def print_random_lists(shop: Shop, seed: int) -> None:
+    """Only a reader can tell whether a list would embarrass the bookseller."""
+
+    def name(book: str) -> str:
+        return f"{shop.books[book]['Title']} / {shop.books[book]['Author']}"
+
+    books = Random(seed).sample(sorted(shop.books, key=name), min(_RANDOM_LISTS, len(shop.books)))
+    print(f"\n{len(books)} random lists, with seed {seed}:")
+    for book, suggested in shop.lists(books).items():
+        print(name(book), *map(name, suggested), sep="\n    ")
+    print(flush=True)
+
+
+def _report_share(label: str, hits: int, total: int) -> None:
+    print(f"{label}: {hits} of {total} ({hits / total:.1%})" if total else f"{label}: the catalogue has none")
 
 
 def measure(shop: Shop, baskets: Sequence[tuple[str, ...]], work_of: dict[str, str], sales: int) -> None:
@@ -136,12 +170,13 @@ def main() -> None:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("catalogue", type=Path, metavar="CATALOGUE")
-    parser.add_argument("baskets", type=Path, metavar="BASKETS")
+    parser.add_argument("baskets", type=Path, nargs="?", metavar="BASKETS")
     parser.add_argument("--works", type=Path, metavar="FILE")
     parser.add_argument("--sales", type=int, default=SALES, metavar="N", help="the number of baskets to sell")
+    parser.add_argument("--seed", type=int, default=0, metavar="N", help="chooses the random lists")
     arguments = parser.parse_args()
     try:
-        baskets = read_columns(arguments.baskets, "reader", "SKUs")
+        baskets = read_columns(arguments.baskets, "reader", "SKUs") if arguments.baskets else []
         works = read_columns(arguments.works, "SKU", "work") if arguments.works else []
         work_of = {row[0]: row[1] for row in works}
         with (
@@ -149,7 +184,11 @@ def main() -> None:
             RunningSystem(Path(directory), {"PAYMENT_CARD_SUCCESS_RATE": "1"}, is_empty=True) as system,
             httpx2.Client(base_url=system.orchestrator_url, trust_env=False, timeout=REQUEST_TIMEOUT_S) as client,
         ):
-            measure(Shop(system, client, arguments.catalogue), baskets, work_of, arguments.sales)
+            shop = Shop(system, client, arguments.catalogue)
+            measure_series(shop)
+            print_random_lists(shop, arguments.seed)
+            if arguments.baskets:
+                measure(shop, baskets, work_of, arguments.sales)
     except (OSError, ValueError, subprocess.CalledProcessError) as error:
         raise SystemExit(str(error)) from None
 

@@ -8,6 +8,7 @@ from benchmarks.suggestions.baselines import baselines
 from benchmarks.suggestions.cases import Cases, english, multilingual
 from benchmarks.suggestions.metrics import Quality, paired_difference, precision, quality, recall_at_5, reciprocal_rank
 from benchmarks.suggestions.readers import Reader, Score, score, split
+from benchmarks.suggestions.volumes import Named, first_volumes, next_volumes
 
 
 @pytest.mark.parametrize("load", [english, multilingual])
@@ -73,3 +74,10 @@ def test_the_baselines_rank_by_sales_and_suggest_no_edition_of_the_basket() -> N
     lists = baselines(["a"], author_of, WORK_OF, ["Abcd", "Abc", "Ab"])
     assert lists["best sellers"] == {"a": ["b", "c", "d"]}
     assert lists["same author"] == {"a": ["f", "b", "c"]}
+
+
+def test_the_cases_of_series_are_bare_numbers_that_have_a_successor_and_first_volumes() -> None:
+    titles = ["Tides 01. Ebb", "Tides, Band 2", "Tides 3", "Winds 2", "Calm (Winds, #1)", "Gale (Winds, #11)"]
+    books = {title: Named(title, "Ada Marsh") for title in titles}
+    assert next_volumes(books) == {"Tides 01. Ebb": {"Tides, Band 2"}}
+    assert first_volumes(books) == {"Calm (Winds, #1)": "Calm"}
