@@ -208,7 +208,10 @@ class Routes:
 
     def recommend_books(self) -> Response:
         recommended = self.discovery.recommend(*(request.args.getlist(name) for name in ("id", "title", "limit")))
-        return json_response({"books": list(map(book_response, recommended.books)), "source": recommended.source})
+        books = list(map(book_response, recommended.books))
+        for book, reason in zip(books, recommended.reasons, strict=False):
+            book["reason"] = reason
+        return json_response({"books": books, "source": recommended.source})
 
     def get_stock(self, book: str) -> Response:
         return json_response({"book": book, **asdict(self.finder.stock(book))})

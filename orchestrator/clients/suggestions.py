@@ -28,6 +28,12 @@ class RecommendedBooks(msgspec.Struct, frozen=True):
 
     books: tuple[Book, ...]
     source: str
+    # Why each book is recommended. An older suggestions service gives no reasons.
+    reasons: tuple[str, ...] = ()
+
+    @property
+    def reasons_by_id(self) -> dict[str, str]:
+        return {book.book_id: reason for book, reason in zip(self.books, self.reasons, strict=False)}
 
 
 class SuggestionsClient:
@@ -50,7 +56,7 @@ class SuggestionsClient:
     def recommend(self, keys: Sequence[str], limit: int) -> RecommendedBooks:
         request = pb.RecommendBooksRequest(titles=keys, limit=limit)
         response = self._runtime.run(self._discovery.RecommendBooks(request, timeout=TIMEOUT_S))
-        return RecommendedBooks(tuple(book_from_proto(book) for book in response.books), response.source)
+        return RecommendedBooks(tuple(map(book_from_proto, response.books)), response.source, tuple(response.reasons))
 
     def image(self, digest: str) -> bytes:
         """Raises NotFound if no cover has this digest."""

@@ -462,7 +462,8 @@ paths:
       operationId: recommendBooks
       summary: Recommendations for a basket
       description: |
-        Recommends books that are not in the basket. Books in stock and by different authors come first. The customer's
+        Recommends books in stock that are not in the basket: its series first, then its authors' books, then similar
+        ones. The list is shorter than `limit`, or empty, if too few books are related to the basket. The customer's
         earlier orders are not considered here, unlike in the `suggestedBooks` of an order. Give from 1 to 100 values of
         `id` and `title` in total.
       parameters:
@@ -490,7 +491,14 @@ paths:
                   books:
                     type: array
                     maxItems: 20
-                    items: {$ref: "#/components/schemas/Book"}
+                    items:
+                      allOf:
+                        - $ref: "#/components/schemas/Book"
+                        - type: object
+                          properties:
+                            reason:
+                              description: Why the book is recommended.
+                              enum: [next_in_series, same_series, same_author, similar]
                   source:
                     description: "`vectors`: by meaning; `static`: by common subjects."
                     enum: [vectors, static]

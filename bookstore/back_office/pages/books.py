@@ -30,6 +30,7 @@ from bookstore.shop.books.exports import export_books
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
 from bookstore.shop.shop_book import ShopBook
 from shop_rules.catalogue.attributes import ATTRIBUTES, PER_COPY_FIELDS
+from shop_rules.catalogue.audience import is_for_children
 from utils.domain.order import QUANTITY_MAX
 
 blueprint = Blueprint("books", __name__, url_prefix="/books")
@@ -129,6 +130,7 @@ def show(book_id: str, seen: _Seen | None = None) -> str:
         seen=msgspec.json.encode(seen).decode(),
         labels=LABELS | {"copies": "Copies on hand"},
         stock=found,
+        is_for_children=is_for_children(book.details.subjects),
     )
 
 

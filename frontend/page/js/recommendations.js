@@ -12,6 +12,8 @@ const LIMIT = 3;
 
 let requestedIds = "[]";
 let latestRequest = null;
+// Why each book was recommended for the latest basket, by its id. An order's response does not say.
+let reasons = new Map();
 
 // Requests recommendations, unless the basket's books are unchanged since the last request.
 export async function refreshRecommendations() {
@@ -23,7 +25,11 @@ export async function refreshRecommendations() {
   requestedIds = ids;
   latestRequest?.abort();
   const request = (latestRequest = new AbortController());
-  const load = async () => withDetails((await recommendBooks(bookIds, LIMIT, request.signal)).books);
+  const load = async () => {
+    const recommended = (await recommendBooks(bookIds, LIMIT, request.signal)).books;
+    reasons = new Map(recommended.map((book) => [book.bookId, book.reason]));
+    return withDetails(recommended);
+  };
   const suggested = bookIds.length ? await load().catch(() => null) : [];
   if (!request.signal.aborted) {
     // After a failure, the next refresh retries.
@@ -56,6 +62,17 @@ function show(panel, suggested, other) {
   }
 }
 
+// book_cards.html has the same words.
+function reasonFor(book) {
+  const labels = {
+    next_in_series: _("Next in the series"),
+    same_series: _("In the same series"),
+    same_author: _("By the same author"),
+    similar: _("On a similar topic"),
+  };
+  return labels[reasons.get(book.bookId)];
+}
+
 function item(book) {
   const add = button(_("Add"), () => basket.add(book));
   add.setAttribute("aria-label", _("Add %(title)s to the basket", { title: nameOf(book) }));
@@ -63,5 +80,9 @@ function item(book) {
   showCover(cover, book);
   const about = [book.author, edition(book)].filter(Boolean).join(" · ");
   const text = element("div", "", element("strong", "", link(book.title, bookPath(book.bookId))), element("span", "", about));
+  const reason = reasonFor(book);
+  if (reason) {
+    text.prepend(element("span", "reason", reason));
+  }
   return element("li", "", cover, text, add);
 }

@@ -17,7 +17,7 @@ from typing import Final, Literal
 import msgspec
 
 from orchestrator.model.problems import ComponentUnavailable
-from orchestrator.shop.catalogue.discovery import FOUND_MAX, RECOMMENDED_MAX, Discovery
+from orchestrator.shop.catalogue.discovery import FOUND_MAX, Discovery
 from utils.domain.order import Book
 from utils.observe.logging import get_logger
 
@@ -28,12 +28,16 @@ WAIT_S: Final = 0.3
 KEPT_S: Final = 30.0
 _KEPT_MAX: Final = 256
 _RUNNING_MAX: Final = 8
+# A page shows fewer, but some books may sell out while the response is kept.
+_RECOMMENDED: Final = 8
 
 
 class Similar(msgspec.Struct, frozen=True):
     state: Literal["ready", "pending", "unavailable"] = "ready"
     # The most similar book comes first.
     book_ids: tuple[str, ...] = ()
+    # Why a book is recommended, by its id.
+    reasons: dict[str, str] = {}
 
 
 class SimilarBooks:
@@ -47,14 +51,16 @@ class SimilarBooks:
         self._queries: OrderedDict[tuple[str, str], tuple[float, Future[Similar]]] = OrderedDict()
 
     def to_text(self, text: str) -> Similar:
-        return self._ask(("text", text), lambda: self._discovery.by_meaning(text, FOUND_MAX).books)
+        return self._ask(("text", text), lambda: _ready(self._discovery.by_meaning(text, FOUND_MAX).books, {}))
 
     def to_book(self, book_id: str) -> Similar:
-        return self._ask(
-            ("book", book_id), lambda: self._discovery.recommend([book_id], [], [str(RECOMMENDED_MAX)]).books
-        )
+        def query() -> Similar:
+            recommended = self._discovery.recommend([book_id], [], [str(_RECOMMENDED)])
+            return _ready(recommended.books, recommended.reasons_by_id)
 
-    def _ask(self, key: tuple[str, str], query: Callable[[], Sequence[Book]]) -> Similar:
+        return self._ask(("book", book_id), query)
+
+    def _ask(self, key: tuple[str, str], query: Callable[[], Similar]) -> Similar:
         if (future := self._started(key, query)) is None:
             return Similar("unavailable")
         if not future.done() and self._waiting.acquire(blocking=False):
@@ -69,7 +75,7 @@ class SimilarBooks:
                 self._queries.pop(key, None)
         return future.result()
 
-    def _started(self, key: tuple[str, str], query: Callable[[], Sequence[Book]]) -> Future[Similar] | None:
+    def _started(self, key: tuple[str, str], query: Callable[[], Similar]) -> Future[Similar] | None:
         """Returns None if too many queries are running."""
         with self._lock:
             now = time.monotonic()
@@ -83,10 +89,14 @@ class SimilarBooks:
             return self._queries[key][1]
 
 
-def _run(query: Callable[[], Sequence[Book]], future: Future[Similar]) -> None:
+def _ready(books: Sequence[Book], reasons: dict[str, str]) -> Similar:
+    return Similar("ready", tuple(book.book_id for book in books), reasons)
+
+
+def _run(query: Callable[[], Similar], future: Future[Similar]) -> None:
     similar = Similar("unavailable")
     try:
-        similar = Similar("ready", tuple(book.book_id for book in query()))
+        similar = query()
     except ComponentUnavailable:
         pass
     except Exception:

@@ -19,6 +19,7 @@ class Suggested(msgspec.Struct, frozen=True):
     books: list[dict[str, Any]] = []
     # See `Similar.state`.
     state: str = "ready"
+    reasons: dict[str, str] = {}
 
 
 class ListPage(msgspec.Struct, frozen=True):
@@ -54,4 +55,4 @@ class BookLists:
         similar = self._similar.to_book(book["bookId"])
         shown = {each["bookId"] for each in (book, *book["editions"])}
         books = self._catalogue.in_stock([book_id for book_id in similar.book_ids if book_id not in shown])
-        return Suggested(books[:_SIMILAR_TO_BOOK_MAX], similar.state)
+        return Suggested(books[:_SIMILAR_TO_BOOK_MAX], similar.state, similar.reasons)

@@ -146,6 +146,7 @@ def test_recommendations_follow_the_basket_and_exclude_its_books(page: Page, sho
     page.get_by_role("button", name="Remove Pride and Prejudice").click()
     titles = recommended(page).locator("strong")
     expect(titles).to_have_text(["Dune", "Foundation", "Jane Eyre"])
+    expect(recommended(page).locator(".reason")).to_have_text(["On a similar topic"] * 3)
     recommended(page).get_by_role("button", name="Add Foundation to the basket").click()
     expect(titles).to_have_text(["Dune", "Jane Eyre", "1984"])
     # The clicked button is gone, so the keyboard focus moves to another recommendation.

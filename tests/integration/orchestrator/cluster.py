@@ -181,7 +181,7 @@ class _Discovery(_Servicer):
         return suggestions.SearchBooksResponse(books=[BOOK], ranking="full-text")
 
     async def default_RecommendBooks(self, request: Any) -> Any:
-        return suggestions.RecommendBooksResponse(books=[BOOK], source="static")
+        return suggestions.RecommendBooksResponse(books=[BOOK], source="static", reasons=["same_author"])
 
 
 class _Queue(_Servicer):

@@ -163,7 +163,7 @@ def test_queries_reach_suggestions_and_an_outage_is_503(http: httpx.Client, clus
     found = http.get("/books/search", params={"q": "white whale", "limit": 3})
     assert found.json() == {"books": books, "ranking": "full-text"}
     recommended = http.get("/books/recommendations", params={"title": ["Dune", "1984"]})
-    assert recommended.json() == {"books": books, "source": "static"}
+    assert recommended.json() == {"books": [books[0] | {"reason": "same_author"}], "source": "static"}
     [search], [recommend] = cluster.requests["SearchBooks"], cluster.requests["RecommendBooks"]
     assert (search.query, search.limit) == ("white whale", 3)
     assert (list(recommend.titles), recommend.limit) == (["Dune", "1984"], 5)

@@ -87,6 +87,12 @@ def test_a_refused_stock_change_says_which_fields_were_saved(office: LocalOffice
     assert (page.value("copies"), office.activity()) == ("1", ["Saved “Kelp”: Author."])
 
 
+def test_the_page_says_whether_a_book_counts_as_a_childrens_book(office: LocalOffice) -> None:
+    page = kelp(office)
+    assert "This does not count as a children's book." in page.text
+    assert "This counts as a children's book" in office.submit(page, "Save", subjects="Sea; Ages 5-8").text
+
+
 def test_a_book_is_removed_and_put_back(office: LocalOffice) -> None:
     page = office.submit(kelp(office), "Remove from sale")
     assert catalogue.list_books(office.shop) == []

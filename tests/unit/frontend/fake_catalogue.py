@@ -38,6 +38,7 @@ class FakeCatalogue:
     found: dict[str, list[str]] = field(default_factory=dict)
     # The fake recommends the books with these keys for any basket, and leaves out those already in the basket.
     recommended: list[str] = field(default_factory=list)
+    reason: str = "similar"
     searches: list[str] = field(default_factory=list)
     baskets: list[list[str]] = field(default_factory=list)
     # If True, the suggestions service is down.
@@ -87,7 +88,8 @@ class _Discovery(Discovery):
     def recommend(self, book_ids: Sequence[str], titles: Sequence[str], limits: Sequence[str]) -> RecommendedBooks:
         self._fake.baskets.append(list(book_ids))
         books = tuple(book for book in self._books(self._fake.recommended) if book.book_id not in book_ids)
-        return RecommendedBooks(books[: int(limits[0])], "vectors")
+        books = books[: int(limits[0])]
+        return RecommendedBooks(books, "vectors", (self._fake.reason,) * len(books))
 
     def _books(self, keys: list[str]) -> tuple[Book, ...]:
         if self._fake.guide_unavailable:

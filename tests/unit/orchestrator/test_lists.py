@@ -194,6 +194,17 @@ def test_a_corrected_search_says_so() -> None:
     assert "Nothing matches “hary poter”, so we searched for “harry potter”." in visit.page
 
 
+def test_a_book_s_page_says_why_it_suggests_another(visit: Visit) -> None:
+    visit.shop.recommended, visit.shop.reason = ["Moss"], "next_in_series"
+    assert "Next in the series Moss" in text_of(visit.open("/book/kelp").element("similar-books"))
+
+
+def test_the_default_order_is_named_for_what_it_is() -> None:
+    visit = Visit(replace(KELP, book_id="own-kelp"))
+    assert text_of(visit.open("/").element("sort")).startswith("A–Z, in stock first Title")
+    assert text_of(visit.open("/?q=kelp").element("sort")).startswith("Relevance Title")
+
+
 def test_word_matches_appear_while_the_suggestions_service_is_slow_or_down(visit: Visit) -> None:
     visit.shop.held["kelp"] = threading.Event()
     with mock.patch.object(similar_books, "WAIT_S", WAIT_S):
