@@ -72,12 +72,15 @@ class _Pair(NamedTuple):
     other_volume: Volume
 
     def is_one_series(self) -> bool:
+        volume, other_volume = self.volume, self.other_volume
+        # Editions shorten a name that is not part of the title, such as "Ebb (The Salt Tides of Marsh, #2)".
+        has_own_name = volume.is_aside and volume.series == volume.name
+        is_shortened = has_own_name and len(volume.name & other_volume.name) > 1 and self.may_be_one_series()
+        return is_shortened or volume.is_same_series(other_volume) or self._is_in_box()
+
+    def _is_in_box(self) -> bool:
         book, volume, other, other_volume = self
-        # Editions name a series in many ways if it is not part of the title: "Ebb (The Tides of Marsh, #2)".
-        if volume.is_aside and volume.series == volume.name and self.may_be_one_series():
-            return True
-        is_in_box = _is_box_of(book, volume, other_volume) or _is_box_of(other, other_volume, volume)
-        return is_in_box or volume.is_same_series(other_volume)
+        return _is_box_of(book, volume, other_volume) or _is_box_of(other, other_volume, volume)
 
     def may_be_one_series(self) -> bool:
         return self.volume.may_be_same_series(self.other_volume)

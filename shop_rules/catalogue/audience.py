@@ -18,8 +18,8 @@ _CHILDREN: Final = re.compile(
     | (picture|board|chapter)books? | (early|beginning|first)readers? | middlegrade
     | kinder | erstleser? | \w*(kinder|bilder|vorlese|erstlese|wimmel)\w*bue?ch(er)?
     | (kinder|vorlese)(literatur|geschichten|klassiker|krimis?|romane?)
-    | enfants? | jeunesse | toutpetits | premiereslectures
-    | infantil(es)? | nin[oa]s | primeroslectores
+    | enfants? | jeunesse | eveil | toutpetits | premiereslectures
+    | infantil(es)? | nin[oa]s | primeroslectores | album(es)?ilustrados?
     """,
     re.VERBOSE,
 )
@@ -27,9 +27,9 @@ _CHILDREN: Final = re.compile(
 _SHELF_WORDS: Final = frozenset(
     """
     activity adult adults and baby bedtime book books classics fantasy fiction for literature non nonfiction picture
-    poetry stories teen teenage teens ya young
+    adventure animals comics education humor humour mystery poetry reference science stories teen teenage teens ya young
     buch bucher buecher fur geschichten jugend jugendbuch jugendbucher jugendliche jugendliteratur sachbuch
-    sachbucher und
+    klassiker romane sachbucher und
     ado adolescents ados album albums bd contes de documentaires et les litterature livre livres pour roman romans
     albumes comic cuento cuentos e ficcion ilustrado ilustrados jovenes juvenil juveniles libro libros literatura
     narrativa novela novelas para y
@@ -41,8 +41,8 @@ _AGE: Final = re.compile(
     rf"""
     \b(?:ages?|alter|edad(?:es)?)\ (\d\d?)\b
     | \b(?:ab|des|desde|a\ partir\ de)\ (\d\d?)(?:\ {_YEARS}|\)?$)
-    | (?:^|\(|\b(?:de|von|for)\ )(\d\d?)\ ?(?:\+|(?:-|to|bis|a)\ ?\d\d?)\ ?{_YEARS}
-    | \+\ ?(\d\d?)\ {_YEARS}
+    | \b(\d\d?)\ ?(?:\+|(?:-|to|bis|a)\ ?\d\d?)\ ?{_YEARS}
+    | (?:\+|\bbis)\ ?(\d\d?)\ {_YEARS}
     """,
     re.VERBOSE,
 )

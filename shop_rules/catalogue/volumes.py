@@ -19,11 +19,11 @@ _VALUES: Final = WORD_VALUES | {numeral: value for value, numeral in enumerate(_
 # These announce a number. An unlisted one counts as a word of the series' name, so its volumes still match each other.
 _MARKERS: Final = frozenset(
     """
-    book books bk volume volumes vol vols v part no nr band bande bd buch folge teil livre t tome tomes n libro libros
+    book books bk volume volumes vol vols v part no nr band bande bd buch folge teil livre t tome tomes n n.o libro libros
     parte tomo tomos volumen
     """.split()  # noqa: SIM905
 )
-_MARKER: Final = rf"(?:\b(?:{'|'.join(sorted(_MARKERS))})(?![a-z])[.°]? ?|#)"
+_MARKER: Final = rf"(?:\b(?:{'|'.join(map(re.escape, sorted(_MARKERS)))})(?![a-z])[.°]? ?|#)"
 _DIGITS: Final = r"\d{1,3}(?:\.\d(?!\d))?"
 _OF: Final = r"(?:of|in|de|der|des|du)\b"
 _VOLUME: Final = re.compile(
@@ -48,6 +48,7 @@ _BETWEEN_NAMES: Final = re.compile(r" [/|] |;")
 _BETWEEN_PHRASES: Final = re.compile(r":|\. | [-–—−] ")
 _NAME_AFTER: Final = re.compile(rf" +{_OF} (?!\d)([^:.]+)")
 _ENDS_PHRASE: Final = re.compile(rf" *(?:$|[^\w ]|{_OF})")
+_COLLECTION_NUMBER_MIN: Final = 100
 _WORD: Final = re.compile(r"\w+")
 _INSIGNIFICANT: Final = frozenset(
     """
@@ -181,7 +182,7 @@ def _volumes_in(text: str, *, is_aside: bool, unnamed_series: frozenset[str] = f
     for found in _VOLUME.finditer(text):
         before, after = text[: found.start()], text[found.end() :]
         ends_phrase = _ENDS_PHRASE.match(after) is not None
-        if not ends_phrase and not found["first"][0].isdigit():
+        if not ends_phrase and found["first"] in WORD_VALUES:
             continue
         name = significant_words(_BETWEEN_PHRASES.split(before)[-1])
         if not name and found["marker"] and (name_after := _NAME_AFTER.match(after)):
@@ -190,6 +191,9 @@ def _volumes_in(text: str, *, is_aside: bool, unnamed_series: frozenset[str] = f
         if not series:
             continue
         first = float(_VALUES.get(found["first"], found["first"]))
+        # A high number in brackets is usually a place in a publisher's collection, as in "(Folio, 940)".
+        if is_aside and not found["marker"] and first >= _COLLECTION_NUMBER_MIN:
+            continue
         is_marked = bool(found["marker"]) or found["first"].startswith("0") or (is_aside and not after.strip(" ."))
         stands_apart = is_aside or not name or name != series
         yield Volume(first, max(first, float(found["last"] or 0)), series, name, is_marked, stands_apart)

@@ -244,6 +244,8 @@ async def reasons(basket: str, *titles: str, author: str = "Ada Marsh") -> list[
         ("Kaiju No. 8 Bd.2", ["Kaiju No. 8 - Band 9"], "Kaiju No. 8 - Band 3"),
         ("One Piece Vol 1", ["One Piece Omnibus Vol 2"], "One Piece Vol 2"),
         ("Tides 01 Hardcover", ["Tides 02"], "Tides 02 Hardcover"),
+        ("Ebb (Tides Saga, #1)", ["Gale (Tides Shadow, #2)"], "Flood (Tides Saga, #2)"),
+        ("Ebb (Salt Tides, #1)", ["Neap (Salt Tides, #3)"], "Flood (The Salt Tides of Marsh, #2)"),
         ("Ebb (Tides, #3)", ["Neap (Tides, #3.5)", "Box (Tides, #4-6)"], "Flood (Tides, #4)"),
     ],
 )

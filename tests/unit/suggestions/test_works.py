@@ -137,6 +137,8 @@ def test_an_unknown_author_is_nobody(author: str) -> None:
         ("The No. 1 Ladies' Detective Agency", 0),
         ("The Salt Road (3rd Series)", 0),
         ("Innere Medizin, 8. Auflage", 0),
+        ("Les Marées Tome II Le Sel", 2),
+        ("Le Sel (Folio, 940)", 0),
         ("Book C", 0),
     ],
 )
