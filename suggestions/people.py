@@ -24,6 +24,8 @@ class Person(NamedTuple):
 
     given: str
     surname: str
+    # The initial of the second given name, if there is one.
+    middle: str = ""
 
     @property
     def key(self) -> str:
@@ -32,6 +34,8 @@ class Person(NamedTuple):
 
     def is_same(self, other: "Person") -> bool:
         """True for "Jeff Deaver" and "Jeffery Deaver", but not for "Jane Heller" and "Joseph Heller"."""
+        if self.middle and other.middle and self.middle != other.middle:
+            return False
         return self.key == other.key and (self.given.startswith(other.given) or other.given.startswith(self.given))
 
     def may_be(self, other: "Person") -> bool:
@@ -90,4 +94,5 @@ def _person(words: list[str]) -> Person:
     *given_names, surname = words
     while len(given_names) > 1 and given_names[-1] in _PARTICLES:
         surname = given_names.pop() + surname
-    return Person(given_names[0] if given_names else "", surname)
+    first, second, *_ = *given_names, "", ""
+    return Person(first, surname, second[:1])

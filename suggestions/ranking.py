@@ -8,11 +8,11 @@ from typing import Final
 
 from shop_rules.catalogue import is_sample
 from shop_rules.catalogue.audience import is_for_children
-from shop_rules.catalogue.volumes import plain, volumes_of
+from shop_rules.catalogue.volumes import plain
 from suggestions.listings import Candidate, Listing, are_samples
 from suggestions.people import have_same_author, people_of
 from suggestions.sales import Sales
-from suggestions.series import Place, places_in_series
+from suggestions.series import Place, later_volumes, places_in_series
 from suggestions.works import Works
 
 # Two descriptions are related from this cosine similarity on. Books on different subjects need more.
@@ -48,7 +48,8 @@ def ranked(
 
     If the basket has a book for children, only such books and the basket's series remain.
     """
-    places = places_in_series([candidate.book for candidate in candidates], basket, bought)
+    books = [candidate.book for candidate in candidates]
+    places, later = places_in_series(books, basket, bought), later_volumes(books)
     wants_childrens_books = any(is_for_children(book.subjects) for book in basket)
     authors, earlier_authors = _Authors(basket), _Authors(bought)
     subjects = _subjects_of(basket)
@@ -76,8 +77,7 @@ def ranked(
             continue
         score += BEST_SELLER_BONUS * sales.popularity_of(book)
         score += SUBJECT_BONUS * (not subjects.isdisjoint(_folded(book.subjects)))
-        if any(volume.is_marked and volume.last > 1 for volume in volumes_of(book.title)):
-            score -= LATER_VOLUME_PENALTY
+        score -= LATER_VOLUME_PENALTY * (book.key in later)
         group.append((score, book))
 
     in_series.sort(key=lambda pair: pair[0])

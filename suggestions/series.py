@@ -1,6 +1,7 @@
 """Finds the books that continue the series in a basket."""
 
-from collections.abc import Collection, Iterable, Iterator
+from collections import defaultdict
+from collections.abc import Collection, Hashable, Iterable, Iterator
 from functools import lru_cache
 from typing import NamedTuple
 
@@ -42,6 +43,21 @@ def places_in_series(
     for book in boxes:
         places |= {other.key: place for other, place in _places_after(book, numbered) if place.is_owned}
     return places
+
+
+def later_volumes(books: Iterable[Listing]) -> set[str]:
+    """Returns the keys of the books that do not start their series. A bare number needs a lower one to prove that."""
+    by_series: defaultdict[Hashable, list[tuple[Listing, Volume]]] = defaultdict(list)
+    for book in books:
+        for volume in volumes_of(book.title):
+            by_series[people_of(book.author)[:1], volume.series].append((book, volume))
+    later: set[str] = set()
+    for series in by_series.values():
+        lowest = min(volume.first for _, volume in series)
+        later |= {
+            book.key for book, volume in series if volume.last > 1 and (volume.is_marked or volume.first > lowest)
+        }
+    return later
 
 
 def _numbered(books: Iterable[Listing]) -> list[Listing]:

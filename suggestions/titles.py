@@ -20,7 +20,10 @@ from shop_rules.catalogue.works import loose_title
 from utils.domain import spelling
 
 _NUMBER_WORD: Final = re.compile(rf"\b(?:{'|'.join(WORD_VALUES)})\b")
-_BEFORE_SUBTITLE: Final = re.compile(r"[:;]| [-–—/] |,? (?=or,? (?:the|what) )|, (?=a (?:novel|memoir)\b)")
+# A full stop after a short word may end an abbreviation, as in "Mrs. Dalloway".
+_BEFORE_SUBTITLE: Final = re.compile(
+    r"[:;]|(?<=[a-z]{4})\. | [-–—/] |,? (?=or,? (?:the|what) )|, (?=a (?:novel|memoir)\b)"
+)
 _EDITION_WORD: Final = r"(?:edition|edicion|\w*auflage|\w*ausgabe)\b"
 _EDITION: Final = re.compile(
     # After punctuation, a short phrase with one of these words describes the edition, whatever its other words are.
@@ -28,7 +31,7 @@ _EDITION: Final = re.compile(
     r"|\b(?:large (?:print|type)|(?:un)?abridged|illustrated|annotated|movie tie.in)\b(?: edition\b)?"
     r"|\b(?:paperback|hardcover|hardback)$|\band (?:other|selected) (?:\w+ )?(?:stories|tales|poems)\b.*"
 )
-_TRAILING_ARTICLE: Final = re.compile(r", (?:the|an?)$")
+_TRAILING_ARTICLE: Final = re.compile(r"(.*), (the|an?|der|die|das|el|l|l[aeo]s?)$")
 # A subtitle with one of these describes its book, and editions add, drop and change such subtitles.
 _DESCRIPTION: Final = re.compile(
     r"^(?:an?|or,?|with|including) |\b(?:novel|novella|story|stories|tales|memoirs?|essays|poems|thriller|edition"
@@ -108,7 +111,7 @@ def title_of(title: str, author: str) -> Title:
 
 def _without_edition(phrase: str) -> str:
     phrase = _EDITION.sub("", without_marked_volumes(phrase).rstrip(" ,."))
-    return _TRAILING_ARTICLE.sub("", phrase.strip(" ,."))
+    return _TRAILING_ARTICLE.sub(r"\2 \1", phrase.strip(" ,."))
 
 
 def _names_series(subtitle: str, volumes: Iterable[Volume]) -> bool:

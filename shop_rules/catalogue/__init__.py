@@ -11,7 +11,7 @@ from shop_rules.catalogue.attributes import AddedAttributes
 from utils.config import from_environment, variable
 from utils.domain.order import QUANTITY_MAX, TITLE_LENGTH_MAX, Book
 
-__all__ = ["BOOKS_FILE", "CatalogueBook", "is_sample", "load_catalogue", "placeholders", "sample_books"]
+__all__ = ["BOOKS_FILE", "CatalogueBook", "load_catalogue", "placeholders", "sample_books"]
 
 BOOKS_FILE: Final = Path(__file__).with_name("books.json")
 

@@ -15,11 +15,11 @@ _WORD: Final = re.compile(r"[a-z]+\d*")
 _CHILDREN: Final = re.compile(
     r"""
     childrens? | kids? | toddlers? | preschool | juvenile | (juv|jnf)\d{6}
-    | (picture|board|chapter)books? | (early|beginning|first)readers? | middlegrade
+    | (picture|board|chapter)books? | (early|beginning|first|young)readers? | middlegrade
     | kinder | erstleser? | \w*(kinder|bilder|vorlese|erstlese|wimmel)\w*bue?ch(er)?
     | (kinder|vorlese)(literatur|geschichten|klassiker|krimis?|romane?)
-    | enfants? | jeunesse | eveil | toutpetits | premiereslectures
-    | infantil(es)? | nin[oa]s | primeroslectores | album(es)?ilustrados?
+    | d?enfants? | jeunesse | eveil | toutpetits | premiereslectures
+    | infantil(es)? | nin[oa]s | (pre|primeros)lectores | album(es)?ilustrados?
     """,
     re.VERBOSE,
 )
@@ -30,7 +30,8 @@ _SHELF_WORDS: Final = frozenset(
     adventure animals comics education humor humour mystery poetry reference science stories teen teenage teens ya young
     buch bucher buecher fur geschichten jugend jugendbuch jugendbucher jugendliche jugendliteratur sachbuch
     klassiker romane sachbucher und
-    ado adolescents ados album albums bd contes de documentaires et les litterature livre livres pour roman romans
+    ado adolescents ados album albums bande bandes bd contes de dessinee dessinees documentaire documentaires et
+    histoires les litterature livre livres pour roman romans
     albumes comic cuento cuentos e ficcion ilustrado ilustrados jovenes juvenil juveniles libro libros literatura
     narrativa novela novelas para y
     """.split()  # noqa: SIM905

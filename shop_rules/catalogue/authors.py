@@ -14,10 +14,13 @@ _SUFFIX: Final = re.compile(rf"(?:{_DEGREE}|Inc|Ltd)\.?|\(?\d.*")
 _AFTER_NAME: Final = re.compile(rf"(?i)[ ,]+(?:(?:{_DEGREE}|et al)\b\.?(?= *(?:$|[,(\[]))|[(\[\d]).*")
 _SURNAME_AND_MD: Final = re.compile(r"\S+, M\.? ?D\.?")
 # These stand in the author field of unrelated books.
-_NOBODY: Final = re.compile(
-    r"anon(?:ym(?:e|o?us|os)?|imo)?|unknown(?:author)?|various(?:authors|artists)?|na|unbekannt|diverse(?:autoren)?"
-    r"|verschiedene(?:autoren)?|collectif|(?:auteur)?inconnu|divers|vvaa|aavv|varios(?:autores)?|autoresvarios"
-    r"|(?:autor)?desconocido|"
+_NOBODY: Final = frozenset(
+    """
+    anon anonymous na unknown unknownauthor various variousartists variousauthors
+    anonym anonymus autorenkollektiv diverse diverseautoren unbekannt unbekannterautor verschiedene verschiedeneautoren
+    anonyme auteurinconnu auteursdivers collectif divers inconnu ouvragecollectif
+    aavv anonimo autordesconocido autoresvarios colectivo desconocido sinautor varios variosautores vvaa
+    """.split()  # noqa: SIM905
 )
 _PARTICLE: Final = "(?i:da|de|del|della|der|des|di|dos|du|la|le|ten|ter|van|von|zu)"
 # Only the words can tell two surnames and two given names from two people. These are given names, but rarely surnames.
@@ -62,7 +65,8 @@ def bare_name(name: str) -> str:
 
 
 def is_nobody(name: str) -> bool:
-    return _NOBODY.fullmatch(spelling.key(name)) is not None
+    key = spelling.key(name)
+    return not key or key in _NOBODY
 
 
 def has_coauthors(text: str) -> bool:

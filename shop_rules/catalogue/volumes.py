@@ -40,7 +40,7 @@ _NUMERALS: Final = frozenset(map(str.encode, _VALUES))
 # The number of an edition is no volume's: "9e", "2nd revised edition" and "8., überarbeitete Auflage".
 NUMBERED_EDITION: Final = re.compile(
     r"\b\d+(?:(?:st|nd|rd|th|e|eme|re|\.?a) (?:\w+ ){0,2}(?:edition|edicion|edn?)\b\.?"
-    r"|\.,? ?(?:[\w.]+,? ){0,4}\w*(?:auflage|aufl|ausgabe)\b\.?|/?e(?= *(?:$|[:(\[)\]])))"
+    r"|\.,? ?(?:[\w.]+,? ){0,4}\w*(?:auflage|aufl|ausgabe)\b\.?| ?ed\b\.?|/?e(?= *(?:$|[:(\[)\]])))"
 )
 _BRACKETS: Final = re.compile(r"[(\[]([^()\[\]]*)(?:[)\]]|$)")
 # What follows one of these has nothing to do with the words before it, as in "Title / Series 2".

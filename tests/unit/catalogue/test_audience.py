@@ -19,6 +19,7 @@ def marks(subject: str) -> bool:
         "Pappbilderbuch", "Kinderbuch ab 6", "Kinder- und Jugendbücher", "Startseite/Bücher/Kinder", "ab 3 Jahren",
         "Enfants", "Albums jeunesse", "Livres pour enfants", "Romans dès 9 ans", "Premières lectures", "Tout-petits",
         "Infantil y juvenil", "Libros para niños", "De 3 a 5 años", "A partir de 7 años", "Romans 8-12 ans",
+        "Livres d'enfants", "Bandes dessinées jeunesse", "Prelectores", "Young Readers",
     ],
 )  # fmt: skip
 def test_these_subjects_mark_a_book_for_children(subject: str) -> None:

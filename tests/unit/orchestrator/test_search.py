@@ -200,6 +200,12 @@ def test_a_volume_is_found_however_its_number_is_written(text: str) -> None:
     assert set(shop_of(*((title, "Ann Bell") for title in (*titles, "Tides 12"))).titles(text)) == set(titles)
 
 
+def test_a_series_and_a_number_find_that_volume_first() -> None:
+    titles = ["The Hunger Games (The Hunger Games, #1)", "Catching Fire (The Hunger Games, #2)"]
+    shop = shop_of(*((title, "Suzanne Collins") for title in titles))
+    assert shop.titles("hunger games book 2")[0] == titles[1]
+
+
 def test_volumes_are_listed_by_their_numbers() -> None:
     titles = ["Tides 1", "Tides, Vol. 2", "Tides 03", "Tides 10"]
     shop = shop_of(*((title, "Ann Bell") for title in reversed(titles)))

@@ -141,8 +141,9 @@ async def test_the_next_volume_is_of_the_same_series_and_is_found_among_many_boo
     assert found == [second, *many[:2]]
 
 
-async def test_another_series_is_offered_from_its_first_volume(shop: Shop) -> None:
-    near = [book("Gale (Winds, #2)", "Ada Marsh"), book("Calm (Winds, #1)", "Ada Marsh")]
+@pytest.mark.parametrize("titles", [("Gale (Winds, #2)", "Calm (Winds, #1)"), ("Winds 2: Gale", "Winds 1: Calm")])
+async def test_another_series_is_offered_from_its_first_volume(shop: Shop, titles: tuple[str, str]) -> None:
+    near = [book(title, "Ada Marsh") for title in titles]
     assert await shop.suggests([BASKET], near) == near[::-1]
 
 
@@ -171,6 +172,12 @@ async def test_the_sales_of_a_work_s_editions_add_up_even_if_those_are_sold_out(
     copies = [book(f"Dulse ({binding})", "Eva Stone") for binding in ("Paperback", "Hardcover")]
     orders = {OTHERS[1]: 6, **dict.fromkeys(copies, 5)}
     assert await shop.suggests([BASKET], OTHERS, copies, orders=orders, sold_out=copies) == OTHERS[::-1]
+
+
+@pytest.mark.parametrize("shelf", ["Pappbilderbuch", "Kinderbuch ab 6", "Enfants", "Ages 5-8"])
+async def test_the_author_s_books_for_adults_never_follow_one_from_a_children_s_shelf(shop: Shop, shelf: str) -> None:
+    near = [bare("Velvet Nights", "Ada Marsh", "Erotica"), bare("Little Crab", "Ada Marsh", shelf)]
+    assert await shop.suggests([bare("Little Seal", "Ada Marsh", shelf)], near) == near[1:]
 
 
 async def test_the_first_sale_makes_no_best_seller() -> None:
@@ -234,6 +241,7 @@ async def reasons(basket: str, *titles: str, author: str = "Ada Marsh") -> list[
     [
         ("The Royal Tutor 5", ["The Royal Tutor 15", "The Royal Tutor 4"], "The Royal Tutor. Bd.6"),
         ("Percy Jackson 2: Im Bann des Zyklopen", ["Percy Jackson 7: Zorn"], "Percy Jackson 03. Der Fluch"),
+        ("Frieren - Nach dem Ende der Reise Bd.1", ["Frieren 9"], "Frieren - Nach dem Ende der Reise Bd.2"),
         ("Naruto T01", ["Naruto T11", "Boruto T02"], "Naruto - Tome 2"),
         ("Naruto nº 01/72", ["Naruto nº 11/72"], "Naruto nº 02/72"),
         ("Tides, deel 1", ["Tides, deel 3"], "Tides, deel 2"),

@@ -40,6 +40,9 @@ def are_one_work(first: tuple[str, str], second: tuple[str, str]) -> bool:
         ("Clinical Medicine, Eleventh Edition", "Clinical Medicine Tenth Edition"),
         ("Innere Medizin, 8. Auflage", "Innere Medizin: 7., überarbeitete Auflage"),
         ("Droit civil - 12e édition", "Droit civil 11e éd."),
+        ("Droit civil 15ed", "Droit civil 14 ed."),
+        ("Der Prozess. Roman", "Prozess, Der"),
+        ("El principito", "Principito, El"),
         ("Derecho civil (3.ª edición)", "Derecho civil. 2ª ed."),
         ("Thin Air: An Account of the Mt. Kelp Disaster", "Thin Air: An Account of the Mount Kelp Disaster"),
     ],
@@ -58,6 +61,8 @@ def test_editions_of_a_work_are_recognised(title: str, other: str) -> None:
         ("Frieren - Nach dem Ende der Reise Bd.1", "Frieren - Nach dem Ende der Reise Bd.2"),
         ("Tides: A Journey Through Seven Harbour Towns", "Tides: A Journey Through Nine Mountain Villages"),
         ("Kaiju No. 8 - Band 6", "Kaiju No. 8 - Band 7"),
+        ("Gezeiten. Das Salz", "Gezeiten. Der Hafen"),
+        ("Mrs. Kelp and the Seven Harbour Towns", "Mrs. Kelp"),
         ("Area 51: The Reply", "Area 51: The Mission"),
         ("Henry IV, Part One", "Henry IV, Part Two"),
         ("Magician: Apprentice (Riftwar Saga)", "Magician: Master (Riftwar Saga)"),
@@ -107,6 +112,9 @@ def test_the_spelling_of_the_author_does_not_matter(author: str, other: str, is_
         ("Spencer Johnson M.D.", "Sarah Brown M.D.", False),
         ("Johnson, M. D.", "Mary Johnson", True),
         ("Jane Heller", "Joseph Heller", False),
+        ("Jean-Paul Dubois", "Jean-Louis Dubois", False),
+        ("Hans-J. Schmidt", "Hans-Christian Schmidt", False),
+        ("Hans-J. Schmidt", "Schmidt, Hans-Joachim", True),
         ("Dan Brown", "Sandra Brown", False),
     ],
 )
@@ -115,7 +123,9 @@ def test_namesakes_are_different_authors(author: str, other: str, is_same: bool)
     assert person.is_same(other_person) == is_same
 
 
-@pytest.mark.parametrize("author", ["", "Various", "Anonymous", "N/A", "-", "Collectif", "Anonym", "VV.AA.", "AA. VV."])
+@pytest.mark.parametrize(
+    "author", ["", "Various", "Anonymous", "N/A", "-", "Collectif", "Ouvrage collectif", "Anonym", "VV.AA.", "AA. VV."]
+)
 def test_an_unknown_author_is_nobody(author: str) -> None:
     assert people_of(author) == ()
 
