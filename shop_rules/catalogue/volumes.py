@@ -19,8 +19,8 @@ _VALUES: Final = WORD_VALUES | {numeral: value for value, numeral in enumerate(_
 # These announce a number. An unlisted one counts as a word of the series' name, so its volumes still match each other.
 _MARKERS: Final = frozenset(
     """
-    book books bk volume volumes vol vols v part no nr band bande bd buch folge teil livre t tome tomes n n.o libro libros
-    parte tomo tomos volumen
+    book books bk volume volumes vol vols v part no nr band bande bd buch folge teil livre t tome tomes n n.o
+    libro libros parte tomo tomos volumen
     """.split()  # noqa: SIM905
 )
 _MARKER: Final = rf"(?:\b(?:{'|'.join(map(re.escape, sorted(_MARKERS)))})(?![a-z])[.°]? ?|#)"

@@ -172,3 +172,32 @@ def test_long_values_fit_a_phone_and_are_shown_without_scripts(
     expect(page.locator(".book")).to_have_count(2)
     assert page.evaluate("document.documentElement.scrollWidth") <= 320
     page.context.close()
+
+
+def edges(elements: Locator, side: str) -> list[float]:
+    return list(elements.evaluate_all(f"all => all.map(each => each.getBoundingClientRect().{side})"))
+
+
+@pytest.mark.parametrize("width", [660, 820, 1100, 1280, 1920])
+def test_no_similar_book_is_alone_in_its_row(page: Page, url: str, shop: FakeOrchestrator, width: int) -> None:
+    shop.recommended = [book.key for book in BOOKS[:4]]
+    page.set_viewport_size({"width": width, "height": 900})
+    page.goto(f"{url}book/own-new")
+    expect(page.locator("#similar .book")).to_have_count(4)
+    tops = edges(page.locator("#similar .book"), "top")
+    assert tops[2] == tops[3]
+
+
+def test_a_book_without_suggestions_has_no_list(page: Page, url: str, shop: FakeOrchestrator) -> None:
+    shop.recommended = []
+    page.goto(f"{url}book/own-new")
+    expect(page.get_by_role("heading", name="Kelp", level=1)).to_be_visible()
+    expect(page.locator("#similar")).to_be_hidden()
+
+
+def test_cards_without_a_description_leave_no_room_for_one(page: Page, shop: FakeOrchestrator) -> None:
+    shop.catalogue = [msgspec.structs.replace(book, description="") for book in BOOKS if len(book.title) < 12]
+    page.reload()
+    first = page.locator(".book").first
+    [bottom], [top] = edges(first.locator(".byline"), "bottom"), edges(first.get_by_role("button"), "top")
+    assert top - bottom < 50
