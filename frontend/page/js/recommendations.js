@@ -82,7 +82,7 @@ function item(book) {
   const text = element("div", "", element("strong", "", link(book.title, bookPath(book.bookId))), element("span", "", about));
   const reason = reasonFor(book);
   if (reason) {
-    text.prepend(element("span", "reason", reason));
+    text.prepend(element("small", "reason", reason));
   }
   return element("li", "", cover, text, add);
 }
