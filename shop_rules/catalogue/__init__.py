@@ -83,3 +83,13 @@ def placeholders() -> frozenset[Book]:
     A shop's own book never equals one of them, because it has another id. Nor does a sample with a new title or author.
     """
     return frozenset(sample.book for sample in load_catalogue() if "sampler" in sample.subjects)
+
+
+def is_sample(book: Book) -> bool:
+    """Returns False for a sample with a new title or author, which the shop has made its own."""
+    return book in _samples()
+
+
+@cache
+def _samples() -> frozenset[Book]:
+    return frozenset(sample.book for sample in load_catalogue())
