@@ -187,8 +187,10 @@ class Replication:
         return {peer: progress.response_count for peer, progress in self._peers.items()}
 
     def has_caught_up(self, learner: str) -> bool:
-        is_in_doubt = self.recoveries.doubt_of(learner)
-        return learner in self._catch_ups and self._catch_ups[learner].is_done and not is_in_doubt
+        if learner not in self._catch_ups or not self._catch_ups[learner].is_done:
+            return False
+        # A response to a snapshot does not say whether the learner is in doubt.
+        return self._peers[learner].response_count > 0 and not self.recoveries.doubt_of(learner)
 
     def most_caught_up(self) -> str | None:
         """Returns the active voter, other than this node, with the highest match index. None if there is none."""

@@ -9,6 +9,7 @@ from utils.raft.core.messages import (
     AppendEntriesRequest,
     AppendEntriesResponse,
     Doubt,
+    InstallSnapshotResponse,
     LogBase,
     PreVoteRequest,
     PreVoteResponse,
@@ -259,6 +260,15 @@ def test_a_learner_recovers_while_a_voter_is_down_and_is_promoted_only_then() ->
     responds(bench, "d", DAMAGED)
     responds(bench, "b")
     assert confirmation(bench, "d") == (ID, 2)
+    assert not bench.core.replication.has_caught_up("d")
+    responds(bench, "d")
+    assert bench.core.replication.has_caught_up("d")
+
+
+def test_a_learner_is_not_promoted_before_it_has_said_whether_it_is_in_doubt() -> None:
+    """The leader would otherwise need the vote of a node that only a leader can help to recover."""
+    bench = leader_with_learner()
+    bench.receive("d", InstallSnapshotResponse(bench.core.current_term, bench.core.last_index, 0, done=True))
     assert not bench.core.replication.has_caught_up("d")
     responds(bench, "d")
     assert bench.core.replication.has_caught_up("d")
