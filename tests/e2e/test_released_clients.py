@@ -52,7 +52,9 @@ def without_newer_fields(current: Any, released: Any) -> Any:
     return current
 
 
-@pytest.mark.parametrize("commit", ["3636c48", "a8c005e", "73c8774", "e243b95"], ids=["1.0", "1.1", "1.2", "1.3"])
+@pytest.mark.parametrize(
+    "commit", ["3636c48", "a8c005e", "73c8774", "e243b95", "cbb886e"], ids=["1.0", "1.1", "1.2", "1.3", "1.4"]
+)
 def test_a_released_client_and_a_current_one_read_what_either_wrote(
     commit: str, system: RunningSystem, http: httpx.Client, tmp_path: Path
 ) -> None:
@@ -95,7 +97,9 @@ def test_a_stub_from_before_1_0_reads_what_a_current_one_does(
 
 
 @pytest.mark.not_in_ci
-@pytest.mark.parametrize("commit", ["3636c48", "a8c005e", "73c8774", "e243b95"], ids=["1.0", "1.1", "1.2", "1.3"])
+@pytest.mark.parametrize(
+    "commit", ["3636c48", "a8c005e", "73c8774", "e243b95", "cbb886e"], ids=["1.0", "1.1", "1.2", "1.3", "1.4"]
+)
 def test_texts_stay_readable_when_a_shop_is_upgraded_and_goes_back(commit: str, tmp_path: Path) -> None:
     (tmp_path / "old").mkdir()
     old_code = released_code(tmp_path / "old", ".", ":!tests", commit=commit)

@@ -142,7 +142,7 @@ def test_a_shop_returns_to_release_1_1_until_its_upgrade_is_finished(tmp_path: P
         owner.sell()
 
 
-@pytest.mark.parametrize("release", ["1.2", "1.3"])
+@pytest.mark.parametrize("release", ["1.2", "1.3", "1.4"])
 def test_a_shop_with_the_current_formats_has_no_upgrade_to_finish_and_can_return(tmp_path: Path, release: str) -> None:
     owner = Owner(tmp_path, release, MUTUAL_TLS="on")
     with owner.running(owner.old_code):

@@ -108,7 +108,7 @@ async def test_the_queue_s_page_boundaries_and_encodings_do_not_matter(
 
 @pytest.mark.parametrize(
     ("commit", "queue_format", "payment_format"),
-    [("3636c48", 15, 2), ("a8c005e", 16, 3), ("73c8774", 17, 3), ("e243b95", 17, 3)],
+    [("3636c48", 15, 2), ("a8c005e", 16, 3), ("73c8774", 17, 3), ("e243b95", 17, 3), ("cbb886e", 17, 3)],
 )
 async def test_the_snapshots_of_a_release_agree_with_today_s_replay(
     new: NewMachine, tmp_path: Path, commit: str, queue_format: int, payment_format: int

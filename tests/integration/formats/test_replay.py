@@ -38,6 +38,7 @@ sys.stdout.buffer.write(machine.snapshot())
         ("a8c005e", 16, 400),
         ("73c8774", 17, 200),
         ("e243b95", 17, 200),
+        ("cbb886e", 17, 200),
     ],
 )
 def test_a_released_log_replays_to_the_same_orders(tmp_path: Path, commit: str, version: int, orders: int) -> None:

@@ -20,7 +20,7 @@ for path in ADAPTED:
 """
 
 
-@pytest.mark.parametrize("commit", ["3636c48", "a8c005e", "73c8774", "e243b95"])
+@pytest.mark.parametrize("commit", ["3636c48", "a8c005e", "73c8774", "e243b95", "cbb886e"])
 def test_an_adapted_path_has_all_our_functions_and_classes_that_a_release_had(commit: str, tmp_path: Path) -> None:
     code = released_code(tmp_path, ".", ":!tests", ":!docs", commit=commit)
     listed = subprocess.check_output([sys.executable, "-E", "-c", LIST_NAMES], cwd=code, text=True, timeout=120)
