@@ -20,7 +20,10 @@ from utils.storage.format_levels import NEWEST_LEVEL, Stored, version_at
 from utils.storage.formats import Format
 
 # The version that introduced each field of a new order after version 13. An order needs it if the field is set.
-_ORDER_FIELDS_SINCE: Final[dict[str, int]] = {"terms.edition": 14, "terms.seller.note": 15}
+_ORDER_FIELDS_SINCE: Final[dict[str, int]] = {
+    "terms.edition": 14,
+    "terms.seller.note": 15,
+}
 _REPAIRS: Final = 15
 _DISPUTE_DETAILS: Final = 15
 TIMELINES: Final = 15

@@ -63,7 +63,7 @@ def checked(response: httpx.Response) -> dict[str, Any] | None:
 
 
 def assert_every_event_is_counted(body: dict[str, Any]) -> None:
-    """Asserts that the order's vector clock counts each of the six verification events (A to F) exactly once.
+    """Asserts that the order's vector clock counts each verification event exactly once.
 
     Event F suggests books, so it may be missing if the order has no suggestions.
     """

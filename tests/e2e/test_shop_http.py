@@ -8,11 +8,11 @@ import pytest
 from tests.e2e.shop_http import assert_each_happened_before_the_next, assert_every_event_is_counted
 from tests.support.shiviz import LoggedEvent
 from utils.clocks.vector_clock import VectorClock
-from utils.verification.events import CAUSAL_ORDER, OWNER, Event
+from utils.verification.events import CAUSAL_ORDER, CLOCK_OF, OWNER, Event
 
 pytestmark = pytest.mark.not_in_ci
 
-ALL = {"orchestrator": 1, "transaction_verification": 3, "fraud_detection": 2, "suggestions": 1}
+ALL = {"orchestrator": 1, **CLOCK_OF[CAUSAL_ORDER[-1]].entries}
 
 
 def response_body(books: int, **clock: int) -> dict[str, Any]:

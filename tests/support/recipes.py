@@ -4,22 +4,30 @@ import re
 from pathlib import Path
 from textwrap import dedent
 
+from utils.storage.format_levels import NEWEST_LEVEL
+
 ROOT = Path(__file__).parents[2]
 # A step names its file first, and ends with its diff.
 _STEP = re.compile(r"^\d+\. In `(?P<path>[^`]+)`.*\n(?: +\S.*\n)*\n +```diff\n(?P<diff>(?s:.*?))^ +```", re.MULTILINE)
 
 
 def edited_files(heading: str) -> dict[str, str]:
-    """Returns each edited file's new text by its path. Raises AssertionError if an edit has no single place."""
+    """Returns each edited file's new text by its path. Raises AssertionError if an edit has no single place.
+
+    An edit that a reader has already made is left out.
+    """
     page = (ROOT / "docs/develop/recipes.md").read_text()
     recipe = page.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
     files = {}
     for step in _STEP.finditer(recipe):
         text = (ROOT / step["path"]).read_text()
-        for hunk in dedent(step["diff"]).split("@@\n"):
-            before = _without("+", hunk)
+        diff = re.sub(r"\bN\b", str(NEWEST_LEVEL + 1), dedent(step["diff"]))
+        for hunk in diff.split("@@\n"):
+            before, after = _without("+", hunk), _without("-", hunk)
+            if after in text:
+                continue
             assert text.count(before) == 1, f"{step['path']} must have these lines once:{before}"
-            text = text.replace(before, _without("-", hunk))
+            text = text.replace(before, after)
         files[step["path"]] = text
     return files
 

@@ -137,7 +137,7 @@ class Scene:
 
 def enqueued() -> Scene:
     scene = Scene()
-    scene.verify("ABCDEF")
+    scene.verify("".join(CAUSAL_ORDER))
     scene.enqueue()
     return scene
 

@@ -22,6 +22,7 @@ from tests.support.shop import bank_transfer_body, leader
 from tests.support.waiting import eventually
 from utils.pb import refund_pb2, refund_pb2_grpc
 from utils.rpc.cluster import ClusterChannel
+from utils.verification.events import CAUSAL_ORDER
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
@@ -113,7 +114,7 @@ def test_an_order_is_one_trace_through_every_service(shop: Shop, http: httpx.Cli
     services = set(SERVICES.values()) - {"frontend", "back_office"}
     steps = {
         *STEPS,
-        *(f"event {letter}" for letter in "ABCDEF"),
+        *(f"event {letter}" for letter in CAUSAL_ORDER),
         "wait in the queue",
         "bookstore.v1.ParticipantService/Prepare",
         "bookstore.v1.ParticipantService/Decide",

@@ -14,6 +14,9 @@ from bookstore.backup.target import Target
 from bookstore.cli import cluster
 from bookstore.cli.nodes import addressed_nodes
 from tests.support.recipes import ROOT, edited_files
+from utils.domain.order import QueuedOrder
+from utils.storage.format_levels import NEWEST_LEVEL
+from utils.verification.events import Event
 
 SHOW_THE_SEVENTH_CHECK = """
 from bookstore.shop.sales import order_history
@@ -28,24 +31,57 @@ print(verification_steps.script())
 print(order_history._SENTENCES["G"])
 """
 
+CARRY_THE_NEW_FIELD = """
+from order_queue.shop import log_format
+from order_queue.shop.commands import Bounds, Enqueue
+from orchestrator.model.stages import PricedCheckout
+from orchestrator.shop.schemas import parse_checkout
+from utils.clocks.vector_clock import VectorClock
+from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem
+from utils.rpc import convert
+
+priced = PricedCheckout("a" * 32, parse_checkout({"plasticFree": True}), (), (PricedItem("Emma", 1, 9),), (), 0, 9, "")
+accepted = priced.accepted(PaymentInstrument(PaymentMethod.CARD, "visa", "1111"), (), 0, VectorClock())
+received = convert.queued_order_from_proto(convert.queued_order_to_proto(accepted))
+command, level, _ = log_format.decode(log_format.encode(Enqueue(received, b"", Bounds(1, 1))))
+print(command.order.plastic_free, level)
+"""
+
+
+def follow(recipe: str, folder: Path) -> None:
+    """Copies the packages that the recipe edits to `folder`, and edits them there."""
+    files = {path: text for path, text in edited_files(recipe).items() if not path.startswith("tests/")}
+    for package in {Path(path).parts[0] for path in files}:
+        shutil.copytree(ROOT / package, folder / package)
+    for path, text in files.items():
+        (folder / path).write_text(text)
+
+
+def python_output(folder: Path, *arguments: str) -> str:
+    environment = os.environ | {"PYTHONPATH": f"{folder}:{ROOT}"}
+    return subprocess.check_output([sys.executable, *arguments], cwd=folder, env=environment, text=True)
+
 
 @pytest.fixture(scope="module")
 def compose() -> dict:
     return yaml.safe_load(edited_files("Add a participant")["docker-compose.yaml"])
 
 
+@pytest.mark.skipif("G" in Event.__members__, reason="the recipe was followed")
 def test_a_seventh_check_is_shown_everywhere_once_it_is_declared(tmp_path: Path) -> None:
-    for package in ("utils", "transaction_verification"):
-        shutil.copytree(ROOT / package, tmp_path / package)
-    for path, text in edited_files("Add a seventh check").items():
-        (tmp_path / path).write_text(text)
-    environment = os.environ | {"PYTHONPATH": f"{tmp_path}:{ROOT}"}
-    command = [sys.executable, "-c", SHOW_THE_SEVENTH_CHECK]
-    output = subprocess.check_output(command, cwd=tmp_path, env=environment, text=True)
+    follow("Add a seventh check", tmp_path)
+    output = python_output(tmp_path, "-c", SHOW_THE_SEVENTH_CHECK)
     assert output.splitlines()[:2] == ["[4, 2, 1]", "G: street checked"]
     assert "G: the street was checked." in output
     assert '"G": "the street is checked"' in output
     assert '["received", "A", "B", "D", "C", "E", "G", "F"]' in output
+
+
+@pytest.mark.skipif("plastic_free" in QueuedOrder.__struct_fields__, reason="the recipe was followed")
+def test_a_new_field_of_the_checkout_reaches_the_queues_log_at_a_new_level(tmp_path: Path) -> None:
+    follow("Add a field to the checkout", tmp_path)
+    python_output(tmp_path, "-m", "utils.pb.generate")
+    assert python_output(tmp_path, "-c", CARRY_THE_NEW_FIELD) == f"True {NEWEST_LEVEL + 1}\n"
 
 
 def test_a_backup_finds_the_added_participant(compose: dict, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -13,7 +13,7 @@ from tests.integration.verification.services import CARD, VerificationServices, 
 from tests.support.fake_generative_ai import FakeGenerativeAi, hangs, refuses, says
 from utils.observe.counters import counters
 from utils.pb import order_pb2, verification_pb2
-from utils.verification.events import FRAUD_DETECTION
+from utils.verification.events import FRAUD_DETECTION, SERVICES, events_of
 
 FRAUD = says('{"risk": 100, "concern": "resale"}')
 HONEST = says('{"risk": 0, "concern": "none"}')
@@ -96,7 +96,7 @@ async def test_an_order_meets_its_deadline_if_the_model_hangs(fake: FakeGenerati
     async with client(fake.url, ai_timeout_s=30) as ai, running_services(ai=ai) as services:
         responses = await services.all_three(services.start_message(deadline_s=3))
     events = [list(response.outcome.events) for response in responses]
-    assert [len(happened) for happened in events] == [3, 2, 1]
+    assert [len(happened) for happened in events] == [len(events_of(service)) for service in SERVICES]
 
 
 async def test_stopping_an_order_cancels_its_model_call(fake: FakeGenerativeAi) -> None:

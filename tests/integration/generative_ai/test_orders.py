@@ -27,7 +27,7 @@ from utils.generative_ai.client import GenerativeAi
 from utils.generative_ai.config import GenerativeAiConfig
 from utils.observe.counters import counters
 from utils.rpc.blocking import BlockingRuntime
-from utils.verification.events import SUGGESTIONS
+from utils.verification.events import CAUSAL_ORDER, SUGGESTIONS
 
 # These books are on the subjects of "1984", which each test orders.
 FALLBACK = ["brave-new-world", "the-handmaids-tale", "the-republic", "the-prince", "fahrenheit-451"]
@@ -84,7 +84,7 @@ async def test_with_the_default_timeouts_an_order_has_a_slow_models_score_and_bo
     async with client(fake.url, ai_timeout_s=GenerativeAiConfig.ai_timeout_s) as ai, verifier(ai, ai) as verify:
         verdict = await verify()
     assert (verdict.risk_score, book_ids(verdict)) == (15, chosen(fake))
-    assert (events(verdict), verdict.clock.entries) == ("ABDCEF", FINAL)
+    assert (events(verdict), verdict.clock.entries) == ("".join(CAUSAL_ORDER), FINAL)
 
 
 async def test_books_that_were_chosen_early_are_discarded_if_event_e_fails(fake: FakeGenerativeAi) -> None:

@@ -21,7 +21,7 @@ from tests.integration.verification.services import Caller
 from tests.support.fake_generative_ai import FakeGenerativeAi, refuses
 from tests.support.waiting import eventually_async
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc
-from utils.verification.events import FRAUD_DETECTION, SERVICES, SUGGESTIONS
+from utils.verification.events import FRAUD_DETECTION, SERVICES, SUGGESTIONS, events_of
 
 # Importing google-genai takes seconds with a cold disk cache.
 LOADED_WITHIN_S = 60
@@ -58,7 +58,8 @@ async def test_both_services_call_the_model_and_fall_back_if_it_fails(fake: Fake
         async with asyncio.timeout(LOADED_WITHIN_S), grpc.aio.insecure_channel(shop.addresses[SUGGESTIONS]) as channel:
             await health_pb2_grpc.HealthStub(channel).Check(health_pb2.HealthCheckRequest(), wait_for_ready=True)
         verified, detected, suggested = await shop.all_three(shop.start_message())
-        assert [len(part.outcome.events) for part in (verified, detected, suggested)] == [3, 2, 1]
+        counts = [len(part.outcome.events) for part in (verified, detected, suggested)]
+        assert counts == [len(events_of(service)) for service in SERVICES]
         assert "second_opinion" not in {signal.code for signal in detected.signals}
         assert (suggested.source, len(suggested.books)) == ("static", 3)
         assert sorted(request.is_for_books for request in fake.received) == [False, True], "the first order asks"

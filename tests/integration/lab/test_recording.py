@@ -14,6 +14,7 @@ from tests.e2e.secrets.marks import Mark, report, search
 from tests.e2e.secrets.shopper import Shopper
 from tests.support.waiting import TIMEOUT_S, eventually
 from utils.cluster.topology import NODE_PREFIXES, nodes_of
+from utils.verification.events import CAUSAL_ORDER
 
 pytestmark = pytest.mark.system
 
@@ -57,7 +58,7 @@ def test_an_order_is_recorded_in_causal_order_while_a_page_is_open(system: Runni
         assert f"{command} order {order_id[:8]}" in summaries
 
     own = [event for event in own if event.get("fields", {}).get("order_id") == order_id]
-    assert [event["fields"]["event"] for event in own if event.get("what") == "verified"] == list("ABDCEF")
+    assert [event["fields"]["event"] for event in own if event.get("what") == "verified"] == list(CAUSAL_ORDER)
     assert {**names, "books": 1} in [event["fields"] for event in own if event.get("what") == "accepted"]
     (decided, *_) = (event for event in own if event.get("what") in ("decided", "decision found"))
     by_number = {event["number"]: event for event in own}

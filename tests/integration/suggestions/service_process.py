@@ -46,7 +46,7 @@ class Service:
     async def suggest(
         self, *titles: str, customer_hash: str = "", failing: Event | None = None, without_model: bool = False
     ) -> suggestions_pb2.SuggestBooksResponse:
-        """Runs an order through all six events, or until the event `failing` fails. `failing` must not be Event.F."""
+        """Runs an order through all events, or until the event `failing` fails. `failing` must not be Event.F."""
         self.runs += 1
         start = verification_pb2.RunStart(
             run_id=verification_pb2.RunId(order_id=f"{self.runs:032x}", run=f"{self.runs:016x}"),

@@ -25,9 +25,9 @@ from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc, verification_pb2
 from utils.rpc.errors import InvalidArgument
-from utils.verification.events import FRAUD_DETECTION, TRANSACTION_VERIFICATION, Event
+from utils.verification.events import CAUSAL_ORDER, CLOCK_OF, Event
 
-FINAL_CLOCK = {"orchestrator": 1, TRANSACTION_VERIFICATION: 3, FRAUD_DETECTION: 2, "suggestions": 1}
+FINAL_CLOCK = {"orchestrator": 1, **CLOCK_OF[CAUSAL_ORDER[-1]].entries}
 
 
 async def test_books_come_from_vectors_after_every_other_event(postgres: PostgresServer) -> None:

@@ -21,7 +21,7 @@ from utils.domain.order import OrderItem, PricedItem
 from utils.generative_ai.client import GenerativeAi
 from utils.pb import fraud_detection_pb2, suggestions_pb2, transaction_verification_pb2
 from utils.rpc.blocking import BlockingRuntime
-from utils.verification.events import FRAUD_DETECTION as FD, SUGGESTIONS as SG, TRANSACTION_VERIFICATION as TV
+from utils.verification.events import CAUSAL_ORDER, CLOCK_OF
 
 ORDERS = 50
 TIMEOUT_S = 20.0
@@ -33,7 +33,7 @@ DATA = (
     OrderFacts,
 )
 EXPIRED = {"number": "4111111111111111", "expirationDate": "01/20", "cvv": "123"}
-FINAL = {"orchestrator": 1, TV: 3, FD: 2, SG: 1}
+FINAL = {"orchestrator": 1, **CLOCK_OF[CAUSAL_ORDER[-1]].entries}
 
 
 class Shop:

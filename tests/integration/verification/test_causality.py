@@ -1,4 +1,4 @@
-"""The events run in the order A -> B -> D -> C -> E -> F, with nothing but notifications to coordinate them.
+"""The events run in CAUSAL_ORDER, with nothing but notifications to coordinate them.
 
 This holds even if notifications are lost, duplicated or late.
 """
@@ -23,11 +23,13 @@ from utils.pb import vector_clock_pb2, verification_pb2
 from utils.rpc.errors import AlreadyExists, FailedPrecondition, InvalidArgument, Unavailable
 from utils.verification.events import (
     CAUSAL_ORDER,
+    CLOCK_OF,
     FRAUD_DETECTION as FD,
     SERVICES,
     SUGGESTIONS as SG,
     TRANSACTION_VERIFICATION as TV,
     Event,
+    events_of,
 )
 from utils.verification.runs import RunLimits
 from utils.verification.wire import NOTIFICATIONS_MAX
@@ -67,8 +69,7 @@ async def test_each_clock_includes_all_causally_earlier_events(services: Verific
     start = services.start_message()
     assert_passed(await services.all_three(start))
     clocks = {service: (await services.begun(service, start)).clock.entries for service in SERVICES}
-    before_f = {"orchestrator": 1, TV: 3, FD: 2}
-    assert clocks == {TV: {**before_f, FD: 1}, FD: before_f, SG: FINAL}
+    assert clocks == {service: {"orchestrator": 1, **CLOCK_OF[events_of(service)[-1]].entries} for service in SERVICES}
 
 
 async def test_concurrent_runs_are_isolated(services: VerificationServices, history: History) -> None:

@@ -12,7 +12,7 @@ from suggestions.servicer import SuggestionsServicer
 from tests.integration.verification.services import CARD, VerificationServices
 from utils.pb import order_pb2, suggestions_pb2
 from utils.rpc.errors import InvalidArgument
-from utils.verification.events import SERVICES, SUGGESTIONS
+from utils.verification.events import CAUSAL_ORDER, CLOCK_OF, SERVICES, SUGGESTIONS, events_of
 
 LONG = "x" * 501
 IBAN = order_pb2.BankAccount(iban="EE38 2200 2210 2014 5685")
@@ -166,10 +166,10 @@ async def test_each_service_logs_its_request_and_its_response(
         return sorted(call.kwargs[field] for call in log.calls if call.args == (message,))
 
     assert logged("request received", "method") == ["DetectFraud", "SuggestBooks", "VerifyTransaction"]
-    assert logged("verification ended", "events") == ["ABC", "DE", "F"]
+    assert logged("verification ended", "events") == sorted("".join(events_of(service)) for service in SERVICES)
     assert {call.kwargs["order_id"] for call in log.calls} == {start.run_id.order_id}
     vectors = {}
     for call in log.calls:
         for event, clock in call.kwargs.get("event_clocks", {}).items():
             vectors[event] = [clock.get(service, 0) for service in SERVICES]
-    assert vectors == {"A": [1, 0, 0], "B": [2, 0, 0], "D": [2, 1, 0], "C": [3, 1, 0], "E": [3, 2, 0], "F": [3, 2, 1]}
+    assert vectors == {event: [CLOCK_OF[event][service] for service in SERVICES] for event in CAUSAL_ORDER}

@@ -17,6 +17,7 @@ from utils.rpc.errors import Internal, InvalidArgument
 from utils.verification import wire
 from utils.verification.events import (
     CAUSAL_ORDER,
+    CLOCK_OF,
     FRAUD_DETECTION as FD,
     OWNER,
     SERVICES,
@@ -250,7 +251,7 @@ async def test_eviction_stops_retries_to_a_dead_peer(
     await asyncio.gather(services.verify(start, card=card), services.detect(start))
     senders = services.verifications[sender]._notifier._senders
     assert not senders[services.addresses[SG]].idle, "without Forget the sender retries until the deadline"
-    final = vector_clock_pb2.VectorClock(entries={TV: 3, FD: 2})
+    final = vector_clock_pb2.VectorClock(entries=CLOCK_OF[CAUSAL_ORDER[-2]].entries)
     await services.peer(sender).Forget(
         verification_pb2.ForgetRequest(run_id=start.run_id, final_clock=final), timeout=5
     )

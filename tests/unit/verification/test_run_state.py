@@ -22,12 +22,24 @@ from utils.verification.run_state import ImpossibleNotificationError, RunState
 
 Notice = tuple[str, tuple[Event, ...], VectorClock]
 
+# The clock of the event that F waits for.
+BEFORE_F = CLOCK_OF[CAUSAL_ORDER[-2]].entries
+
 
 def test_the_causal_order_is_that_of_the_design() -> None:
-    assert "".join(CAUSAL_ORDER) == "ABDCEF"
-    assert {service: "".join(events_of(service)) for service in SERVICES} == {TV: "ABC", FD: "DE", SG: "F"}
-    clocks = [[CLOCK_OF[event][service] for service in (TV, FD, SG)] for event in CAUSAL_ORDER]
-    assert clocks == [[1, 0, 0], [2, 0, 0], [2, 1, 0], [3, 1, 0], [3, 2, 0], [3, 2, 1]]
+    """If you add a check, add its row here. The other tests derive their expectations from CAUSAL_ORDER."""
+    design = [
+        ("A", TV, [1, 0, 0]),
+        ("B", TV, [2, 0, 0]),
+        ("D", FD, [2, 1, 0]),
+        ("C", TV, [3, 1, 0]),
+        ("E", FD, [3, 2, 0]),
+        ("F", SG, [3, 2, 1]),
+    ]
+    clocks = {event: [CLOCK_OF[event][service] for service in (TV, FD, SG)] for event in CAUSAL_ORDER}
+    assert [(event, OWNER[event], clocks[event]) for event in CAUSAL_ORDER] == design
+    for service in SERVICES:
+        assert list(events_of(service)) == [event for event, owner, _ in design if owner == service]
 
 
 @given(st.data())
@@ -61,12 +73,22 @@ def test_any_delivery_orders_the_events_causally(data: st.DataObject) -> None:
 @pytest.mark.parametrize(
     ("names", "clock", "is_released"),
     [
-        pytest.param((), {TV: 3, FD: 2}, True, id="the clock of E without names"),
-        pytest.param((Event.F, Event.A), {TV: 3, FD: 2}, True, id="the clock of E with wrong names"),
-        pytest.param((), {"orchestrator": 1, TV: 3, FD: 2}, True, id="a greater clock"),
+        pytest.param((), BEFORE_F, True, id="the awaited clock without names"),
+        pytest.param((Event.F, Event.A), BEFORE_F, True, id="the awaited clock with wrong names"),
+        pytest.param((), {"orchestrator": 1, **BEFORE_F}, True, id="a greater clock"),
         pytest.param((Event.D, Event.E), {}, False, id="names without a clock"),
-        pytest.param((Event.D, Event.E), {TV: 3, FD: 1}, False, id="the clock of C"),
-        pytest.param((Event.D, Event.E), {TV: 2, FD: 2}, False, id="a clock that lacks C"),
+        pytest.param(
+            (Event.D, Event.E),
+            {**BEFORE_F, FD: BEFORE_F[FD] - 1},
+            False,
+            id="a clock that lacks one event of its sender",
+        ),
+        pytest.param(
+            (Event.D, Event.E),
+            {**BEFORE_F, TV: BEFORE_F[TV] - 1},
+            False,
+            id="a clock that lacks one event of a third service",
+        ),
     ],
 )
 def test_the_clock_alone_releases_an_event(names: tuple[Event, ...], clock: dict[str, int], is_released: bool) -> None:
@@ -101,12 +123,14 @@ def test_a_later_notification_makes_up_for_a_lost_one() -> None:
 def test_the_clock_of_a_services_last_event_stays_its_clock() -> None:
     """Suggestions fails at F and notifies both peers, after transaction verification has reported its clock."""
     state = RunState(TV)
-    state.happen(Event.A)
-    state.happen(Event.B)
-    state.merge_notification(FD, (Event.D,), VectorClock({TV: 2, FD: 1}))
-    state.happen(Event.C)
-    state.merge_notification(SG, (), VectorClock({TV: 3, FD: 2}))
-    assert state.clock == VectorClock({TV: 3, FD: 1})
+    last = events_of(TV)[-1]
+    for event in CAUSAL_ORDER[: CAUSAL_ORDER.index(last) + 1]:
+        if OWNER[event] == TV:
+            state.happen(event)
+        else:
+            state.merge_notification(OWNER[event], (event,), CLOCK_OF[event])
+    state.merge_notification(SG, (), VectorClock(BEFORE_F))
+    assert state.clock == CLOCK_OF[last]
 
 
 def test_nothing_happens_after_a_stop_and_its_first_cause_stays() -> None:
