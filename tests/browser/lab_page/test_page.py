@@ -342,6 +342,13 @@ def test_the_stream_button_and_the_latest_order_are_near_the_top(page: Page) -> 
             assert box["y"] < 300, width
 
 
+def test_a_tall_screen_shows_six_of_the_latest_orders_whole(page: Page, lab: FakeLab) -> None:
+    page.set_viewport_size({"width": 1400, "height": 1000})
+    lab.put({"completed": [{"id": digit * 32, "books": 3, "outcome": "approved"} for digit in "123456"]})
+    expect(page.locator("#latest li").nth(5)).to_be_in_viewport(ratio=0.99)
+    expect(page.locator("#details")).to_be_in_viewport(ratio=0.99)
+
+
 def test_the_legend_has_the_colours_of_the_committed_entries(page: Page) -> None:
     def colours(part: str) -> set[str]:
         entries = page.locator(f"{part} [data-entry=committed]")
