@@ -4,7 +4,7 @@ import secrets
 from collections.abc import Awaitable, Callable
 from itertools import accumulate, count, takewhile
 
-from db_node import capacity, stock_history
+from db_node import capacity, json_values, stock_history
 from db_node.database_machine import ClientWrite, DatabaseMachine, DecrementStock, Transact, Write, WriteAll, encode
 from db_node.freshness import Freshness
 from db_node.keyspace import (
@@ -56,6 +56,7 @@ _HISTORY_BYTES_MAX = 100_000
 _LAB_KEYS = (price_key(LAB_EDITION), stock_key(LAB_EDITION))
 # No key of the back office sorts after this one.
 _LAST_OFFICE_KEY = OFFICE_PREFIX.ljust(KEY_LENGTH_MAX, "\U0010ffff")
+_REUSED_REQUEST_ID = "request_id was already used for another kind of write"
 
 _WriteRequest = pb.WriteRequest | pb.WriteAllRequest | pb.TransactRequest | pb.DecrementStockRequest
 
@@ -159,12 +160,13 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         _check_key(request.key)
         _check_writer(context.caller, request.key)
         expected_version = request.expected_version if request.HasField("expected_version") else None
-        value, request_id = _value(request.value), self._request_id(request)
+        value, request_id = _value(request.key, request.value), self._request_id(request)
         command: ClientWrite = Write(request.key, value, expected_version, request_id)
         if self._exceeds_released_limit(1):
             command = Transact((Operation(request.key, value, None, expected_version),), request_id)
         result = await self._write(command, context)
-        assert isinstance(result, Written), result
+        if not isinstance(result, Written):
+            raise InvalidArgument(_REUSED_REQUEST_ID)
         return pb.WriteResponse(version=result.version)
 
     async def WriteAll(self, request: pb.WriteAllRequest, context: CallContext) -> pb.WriteAllResponse:
@@ -172,7 +174,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             raise InvalidArgument(f"a call writes at least one value, and at most {WRITTEN_BYTES_MAX} bytes")
         for key in request.values:
             _check_key(key)
-        values = {key: _value(value) for key, value in request.values.items()}
+        values = {key: _value(key, value) for key, value in request.values.items()}
         request_id = self._request_id(request)
         command: ClientWrite = WriteAll(values, request_id)
         if self._exceeds_released_limit(len(values)):
@@ -189,7 +191,8 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             raise InvalidArgument("quantity is at least 1")
         command = DecrementStock(request.book, request.quantity, self._request_id(request))
         result = await self._write(command, context)
-        assert isinstance(result, StockLeft), result
+        if not isinstance(result, StockLeft):
+            raise InvalidArgument(_REUSED_REQUEST_ID)
         return pb.DecrementStockResponse(stock=result.stock, version=result.version)
 
     async def GetStatus(
@@ -311,7 +314,7 @@ def _operation(message: pb.Operation) -> Operation:
     _check_key(message.key)
     return Operation(
         message.key,
-        _value(message.put) if message.HasField("put") else None,
+        _value(message.key, message.put) if message.HasField("put") else None,
         message.add if message.HasField("add") else None,
         message.expected_version if message.HasField("expected_version") else None,
     )
@@ -336,15 +339,15 @@ def _check_writer(caller: Identity | None, key: str) -> None:
         raise PermissionDenied(f"{caller.uri} may write only the price and stock of its own books, not {key!r}")
 
 
-def _value(message: pb.Value) -> Value:
+def _value(key: str, message: pb.Value) -> Value:
     kind = message.WhichOneof("kind")
     if kind is None:
         raise InvalidArgument("value is missing")
-    if kind == "integer":
-        return message.integer
     if len(message.text) > TEXT_LENGTH_MAX:
         raise InvalidArgument(f"a text value has at most {TEXT_LENGTH_MAX} characters")
-    return message.text
+    value = message.integer if kind == "integer" else message.text
+    json_values.check_write(key, str(value))
+    return value
 
 
 def _refused(refusal: Refusal) -> ServiceError:

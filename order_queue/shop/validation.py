@@ -12,7 +12,7 @@ import msgspec
 from google.protobuf.message import Message
 
 from shop_rules import changes
-from shop_rules.billing.bill_events import Opened, Report
+from shop_rules.billing.bill_events import Noticed, Opened, Report
 from shop_rules.changes.change import Change
 from shop_rules.convert import event_from_proto
 from shop_rules.settings.charges import items_cents
@@ -23,6 +23,7 @@ from utils.domain.order import (
     LABEL_LENGTH_MAX,
     ORDER_ID,
     QUANTITY_MAX,
+    REASON_CODE_LENGTH_MAX,
     REASONS_MAX,
     TEXT_LENGTH_MAX,
     TITLE_LENGTH_MAX,
@@ -174,13 +175,14 @@ def report(message: bill_pb2.BillEvent) -> Report | None:
         raise InvalidArgument("an executor cannot report the request of an owner or a customer")
     _storable_field("event", event)
     _require(not isinstance(event, Opened) or bool(event.session_id and event.url), "url is missing")
+    _require(not isinstance(event, Noticed) or bool(event.key and event.text), "a notice needs a key and a text")
     return event
 
 
 def reasons(messages: Sequence[order_pb2.Reason]) -> tuple[Reason, ...]:
     _bounded("reasons", messages, 1, REASONS_MAX)
     for message in messages:
-        required_text("a reason's code", message.code)
+        required_text("a reason's code", message.code, REASON_CODE_LENGTH_MAX)
         _storable(message)
     return tuple(convert.reason_from_proto(message) for message in messages)
 

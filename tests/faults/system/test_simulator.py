@@ -6,6 +6,7 @@ import pkgutil
 import re
 import subprocess
 import sys
+import time
 from dataclasses import fields, replace
 from pathlib import Path
 
@@ -14,8 +15,9 @@ import pytest
 from db_node.config import DatabaseConfig
 from order_executor.config import ExecutorConfig
 from order_queue.config import QueueConfig
+from payment.config import PaymentConfig
 from tests.faults.mutants.mutants import MUTANTS
-from tests.faults.system import aimed, faults, states, thresholds
+from tests.faults.system import aimed, faults, resizing, states, thresholds
 from tests.faults.system.campaign import Job, run_all
 from tests.faults.system.guarantees import check_guarantees
 from tests.faults.system.lasting import Cell, Injection
@@ -39,9 +41,9 @@ def test_the_printed_command_replays_a_seed_to_the_microsecond() -> None:
 
 
 def test_every_threshold_that_a_seed_may_shrink_exists() -> None:
-    configs = (QueueConfig, ExecutorConfig, DatabaseConfig)
+    configs = (QueueConfig, ExecutorConfig, DatabaseConfig, PaymentConfig)
     variables = {field.metadata.get("variable") for config in configs for field in fields(config)}
-    assert {*thresholds.VARIABLES, *thresholds.CAPACITIES} <= variables
+    assert {*thresholds.VARIABLES, *thresholds.CAPACITIES, *thresholds.UNEVEN_VARIABLES} <= variables
     for name, values in thresholds.CONSTANTS.items():
         assert max(values) < pkgutil.resolve_name(name), name
 
@@ -51,10 +53,26 @@ def test_a_run_fails_if_its_threshold_does_not_exist() -> None:
         simulate(check_guarantees, Setup(constants={"order_queue.servicer.RENAMED": 1}))
 
 
+def test_each_node_has_its_own_clocks_and_settings() -> None:
+    async def read_clocks() -> tuple[float, float]:
+        began_s = time.monotonic()
+        await asyncio.sleep(1)
+        assert time.monotonic() - began_s == pytest.approx(1, abs=0.01)
+        return time.time(), time.monotonic()
+
+    async def scenario(shop: Shop) -> None:
+        wall, monotonic = zip(*await asyncio.gather(*(node.spawn(read_clocks()) for node in shop.nodes)), strict=True)
+        assert max(wall) - min(wall) > 60
+        assert max(monotonic) - min(monotonic) > 0.01
+        assert {node.environment["QUEUE_AGEING"] for node in shop.nodes} == {"0", "2"}
+
+    simulate(scenario, Setup(clock_drift=0.1, clock_skew_s=3_600, uneven_environment={"QUEUE_AGEING": ("0", "2")}))
+
+
 def test_the_services_still_log_the_events_that_the_simulator_waits_for() -> None:
     root = Path(__file__).parents[3]
     source = "".join(file.read_text() for package in CURRENT.packages for file in (root / package).rglob("*.py"))
-    texts = (*aimed.STEPS, *aimed.RARE_STEPS, aimed.REBUILD_WAITS, *states.LOGGED.values())
+    texts = (*aimed.STEPS, *aimed.RARE_STEPS, aimed.REBUILD_WAITS, resizing.JOINED, *states.LOGGED.values())
     missing = [text for text in texts if not re.search(rf'log\.\w+\(\s*"{text}"', source)]
     assert not missing
 
