@@ -13,9 +13,10 @@ from utils.imports import no_garbage_collection
 
 with no_garbage_collection():
     from payment.config import PaymentConfig, PaymentNodeConfig, StripeConfig, read_config
+    from payment.journal_format import JOURNAL_FILE, open_journal
     from payment.level_follower import LevelFollower
     from payment.node import start_node
-    from payment.payments import JOURNAL_FILE, Charge, Payments, open_journal
+    from payment.payments import Charge, Payments
     from payment.rebuild import Rebuild, mark_if_new
     from payment.servicer import PaymentServicer
     from payment.shop.provider_servicer import ProviderServicer

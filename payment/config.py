@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-from payment.payments import JOURNAL_FILE
+from payment.journal_format import JOURNAL_FILE
 from payment.simulated_gateway import SimulatedGateway
 from utils.config import ConfigError, from_environment, variable
 from utils.etcd.config import EtcdConfig

@@ -14,7 +14,8 @@ from typing import Final, assert_never
 import msgspec
 
 from payment.commits import Commits, restore
-from payment.payments import Charge, Payment, Payments, open_journal
+from payment.journal_format import open_journal
+from payment.payments import Charge, Payment, Payments
 from payment.retention import RETENTION_SINCE, Retention
 from payment.simulated_gateway import SimulatedGateway
 from utils.clocks.history import PAYMENT, PackedClock

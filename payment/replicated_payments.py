@@ -7,9 +7,10 @@ from typing import Any, Final
 
 from payment import payment_machine
 from payment.commits import Commits
+from payment.journal_format import JOURNAL_FILE
 from payment.level_follower import LevelFollower
 from payment.payment_machine import ChargedOrder, PaymentMachine
-from payment.payments import JOURNAL_FILE, Charge, Payments
+from payment.payments import Charge, Payments
 from payment.rebuild import CommitReader
 from payment.retention import PAYMENTS_MAX
 from payment.simulated_gateway import SimulatedGateway

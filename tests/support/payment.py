@@ -3,7 +3,8 @@
 import weakref
 from pathlib import Path
 
-from payment.payments import Charge, Payments, PaymentState, open_journal
+from payment.journal_format import open_journal
+from payment.payments import Charge, Payments, PaymentState
 from payment.simulated_gateway import SimulatedGateway
 from utils.clocks.history import PAYMENT
 from utils.two_phase_commit.io.journal import IN_MEMORY, StoredRecords

@@ -25,7 +25,7 @@ from bookstore.back_office import store
 from bookstore.backup import archive
 from db_node import database_machine
 from order_queue.shop import log_format
-from payment import payment_machine, payments
+from payment import journal_format, payment_machine
 from shop_rules import changes
 from shop_rules.billing.bill_terms import EDITION
 from shop_rules.catalogue import details
@@ -48,7 +48,7 @@ def test_the_newest_level_has_the_version_of_every_format() -> None:
         Stored.DATABASE_COMMANDS: database_machine.COMMAND.version,
         Stored.DATABASE_SNAPSHOT: database_machine.SNAPSHOT.version,
         Stored.DECISION_LOG: max(decision_log.COMMANDS.version, decision_log.SNAPSHOT.version),
-        Stored.PAYMENT_JOURNAL: len(payments.SCHEMA),
+        Stored.PAYMENT_JOURNAL: len(journal_format.SCHEMA),
         Stored.PAYMENT_COMMANDS: payment_machine.COMMAND.version,
         Stored.PAYMENT_SNAPSHOT: payment_machine.SNAPSHOT.version,
         Stored.ORDER_RECORDS: len(STEPS["order_records"]),

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from payment.journal_format import SCHEMA
 from payment.payment_machine import COMMAND, SNAPSHOT, Change, PaymentMachine
-from payment.payments import SCHEMA
 from tests.integration.formats.samples import PAYMENT_COMMANDS
 from tests.integration.formats.written import GOLDEN, payment_machine, read
 from utils.storage.formats import FormatTooNewError

@@ -12,7 +12,7 @@ import pytest
 
 from bookstore.launcher.ports import reserve_ports
 from db_node.database_machine import COMMAND
-from payment.payments import SCHEMA
+from payment.journal_format import SCHEMA
 from tests.integration.formats.samples import DATABASE_COMMANDS
 from tests.support.etcd import etcd_members, needs_etcd
 from utils.etcd.client import EtcdClient

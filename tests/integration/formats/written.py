@@ -15,7 +15,7 @@ from order_queue.shop.commands import COMMAND as QUEUE_COMMAND
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records import record_store
 from order_queue.shop.snapshot_format import SNAPSHOT as QUEUE_SNAPSHOT
-from payment import payments
+from payment import journal_format
 from payment.payment_machine import COMMAND as PAYMENT_COMMAND, SNAPSHOT as PAYMENT_SNAPSHOT, PaymentMachine
 from payment.simulated_gateway import SimulatedGateway
 from shop_rules.catalogue import details
@@ -140,7 +140,7 @@ def written(directory: Path) -> dict[str, bytes]:
     made = {
         f"raft_log-{log_file.VERSION}.raft": log.read_bytes(),
         f"raft_snapshot-{snapshot_file.VERSION}.raft": snapshot.read_bytes(),
-        f"payment_journal-{len(payments.SCHEMA)}.sql": payment_journal(directory).encode(),
+        f"payment_journal-{len(journal_format.SCHEMA)}.sql": payment_journal(directory).encode(),
         **payment_log(),
         f"etcd_layout-{ETCD_LAYOUT}.json": _json(etcd_layout()),
         f"shop_settings-{stored.VERSION}.json": (

@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from bookstore.backup.cut import download
-from payment.payments import Charge, Payments, open_journal
+from payment.journal_format import open_journal
+from payment.payments import Charge, Payments
 from tests.unit.payment.local_payment import GATEWAY, Stub
 from utils.cluster.backup_service import BackupServicer
 from utils.pb import backup_pb2 as pb

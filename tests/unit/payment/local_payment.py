@@ -4,7 +4,8 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
-from payment.payments import Charge, Payments, open_journal
+from payment.journal_format import open_journal
+from payment.payments import Charge, Payments
 from payment.servicer import PaymentServicer
 from payment.simulated_gateway import SimulatedGateway
 from tests.support.payment import IN_MEMORY

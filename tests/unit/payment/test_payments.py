@@ -7,7 +7,8 @@ import msgspec
 import pytest
 
 from payment.config import PaymentConfig
-from payment.payments import SCHEMA, Charge, Payment, PaymentState
+from payment.journal_format import SCHEMA
+from payment.payments import Charge, Payment, PaymentState
 from payment.simulated_gateway import SimulatedGateway
 from tests.support.payment import PaymentCore
 from tests.unit.two_phase_commit_participant.builders import (

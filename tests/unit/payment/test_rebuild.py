@@ -18,7 +18,7 @@ from order_queue.shop.backup.archive_servicer import ArchiveServicer
 from order_queue.shop.commands import Bounds
 from order_queue.shop.replica import Replica
 from payment import rebuild
-from payment.payments import open_journal
+from payment.journal_format import open_journal
 from payment.rebuild import Rebuild, mark_if_new
 from payment.servicer import PaymentServicer
 from shop_rules.billing.bill_events import Received
