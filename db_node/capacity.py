@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from db_node.database_machine import ClientWrite, Transact, Write, WriteAll
-from db_node.keyspace import Keyspace, Stored, Value, footprint
+from db_node.keyspace import Keyspace
+from db_node.values import Stored, Value, footprint
 from utils.db_client.keys import OFFICE_PREFIX
 from utils.rpc.errors import ResourceExhausted
 

@@ -8,8 +8,9 @@ import msgspec
 
 from db_node import snapshot_parts
 from db_node.change_history import ChangeHistory
-from db_node.keyspace import Keyspace, Operation, Quantities, Refusal, RefusalReason, Stored, Value, WriteResult
+from db_node.keyspace import Keyspace
 from db_node.remembered_requests import LastRequest, RememberedRequests, RequestId
+from db_node.values import Operation, Quantities, Refusal, RefusalReason, Stored, Value, WriteResult
 from utils.clocks.history import DATABASE, EventHistory, PackedClock, append_event, unpack_clock
 from utils.domain.movements import Cause, StockHistory
 from utils.domain.order_ids import OrderIds

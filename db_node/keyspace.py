@@ -1,6 +1,5 @@
 """The key-value store: typed, versioned values, and the copies of each book that undecided orders have reserved."""
 
-import enum
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice, starmap, takewhile
@@ -9,6 +8,18 @@ import msgspec
 from sortedcontainers import SortedList
 
 from db_node import json_values, stock_history
+from db_node.values import (
+    Entry,
+    Operation,
+    Quantities,
+    Refusal,
+    RefusalReason,
+    StockLeft,
+    Stored,
+    Value,
+    Written,
+    footprint,
+)
 from utils.db_client.keys import PRICE_PREFIX, STOCK_PREFIX, details_key, stock_key
 from utils.domain.movements import Cause, MovementKind
 from utils.domain.order import REASONS_MAX, Reason
@@ -22,83 +33,8 @@ KEYS_MAX = 1_000_000
 RELEASED_KEYS_MAX = 100_000
 # The largest stock level that fits into the int64 of a read response.
 COPIES_MAX = 2**63 - 1
-# The Python objects of one key, and their places in the dictionary and in its copy for a snapshot.
-_KEY_OVERHEAD_BYTES = 260
 
-Value = int | str
-# The number of copies, by book key.
-Quantities = dict[str, int]
-
-
-class Entry(msgspec.Struct, frozen=True):
-    """The result of reading a key. For a stock key, `value` includes the `reserved` copies."""
-
-    key: str
-    value: Value
-    version: int
-    reserved: int = 0
-    # The copies that orders have reserved or taken, but that a count did not find.
-    missing: int = 0
-
-
-class Stored(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    # A count can take a book's stock below its reserved copies, and below 0. The difference is missing, so copies that
-    # arrive or are restocked replace the missing ones before any can be sold.
-    value: Value
-    # The version is 1 after the key's first write, and grows by one with each further write.
-    version: int
-    history: bytes = b""
-
-
-class Operation(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """One step of a transaction. It writes `put`, or adds `add` to an integer, or only checks the key's version."""
-
-    key: str
-    put: Value | None = None
-    add: int | None = None
-    # An expected version of 0 means that the key must not exist yet.
-    expected_version: int | None = None
-
-
-class Written(msgspec.Struct, frozen=True, tag=True):
-    version: int
-
-
-class StockLeft(msgspec.Struct, frozen=True, tag=True):
-    stock: int
-    version: int
-
-
-class RefusalReason(enum.StrEnum):
-    KEY_UNKNOWN = "key_unknown"
-    VERSION_CONFLICT = "version_conflict"
-    WRONG_VALUE = "wrong_value"
-    TOO_FEW_COPIES = "too_few_copies"
-    FULL = "full"
-    REQUEST_FORGOTTEN = "request_forgotten"
-    TOO_MANY_COPIES = "too_many_copies"
-    NOT_COMMITTED = "not_committed"
-
-
-class Refusal(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
-    """The result of a write that was refused and changed nothing."""
-
-    reason: RefusalReason
-    message: str
-    # The key that made a transaction fail.
-    key: str = ""
-
-
-WriteResult = Written | StockLeft | Refusal
 _UNWRITTEN = Stored(0, 0)
-
-
-def footprint(key: str, stored: Stored) -> int:
-    """Estimates the bytes that a key adds to its node's peak memory, which includes a snapshot and the log."""
-    text = stored.value if isinstance(stored.value, str) else ""
-    # With one character beyond ASCII, Python may use two bytes for each, and keeps a copy in UTF-8.
-    bytes_per_character = 2 if text.isascii() else 4
-    return _KEY_OVERHEAD_BYTES + 2 * (len(key) + len(stored.history)) + bytes_per_character * len(text)
 
 
 class Keyspace:
@@ -124,19 +60,43 @@ class Keyspace:
         for quantities in held:
             self._reserved.update(_by_key(quantities))
 
-    def reservations(self) -> dict[str, int]:
-        """Returns the reserved copies by the book's key. Called from the metrics exporter's thread."""
-        return {key.removeprefix(STOCK_PREFIX): copies for key, copies in dict(self._reserved).items()}
+    def hold(self, attempt: Attempt, work: Quantities) -> HoldResult:
+        """Reserves the copies. Votes BUSY if the stock is sufficient, but other orders have reserved too much of it."""
+        reasons: list[Reason] = []
+        busy = False
+        for title, quantity in work.items():
+            entry = self.get(stock_key(title))
+            if entry is None:
+                reasons.append(Reason("book_unknown", f"We do not have a book called “{title}”."))
+                continue
+            assert isinstance(entry.value, int)
+            if quantity > entry.value:
+                shown = self._title(title)
+                left = f"Only {entry.value} of {quantity} copies of “{shown}” are left."
+                reasons.append(Reason("out_of_stock", left if entry.value else f"“{shown}” is sold out."))
+            busy = busy or quantity > entry.value - entry.reserved
+        if reasons:
+            return HoldResult(VoteKind.ABORT, tuple(reasons[:REASONS_MAX]))
+        if busy:
+            return HoldResult(VoteKind.BUSY)
+        self._reserved.update(_by_key(work))
+        self._changed.update(dict.fromkeys(_by_key(work)))
+        return HoldResult(VoteKind.COMMIT)
 
-    def free_copies(self) -> Iterator[tuple[int, str]]:
-        """Yields (number of unreserved copies, key) for each book. Called from the metrics exporter's thread."""
-        for key, stored in self.stored.copy().items():
-            if key.startswith(STOCK_PREFIX):
-                yield max(0, int(stored.value) - self._reserved[key]), key.removeprefix(STOCK_PREFIX)
+    def commit(self, attempt: Attempt, work: Quantities) -> str:
+        """Deducts the reserved copies from the stock."""
+        self.release(attempt, work)
+        for key, quantity in _by_key(work).items():
+            self._move_for_order(key, -quantity, self._position_of(attempt))
+        return ""
 
-    def take_changed(self) -> list[str]:
-        changed, self._changed = self._changed, {}
-        return list(changed)
+    def release(self, attempt: Attempt, work: Quantities) -> None:
+        for key, quantity in _by_key(work).items():
+            self._reserved[key] -= quantity
+            assert self._reserved[key] >= 0, work
+            if not self._reserved[key]:
+                del self._reserved[key]
+            self._changed[key] = None
 
     def get(self, key: str) -> Entry | None:
         """Returns None for a key that was never written."""
@@ -155,15 +115,33 @@ class Keyspace:
         page = [entry for key in keys[:entries_max] if (entry := self.get(key)) is not None]
         return page, len(keys) > entries_max
 
+    def reservations(self) -> dict[str, int]:
+        """Returns the reserved copies by the book's key. Called from the metrics exporter's thread."""
+        return {key.removeprefix(STOCK_PREFIX): copies for key, copies in dict(self._reserved).items()}
+
+    def free_copies(self) -> Iterator[tuple[int, str]]:
+        """Yields (number of unreserved copies, key) for each book. Called from the metrics exporter's thread."""
+        for key, stored in self.stored.copy().items():
+            if key.startswith(STOCK_PREFIX):
+                yield max(0, int(stored.value) - self._reserved[key]), key.removeprefix(STOCK_PREFIX)
+
+    def take_changed(self) -> list[str]:
+        changed, self._changed = self._changed, {}
+        return list(changed)
+
     def write(self, key: str, value: Value, expected_version: int | None) -> Written | Refusal:
         refusal = self._refuse_version(key, expected_version) or self._refuse_value(key, value)
         return refusal or self._refuse_new([key], RELEASED_KEYS_MAX) or self._write(key, value)
 
     def write_all(self, values: Mapping[str, Value]) -> Written | Refusal:
         """Writes all values atomically. Returns the highest of the new versions."""
-        refusals = (self._refuse_value(key, value) for key, value in values.items())
-        refusal = next(filter(None, refusals), None) or self._refuse_new(values, RELEASED_KEYS_MAX)
-        return refusal or Written(max(self._write(key, value).version for key, value in values.items()))
+        for key, value in values.items():
+            if refusal := self._refuse_value(key, value):
+                return refusal
+        if refusal := self._refuse_new(values, RELEASED_KEYS_MAX):
+            return refusal
+        versions = [self._write(key, value).version for key, value in values.items()]
+        return Written(max(versions))
 
     def transact(
         self, operations: Sequence[Operation], cause: Cause | None = None, since_position: int = 0
@@ -180,9 +158,11 @@ class Keyspace:
                 return msgspec.structs.replace(outcome, key=operation.key)
             if outcome is not None:
                 values[operation.key] = outcome
-        refusal = self._refuse_new(values, KEYS_MAX)
-        writes = (self._write(key, value, cause, since_position) for key, value in values.items())
-        return refusal or Written(max((written.version for written in writes), default=0))
+        if refusal := self._refuse_new(values, KEYS_MAX):
+            return refusal
+        # Every check has passed, and a write cannot be refused, so the transaction is atomic.
+        versions = [self._write(key, value, cause, since_position).version for key, value in values.items()]
+        return Written(max(versions, default=0))
 
     def _outcome(self, operation: Operation, *, is_count: bool) -> Value | Refusal | None:
         """Returns the key's new value, or None if the operation only checks the version."""
@@ -238,43 +218,6 @@ class Keyspace:
         for key, value in integers.items():
             if key not in self.stored:
                 self._put(key, value)
-
-    def hold(self, attempt: Attempt, work: Quantities) -> HoldResult:
-        """Reserves the copies. Votes BUSY if the stock is sufficient, but other orders have reserved too much of it."""
-        reasons: list[Reason] = []
-        busy = False
-        for title, quantity in work.items():
-            entry = self.get(stock_key(title))
-            if entry is None:
-                reasons.append(Reason("book_unknown", f"We do not have a book called “{title}”."))
-                continue
-            assert isinstance(entry.value, int)
-            if quantity > entry.value:
-                shown = self._title(title)
-                left = f"Only {entry.value} of {quantity} copies of “{shown}” are left."
-                reasons.append(Reason("out_of_stock", left if entry.value else f"“{shown}” is sold out."))
-            busy = busy or quantity > entry.value - entry.reserved
-        if reasons:
-            return HoldResult(VoteKind.ABORT, tuple(reasons[:REASONS_MAX]))
-        if busy:
-            return HoldResult(VoteKind.BUSY)
-        self._reserved.update(_by_key(work))
-        self._changed.update(dict.fromkeys(_by_key(work)))
-        return HoldResult(VoteKind.COMMIT)
-
-    def commit(self, attempt: Attempt, work: Quantities) -> str:
-        self.release(attempt, work)
-        for key, quantity in _by_key(work).items():
-            self._move_for_order(key, -quantity, self._position_of(attempt))
-        return ""
-
-    def release(self, attempt: Attempt, work: Quantities) -> None:
-        for key, quantity in _by_key(work).items():
-            self._reserved[key] -= quantity
-            assert self._reserved[key] >= 0, work
-            if not self._reserved[key]:
-                del self._reserved[key]
-            self._changed[key] = None
 
     def _title(self, key: str) -> str:
         """Returns the current title of the book with this key, for a message to the customer."""

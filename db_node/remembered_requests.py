@@ -6,7 +6,7 @@ retried.
 
 import msgspec
 
-from db_node.keyspace import Refusal, RefusalReason, WriteResult
+from db_node.values import Refusal, RefusalReason, WriteResult
 
 # A client's result is forgotten once this many other clients have written. By then, the client has long stopped
 # retrying.

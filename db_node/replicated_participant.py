@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from db_node.database_machine import Command, DatabaseMachine, OrderedCopies, Prepare, Restock, encode
-from db_node.keyspace import Quantities, Refusal, RefusalReason
+from db_node.values import Quantities, Refusal, RefusalReason
 from db_node.witness import precedes_accepted_loss
 from utils.clocks.history import EventHistory
 from utils.db_client.keys import stock_key

@@ -7,18 +7,9 @@ from itertools import accumulate, count, takewhile
 from db_node import capacity, json_values, stock_history
 from db_node.database_machine import ClientWrite, DatabaseMachine, DecrementStock, Transact, Write, WriteAll, encode
 from db_node.freshness import Freshness
-from db_node.keyspace import (
-    RELEASED_KEYS_MAX,
-    Entry,
-    Operation,
-    Refusal,
-    RefusalReason,
-    StockLeft,
-    Value,
-    WriteResult,
-    Written,
-)
+from db_node.keyspace import RELEASED_KEYS_MAX
 from db_node.remembered_requests import RequestId
+from db_node.values import Entry, Operation, Refusal, RefusalReason, StockLeft, Value, WriteResult, Written
 from utils.db_client.keys import LAB_EDITION, OFFICE_PREFIX, STOCK_PREFIX, price_key, stock_key
 from utils.domain.movements import Cause
 from utils.domain.order import TITLE_LENGTH_MAX

@@ -7,8 +7,8 @@ from typing import Any
 
 from db_node.database_machine import Command, DatabaseMachine, OrderedCopies, Prepare, Seed, Transact, encode
 from db_node.json_values import IDENTITY_KEY, accepted_losses_in, is_identity
-from db_node.keyspace import Operation, Refusal
 from db_node.remembered_requests import RequestId
+from db_node.values import Operation, Refusal
 from utils.identity.permissions import DB_NODE
 from utils.pb import witness_pb2 as pb, witness_pb2_grpc
 from utils.raft.consensus import Consensus

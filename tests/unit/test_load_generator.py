@@ -11,8 +11,8 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError
 from bookstore.shop.storage import ConflictError
 from db_node.database_machine import Transact
-from db_node.keyspace import Operation
 from db_node.remembered_requests import RequestId
+from db_node.values import Operation
 from shop_rules.catalogue.details import BookDetails, encode
 from shop_rules.settings import stored
 from shop_rules.settings.schema import ShopSettings, Stripe

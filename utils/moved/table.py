@@ -316,6 +316,7 @@ MOVED_NAMES: Final = {
     "bookstore.shop.settings_file.reading:TEXT_LENGTH_MAX": "shop_rules.settings.schema:TEXT_LENGTH_MAX",
     "bookstore.shop.shop_book:Change": "bookstore.shop.shop_book:BookChange",
     "bookstore.system:TRIO": "utils.cluster.topology:VERIFICATION_SERVICES",
+    "db_node.keyspace:WriteResult": "db_node.values:WriteResult",
     "fraud_detection.detector:Instrument": "fraud_detection.rules:Instrument",
     "orchestrator.checkout:Checkout": "orchestrator.shop.checkout:ShopCheckout",
     "orchestrator.mail.content:is_true": "shop_rules.mail.outbox:is_true",

@@ -12,7 +12,7 @@ from functools import partial
 
 import pytest
 
-from db_node.keyspace import Entry
+from db_node.values import Entry
 from lab.faults.in_process import POINTS, Point
 from order_executor.executor import Executor
 from order_executor.leader_epoch import LeaderEpoch

@@ -10,8 +10,8 @@ import pytest
 from bookstore.shop.checks import replicas
 from bookstore.shop.checks.replicas import Comparison
 from db_node.database_machine import DatabaseMachine, Write, encode
-from db_node.keyspace import Stored
 from db_node.remembered_requests import RequestId
+from db_node.values import Stored
 from tests.support import etcd_cluster
 from tests.support.raft_cluster import Member, RaftCluster
 from utils.cluster.digest_service import DigestServicer, ObservedMachine

@@ -10,8 +10,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from db_node import database_machine as database
-from db_node.keyspace import Operation
 from db_node.remembered_requests import RequestId
+from db_node.values import Operation
 from order_queue.shop import commands as queue
 from order_queue.shop.log_format import LoggedCommand
 from payment import payment_machine as payment

@@ -36,7 +36,7 @@ from bookstore.shop.sales.orders import iter_orders
 from bookstore.shop.shop_book import ShopBook
 from db_node import stock_history
 from db_node.database_machine import Decide, OrderedCopies, Prepare, Restock
-from db_node.keyspace import Refusal
+from db_node.values import Refusal
 from order_queue.shop import commands
 from shop_rules.billing import bill_events as events
 from shop_rules.catalogue.details import BookDetails, own_book_id

@@ -6,8 +6,8 @@ from bookstore.shop.books import catalogue
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, UnavailableError
 from db_node.database_machine import Transact, Write
-from db_node.keyspace import Operation
 from db_node.remembered_requests import RequestId
+from db_node.values import Operation
 from shop_rules.catalogue import load_catalogue
 from shop_rules.catalogue.details import BookDetails, own_book_id
 from tests.unit.bookstore.local_database import Fault, LocalDatabase, lose_request, lose_response, run

@@ -4,8 +4,8 @@ import pytest
 
 from db_node import keyspace, remembered_requests
 from db_node.database_machine import DecrementStock, Prepare, RaiseEpoch, Restock, Seed, WriteAll
-from db_node.keyspace import Refusal, RefusalReason, StockLeft, Written
 from db_node.remembered_requests import RequestId
+from db_node.values import Refusal, RefusalReason, StockLeft, Written
 from tests.unit.db_node.words import Database
 from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit
 from utils.two_phase_commit.messages import VoteKind

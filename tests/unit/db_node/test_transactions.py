@@ -6,8 +6,9 @@ import pytest
 
 from db_node import database_machine, keyspace, servicer
 from db_node.database_machine import DatabaseMachine, Transact, Write, encode
-from db_node.keyspace import COPIES_MAX, Operation, RefusalReason, Stored
+from db_node.keyspace import COPIES_MAX
 from db_node.remembered_requests import RequestId
+from db_node.values import Operation, RefusalReason, Stored
 from tests.unit.db_node.primary import Context, Primary
 from tests.unit.db_node.words import Database
 from tests.unit.two_phase_commit_participant.builders import attempt

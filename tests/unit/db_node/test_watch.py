@@ -7,8 +7,8 @@ import pytest
 
 from db_node import change_history, servicer
 from db_node.database_machine import Command, Decide, OrderedCopies, Prepare, Transact, encode
-from db_node.keyspace import Operation
 from db_node.remembered_requests import RequestId
+from db_node.values import Operation
 from tests.unit.db_client.fake_node import serving
 from tests.unit.db_node.primary import Primary
 from tests.unit.two_phase_commit_participant.builders import attempt

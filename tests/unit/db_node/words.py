@@ -14,8 +14,8 @@ from db_node.database_machine import (
     Write,
     encode,
 )
-from db_node.keyspace import Value
 from db_node.remembered_requests import RequestId
+from db_node.values import Value
 from utils.db_client.keys import stock_key
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, Vote
 

@@ -7,7 +7,8 @@ import pytest
 from flask import Response
 from msgspec.structs import replace
 
-from db_node.keyspace import Keyspace, Stored
+from db_node.keyspace import Keyspace
+from db_node.values import Stored
 from orchestrator.shop.customer_messages import advice
 from orchestrator.shop.order_summary import summary_of
 from orchestrator.verification import Verdict
