@@ -51,6 +51,14 @@ def test_a_refused_transaction_names_the_key_and_changes_nothing(operation: Oper
     assert db.keyspace.stored == before
 
 
+def test_a_transaction_beyond_the_limit_of_keys_changes_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    db = Database()
+    before = dict(db.keyspace.stored)
+    monkeypatch.setattr(keyspace, "KEYS_MAX", len(before))
+    assert transact(db, Operation("stock:Book B", add=1), Operation("note", 1)).reason is RefusalReason.FULL
+    assert db.keyspace.stored == before
+
+
 def test_a_difference_may_take_every_unreserved_copy_and_a_check_writes_nothing() -> None:
     db = Database()
     db.prepare(attempt(), Book_A=4)
