@@ -11,7 +11,8 @@ Read in this order:
 4. servicer.py: the RPCs. They propose through replica.py, and wait in wakeups.py.
 5. node.py: how one process is assembled.
 
-capacity.py and memory.py say how full the queue is.
+capacity.py, memory.py and starvation.py say when the queue refuses orders.
+status_servicer.py and lab_reports.py show its state to operators and the lab.
 shop/ has all that happens to an order after its completion. witnesses/ stops the shop if a store has lost data.
 """
 

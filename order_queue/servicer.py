@@ -3,48 +3,36 @@
 import asyncio
 import contextlib
 from collections.abc import Callable, Iterable, Sequence
-from typing import Final
 
 from order_queue import queue_commands as commands
-from order_queue.capacity import capacity_problem
+from order_queue.lab_reports import record_for_lab, record_results_for_lab
 from order_queue.measures import measure
 from order_queue.replica import QueueReplica, known, now_ms, poll_deadline, queue_full, remaining_s
 from order_queue.shop import validation
+from order_queue.starvation import starvation
+from order_queue.status_servicer import StatusServicer
 from order_queue.wakeups import WORK, completion_of
 from shop_rules.record.order_record import OrderRecord, OrderState
-from utils.observe import recording
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
-from utils.pb import order_queue_pb2 as pb, order_queue_pb2_grpc
+from utils.pb import order_queue_pb2 as pb
 from utils.rpc.convert import onward_clock_to_proto, packed_history_from_proto, queued_order_to_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotLeader, ResourceExhausted
 
 log = get_logger()
 
-# An order starves once the log has grown past it by this many entries for each order that the queue can hold.
-_STARVING_POSITIONS_PER_ORDER: Final = 3
-_STARVING_POSITIONS_MIN: Final = 30_000
-_STARVING: Final = (
-    "The order queue refuses new orders, because its oldest order has waited too long. "
-    "It accepts them again once the executors have reached that order."
-)
 
-
-class QueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
+class QueueServicer(StatusServicer):
     """Serves the orchestrators and the executors. Every method is idempotent, because ClusterChannel may retry."""
 
     def __init__(
         self, replica: QueueReplica[commands.QueueCommand], check_bill: Callable[[str], None] = lambda _: None
     ) -> None:
         """`check_bill` brings forward the next read of an order's payment page."""
-        self._replica = replica
+        super().__init__(replica)
         self._node = replica.node
-        self._machine = replica.machine
-        self._queue = replica.machine.queue
-        self._claims = replica.claims
         self._wakeups = replica.wakeups
-        self._bounds = replica.bounds
         self._check_bill = check_bill
 
     async def Enqueue(self, request: pb.EnqueueRequest, context: CallContext) -> pb.EnqueueResponse:
@@ -143,9 +131,7 @@ class QueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
         results = validation.results(request.results)
         result = await self._replica.propose(commands.CompleteOrders(results, now_ms()), context)
         assert isinstance(result, commands.Completed)
-        if recording.is_on():
-            for record in filter(None, (self._machine.record(one.order_id) for one in results)):
-                _record_for_lab(record)
+        record_results_for_lab(self._machine, results)
         for record in result.records:
             log.info("order completed", **_log_fields(record))
             measure(record)
@@ -161,51 +147,6 @@ class QueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
                 confirmation_code_kept=alarm.kept.confirmation_code if alarm.kept else "",
             )
         return pb.CompleteResponse()
-
-    async def GetQueueStats(self, request: pb.GetQueueStatsRequest, context: CallContext) -> pb.GetQueueStatsResponse:
-        await self._replica.confirm_leadership(context)
-        claimed = sum(self._queue.pending_record(order_id) is not None for order_id in self._claims.held)
-        return pb.GetQueueStatsResponse(
-            waiting=self._queue.pending_count - claimed,
-            claimed=claimed,
-            completed=self._machine.completed_count,
-            unrecorded=self._machine.unrecorded_count,
-        )
-
-    async def ListPendingOrders(
-        self, request: pb.ListPendingOrdersRequest, context: CallContext
-    ) -> pb.ListPendingOrdersResponse:
-        self._replica.leading_term()
-        held = self._claims.held
-        return pb.ListPendingOrdersResponse(
-            orders=[
-                pb.PendingOrder(
-                    order_id=record.order_id,
-                    books=record.order.quantity if record.order else 0,
-                    position=record.position,
-                    claimed=record.order_id in held,
-                )
-                for record in self._queue.first_pending(validation.handed_out_max("max_orders", request.max_orders))
-            ],
-            pending=self._queue.pending_count,
-            ended=self._machine.completed_count,
-            capacity_problem=_STARVING if self._starvation() else capacity_problem(self._machine, self._bounds),
-            completed=self._completed_for_lab(request.max_completed),
-        )
-
-    def _completed_for_lab(self, orders_max: int) -> list[pb.CompletedOrder]:
-        # An id gives access to its order, so the lab gets none once the shop has gone live.
-        if self._machine.test_below:
-            return []
-        return [
-            pb.CompletedOrder(
-                order_id=record.order_id,
-                books=record.order.quantity if record.order else 0,
-                approved=record.state is OrderState.APPROVED,
-                position=record.position,
-            )
-            for record in self._machine.latest_completed(min(orders_max, validation.HANDED_OUT_MAX))
-        ]
 
     async def _until_completed(self, order_id: str, deadline: float) -> OrderRecord | None:
         """Returns the record once the order is no longer in progress, or the deadline has passed. Raises NotLeader."""
@@ -236,7 +177,7 @@ class QueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
         # If the queue is full, refuse the order before it reaches the log. Only the leader makes this check, because
         # a follower's count of orders may be stale.
         if self._node.status.ready:
-            full = self._machine.full(self._bounds) or self._machine.out_of_memory() or self._starvation()
+            full = self._machine.full(self._bounds) or self._machine.out_of_memory() or starvation(self._replica)
             if full is not None:
                 raise queue_full(full)
         poll = self._claims.latest_poll
@@ -249,27 +190,13 @@ class QueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
                     log.info("order registered", **_log_fields(record))
                     measure(record)
                 if is_new or record.state is OrderState.PENDING:
-                    _record_for_lab(record)
+                    record_for_lab(record)
                 return record
             case commands.InArchive():
                 return await self._replica.read_archived(order_id)
             case commands.TooManyUnpaid(limit):
                 raise ResourceExhausted(f"too many copies are unpaid ({limit})", unpaid=limit)
         raise queue_full(result)
-
-    def _starvation(self) -> commands.Full | None:
-        """Returns a refusal while larger orders have overtaken the oldest one for too long, so that the queue drains.
-
-        The executors and the participants keep their records of all orders after the oldest pending one, so this also
-        bounds their memory. A claimed order does not count, because refusing others would not complete it.
-        """
-        oldest = self._queue.oldest_pending()
-        if oldest is None or oldest.order_id in self._claims.held:
-            return None
-        positions_max = max(_STARVING_POSITIONS_MIN, _STARVING_POSITIONS_PER_ORDER * self._bounds.pending_max)
-        if self._replica.last_applied - oldest.position <= positions_max:
-            return None
-        return commands.Full("log entries since the oldest waiting order", positions_max)
 
     def _poll_response(self, records: Sequence[OrderRecord]) -> pb.DequeueResponse:
         """Builds the response to a poll. Its `ended_below` field says that all orders at lower positions are completed.
@@ -322,17 +249,6 @@ def _log_fields(record: OrderRecord) -> dict[str, object]:
         "state": record.state,
         "position": record.position,
     }
-
-
-def _record_for_lab(record: OrderRecord) -> None:
-    """A retry is recorded too, because the first leader may have died right after the commit. The lab drops repeats."""
-    if not recording.is_on():
-        return
-    names = {"order_id": record.order_id, "order_number": record.number}
-    if record.state is OrderState.PENDING:
-        recording.happened("accepted", **names, books=record.order.quantity if record.order else 0)
-    else:
-        recording.happened("completed", **names, approved=record.state is OrderState.APPROVED)
 
 
 def _claimed_orders(records: Iterable[OrderRecord]) -> Iterable[pb.ClaimedOrder]:

@@ -92,7 +92,7 @@ async def test_orders_that_are_completed_and_evicted_during_a_list_appear_once()
 
 
 async def test_new_orders_are_refused_until_a_starving_order_is_handed_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("order_queue.servicer._STARVING_POSITIONS_MIN", 0)
+    monkeypatch.setattr("order_queue.starvation._STARVING_POSITIONS_MIN", 0)
     queue = Harness(Bounds(pending_max=2, unrecorded_max=100))
     await queue.enqueue(1, quantity=1)
     for number in range(2, 6):
