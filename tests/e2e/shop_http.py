@@ -1,4 +1,4 @@
-"""The HTTP client of the end-to-end tests. It checks the causal order A -> B -> D -> C -> E -> F of every order."""
+"""The HTTP client of the end-to-end tests. It checks the causal order of every order's events."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -19,7 +19,6 @@ from utils.pb import (
     transaction_verification_pb2 as transaction,
 )
 from utils.rpc.errors import Unavailable
-from utils.verification.events import CAUSAL_ORDER, CLOCK_OF
 
 IBAN = "DE89370400440532013000"
 
@@ -34,7 +33,7 @@ def test_an_order_as_the_page_posts_it_is_approved(http: httpx.Client, cluster: 
     assert response.headers["Access-Control-Allow-Origin"] == "http://localhost:8080"
     payload = response.json()
     assert (payload["status"], payload["confirmationCode"], payload["riskScore"]) == ("Order Approved", "OK-1", 7)
-    clock = {"orchestrator": 1, **CLOCK_OF[CAUSAL_ORDER[-1]].entries}
+    clock = {"orchestrator": 1, "transaction_verification": 3, "fraud_detection": 2, "suggestions": 1}
     assert payload["clock"] == clock
     assert [book["title"] for book in payload["suggestedBooks"]] == ["Book C"]
     forgets = cluster.wait_for("Forget", 3, order_id=payload["orderId"])

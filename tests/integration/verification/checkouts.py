@@ -21,7 +21,7 @@ from utils.domain.order import OrderItem, PricedItem
 from utils.generative_ai.client import GenerativeAi
 from utils.pb import fraud_detection_pb2, suggestions_pb2, transaction_verification_pb2
 from utils.rpc.blocking import BlockingRuntime
-from utils.verification.events import CAUSAL_ORDER, CLOCK_OF
+from utils.verification.events import CAUSAL_ORDER, CLOCK_OF, FRAUD_DETECTION, SERVICES, events_of
 
 ORDERS = 50
 TIMEOUT_S = 20.0
@@ -34,6 +34,8 @@ DATA = (
 )
 EXPIRED = {"number": "4111111111111111", "expirationDate": "01/20", "cvv": "123"}
 FINAL = {"orchestrator": 1, **CLOCK_OF[CAUSAL_ORDER[-1]].entries}
+# How many of fraud detection's events each service knows of at the end. Its clock stays at its own last event.
+FRAUD_EVENTS_SEEN = {service: CLOCK_OF[events_of(service)[-1]][FRAUD_DETECTION] for service in SERVICES}
 
 
 class Shop:

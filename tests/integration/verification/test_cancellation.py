@@ -18,7 +18,7 @@ from orchestrator.clients.verification import Service, VerificationRun
 from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.stages import PricedCheckout
 from orchestrator.verification import Verification
-from tests.integration.verification.checkouts import (
+from tests.integration.verification.checkouts import FINAL, FRAUD_EVENTS_SEEN, (
     EXPIRED,
     ORDERS,
     TIMEOUT_S,
@@ -120,7 +120,7 @@ EXCEEDED = ("error", "a service's clock exceeds the final clock")
 def test_each_service_checks_the_final_clock_and_deletes_the_order_and_both_sides_log_a_violation(
     opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch, orchestrator_log: CapturingLogger, piggybacked: bool
 ) -> None:
-    """Remove event E from the final clock. Only transaction verification has never heard of that event."""
+    """Remove fraud detection's last event from the final clock. A service that knows of that event exceeds it."""
     log = CapturingLogger()
     monkeypatch.setattr("utils.verification.peer.log", log)
     monkeypatch.setattr(verification_cleanup, "FORGET_AFTER_S", 60 if piggybacked else 0)
@@ -130,13 +130,12 @@ def test_each_service_checks_the_final_clock_and_deletes_the_order_and_both_side
     assert not shop.verification.verify(first, timeout_s=30).reasons
     if piggybacked:
         shop.verification.verify(order(), timeout_s=30)
+    exceeding = {service: seen for service, seen in FRAUD_EVENTS_SEEN.items() if seen == FINAL["fraud_detection"]}
     assert final_clock_lines(orchestrator_log, first) == {
-        Service.TRANSACTION_VERIFICATION: CONFIRMED,
-        Service.FRAUD_DETECTION: EXCEEDED,
-        Service.SUGGESTIONS: EXCEEDED,
+        service: EXCEEDED if service in exceeding else CONFIRMED for service in Service
     }
     errors = [call.kwargs for call in log.calls if call.method_name == "error"]
-    assert [fields["clock"]["fraud_detection"] for fields in errors] == [2, 2]
+    assert [fields["clock"]["fraud_detection"] for fields in errors] == list(exceeding.values())
     for peer in shop.services.verifications.values():
         assert first.order_id not in [run_id.order_id for run_id in peer.runs._started]
     # Closing sends the final clock of the second order, if there is one.

@@ -15,7 +15,7 @@ from structlog.testing import CapturingLogger
 
 from tests.faults.mutants.mutants_clocks import merge_does_nothing, tick_does_nothing
 from tests.faults.simulation.mutation import Mutant
-from tests.integration.verification.checkouts import FINAL, assert_passed
+from tests.integration.verification.checkouts import FINAL, FRAUD_EVENTS_SEEN, assert_passed
 from tests.integration.verification.services import Forward, History, VerificationServices, running_services
 from tests.support.waiting import eventually_async
 from utils.clocks.vector_clock import VectorClock
@@ -24,6 +24,7 @@ from utils.rpc.errors import AlreadyExists, FailedPrecondition, InvalidArgument,
 from utils.verification.events import (
     CAUSAL_ORDER,
     CLOCK_OF,
+    PREREQUISITE,
     FRAUD_DETECTION as FD,
     SERVICES,
     SUGGESTIONS as SG,
@@ -155,7 +156,7 @@ async def test_late_notifications_change_nothing(services: VerificationServices,
     assert kept
     for notification, forward in kept:
         await forward(notification)
-    assert len(history.events) == 6
+    assert len(history.events) == len(CAUSAL_ORDER)
     assert len(services.verifications[SG].runs) == 1
 
 
@@ -174,7 +175,7 @@ async def test_a_missing_prerequisite_raises_unavailable_instead_of_rejecting(
     assert [str(outcome) for outcome in (verified, detected, suggested)] == [
         "event C waits for D, which did not happen by the deadline",
         "event D waits for B, which did not happen by the deadline",
-        "event F waits for E, which did not happen by the deadline",
+        f"event F waits for {PREREQUISITE[Event.F]}, which did not happen by the deadline",
     ]
     assert {type(outcome) for outcome in (verified, detected, suggested)} == {Unavailable}
 
@@ -199,7 +200,7 @@ async def test_no_order_passes_with_a_broken_clock(
     assert [str(error).partition(",")[0] for error in errors] == [
         f"event {blocked}",
         "event D waits for B",
-        "event F waits for E",
+        f"event F waits for {PREREQUISITE[Event.F]}",
     ]
 
 
@@ -242,18 +243,15 @@ async def test_forget_with_an_incomplete_final_clock_is_an_error(
     monkeypatch.setattr("utils.verification.peer.log", log)
     start = services.start_message()
     assert_passed(await services.all_three(start))
-    # This final clock omits the second of fraud detection's two events. Transaction verification was never notified of
-    # that event, so it is the only service whose clock does not exceed the final clock.
-    responses = await forget(services, start, {**FINAL, FD: 1})
-    assert [(response.within_final, response.clock.entries[FD]) for response in responses] == [
-        (True, 1),
-        (False, 2),
-        (False, 2),
-    ]
+    # This final clock omits fraud detection's last event. A service that knows of that event exceeds it.
+    incomplete = {**FINAL, FD: FINAL[FD] - 1}
+    responses = await forget(services, start, incomplete)
+    expected = [(seen < FINAL[FD], seen) for seen in FRAUD_EVENTS_SEEN.values()]
+    assert [(response.within_final, response.clock.entries[FD]) for response in responses] == expected
     errors = [call.args for call in log.calls if call.method_name == "error"]
-    assert errors == [("the clock exceeds the final clock",)] * 2
+    assert errors == [("the clock exceeds the final clock",) for is_within, _ in expected if not is_within]
     # Calling Forget again gives the same result. If the run is unknown, `within_final` is true for any clock.
-    assert not (await forget(services, start, {**FINAL, FD: 1}))[1].within_final
+    assert not (await forget(services, start, incomplete))[1].within_final
     unknown = (await forget(services, services.start_message(), {}))[0]
     assert unknown.within_final
     assert not unknown.clock.entries

@@ -185,7 +185,7 @@ async def test_the_orchestrators_stop_cancels_work_in_progress(
     await asyncio.wait_for(cancelled.wait(), 15)
     suggested = (await asyncio.wait_for(calls, 15))[2]
     assert suggested.outcome.stopped
-    assert len(history.events) == 5
+    assert tuple(history.events) == CAUSAL_ORDER[:-1]
 
 
 async def test_a_stop_before_the_order_stops_it(services: VerificationServices, history: History) -> None:
@@ -242,7 +242,7 @@ async def test_a_cancelled_call_ends_its_run(services: VerificationServices, his
     assert history.events == []
 
 
-@pytest.mark.parametrize(("card", "sender"), [(CARD, FD), (EXPIRED, TV)])
+@pytest.mark.parametrize(("card", "sender"), [(CARD, OWNER[CAUSAL_ORDER[-2]]), (EXPIRED, TV)])
 async def test_eviction_stops_retries_to_a_dead_peer(
     services: VerificationServices, card: order_pb2.PaymentCard, sender: str
 ) -> None:
