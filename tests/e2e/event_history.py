@@ -6,6 +6,7 @@ from typing import Any
 import httpx
 
 from tests.support.shiviz import LoggedEvent
+from utils.verification.events import CAUSAL_ORDER, OWNER
 
 HOSTS = {
     "orchestrator", "transaction_verification", "fraud_detection", "suggestions",
@@ -41,11 +42,7 @@ def assert_in_causal_order(events: list[LoggedEvent], *steps: list[tuple[str, st
 
 FIRST_STEPS = (
     [("orchestrator", "checkout received")],
-    [("transaction_verification", "A")],
-    [("transaction_verification", "B")],
-    [("fraud_detection", "D")],
-    [("transaction_verification", "C")],
-    [("fraud_detection", "E")],
+    *([(OWNER[event], event.value)] for event in CAUSAL_ORDER[:-1]),
 )
 
 

@@ -18,8 +18,10 @@ from orchestrator.clients.verification import Service, VerificationRun
 from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.stages import PricedCheckout
 from orchestrator.verification import Verification
-from tests.integration.verification.checkouts import FINAL, FRAUD_EVENTS_SEEN, (
+from tests.integration.verification.checkouts import (
     EXPIRED,
+    FINAL,
+    FRAUD_EVENTS_SEEN,
     ORDERS,
     TIMEOUT_S,
     Shop,

@@ -17,7 +17,7 @@ from tests.browser.lab.sentences.checker import (
 from tests.support.speed import PATIENCE
 from utils.cluster.topology import CLUSTER_NODES, ORCHESTRATOR, PAYMENT, cluster_of, nodes_of
 from utils.raft.io.owner import _TICK_MS
-from utils.verification.events import FRAUD_DETECTION, SERVICES
+from utils.verification.events import CAUSAL_ORDER, FRAUD_DETECTION, SERVICES, Event
 
 # Durations are rounded to 0.1 s, and a message takes time to arrive on a busy machine.
 _ROUNDING_MS, _DELIVERY_MS = 60, 2_000 * PATIENCE
@@ -222,11 +222,12 @@ def _(logs: Logs, clock: list[int]) -> None:
     _check_tick(logs, "A", "B", verified(logs)["A"]["node_id"], clock)
 
 
-@says("<s> later, fraud detection resumes. Event D has not happened yet, and neither have C, E and F.")
-def _(logs: Logs, paused_ms: float) -> None:
+@says("<s> later, fraud detection resumes. Event D has not happened yet, and neither have <list>.")
+def _(logs: Logs, paused_ms: float, later: list[str]) -> None:
+    assert later == list(CAUSAL_ORDER[CAUSAL_ORDER.index(Event.D) + 1 :])
     events, resumed = verified(logs), logs.first(FRAUD_DETECTION, "request received", order_id=logs.order_id)
     assert -_ROUNDING_MS <= resumed["at_ms"] - events["B"]["at_ms"] - paused_ms <= _DELIVERY_MS
-    for name in "DCEF":
+    for name in ("D", *later):
         in_order(resumed, events[name])
 
 
