@@ -17,6 +17,7 @@ from utils.rpc.errors import Internal, InvalidArgument
 from utils.verification import wire
 from utils.verification.events import (
     CAUSAL_ORDER,
+    CLOCK_OF,
     FRAUD_DETECTION as FD,
     OWNER,
     SERVICES,
@@ -184,7 +185,7 @@ async def test_the_orchestrators_stop_cancels_work_in_progress(
     await asyncio.wait_for(cancelled.wait(), 15)
     suggested = (await asyncio.wait_for(calls, 15))[2]
     assert suggested.outcome.stopped
-    assert len(history.events) == 5
+    assert tuple(history.events) == CAUSAL_ORDER[:-1]
 
 
 async def test_a_stop_before_the_order_stops_it(services: VerificationServices, history: History) -> None:
@@ -241,7 +242,7 @@ async def test_a_cancelled_call_ends_its_run(services: VerificationServices, his
     assert history.events == []
 
 
-@pytest.mark.parametrize(("card", "sender"), [(CARD, FD), (EXPIRED, TV)])
+@pytest.mark.parametrize(("card", "sender"), [(CARD, OWNER[CAUSAL_ORDER[-2]]), (EXPIRED, TV)])
 async def test_eviction_stops_retries_to_a_dead_peer(
     services: VerificationServices, card: order_pb2.PaymentCard, sender: str
 ) -> None:
@@ -250,7 +251,7 @@ async def test_eviction_stops_retries_to_a_dead_peer(
     await asyncio.gather(services.verify(start, card=card), services.detect(start))
     senders = services.verifications[sender]._notifier._senders
     assert not senders[services.addresses[SG]].idle, "without Forget the sender retries until the deadline"
-    final = vector_clock_pb2.VectorClock(entries={TV: 3, FD: 2})
+    final = vector_clock_pb2.VectorClock(entries=CLOCK_OF[CAUSAL_ORDER[-2]].entries)
     await services.peer(sender).Forget(
         verification_pb2.ForgetRequest(run_id=start.run_id, final_clock=final), timeout=5
     )

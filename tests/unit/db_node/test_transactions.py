@@ -6,8 +6,9 @@ import pytest
 
 from db_node import database_machine, keyspace, servicer
 from db_node.database_machine import DatabaseMachine, Transact, Write, encode
-from db_node.keyspace import COPIES_MAX, Operation, RefusalReason, Stored
+from db_node.keyspace import COPIES_MAX
 from db_node.remembered_requests import RequestId
+from db_node.values import Operation, RefusalReason, Stored
 from tests.unit.db_node.primary import Context, Primary
 from tests.unit.db_node.words import Database
 from tests.unit.two_phase_commit_participant.builders import attempt
@@ -47,6 +48,14 @@ def test_a_refused_transaction_names_the_key_and_changes_nothing(operation: Oper
     before = dict(db.keyspace.stored)
     refusal = transact(db, Operation("stock:Book B", add=1), operation)
     assert (refusal.reason, refusal.key) == (reason, operation.key)
+    assert db.keyspace.stored == before
+
+
+def test_a_transaction_beyond_the_limit_of_keys_changes_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    db = Database()
+    before = dict(db.keyspace.stored)
+    monkeypatch.setattr(keyspace, "KEYS_MAX", len(before))
+    assert transact(db, Operation("stock:Book B", add=1), Operation("note", 1)).reason is RefusalReason.FULL
     assert db.keyspace.stored == before
 
 
