@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from order_queue.claims import Claims
-from order_queue.servicer import OrderQueueServicer
+from order_queue.servicer import QueueServicer
 from order_queue.shop import commands, log_format, validation
 from order_queue.shop.backup.archive_servicer import ArchiveServicer
 from order_queue.shop.change_servicer import ChangeServicer
@@ -72,8 +72,8 @@ class MemoryQueue:
         self.machine, self.claims, self.wakeups = ShopMachine(), Claims(), Wakeups()
         self.consensus = FakeConsensus(WakingMachine(self.machine, self.wakeups))
         self.shared = (self.consensus, self.machine, self.claims, self.wakeups, bounds)
-        self.servicer = OrderQueueServicer(*self.shared, archive=archive, texts=texts)
         self.replica = Replica(*self.shared, archive=archive, texts=texts)
+        self.servicer = QueueServicer(self.replica)
         self._other_servicers = (
             ChangeServicer(self.replica),
             ArchiveServicer(self.replica),

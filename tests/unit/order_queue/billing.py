@@ -3,7 +3,7 @@
 import asyncio
 from typing import Any
 
-from order_queue.servicer import OrderQueueServicer
+from order_queue.servicer import QueueServicer
 from order_queue.shop import commands
 from order_queue.shop.mail.outbox_servicer import OutboxServicer
 from order_queue.shop.released.rpcs import ReleasedBillServicer
@@ -34,7 +34,7 @@ class Queue(Harness):
     def __init__(self, *orders: QueuedOrder) -> None:
         super().__init__()
         self.bills = ReleasedBillServicer(Replica(*self.shared, archive=self.archive), read_interval_s=30)
-        self.servicer = OrderQueueServicer(*self.shared, archive=self.archive, check_bill=self.bills.check_soon)
+        self.servicer = QueueServicer(Replica(*self.shared, archive=self.archive), check_bill=self.bills.check_soon)
         self.outbox = OutboxServicer(Replica(*self.shared, archive=self.archive))
         for order in orders:
             self.approve(order)
