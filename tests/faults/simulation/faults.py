@@ -90,9 +90,7 @@ class Faults:
     def end(self) -> None:
         """Repairs all faults and injects no more."""
         self._is_over = True
-        self._network.heal()
-        self._network.loss = self._network.duplication = 0.0
-        self._network.delay_us_max = 1_000
+        self._network.become_reliable()
         for node in self._nodes:
             node.sync_us_max = 1_000
             self._empty_a_disk(node)

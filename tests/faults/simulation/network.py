@@ -23,6 +23,7 @@ class SimulatedNetwork:
         self._disconnected: set[str] = set()
         # The messages held back on each clogged link.
         self._clogged: dict[tuple[str, str], list[RaftMessage]] = {}
+        self._is_reliable = False
         self.loss = self.duplication = 0.0
         self.delay_us_max = 1_000
         # A checksum of all arrivals, with their times and their order.
@@ -36,7 +37,15 @@ class SimulatedNetwork:
             if self._rng.random() >= self.loss:
                 # A few messages are delayed for so long that an election can happen before they arrive.
                 late = 20 if self._rng.random() < 0.02 else 1
-                self._loop.schedule(int(self._rng.random() * self.delay_us_max * late) + 100, self._arrive, message)
+                delay_us = int(self._rng.random() * self.delay_us_max * late) + 100
+                self._loop.schedule(delay_us, self._arrive if self._is_reliable else self._arrive_unreliably, message)
+
+    def become_reliable(self) -> None:
+        """Loses the messages on their way, because one that arrives seconds later would be a further fault."""
+        self.heal()
+        self._is_reliable = True
+        self.loss = self.duplication = 0.0
+        self.delay_us_max = 1_000
 
     def break_link(self, sender: str, recipient: str) -> None:
         self._broken_links.add((sender, recipient))
@@ -61,6 +70,10 @@ class SimulatedNetwork:
         for messages in clogged.values():
             for message in messages:
                 self._arrive(message)
+
+    def _arrive_unreliably(self, message: RaftMessage) -> None:
+        if not self._is_reliable:
+            self._arrive(message)
 
     def _arrive(self, message: RaftMessage) -> None:
         link = (message.sender, message.recipient)
