@@ -8,6 +8,7 @@ import msgspec
 
 from utils.db_client.keys import DETAILS_PREFIX
 from utils.domain.order import TITLE_LENGTH_MAX
+from utils.domain.shop_identity import Identity
 
 _T = TypeVar("_T")
 IDENTITY_KEY: Final = "identity:1"
@@ -24,19 +25,6 @@ class _Details(msgspec.Struct):
     title: str = ""
 
 
-class _Identity(msgspec.Struct):
-    """The fields that the queue decodes, as in `order_queue.witnesses.rules.Identity`."""
-
-    shop_id: str = ""
-    version: int = 0
-    key: str = ""
-    election: str = ""
-    test_below: int = 0
-    accepted: dict[str, int] = {}
-    is_queue_recovering: bool = False
-    format_level: int = 0
-
-
 def title_in(details: str) -> str:
     """Returns a title that the queue can store, or "" if the details have none or are unreadable."""
     decoded = _decode(details, _Details)
@@ -44,12 +32,12 @@ def title_in(details: str) -> str:
 
 
 def is_identity(text: str) -> bool:
-    return _decode(text, _Identity) is not None
+    return _decode(text, Identity) is not None
 
 
 def accepted_losses_in(identity: str) -> dict[str, int]:
     """Returns the queue's position at each store's last accepted loss, or none if the identity is unreadable."""
-    decoded = _decode(identity, _Identity)
+    decoded = _decode(identity, Identity)
     return decoded.accepted if decoded else {}
 
 

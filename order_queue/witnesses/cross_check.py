@@ -28,7 +28,8 @@ from order_queue.upgrade_gate import activate
 from order_queue.wakeups import Wakeups
 from order_queue.witnesses import rules
 from order_queue.witnesses.marks_store import MarksStore
-from order_queue.witnesses.rules import Heard, Identity
+from order_queue.witnesses.rules import Heard
+from utils.domain.shop_identity import Identity
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, PAYMENT
 from utils.observe import metrics
 from utils.observe.counters import count

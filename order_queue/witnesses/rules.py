@@ -12,32 +12,13 @@ from msgspec.structs import asdict, replace
 from order_queue.shop.machine import ShopMachine
 from shop_rules.record.order_number import order_number
 from shop_rules.record.order_record import OrderRecord, OrderState
+from utils.domain.shop_identity import Identity
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.pb.witness_pb2 import Finding, KnownOrder, Marks
 from utils.witnesses import KEY, NAMES, POSTGRES
 
 # The marks of the stores that have responded, by store.
 Heard = Mapping[str, Marks]
-
-
-class Identity(msgspec.Struct, frozen=True):
-    """The database stores this first, and then PostgreSQL."""
-
-    shop_id: str = ""
-    # Each change raises the version, except one of `format_level`. It is 0 if no identity is stored.
-    version: int = 0
-    # The fingerprint of ORDER_ID_KEY.
-    key: str = ""
-    # The executors' EXECUTOR_ELECTION. Each kind of election has its own decision log.
-    election: str = ""
-    # See `ShopMachine.test_below`. Without it, a live shop whose queue is lost would make no backups.
-    test_below: int = 0
-    # For each store, the queue's log index at which its last loss was accepted. Earlier orders are not compared.
-    accepted: dict[str, int] = {}
-    # True from the start of the queue's `cluster recover` until its loss is accepted.
-    is_queue_recovering: bool = False
-    # The highest format level that the queue has had. Releases up to 1.2 ignore it, and drop it when they write.
-    format_level: int = 0
 
 
 class _Note(msgspec.Struct):

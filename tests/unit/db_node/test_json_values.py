@@ -3,10 +3,10 @@
 import pytest
 
 from db_node.json_values import IDENTITY_KEY
-from order_queue.witnesses.rules import Identity
 from tests.unit.db_node.primary import Context, Primary
 from tests.unit.db_node.words import Database
 from tests.unit.two_phase_commit_participant.builders import attempt
+from utils.domain.shop_identity import Identity
 from utils.pb import database_pb2 as pb
 from utils.rpc.errors import InvalidArgument
 
