@@ -184,7 +184,8 @@ async def test_the_log_in_etcd_stays_short(nodes: EtcdCluster[Journal], direct_c
             await asyncio.gather(*(record(nodes, b"%d" % number) for number in range(start, start + 10)))
             view = layout.view(await direct_client.txn(layout.look(0), timeout_s=TIMEOUT_S))
             snapshot_index = view.snapshot.last_included_index if view.snapshot else 0
-            if snapshot_index >= before + 200 and view.entries[0][0] > before + 150:
+            # Compaction deletes whole batches, so the log can be empty after it.
+            if snapshot_index >= before + 200 and all(index > before + 150 for index, _ in view.entries):
                 return
 
 
