@@ -13,7 +13,7 @@ from hypothesis import settings
 from bookstore.testing.running import RunningSystem
 from tests.e2e.customer import Customer
 from tests.e2e.shop_http import shop_http
-from tests.support import cheap_apps
+from tests.support import cheap_apps, grpc_servers
 from tests.support.shop import WITHOUT_MODEL
 from utils.imports import no_garbage_collection
 from utils.observe import bugs
@@ -133,6 +133,21 @@ def _cheap_apps() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
         cheap_apps.install(patch)
         yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _running_servers() -> Iterator[dict[object, str]]:
+    with pytest.MonkeyPatch.context() as patch:
+        yield grpc_servers.track(patch)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _no_leaked_servers(_running_servers: dict[object, str]) -> Iterator[None]:
+    """A server that outlives its test file would add to the counters and the standard output of later tests."""
+    yield
+    creators = list(_running_servers.values())
+    _running_servers.clear()
+    assert not creators, "start each gRPC server that you create, and stop it before the test file ends"
 
 
 def pytest_runtest_setup() -> None:

@@ -55,8 +55,8 @@ def outcome(*, stopped: bool = False, reasons: tuple[str, ...] = (), **clock: in
 class Cluster:
     """The fake services. `requests` records the requests received, keyed by method name.
 
-    An entry in `hooks` overrides a method's default response. All tests share one instance, so call `reset` before each
-    test.
+    An entry in `hooks` overrides a method's default response. The tests of a file share one instance, so call `reset`
+    before each test.
     """
 
     def __init__(self) -> None:

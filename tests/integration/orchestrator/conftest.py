@@ -19,7 +19,7 @@ START_S_MAX = 60
 ROOT = Path(__file__).parents[3]
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def shared_cluster() -> Iterator[Cluster]:
     cluster = Cluster()
     yield cluster
@@ -112,9 +112,9 @@ def running_orchestrator(cluster: Cluster, directory: Path, **settings: str) -> 
         process.wait()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def orchestrator(shared_cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Orchestrator]:
-    """An orchestrator shared by all tests that do not stop it."""
+    """An orchestrator shared by the tests of one file that do not stop it."""
     with running_orchestrator(shared_cluster, tmp_path_factory.mktemp("orchestrator")) as running:
         yield running
 
