@@ -221,12 +221,11 @@ class CrossCheck:
             request.pending_ids.extend(record.order_id for record in self.machine.queue.first_pending(_PENDING_MAX))
         else:
             request.orders_max = _NEWEST_ORDERS
-        approved = self.machine.last_approved()
-        if approved is not None:
-            request.approved.order_id = approved.order_id
-            request.approved.position = approved.position
-            if rules.is_captured(approved):
-                request.captured_ids.append(approved.order_id)
+        if (sale := self.machine.last_sale) is not None:
+            request.approved.order_id = sale.order_id
+            request.approved.position = sale.position
+            if sale.is_captured:
+                request.captured_ids.append(sale.order_id)
         return request
 
     async def _ask_witnesses(self, request: pb.GetMarksRequest) -> tuple[dict[str, pb.Marks], list[str]]:

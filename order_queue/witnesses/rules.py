@@ -11,7 +11,6 @@ from msgspec.structs import asdict, replace
 
 from order_queue.shop.machine import ShopMachine
 from shop_rules.record.order_number import order_number
-from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.domain.shop_identity import Identity
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.pb.witness_pb2 import Finding, KnownOrder, Marks
@@ -72,12 +71,6 @@ def lacks(queue: ShopMachine, order: KnownOrder) -> bool:
         return not (queue.is_pending(order.order_id) or queue.has_completed(order.order_id))
     record = queue.record(order.order_id)
     return not queue.is_evicted(order.order_id) if record is None else record.changed_index < order.changed_index
-
-
-def is_captured(record: OrderRecord) -> bool:
-    """Whether payment's journal must have the order."""
-    is_simulated = record.order is not None and record.order.instrument.method.is_simulated
-    return is_simulated and record.state is OrderState.APPROVED
 
 
 def find(heard: Heard, queue: ShopMachine, last_applied: int) -> list[Finding]:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from order_queue.replica import RAFT_TIMEOUT_S, partly_done
 from order_queue.shop import commands, log_format
 from order_queue.shop.completed.open_work import OpenWork
+from order_queue.shop.completed.retention import is_captured
 from order_queue.shop.records.record_store import STORE_ERRORS
 from order_queue.witnesses import rules
 from order_queue.witnesses.cross_check import CrossCheck
@@ -211,7 +212,7 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
             work.track(record)
             known = pb.KnownOrder(order_id=record.order_id, changed_index=record.changed_index)
             is_lacking = rules.lacks(self._machine, known)
-            if is_lacking and rules.is_captured(record):
+            if is_lacking and is_captured(record):
                 # Payment may have lost the same orders.
                 self._check.captured_ids = [record.order_id]
             is_open = record.order_id in work or (record.refund is not None and not record.refund.done_index)

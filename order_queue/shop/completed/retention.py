@@ -5,7 +5,7 @@ The id of an evicted order is kept, because an order must never run twice.
 
 import itertools
 from collections.abc import Callable, Collection, Iterable, Iterator
-from typing import Final
+from typing import NamedTuple
 
 from order_queue.shop import commands
 from order_queue.shop.completed.evicted_changes import EvictedChanges
@@ -14,8 +14,20 @@ from order_queue.shop.completed.record_pages import RecordPages, decode_record
 from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.domain.order_ids import OrderIds
 
-# A search for the latest approved order decodes at most this many records.
-_SEARCHED_MAX: Final = 200
+
+class Sale(NamedTuple):
+    """What the witnesses need to know of an approved order. It has no personal data, so it can outlast an erasure."""
+
+    order_id: str
+    position: int
+    ended_index: int
+    is_captured: bool
+
+
+def is_captured(record: OrderRecord) -> bool:
+    """Whether payment's journal must have the order."""
+    is_simulated = record.order is not None and record.order.instrument.method.is_simulated
+    return is_simulated and record.state is OrderState.APPROVED
 
 
 class RetainedOrders:
@@ -31,6 +43,8 @@ class RetainedOrders:
         self._evicted = OrderIds()
         self.evicted_changes = EvictedChanges()
         self.work = OpenWork()
+        # This outlasts the order's eviction, but is not part of a snapshot.
+        self.last_sale: Sale | None = None
 
     def is_evicted(self, order_id: str) -> bool:
         """Whether the order is completed and only PostgreSQL has its record."""
@@ -69,10 +83,6 @@ class RetainedOrders:
     def latest_completed(self, count: int) -> Iterator[OrderRecord]:
         """Yields up to `count` of the completed orders that are still in memory, newest first."""
         return map(self._completed.get, itertools.islice(reversed(self._completed.heads), count))
-
-    def last_approved(self) -> OrderRecord | None:
-        records = self.latest_completed(_SEARCHED_MAX)
-        return next((record for record in records if record.state is OrderState.APPROVED), None)
 
     def evictable(self, up_to_index: int, orders_max: int) -> list[str]:
         """Returns the ids of the orders that `commands.Evict` would evict now."""
@@ -135,6 +145,9 @@ class RetainedOrders:
     def _index(self, record: OrderRecord) -> None:
         self._completed_ids_by_position[record.position] = record.order_id
         self.work.track(record)
+        is_latest = self.last_sale is None or record.ended_index >= self.last_sale.ended_index
+        if is_latest and record.state is OrderState.APPROVED:
+            self.last_sale = Sale(record.order_id, record.position, record.ended_index, is_captured(record))
 
     def _drop(self, order_id: str) -> None:
         """Removes every trace of the order, so that PostgreSQL's record can take its place."""
@@ -170,6 +183,7 @@ class RetainedOrders:
         self._unrecorded = {order_id: index for index, order_id in unrecorded}
         self._evicted = OrderIds(evicted)
         self.work = OpenWork()
+        self.last_sale = None
         requested: list[tuple[int, str]] = []
         for record in self._refill(encoded, pages):
             self._index(record)

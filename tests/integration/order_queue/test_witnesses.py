@@ -163,6 +163,22 @@ async def test_a_lost_store_stops_the_shop_until_its_loss_is_accepted(stores: St
     assert await stores.lost() == [store]
 
 
+@pytest.mark.parametrize(("rejections", "is_evicted"), [(0, True), (300, False)])
+async def test_the_queue_still_witnesses_a_sale_that_is_evicted_or_followed_by_rejections(
+    stores: Stores, rejections: int, is_evicted: bool
+) -> None:
+    for number in (1, 2):
+        await stores.sell(number)
+    for number in range(3, 3 + rejections):
+        await stores.propose(words.rejection(number, bounds=replace(words.BOUNDS, unrecorded_max=1_000)))
+    if is_evicted:
+        index = stores.queue.consensus.status.last_applied
+        await stores.propose(words.mark_recorded(index))
+        assert (await stores.propose(words.evict(index))).orders == 2
+    stores.lose(DATABASE, keeping=4)
+    assert await stores.lost() == [DATABASE]
+
+
 async def test_the_queue_restores_its_orders_and_uses_no_number_again(stores: Stores) -> None:
     await stores.propose(commands.SetLive(live=True))
     await stores.sell(1)
