@@ -163,6 +163,8 @@ class ArchiveKeeper:
         outdated = await self._find_outdated()
         missing = max(0, lost - accepted) + len(outdated)
         if missing > self.missing or set(outdated) - set(self.outdated_ids):
+            if await self._store.incarnation() != now[1]:
+                raise CatchingUpError("PostgreSQL has restarted or was replaced during its comparison with the queue")
             alarm = "alarm: PostgreSQL has lost order records; restore them from a backup"
             log.error(alarm, orders=missing, outdated_ids=outdated)
         self._compared, self.missing, self.outdated_ids = now, missing, outdated

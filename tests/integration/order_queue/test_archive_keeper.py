@@ -48,6 +48,22 @@ async def test_after_a_lost_disk_the_queue_writes_what_it_has_and_counts_the_res
     assert (await queue.status()).missing == 0
 
 
+async def test_a_loss_during_a_check_raises_no_alarm_if_the_queue_still_has_the_orders(queue: Queue) -> None:
+    await queue.sell(1, 2)
+    count_completed = queue.store.count_completed
+
+    async def count_after_a_loss(up_to_index: int) -> int:
+        queue.sql("TRUNCATE order_records")
+        return await count_completed(up_to_index)
+
+    with capture_logs() as logs:
+        with mock.patch.object(queue.store, "count_completed", count_after_a_loss), pytest.raises(Unavailable):
+            await queue.status()
+        assert (await queue.status()).missing == 0
+    assert queue.stored() == [1, 2]
+    assert [entry for entry in logs if entry["event"].startswith("alarm")] == []
+
+
 async def test_concurrent_callers_share_a_check_that_began_after_their_calls(queue: Queue) -> None:
     with mock.patch.object(queue.store, "incarnation", wraps=queue.store.incarnation) as incarnation:
         await asyncio.gather(*(queue.keeper.check() for _ in range(10)))
