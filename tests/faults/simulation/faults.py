@@ -247,9 +247,9 @@ class Faults:
         if not self._may_damage(node, kind):
             return
         # After a power cut, the file `last-record` may be out of date. Then the node can only be in doubt, which
-        # protects no majority, and zeroed records are not noticed at all.
+        # protects no majority, and zeroed records are not noticed at all. A node that is starting has yet to update it.
         needs_last_record = self._disks is Disks.MAJORITY or kind is damage.last_records_zeroed
-        if needs_last_record and node.process is None:
+        if needs_last_record and node.core is None:
             return
         if node.process is not None:
             node.kill() if needs_last_record or self._rng.random() < 0.5 else node.cut_power()

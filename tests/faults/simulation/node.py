@@ -84,6 +84,8 @@ class SimulatedNode:
         self.is_spare = node_id not in world.node_ids
         # A dead machine never returns.
         self.is_dead = False
+        # True if the node had recovered as a learner before it lost its latest disk, so that a leader may promote it.
+        self.was_ready_for_promotion = False
         # True if the node has RAFT_JOIN: it is not an initial voter, or it has got a new disk.
         self._joins = self.is_spare
         self.network: SimulatedNetwork | None = None
@@ -197,6 +199,8 @@ class SimulatedNode:
         """Replaces the node with a new one that has the same id and an empty disk. `joins` gives it RAFT_JOIN."""
         if self.process is not None:
             self._drop_process()
+        is_learner = any(self.node_id in it.learners for it in self._world.invariants.membership.possible)
+        self.was_ready_for_promotion = is_learner and not self.witness.hard_state.doubt
         self._lost.append(self.witness.chain)
         self._world.invariants.disk_lost(self.node_id)
         self.files = SimulatedFiles()

@@ -30,6 +30,19 @@ class Operators:
     def end(self) -> None:
         self._is_over = True
 
+    def unblock_promoted_learner(self) -> bool:
+        """Removes the dead voters if a promoted learner waits for them. Returns whether one does.
+
+        A leader cannot know that a learner has lost its disk since its last response. The learner then becomes a voter
+        in doubt, whose recovery needs every other voter.
+        """
+        voters = [self._world.nodes[voter] for voter in self._membership.committed.voters]
+        dead = [node for node in voters if node.is_dead]
+        is_waiting = bool(dead) and any(node.was_ready_for_promotion and node.lacks_data for node in voters)
+        for node in dead if is_waiting else ():
+            self._send(commands.remove, node.node_id)
+        return is_waiting
+
     @property
     def _nodes(self) -> list[SimulatedNode]:
         return list(self._world.nodes.values())

@@ -160,6 +160,9 @@ class Simulation:
         end_us = self._loop.now_us + _JOINING_US_MAX
         while not self._has_recovered():
             if self._loop.now_us > end_us:
+                if self._end == "unaided" and self._operators.unblock_promoted_learner():
+                    self._end = "by a removal"
+                    return self._wait_for_recoveries()
                 doubts = {node.node_id: node.witness.hard_state.doubt for node in self.nodes.values() if node.raft}
                 lost = [node for node in self._initial_nodes() if node.core and node.core.doubt >= Doubt.EMPTY]
                 may_stop = self.disks is Disks.MAJORITY and self._end == "unaided"
