@@ -179,6 +179,14 @@ async def test_the_queue_still_witnesses_a_sale_that_is_evicted_or_followed_by_r
     assert await stores.lost() == [DATABASE]
 
 
+async def test_a_queue_that_has_restored_a_snapshot_witnesses_its_latest_sale(stores: Stores) -> None:
+    for number in (1, 2):
+        await stores.sell(number)
+    stores.queue.machine.restore(stores.queue.machine.snapshot())
+    stores.lose(DATABASE, keeping=4)
+    assert await stores.lost() == [DATABASE]
+
+
 async def test_the_queue_restores_its_orders_and_uses_no_number_again(stores: Stores) -> None:
     await stores.propose(commands.SetLive(live=True))
     await stores.sell(1)
