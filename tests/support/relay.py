@@ -1,4 +1,4 @@
-"""A TCP proxy in front of one server, which simulates distance, or the silent death of the server's machine."""
+"""A TCP proxy in front of one server, which simulates distance, a slow link, or the silent death of its machine."""
 
 import asyncio
 import contextlib
@@ -11,6 +11,10 @@ import pytest
 
 from utils.tasks import Tasks
 
+_BLOCK_BYTES_MAX = 65_536
+# A slow link carries a block in this time. Connections that share the link take turns, block by block.
+_BLOCK_S = 0.01
+
 
 def notice_silence_quickly(monkeypatch: pytest.MonkeyPatch) -> float:
     """Shortens the channels' silence limit, and returns it."""
@@ -20,12 +24,42 @@ def notice_silence_quickly(monkeypatch: pytest.MonkeyPatch) -> float:
     return silence_s
 
 
+class Bandwidth:
+    """One direction of a slow link, which several connections and relays may share."""
+
+    def __init__(self, mbit_per_s: float) -> None:
+        self.bytes_per_s = mbit_per_s * 1e6 / 8
+        self.carried_bytes = 0
+        self._free_at = 0.0
+
+    @property
+    def block_bytes(self) -> int:
+        return min(_BLOCK_BYTES_MAX, max(1, int(self.bytes_per_s * _BLOCK_S)))
+
+    async def carry(self, size_bytes: int) -> float:
+        """Returns the time at which the last byte leaves. It returns earlier, so that a late timer wastes nothing."""
+        now = asyncio.get_running_loop().time()
+        leaves_at = self._free_at = max(self._free_at, now) + size_bytes / self.bytes_per_s
+        self.carried_bytes += size_bytes
+        await asyncio.sleep(leaves_at - 2 * _BLOCK_S - now)
+        return leaves_at
+
+
 class Relay:
     """An async context manager. A dead connection drops its data, and neither side sees the other close it."""
 
-    def __init__(self, target: int | Path, round_trip_s: float = 0.0) -> None:
+    def __init__(
+        self,
+        target: int | Path,
+        round_trip_s: float = 0.0,
+        *,
+        to_server: Bandwidth | None = None,
+        to_client: Bandwidth | None = None,
+    ) -> None:
         """`target` is the server's port on this machine, or its Unix socket."""
         self._target = target
+        self._to_server = to_server
+        self._to_client = to_client
         self.round_trip_s = round_trip_s
         # The length of the longest chain of requests and responses. Concurrent or pipelined ones count once.
         self.round_trips = 0
@@ -89,6 +123,10 @@ class Relay:
             writer.close()
             return
         self._ends.append(upstream_writer)
+        if self._to_server or self._to_client:
+            # Loopback's large buffers would open the sender's window in steps of seconds, unlike a real link.
+            for end in (writer, upstream_writer):
+                end.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BLOCK_BYTES_MAX)
         before_request = 0
 
         def note_request() -> None:
@@ -99,12 +137,17 @@ class Relay:
             self.round_trips = max(self.round_trips, before_request + 1)
 
         await asyncio.gather(
-            self._pump(reader, upstream_writer, moves, note_request),
-            self._pump(upstream_reader, writer, moves, note_response),
+            self._pump(reader, upstream_writer, moves, note_request, self._to_server),
+            self._pump(upstream_reader, writer, moves, note_response, self._to_client),
         )
 
     async def _pump(
-        self, source: asyncio.StreamReader, sink: asyncio.StreamWriter, moves: int, on_delivery: Callable[[], None]
+        self,
+        source: asyncio.StreamReader,
+        sink: asyncio.StreamWriter,
+        moves: int,
+        on_delivery: Callable[[], None],
+        bandwidth: Bandwidth | None,
     ) -> None:
         """Delays each chunk from its own arrival, so that the delay does not limit the throughput."""
         loop = asyncio.get_running_loop()
@@ -112,8 +155,9 @@ class Relay:
 
         async def receive() -> None:
             with contextlib.suppress(ConnectionError):
-                while data := await source.read(65_536):
-                    in_flight.put_nowait((loop.time() + self.round_trip_s / 2, data))
+                while data := await source.read(bandwidth.block_bytes if bandwidth else _BLOCK_BYTES_MAX):
+                    leaves_at = await bandwidth.carry(len(data)) if bandwidth else loop.time()
+                    in_flight.put_nowait((leaves_at + self.round_trip_s / 2, data))
             in_flight.put_nowait((loop.time() + self.round_trip_s / 2, b""))
 
         async def deliver() -> None:
