@@ -3,6 +3,7 @@
 | the peer | calls in flight | later calls |
 |---|---|---|
 | is slow, but answers pings | wait until their timeout | use the same stream |
+| has a slow link | wait while fragments arrive, and then until their timeout | use the same stream |
 | closes or refuses the connection | raise Unreachable | reconnect |
 | takes over CONNECT_WAIT_S to connect | raise Unreachable | raise it immediately, while the handshake continues |
 | is silent for SILENCE_S_MAX | raise Unreachable | use a new connection |

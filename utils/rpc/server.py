@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import Any, NoReturn, cast
 
 import grpc
+from google.protobuf.message import DecodeError
 from grpc_health.v1 import health, health_pb2
 from grpc_reflection.v1alpha import reflection
 
@@ -20,6 +21,7 @@ from utils.pb import introspection_pb2, introspection_pb2_grpc, multiplex_pb2, m
 from utils.pb.servicers import add_servicers
 from utils.rpc import errors
 from utils.rpc.dispatch import CallContext, GrpcContext, run_unary
+from utils.rpc.fragments import CALL_FRAGMENT_BYTES, Reassembly, fragments_of, needs_fragments
 from utils.rpc.gate import authenticate, authorise, cannot_serve, certificate_of, check_caller, record_denial
 from utils.rpc.outbox import Outbox
 from utils.rpc.probes import ProbeConfig, ProbeServer
@@ -243,14 +245,20 @@ class _Multiplex(multiplex_pb2_grpc.MultiplexServiceServicer):
         for part in (calls.read(request_iterator), calls.drained()):
             calls.tasks.start(part).add_done_callback(lambda _: calls.outbox.close())
         try:
+            is_first = True
             while messages := await calls.outbox.take():
-                batch = multiplex_pb2.OutcomeBatch()
+                batch = multiplex_pb2.OutcomeBatch(reads_fragments=is_first)
+                is_first = False
                 for message in messages:
-                    if isinstance(message, int):
-                        batch.pong = message
-                    else:
+                    if isinstance(message, multiplex_pb2.Outcome):
                         batch.outcomes.append(message)
-                yield batch
+                    else:
+                        batch.MergeFrom(message)
+                if calls.caller_reads_fragments and needs_fragments(batch.ByteSize(), CALL_FRAGMENT_BYTES):
+                    for fragment in fragments_of(batch.SerializeToString(), CALL_FRAGMENT_BYTES):
+                        yield multiplex_pb2.OutcomeBatch(fragment=fragment)
+                else:
+                    yield batch
         finally:
             await calls.tasks.close()
 
@@ -265,26 +273,40 @@ class _StreamCalls:
         self._identity = caller.identity if caller else None
         self.tasks = Tasks()
         self._running: dict[int, asyncio.Task[None]] = {}
-        # The outbox holds call results, and the sequence numbers of pings that have not been answered yet.
-        self.outbox: Outbox[multiplex_pb2.Outcome | int] = Outbox()
+        # The outbox holds call results, and the responses to pings and fragments.
+        self.outbox: Outbox[multiplex_pb2.Outcome | multiplex_pb2.OutcomeBatch] = Outbox()
+        self.caller_reads_fragments = False
 
     async def read(self, batches: AsyncIterator[multiplex_pb2.CallBatch]) -> None:
         """Reads calls from the stream and starts a handler for each, until the caller closes the stream."""
+        reassembly = Reassembly()
         async for batch in batches:
             count("rpc.server.messages")
-            for call in batch.calls:
-                self._running[call.id] = self.tasks.start(self._run(call))
-            for call_id in batch.cancelled:
-                if task := self._running.pop(call_id, None):
-                    task.cancel()
-            if batch.HasField("ping"):
-                self.outbox.put(batch.ping)
+            self._handle(batch)
+            if batch.HasField("fragment"):
+                self.outbox.put(multiplex_pb2.OutcomeBatch(acknowledges_fragment=True))
+                try:
+                    if (large := reassembly.add(batch.fragment)) is not None:
+                        self._handle(multiplex_pb2.CallBatch.FromString(large))
+                except (ValueError, DecodeError) as error:
+                    log.warning("this process closed a stream with invalid fragments", why=str(error))
+                    return
 
     async def drained(self) -> None:
         """Waits until the server is stopping and all calls in flight have finished."""
         await self._stopping.wait()
         if self._running:
             await asyncio.wait(self._running.values())
+
+    def _handle(self, batch: multiplex_pb2.CallBatch) -> None:
+        self.caller_reads_fragments |= batch.reads_fragments
+        for call in batch.calls:
+            self._running[call.id] = self.tasks.start(self._run(call))
+        for call_id in batch.cancelled:
+            if task := self._running.pop(call_id, None):
+                task.cancel()
+        if batch.HasField("ping"):
+            self.outbox.put(multiplex_pb2.OutcomeBatch(pong=batch.ping))
 
     async def _run(self, call: multiplex_pb2.Call) -> None:
         outcome = multiplex_pb2.Outcome(id=call.id)

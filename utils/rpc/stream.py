@@ -2,10 +2,14 @@
 
 utils/pb/multiplex.proto defines its messages.
 Silence is measured from the first unanswered message, even if its call has since timed out or been cancelled.
+
+On a slow link, calls wait behind large batches, which travel in fragments (fragments.py). A call's timeout therefore
+starts again with each fragment that arrives at either end. The peer still enforces the timeout on its own work.
 """
 
 import asyncio
 import itertools
+import math
 from collections.abc import Collection
 
 import grpc
@@ -13,9 +17,10 @@ from google.rpc import status_pb2
 
 from utils.observe import metrics, tracing
 from utils.observe.counters import count
-from utils.pb.multiplex_pb2 import CallBatch, Outcome
+from utils.pb.multiplex_pb2 import CallBatch, Outcome, OutcomeBatch
 from utils.pb.multiplex_pb2_grpc import MultiplexServiceStub
 from utils.rpc.errors import STOPPING, DeadlineExceeded, Unavailable, Unreachable, from_status
+from utils.rpc.fragments import CALL_FRAGMENT_BYTES, Reassembly, fragments_of, needs_fragments
 from utils.rpc.health import Health
 from utils.rpc.outbox import Outbox
 from utils.tasks import Tasks, background
@@ -57,6 +62,9 @@ class Stream:
         self._loop = asyncio.get_running_loop()
         self._ids = itertools.count(1)
         self._pending: dict[int, asyncio.Future[bytes]] = {}
+        self._timeouts: dict[int, asyncio.TimerHandle] = {}
+        self._fragment_arrived_at = -math.inf
+        self._peer_reads_fragments = False
         self._outbox: Outbox[CallBatch] = Outbox()
         self._lingering = Calls()
         self._may_write = asyncio.Event()
@@ -68,7 +76,7 @@ class Stream:
         self._late: asyncio.TimerHandle | None = None
         self._is_unanswered = False
         self._is_peer_stopping = False
-        self._has_response = False
+        self._has_response = asyncio.Event()
         self.has_connected = False
         self.fell_silent = False
         self.closed = False
@@ -95,12 +103,12 @@ class Stream:
             self._may_write.set()
         future = self._pending[call_id] = self._loop.create_future()
         calls.began_at[future] = self._loop.time()
-        timer = self._loop.call_later(timeout_s, self._time_out, future, method, timeout_s)
+        self._timeouts[call_id] = self._loop.call_later(timeout_s, self._time_out, call_id, method, timeout_s)
         try:
             response: bytes = await future
             return response
         finally:
-            timer.cancel()
+            self._timeouts.pop(call_id).cancel()
             del calls.began_at[future]
             # If the call is still pending, it timed out or was cancelled: tell the peer to cancel it too.
             if self._pending.pop(call_id, None) is not None:
@@ -120,7 +128,7 @@ class Stream:
         for running in (self._task, self._exchange, self._watch, self._late):
             if running is not None:
                 running.cancel()
-        if self._has_response:
+        if self._has_response.is_set():
             metrics.record("bookstore.connections.open", -1)
         for future in self._pending.values():
             if not future.done():
@@ -132,8 +140,13 @@ class Stream:
             self._health.failed_at = self._loop.time()
             self.close(why)
 
-    def _time_out(self, call: asyncio.Future[bytes], method: str, timeout_s: float) -> None:
-        if not call.done():
+    def _time_out(self, call_id: int, method: str, timeout_s: float) -> None:
+        call = self._pending.get(call_id)
+        if call is None or call.done():
+            return
+        if (left_s := self._fragment_arrived_at + timeout_s - self._loop.time()) > 0:
+            self._timeouts[call_id] = self._loop.call_later(left_s, self._time_out, call_id, method, timeout_s)
+        else:
             late = DeadlineExceeded(f"{method} at {self._address} did not respond within {timeout_s:.3f} s")
             call.set_exception(late)
 
@@ -193,8 +206,8 @@ class Stream:
             self._fail("the peer closed the stream")
 
     async def _write(self) -> None:
-        while True:
-            batch = CallBatch()
+        for number in itertools.count():
+            batch = CallBatch(reads_fragments=number == 0)
             for part in await self._outbox.take():
                 batch.MergeFrom(part)
             count("rpc.client.messages")
@@ -202,7 +215,7 @@ class Stream:
             lingers = self._lingering.are_busy(self._loop.time())
             self._may_write.clear()
             try:
-                await self._exchange.write(batch)
+                await self._write_batch(batch)
             except (asyncio.InvalidStateError, grpc.aio.AioRpcError):
                 # The stream closed before or during the write. `_read` reports why.
                 return
@@ -211,11 +224,32 @@ class Stream:
                 await self._may_write.wait()
                 timer.cancel()
 
+    async def _write_batch(self, batch: CallBatch) -> None:
+        is_large = needs_fragments(batch.ByteSize(), CALL_FRAGMENT_BYTES)
+        if is_large and not self._has_response.is_set():
+            # Only the first response says whether the peer reads fragments.
+            await self._exchange.write(CallBatch(ping=0))
+            await self._has_response.wait()
+        if is_large and self._peer_reads_fragments:
+            for fragment in fragments_of(batch.SerializeToString(), CALL_FRAGMENT_BYTES):
+                await self._exchange.write(CallBatch(fragment=fragment))
+        else:
+            await self._exchange.write(batch)
+
     async def _read(self) -> None:
+        reassembly = Reassembly()
         async for batch in self._exchange:
-            for outcome in batch.outcomes:
-                self._complete(outcome)
-            self._record_response(batch.pong)
+            if batch.acknowledges_fragment or batch.HasField("fragment"):
+                self._fragment_arrived_at = self._loop.time()
+            self._handle(batch)
+            if batch.HasField("fragment") and (large := reassembly.add(batch.fragment)) is not None:
+                self._handle(OutcomeBatch.FromString(large))
+
+    def _handle(self, batch: OutcomeBatch) -> None:
+        self._peer_reads_fragments |= batch.reads_fragments
+        for outcome in batch.outcomes:
+            self._complete(outcome)
+        self._record_response(batch.pong)
 
     def _complete(self, outcome: Outcome) -> None:
         future = self._pending.pop(outcome.id, None)
@@ -231,8 +265,8 @@ class Stream:
         future.set_exception(error)
 
     def _record_response(self, pong: int) -> None:
-        if not self._has_response:
-            self._has_response = True
+        if not self._has_response.is_set():
+            self._has_response.set()
             metrics.record("bookstore.connections.open", 1)
         now = self._loop.time()
         self._is_unanswered = False

@@ -361,10 +361,7 @@ class RaftCore:
         state = self._state
         if state.role is not RaftRole.FOLLOWER or state.leader_id is None:
             return None
-        response = AppendEntriesResponse(
-            state.current_term, success=False, doubt=state.doubt, recovery_id=state.recovery_id, is_keepalive=True
-        )
-        return state.message_to(state.leader_id, response)
+        return state.message_to(state.leader_id, self._follower.keepalive())
 
     def _take_read_index_requests(self) -> list[tuple[str, Body]]:
         """Returns the one request that this follower's new reads share, if it has any and knows whom to ask."""

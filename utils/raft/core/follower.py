@@ -72,7 +72,14 @@ class Follower:
             return
         self._recognize_leader(sender, request.term)
         state.leader_serves_read_index = request.serves_read_index
-        state.send(sender, self._append(request))
+        state.send(sender, self.keepalive() if request.is_keepalive else self._append(request))
+
+    def keepalive(self) -> AppendEntriesResponse:
+        """Returns a response that says nothing about the log, and so leaves the leader's flow control as it is."""
+        state = self._state
+        return AppendEntriesResponse(
+            state.current_term, success=False, doubt=state.doubt, recovery_id=state.recovery_id, is_keepalive=True
+        )
 
     def install_snapshot(self, sender: str, request: InstallSnapshotRequest) -> None:
         state = self._state

@@ -114,6 +114,8 @@ class AppendEntriesRequest(msgspec.Struct, frozen=True, tag=True):
     # The follower with this recovery id has recovered once its log matches up to `recovery_index`.
     recovery_id: int = 0
     recovery_index: int = 0
+    # True if this only shows that the leader is alive, while a large request is on its way (io/heartbeats.py).
+    is_keepalive: bool = False
 
 
 class AppendEntriesResponse(msgspec.Struct, frozen=True, tag=True):
@@ -132,7 +134,7 @@ class AppendEntriesResponse(msgspec.Struct, frozen=True, tag=True):
     probe_id: int = 0
     doubt: Doubt = Doubt.NONE
     recovery_id: int = 0
-    # True if this only shows that the follower is alive, while its real responses wait for a slow disk.
+    # True if this only shows that the follower is alive, while its real responses wait for a slow disk or link.
     is_keepalive: bool = False
 
 

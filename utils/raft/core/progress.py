@@ -1,6 +1,7 @@
 """The leader's view of one follower: its match index, next index and flow control."""
 
 import enum
+import sys
 from collections import deque
 
 from utils.raft.core.log import RaftLog
@@ -14,7 +15,7 @@ class ProgressState(enum.Enum):
     PROBE = enum.auto()
     # The match index is known. The leader pipelines entries without waiting for acknowledgements.
     REPLICATE = enum.auto()
-    # The follower's next entry has been compacted. The leader sends a snapshot, one chunk at a time.
+    # The follower's next entry has been compacted. The leader pipelines the chunks of a snapshot.
     SNAPSHOT = enum.auto()
 
 
@@ -39,6 +40,10 @@ class Progress:
         self.is_spare = False
         # True if the leader could not send this follower all its entries when it last tried.
         self.is_behind = False
+        # True from the start of a snapshot until the leader has also sent all the entries after it.
+        self.is_restoring = False
+        # True if the log has outgrown what the leader keeps for this follower, and it is still restoring.
+        self.is_overtaken = False
         # True if the follower has asked for a read index since the leader last sent it anything.
         self.is_reading = False
         self._is_probe_sent = False
@@ -53,7 +58,11 @@ class Progress:
         # The index of the snapshot being sent, and how many of its bytes the follower has acknowledged.
         self.snapshot_index = 0
         self.snapshot_offset = 0
-        self._is_chunk_sent = False
+        # Where the next chunk starts. The bytes between both offsets are on their way.
+        self.next_offset = 0
+        self._snapshot_bytes = self._chunk_bytes = self._chunks_in_flight = 1
+        # The id of an unanswered probe, and `next_offset` when it was sent. Its response reveals lost chunks.
+        self._chunk_probe: tuple[int, int] | None = None
 
     @property
     def was_recently_active(self) -> bool:
@@ -74,7 +83,8 @@ class Progress:
         )
 
     def wants_chunk(self) -> bool:
-        return self.state is ProgressState.SNAPSHOT and not self._is_chunk_sent
+        end = min(self._snapshot_bytes, self.snapshot_offset + self._chunks_in_flight * self._chunk_bytes)
+        return self.state is ProgressState.SNAPSHOT and self.next_offset < end
 
     def sent_entries(self, last_index: int) -> None:
         """Optimistically advances `next_index` past the sent entries. A rejection moves `next_index` back."""
@@ -87,30 +97,60 @@ class Progress:
         self._probe_id += 1
         if self._match_when_probed != self.match_index:
             self._first_probe_id, self._match_when_probed = self._probe_id, self.match_index
+        if self._chunk_probe is None and self.next_offset > self.snapshot_offset:
+            self._chunk_probe = (self._probe_id, self.next_offset)
         return self._probe_id
 
     def sent_chunk(self) -> None:
-        self._is_chunk_sent = True
+        self.next_offset = min(self.next_offset + self._chunk_bytes, self._snapshot_bytes)
+
+    def sent_requests(self, last_index: int) -> None:
+        """Records that the leader has sent all that flow control allows."""
+        self.is_behind = self.next_index <= last_index
+        if not self.is_behind:
+            self.is_restoring = self.is_overtaken = False
 
     def begin_snapshot(self) -> None:
         self.state = ProgressState.SNAPSHOT
+        self.is_restoring = True
         self._in_flight.clear()
         self.snapshot_index = 0
 
-    def begin_chunks(self, snapshot_index: int) -> None:
+    def begin_chunks(
+        self, snapshot_index: int, size_bytes: int = sys.maxsize, chunk_bytes: int = 1, chunks_in_flight: int = 1
+    ) -> None:
         self.snapshot_index = snapshot_index
-        self.snapshot_offset = 0
-        self._is_chunk_sent = False
+        self.snapshot_offset = self.next_offset = 0
+        self._chunk_probe = None
+        # An empty snapshot still needs one chunk.
+        self._snapshot_bytes = max(1, size_bytes)
+        self._chunk_bytes = chunk_bytes
+        self._chunks_in_flight = chunks_in_flight
 
     def repeat_chunk(self) -> None:
-        """Schedules the current snapshot chunk to be resent, in case the chunk or the response was lost."""
-        self._is_chunk_sent = False
+        """Schedules the first unacknowledged chunk to be resent, and the later ones, which the follower ignores."""
+        self.next_offset = self.snapshot_offset
+        self._chunk_probe = None
+
+    def answered_probe(self, probe_id: int) -> None:
+        """Repeats the chunks that were sent before this probe, if they are still unacknowledged.
+
+        A stream keeps its order, so those chunks or their responses were lost. No timeout could tell that, because a
+        slow link may need any time for a chunk.
+        """
+        if self._chunk_probe is None or probe_id < self._chunk_probe[0]:
+            return
+        _, sent_offset = self._chunk_probe
+        self._chunk_probe = None
+        if self.snapshot_offset < sent_offset:
+            self.repeat_chunk()
 
     def received_chunks(self, offset: int) -> None:
         """Records that the follower has `offset` bytes of the snapshot. A follower's restart can lower the offset."""
-        if offset != self.snapshot_offset:
-            self.snapshot_offset = offset
-            self._is_chunk_sent = False
+        has_restarted = offset < self.snapshot_offset
+        self.snapshot_offset = offset
+        if has_restarted or offset > self.next_offset:
+            self.repeat_chunk()
 
     def accepted(self, match_index: int, base_index: int) -> None:
         """Records that the follower's log matches up to `match_index`. Tolerates late and duplicate responses.

@@ -21,6 +21,9 @@ from utils.raft.core.messages import (
 from utils.raft.core.progress import CatchUp, Progress, ProgressState
 from utils.raft.core.recovery import Recoveries
 
+# The memory of an entry, apart from its command.
+ENTRY_BYTES = 150
+
 
 @dataclass(frozen=True, kw_only=True)
 class CoreLimits:
@@ -29,7 +32,7 @@ class CoreLimits:
     # These limits apply to each AppendEntries. An entry above the byte limit is sent in a message of its own.
     entries_per_message: int = 1024
     bytes_per_message: int = 512 * 1024
-    # The maximum number of unacknowledged AppendEntries per peer, not counting heartbeats.
+    # The maximum number of unacknowledged AppendEntries or chunks per peer, not counting heartbeats.
     messages_in_flight: int = 16
     # The maximum number of entries to apply per Ready, so that replaying a long log does not delay heartbeats.
     committed_per_ready: int = 1024
@@ -39,6 +42,8 @@ class CoreLimits:
     busy_entries: int = 1
     # The load counts as sustained once there have been this many more busy intervals than quiet ones.
     busy_intervals: int = 6
+    # The most memory that a leader spends on entries which only a follower's restore from a snapshot still needs.
+    bytes_kept: int = 64 * 1024 * 1024
 
 
 class Replication:
@@ -134,6 +139,7 @@ class Replication:
             case AppendEntriesResponse(is_keepalive=True):
                 pass
             case AppendEntriesResponse(success=True):
+                progress.answered_probe(response.probe_id)
                 progress.accepted(response.match_index, self._log.base.index)
             case AppendEntriesResponse():
                 has_lost_entries = progress.has_lost_entries(response)
@@ -201,19 +207,27 @@ class Replication:
     def compactable_index(self, index: int) -> int:
         """Returns the highest index, no greater than `index`, up to which the log may be compacted.
 
-        While an active follower is receiving a snapshot, the entries after that snapshot are kept. Otherwise a slow
-        follower might never catch up: by the time it had installed one snapshot, it would need the next.
+        While an active follower restores from a snapshot, the entries after that snapshot are kept. Otherwise a slow
+        follower might never catch up: by the time it had installed one snapshot, it would need the next. Beyond
+        `bytes_kept`, the follower is marked as overtaken, and must start again.
 
         The entries of a spare follower's next batch are kept too, so that batching never makes a snapshot necessary.
         """
+        compactable = index
         for progress in self._peers.values():
-            if self._waits_for_batch(progress) and progress.was_recently_active:
-                index = min(index, progress.next_index - 1)
-        is_needed = any(
-            progress.state is ProgressState.SNAPSHOT and progress.was_recently_active
-            for progress in self._peers.values()
-        )
-        return min(index, self._snapshot.last_included_index) if self._snapshot is not None and is_needed else index
+            kept_after = self._kept_after(progress)
+            if kept_after is None or not progress.was_recently_active:
+                continue
+            if progress.is_restoring and self._memory_bytes(kept_after + 1, index) > self._limits.bytes_kept:
+                progress.is_overtaken = True
+            else:
+                compactable = min(compactable, kept_after)
+        return compactable
+
+    @property
+    def overtaken(self) -> list[str]:
+        """The active followers that receive the log more slowly than it grows."""
+        return [peer for peer, progress in self._peers.items() if progress.is_overtaken and self.is_active(peer)]
 
     def needs_snapshot(self) -> bool:
         """Returns True if the owner must call `provide_snapshot`. Does not ask again until the owner has done so."""
@@ -245,8 +259,8 @@ class Replication:
                 yield peer, self._append_entries(peer, entries, read_id)
                 progress.sent_entries(entries[-1].index)
                 are_entries_sent = True
-            progress.is_behind = progress.next_index <= last_index
-            if chunk := self._next_chunk(progress):
+            progress.sent_requests(last_index)
+            while chunk := self._next_chunk(progress):
                 yield peer, chunk
             if are_entries_sent:
                 continue
@@ -267,6 +281,16 @@ class Replication:
         """
         is_loaded = self._busy_intervals >= self._limits.busy_intervals
         return is_loaded and progress.is_spare and progress.state is ProgressState.REPLICATE and not progress.is_behind
+
+    def _kept_after(self, progress: Progress) -> int | None:
+        """Returns the index after which the follower still needs the log, or None if compaction may overtake it."""
+        if progress.state is ProgressState.SNAPSHOT:
+            return self._snapshot.last_included_index if self._snapshot is not None else None
+        return progress.next_index - 1 if progress.is_restoring or self._waits_for_batch(progress) else None
+
+    def _memory_bytes(self, first_index: int, last_index: int) -> int:
+        entries = self._log.entries_between(max(first_index, self._log.base.index + 1), last_index)
+        return sum(len(entry.data) + ENTRY_BYTES for entry in entries)
 
     def _is_sending_snapshot(self) -> bool:
         return any(progress.state is ProgressState.SNAPSHOT for progress in self._peers.values())
@@ -290,14 +314,15 @@ class Replication:
         snapshot = self._snapshot
         if progress.state is not ProgressState.SNAPSHOT or snapshot is None:
             return None
+        limits = self._limits
         if progress.snapshot_index != snapshot.last_included_index:
-            progress.begin_chunks(snapshot.last_included_index)
-        elif self._heartbeat_due:
-            progress.repeat_chunk()
+            progress.begin_chunks(
+                snapshot.last_included_index, len(snapshot.data), limits.bytes_per_chunk, limits.messages_in_flight
+            )
         if not progress.wants_chunk():
             return None
+        start, end = progress.next_offset, progress.next_offset + limits.bytes_per_chunk
         progress.sent_chunk()
-        start, end = progress.snapshot_offset, progress.snapshot_offset + self._limits.bytes_per_chunk
         return InstallSnapshotRequest(
             term=self._term,
             last_included_index=snapshot.last_included_index,

@@ -70,11 +70,17 @@ class RaftNode:
                 directory, cluster_id=config.cluster_id, node_id=config.node_id, recovers=config.recovers
             )
         self._storage = storage
+        fragment_readers: set[str] = set()
         self._transport = transport or GrpcTransport(
-            cluster_id=config.cluster_id, node_id=config.node_id, credentials=credentials
+            cluster_id=config.cluster_id,
+            node_id=config.node_id,
+            credentials=credentials,
+            fragment_readers=fragment_readers,
         )
         self._addresses = Addresses(config.node_id, config.peers)
-        self._servicer = RaftServicer(self, cluster_id=config.cluster_id, node_id=config.node_id)
+        self._servicer = RaftServicer(
+            self, cluster_id=config.cluster_id, node_id=config.node_id, fragment_readers=fragment_readers
+        )
         self._owner = Owner(
             config,
             machine,
@@ -93,6 +99,7 @@ class RaftNode:
     def add_to(self, server: RpcServer) -> None:
         """Serves RaftService and RaftAdminService on `server`."""
         add_servicers(server, self._servicer, RaftAdminServicer(self))
+        server.report_problem(self._replication_problem)
 
     async def start(self) -> None:
         """Reads the log and starts the node. With `RaftConfig.join` and an empty disk, it first joins the cluster.
@@ -283,6 +290,12 @@ class RaftNode:
         address = self._addresses.of(peer)
         if peer == self.status.leader_id and address is not None:
             self._suspicion.stream_ended(peer, address)
+
+    def _replication_problem(self) -> str:
+        core = self._owner.core
+        if core is None or core.replication is None or not (peers := core.replication.overtaken):
+            return ""
+        return f"cannot bring {' and '.join(peers)} up to date, because the log grows faster than it can be copied."
 
     def _report_other_founding(self, message: RaftMessage) -> None:
         if message.founding_id != self._reported_founding_id:

@@ -17,6 +17,7 @@ from utils.raft.io.codec import check_message, message_from_proto
 from utils.raft.io.status import MemberStatus, RaftStatus
 from utils.rpc.dispatch import CallContext, GrpcContext
 from utils.rpc.errors import PermissionDenied
+from utils.rpc.fragments import Reassembly
 from utils.rpc.gate import certificate_of, check_sender, record_denial
 from utils.tasks import background
 
@@ -39,8 +40,12 @@ class MessageReceiver(Protocol):
 
 
 class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
-    def __init__(self, node: MessageReceiver, *, cluster_id: str, node_id: str) -> None:
+    def __init__(
+        self, node: MessageReceiver, *, cluster_id: str, node_id: str, fragment_readers: set[str] | None = None
+    ) -> None:
+        """Keeps the peers that read fragments in `fragment_readers`, for the node's transport."""
         self._node = node
+        self._fragment_readers = set() if fragment_readers is None else fragment_readers
         self._cluster_id = cluster_id
         self._node_id = node_id
         self._stopped = asyncio.Event()
@@ -86,10 +91,18 @@ class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
         self, batches: AsyncIterator[raft_pb2.MessageBatch], senders: set[str], peer: Certificate | None
     ) -> None:
         """Passes each valid batch to the node, and adds the senders of its messages to `senders`."""
+        reassembly = Reassembly()
         async for batch in batches:
+            if batch.HasField("fragment") and (large := reassembly.add(batch.fragment)) is not None:
+                batch.messages.add().ParseFromString(large)
             messages = self._validate(batch, peer)
-            self._node.receive(messages, batch.sender_address)
             senders.update(message.sender for message in messages)
+            # A peer may have gone back to an earlier release.
+            if batch.reads_fragments:
+                self._fragment_readers.update(senders)
+            else:
+                self._fragment_readers.difference_update(senders)
+            self._node.receive(messages, batch.sender_address)
 
     def _validate(self, batch: raft_pb2.MessageBatch, peer: Certificate | None) -> list[RaftMessage]:
         """Returns the batch's messages.

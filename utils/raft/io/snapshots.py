@@ -2,13 +2,13 @@
 
 from collections import deque
 
+from utils.raft.core.replication import ENTRY_BYTES
+
 # Compaction keeps the newest entries, so that a follower that is slightly behind can catch up without a snapshot. The
 # amount kept is at most a tenth of the amount that triggers a snapshot.
 _KEPT_DIVISOR = 10
 # A node keeps its log in memory, so a large state postpones a snapshot only until the log takes this much.
 LOG_MEMORY_BYTES_MAX = 64 * 1024 * 1024
-# The memory of an entry, apart from its command.
-_ENTRY_BYTES = 150
 
 
 class SnapshotSchedule:
@@ -31,7 +31,7 @@ class SnapshotSchedule:
     @property
     def is_due(self) -> bool:
         is_long = self._entries >= self._entries_max or self._log_bytes >= self._log_bytes_max
-        memory_bytes = self._log_bytes + self._entries * _ENTRY_BYTES
+        memory_bytes = self._log_bytes + self._entries * ENTRY_BYTES
         return is_long and (self._log_bytes >= self._snapshot_bytes or memory_bytes >= LOG_MEMORY_BYTES_MAX)
 
     @property

@@ -1,6 +1,7 @@
 """Sends Raft messages in batches, on one gRPC stream to each peer.
 
 Raft tolerates lost, delayed and duplicated messages. Sending therefore never blocks, and a full queue drops messages.
+A large message travels in fragments (heartbeats.py), and a write may take any time while the peer keeps responding.
 
 An election must not wait for a handshake. On a slow link, that takes as long as an election timeout, so a second
 candidate would start meanwhile and split the vote. Followers therefore keep idle connections to each other.
@@ -16,7 +17,7 @@ candidate would start meanwhile and split the vote. Followers therefore keep idl
 import asyncio
 import contextlib
 import math
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Container, Iterator, Sequence
 from typing import Protocol
 
 import grpc
@@ -24,20 +25,22 @@ import grpc
 from utils.observe import metrics, startup
 from utils.observe.logging import get_logger
 from utils.pb import raft_pb2, raft_pb2_grpc
-from utils.raft.core.messages import RaftMessage
+from utils.raft.core.messages import AppendEntriesRequest, InstallSnapshotRequest, RaftMessage
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.codec import message_to_proto
+from utils.raft.io.heartbeats import FRAGMENT_BYTES, heartbeat_of
 from utils.raft.io.role_log import ELECTION_STEP
 from utils.retries import QUICK, keep_running
+from utils.rpc.fragments import fragments_of, needs_fragments
 from utils.rpc.names import Name
-from utils.rpc.outbox import BATCH_BYTES_MAX, Outbox
+from utils.rpc.outbox import Outbox
 from utils.rpc.transport import CONNECT_TIMEOUT_S, Credentials, open_channel, own_credentials
 from utils.tasks import Tasks, background
 
 log = get_logger()
 
-# The maximum number of queued messages per peer. The queue fills up only if the peer is unavailable; otherwise the
-# core's flow control keeps it short.
+# While this many messages wait for a peer, new ones are dropped, unless they carry entries or a chunk. The core's flow
+# control bounds those, and on a slow link, dropping one would make it repeat all the later ones.
 MESSAGES_WAITING_MAX = 128
 # Reconnect if a peer is silent for this long. Waiting for a write error would take much longer, because writes to a
 # paused or partitioned peer keep succeeding.
@@ -70,7 +73,16 @@ class Transport(Protocol):
 class GrpcTransport:
     """Keeps a connection to each member, and connects to any other node when it has a message for it."""
 
-    def __init__(self, *, cluster_id: str, node_id: str, credentials: Credentials | None = None) -> None:
+    def __init__(
+        self,
+        *,
+        cluster_id: str,
+        node_id: str,
+        credentials: Credentials | None = None,
+        fragment_readers: Container[str] = (),
+    ) -> None:
+        """`fragment_readers` holds the peers that read fragments. The node's RaftServicer keeps it up to date."""
+        self._fragment_readers = fragment_readers
         self._cluster_id = cluster_id
         self._node_id = node_id
         self._credentials = credentials or own_credentials()
@@ -117,7 +129,8 @@ class GrpcTransport:
         addresses = self._addresses
         if addresses is None or peer == self._node_id or addresses.of(peer) is None or len(self._links) >= LINKS_MAX:
             return None
-        link = self._links[peer] = _PeerLink(peer, addresses, self._cluster_id, self._credentials)
+        link = _PeerLink(peer, addresses, self._cluster_id, self._credentials, self._fragment_readers)
+        self._links[peer] = link
         return link
 
 
@@ -137,8 +150,16 @@ class _Connection:
 class _PeerLink:
     """The queue of messages to one peer, and the task that writes them."""
 
-    def __init__(self, peer: str, addresses: Addresses, cluster_id: str, credentials: Credentials) -> None:
+    def __init__(
+        self,
+        peer: str,
+        addresses: Addresses,
+        cluster_id: str,
+        credentials: Credentials,
+        fragment_readers: Container[str],
+    ) -> None:
         self._peer = peer
+        self._fragment_readers = fragment_readers
         self._addresses = addresses
         self._cluster_id = cluster_id
         self._credentials = credentials
@@ -149,6 +170,7 @@ class _PeerLink:
         self._attempts = 0
         self._written_at = -math.inf
         self._unanswered_since: float | None = None
+        self._write_timeout: asyncio.Timeout | None = None
         # The number of stream failures since the peer last responded. A successful write does not reset the count,
         # because the peer may still reject what was written.
         self._failures = 0
@@ -161,7 +183,7 @@ class _PeerLink:
         self._tasks.start(keep_running(self._stream))
 
     def send(self, message: RaftMessage) -> None:
-        if len(self._outbox) < MESSAGES_WAITING_MAX:
+        if len(self._outbox) < MESSAGES_WAITING_MAX or _is_flow_controlled(message):
             self._outbox.put(message)
 
     def keep_open(self) -> None:
@@ -170,6 +192,8 @@ class _PeerLink:
 
     def heard(self) -> None:
         self._unanswered_since = None
+        if self._write_timeout is not None and not self._write_timeout.expired():
+            self._write_timeout.reschedule(asyncio.get_running_loop().time() + _SILENCE_S_MAX)
         if not self._has_written:
             return
         self._failures = 0
@@ -223,8 +247,8 @@ class _PeerLink:
         elif now - self._written_at > _SILENCE_S_MAX:
             connection, messages = await self._replace_idle(connection, messages)
         self._check_silence()
-        self._written_at = asyncio.get_running_loop().time()
         await self._write_to(connection, messages)
+        self._written_at = asyncio.get_running_loop().time()
 
     async def _replace_idle(
         self, idle: _Connection, messages: Sequence[RaftMessage]
@@ -252,8 +276,11 @@ class _PeerLink:
 
     async def _write_to(self, connection: _Connection, messages: Sequence[RaftMessage]) -> None:
         for batch in self._batches(messages):
-            async with asyncio.timeout(_SILENCE_S_MAX):
-                await connection.stream.write(batch)
+            try:
+                async with asyncio.timeout(_SILENCE_S_MAX) as self._write_timeout:
+                    await connection.stream.write(batch)
+            finally:
+                self._write_timeout = None
         self._has_written = True
 
     def _check_silence(self) -> None:
@@ -317,15 +344,36 @@ class _PeerLink:
         batch, size = self._empty_batch(), 0
         for message in messages:
             proto = message_to_proto(message)
-            size += proto.ByteSize()
-            if batch.messages and size > BATCH_BYTES_MAX:
+            message_bytes = proto.ByteSize()
+            if batch.messages and size + message_bytes > FRAGMENT_BYTES:
                 yield batch
-                batch, size = self._empty_batch(), proto.ByteSize()
-            batch.messages.append(proto)
-        yield batch
+                batch, size = self._empty_batch(), 0
+            if needs_fragments(message_bytes, FRAGMENT_BYTES) and self._peer in self._fragment_readers:
+                yield from self._fragments(proto, heartbeat_of(message))
+            else:
+                batch.messages.append(proto)
+                size += message_bytes
+        if batch.messages:
+            yield batch
+
+    def _fragments(self, large: raft_pb2.Message, heartbeat: RaftMessage | None) -> Iterator[raft_pb2.MessageBatch]:
+        heartbeats = [message_to_proto(heartbeat)] if heartbeat is not None else []
+        for fragment in fragments_of(large.SerializeToString(), FRAGMENT_BYTES):
+            batch = self._empty_batch()
+            batch.fragment.CopyFrom(fragment)
+            if not fragment.is_last:
+                batch.messages.extend(heartbeats)
+            yield batch
 
     def _empty_batch(self) -> raft_pb2.MessageBatch:
-        return raft_pb2.MessageBatch(cluster_id=self._cluster_id, sender_address=self._addresses.own)
+        return raft_pb2.MessageBatch(
+            cluster_id=self._cluster_id, sender_address=self._addresses.own, reads_fragments=True
+        )
+
+
+def _is_flow_controlled(message: RaftMessage) -> bool:
+    body = message.body
+    return isinstance(body, InstallSnapshotRequest) or (isinstance(body, AppendEntriesRequest) and bool(body.entries))
 
 
 def _why(error: Exception) -> str:

@@ -1,5 +1,7 @@
 """InstallSnapshot on a leader. Section and figure numbers refer to the Raft paper (extended version)."""
 
+import dataclasses
+
 from tests.unit.raft.core.support import ELECTION_TICKS, HEARTBEAT_TICKS, Bench, entries_of, leader
 from utils.raft.core.messages import (
     AppendEntriesRequest,
@@ -9,9 +11,10 @@ from utils.raft.core.messages import (
     RaftMessage,
     RaftSnapshot,
 )
-from utils.raft.core.replication import CoreLimits
+from utils.raft.core.replication import ENTRY_BYTES, CoreLimits
 
-CHUNKS_OF_FOUR = CoreLimits(bytes_per_chunk=4)
+CHUNKS_OF_FOUR = CoreLimits(bytes_per_chunk=4, messages_in_flight=1)
+TWO_IN_FLIGHT = CoreLimits(bytes_per_chunk=4, messages_in_flight=2)
 OF_FIVE = RaftSnapshot(5, 1, b"", b"0123456789")
 
 
@@ -65,6 +68,44 @@ def test_chunks_follow_one_another_as_they_are_acknowledged_figure_13() -> None:
     [request] = bench.sent_to("c", AppendEntriesRequest)
     assert request.prev_log_index == 5
     assert [entry.index for entry in request.entries] == [6, 7, 8, 9]
+
+
+def offsets_sent(bench: Bench) -> list[int]:
+    return [request.offset for request in bench.sent_to("c", InstallSnapshotRequest)]
+
+
+def heartbeat_response(bench: Bench) -> AppendEntriesResponse:
+    """Lets the leader send node c a heartbeat, and returns the response to it."""
+    bench.tick(HEARTBEAT_TICKS)
+    [heartbeat] = bench.sent_to("c", AppendEntriesRequest)
+    return AppendEntriesResponse(heartbeat.term, success=True, probe_id=heartbeat.probe_id)
+
+
+def test_chunks_are_pipelined_up_to_the_limit() -> None:
+    bench = leader_of_a_new_node(limits=TWO_IN_FLIGHT)
+    assert offsets_sent(bench) == [0, 4]
+    acknowledge_chunks(bench, 4)
+    assert offsets_sent(bench) == [8]
+    assert acknowledge_chunks(bench, 8) == []
+
+
+def test_chunks_on_their_way_are_not_repeated() -> None:
+    bench = leader_of_a_new_node(limits=TWO_IN_FLIGHT)
+    responses = []
+    for _ in range(3):
+        responses.append(heartbeat_response(bench))
+        assert offsets_sent(bench) == []
+    acknowledge_chunks(bench, 8)
+    # These heartbeats were sent before the last chunk, so their responses say nothing about it.
+    assert [bench.receive("c", response) for response in responses] == [[], [], []]
+
+
+def test_chunks_are_repeated_once_if_a_later_heartbeat_has_overtaken_them() -> None:
+    bench = leader_of_a_new_node(limits=TWO_IN_FLIGHT)
+    first, second = heartbeat_response(bench), heartbeat_response(bench)
+    bench.receive("c", first)
+    assert offsets_sent(bench) == [0, 4]
+    assert bench.receive("c", second) == []
 
 
 def test_delayed_responses_do_not_disturb_a_snapshot_transfer() -> None:
@@ -134,6 +175,29 @@ def test_compaction_waits_for_a_follower_receiving_a_snapshot() -> None:
     bench.core.compact(8)
     bench.drain()
     assert bench.base.index == 8
+
+
+def test_compaction_also_waits_while_that_follower_receives_the_later_entries() -> None:
+    bench = leader_of_a_new_node(limits=dataclasses.replace(CHUNKS_OF_FOUR, entries_per_message=1))
+    acknowledge_chunks(bench, 10, done=True)
+    bench.core.compact(8)
+    bench.drain()
+    assert bench.base.index == 6
+
+
+def test_a_leader_keeps_only_a_limited_log_for_a_follower_and_reports_it_until_it_has_caught_up() -> None:
+    two_entries = sum(len(entry.data) + ENTRY_BYTES for entry in entries_of(1, 1, first_index=6))
+    bench = leader_of_a_new_node(limits=dataclasses.replace(CHUNKS_OF_FOUR, bytes_kept=two_entries))
+    bench.core.compact(7)
+    bench.drain()
+    assert (bench.base.index, bench.core.replication.overtaken) == (5, [])
+    bench.core.compact(8)
+    bench.drain()
+    assert (bench.base.index, bench.core.replication.overtaken) == (8, ["c"])
+    bench.core.provide_snapshot(RaftSnapshot(8, 1, b"", b"ab"))
+    bench.drain()
+    acknowledge_chunks(bench, 2, done=True, index=8)
+    assert bench.core.replication.overtaken == []
 
 
 def test_compaction_does_not_wait_for_an_unavailable_follower() -> None:

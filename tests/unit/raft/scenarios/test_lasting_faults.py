@@ -69,8 +69,10 @@ def test_a_leader_whose_disk_hangs_gives_way_to_one_that_can_send_a_snapshot() -
     lagging.kill()
     stage.commit(leader, count=30)
     _slow_down([leader], 30)
-    lagging.start()
     stage.propose(leader).add_done_callback(lambda proposal: proposal.exception())
+    # Any earlier, the node would get the snapshot that the leader has in its memory, and could win the election.
+    stage.run(5)
+    lagging.start()
     assert stage.leader(other_than=leader) is healthy
     stage.commit(healthy)
     assert leader.raft.status.disk_problem == "hangs: a write has not completed in 3.9 s"
