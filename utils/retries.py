@@ -17,6 +17,7 @@ from typing import Final, NoReturn, ParamSpec, TypeVar
 
 from utils.observe import bugs, metrics, startup
 from utils.observe.logging import get_logger
+from utils.stretch import starvation
 
 log = get_logger()
 
@@ -24,6 +25,8 @@ _P = ParamSpec("_P")
 _T = TypeVar("_T")
 _Error = TypeVar("_Error", bound=Exception)
 _DOUBLINGS_MAX: Final = 20
+# Starvation stretches a pause to at most this length, so that the usual speed returns soon afterwards.
+_STRETCHED_PAUSE_S_MAX: Final = 10.0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -104,7 +107,7 @@ async def repeat(
                 log.info("background work recovered", work=work, failures=failures)
             failures = failures_at_startup = 0
         _raise_if_cancelled()
-        await asyncio.sleep(every_s if pause_s is None else pause_s)
+        await _pause(every_s if pause_s is None else pause_s)
 
 
 async def keep_running(task: Callable[_P, Awaitable[object]], *arguments: _P.args, **options: _P.kwargs) -> None:
@@ -123,6 +126,14 @@ async def keep_running(task: Callable[_P, Awaitable[object]], *arguments: _P.arg
 def is_worth_logging(failures: int) -> bool:
     """Selects the failures 1, 2, 4, 8, ..., because a service may be unavailable for hours."""
     return failures.bit_count() == 1
+
+
+async def _pause(usual_s: float) -> None:
+    """Background work pauses longer while the process is starved, so that it leaves time for orders."""
+    pause_s = max(usual_s, min(usual_s * starvation().factor, _STRETCHED_PAUSE_S_MAX))
+    due_at = asyncio.get_running_loop().time() + pause_s
+    await asyncio.sleep(pause_s)
+    starvation().woke(due_at)
 
 
 def _raise_if_cancelled() -> None:

@@ -9,6 +9,7 @@ from bookstore.launcher.system import HOST, ORCHESTRATOR, ProcessSpec
 from utils.cluster.node_status import is_serving
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
+from utils.stretch import starvation
 
 PROBE_TIMEOUT_S = 2.0
 
@@ -19,19 +20,22 @@ class Prober:
     def __init__(self, database_url: str) -> None:
         self._database_url = database_url
         self._channels: dict[str, Channel] = {}
-        self._http = httpx2.AsyncClient(timeout=PROBE_TIMEOUT_S, trust_env=False)
+        self._http = httpx2.AsyncClient(trust_env=False)
 
     async def healthy(self, spec: ProcessSpec) -> bool:
-        """Returns whether the process passes its health check within about PROBE_TIMEOUT_S. Never raises."""
+        """Returns whether the process passes its health check in time. Never raises."""
+        timeout_s = PROBE_TIMEOUT_S * starvation().factor
         try:
             if spec.probe == "grpc":
                 if spec.name not in self._channels:
                     self._channels[spec.name] = Channel(f"{HOST}:{spec.port}")
-                return await is_serving(self._channels[spec.name], timeout_s=PROBE_TIMEOUT_S)
+                return await is_serving(self._channels[spec.name], timeout_s=timeout_s)
             if spec.probe == "http":
                 path = "/readyz" if spec.name == ORCHESTRATOR else "/healthz"
-                return (await self._http.get(f"http://{HOST}:{spec.port}{path}")).status_code == httpx2.codes.OK
-            async with await psycopg.AsyncConnection.connect(self._database_url, connect_timeout=2) as connection:
+                response = await self._http.get(f"http://{HOST}:{spec.port}{path}", timeout=timeout_s)
+                return response.status_code == httpx2.codes.OK
+            connecting = psycopg.AsyncConnection.connect(self._database_url, connect_timeout=round(timeout_s))
+            async with await connecting as connection:
                 await connection.execute("SELECT 1")
         except (ServiceError, httpx2.HTTPError, psycopg.Error, TimeoutError):
             return False

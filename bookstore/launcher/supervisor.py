@@ -17,6 +17,7 @@ from bookstore.launcher.log_files import older_part
 from bookstore.launcher.system import ProcessSpec, environment_now
 from utils.portability import cut_beginning, die_with_parent, killed_if_orphaned
 from utils.retries import Backoff, keep_running, repeat
+from utils.stretch import starvation
 from utils.tasks import Tasks
 
 RESTART_DELAY_S_FIRST = 0.2
@@ -260,6 +261,8 @@ class Supervisor:
             interval_s = PROBE_INTERVAL_S_DEGRADED if healthy else PROBE_INTERVAL_S_STARTING
             if self.all_healthy:
                 interval_s = PROBE_INTERVAL_S_STEADY
+            # On a starved machine, frequent probes would take the time that the processes need to become healthy.
+            interval_s = min(interval_s * starvation().factor, PROBE_INTERVAL_S_STEADY)
             with contextlib.suppress(TimeoutError):
                 # All probes are due at the same times, so that each process wakes only once for them.
                 async with asyncio.timeout(interval_s - loop.time() % interval_s):

@@ -4,6 +4,8 @@ import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from utils.stretch import Stretch, starvation
+
 
 @dataclass
 class Health:
@@ -20,6 +22,14 @@ class Health:
     # The address of the relay through which calls take a detour, or empty.
     relay: str = ""
     is_comparing_routes: bool = False
+    # True from a stream's failure by silence until the next response, which shows that the limit was too short.
+    has_fallen_silent: bool = False
+    silences: Stretch = field(default_factory=lambda: Stretch("a peer keeps falling silent"))
+
+    @property
+    def stretch(self) -> int:
+        """The factor by which this process waits longer than usual for the peer."""
+        return max(self.silences.factor, starvation().factor)
 
     @property
     def is_reachable(self) -> bool:

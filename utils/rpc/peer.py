@@ -8,15 +8,19 @@
 | takes over CONNECT_WAIT_S to connect | raise Unreachable | raise it immediately, while the handshake continues |
 | is silent for SILENCE_S_MAX | raise Unreachable | use a new connection |
 | has a new address, or this process has a new certificate | finish on the old connection | use a new connection |
+
+These limits grow while the peer keeps falling silent or this process is starved (utils/stretch.py). Starvation also
+stretches each call's timeout.
 """
 
 import asyncio
 import weakref
-from collections.abc import Callable, Hashable
+from collections.abc import Hashable
 from typing import NamedTuple
 
 import grpc
 
+from utils import stretch
 from utils.observe.counters import count
 from utils.retries import keep_running, repeat
 from utils.rpc.errors import Unavailable
@@ -31,9 +35,6 @@ from utils.tasks import Tasks
 REOPEN_S = CONNECT_TIMEOUT_S
 # A failover uses connections that were idle. Without pings, it would wait for the silence of each dead one in turn.
 IDLE_PING_INTERVAL_S = 5.0
-
-# A connection belongs to one event loop. The simulator runs many processes on one loop, and replaces this function.
-this_process: Callable[[], Hashable] = asyncio.get_running_loop
 
 
 class _Key(NamedTuple):
@@ -99,7 +100,7 @@ class Peer:
             raise error
         if self._is_handshake_overdue():
             raise unreachable(self.address, "still connecting", outcome_unknown=False)
-        return await self._live_stream().call(method, request, timeout_s, calls)
+        return await self._live_stream().call(method, request, timeout_s * stretch.starvation().factor, calls)
 
     def ping(self) -> None:
         """Checks in the background whether the peer responds. The result appears in `health`."""
@@ -119,7 +120,8 @@ class Peer:
         if self._connection is None:
             target = self._name.target
             version = credentials.version
-            self._connection = _Connection(open_channel(target, credentials), target, version, self._loop.time())
+            channel = open_channel(target, credentials, stretch=stretch.starvation().factor)
+            self._connection = _Connection(channel, target, version, self._loop.time())
         return self._connection.channel
 
     def reconnect(self) -> None:
@@ -142,7 +144,7 @@ class Peer:
         """Whether the last stream has failed in a way that a new stream on the same connection would not fix."""
         if self._connection is None or self._stream is None or not self._stream.closed:
             return False
-        is_old = self._loop.time() - self._connection.opened_at > REOPEN_S
+        is_old = self._loop.time() - self._connection.opened_at > REOPEN_S * stretch.starvation().factor
         return is_old or self._stream.fell_silent or self._connection.target != self._name.target
 
     def _is_handshake_overdue(self) -> bool:
@@ -178,7 +180,7 @@ class Peer:
 
 def acquire_peer(address: str, credentials: Credentials) -> Peer:
     """Returns this process's peer at `address`. The caller must `release` it."""
-    key = _Key(this_process(), credentials, address)
+    key = _Key(stretch.this_process(), credentials, address)
     peer = _peers[key] = _peers.get(key) or Peer(key)
     peer.acquire()
     return peer

@@ -23,6 +23,7 @@ from utils.rpc.errors import STOPPING, DeadlineExceeded, Unavailable, Unreachabl
 from utils.rpc.fragments import CALL_FRAGMENT_BYTES, Reassembly, fragments_of, needs_fragments
 from utils.rpc.health import Health
 from utils.rpc.outbox import Outbox
+from utils.stretch import starvation
 from utils.tasks import Tasks, background
 
 # Small writes to a paused (SIGSTOP) or partitioned peer keep succeeding, so only unanswered pings reveal the failure.
@@ -119,7 +120,7 @@ class Stream:
         self._ping_number += 1
         self._send(CallBatch(ping=self._ping_number))
         if self._late is None:
-            self._late = self._loop.call_later(LATE_S, self._report_late)
+            self._late = self._loop.call_later(LATE_S * starvation().factor, self._report_late)
 
     def close(self, why: str = CLOSED) -> None:
         if self.closed:
@@ -156,7 +157,8 @@ class Stream:
         self._is_unanswered = True
         if self._watch is None:
             self._watched_at = self._loop.time()
-            self._watch = self._loop.call_later(PING_INTERVAL_S, self._check_silence)
+            interval_s = PING_INTERVAL_S * starvation().factor
+            self._watch = self._loop.call_later(interval_s, self._check_silence, self._watched_at + interval_s)
         self._outbox.put(batch, size_bytes)
 
     def _is_idle(self) -> bool:
@@ -166,21 +168,23 @@ class Stream:
         """Also asks gRPC, because a busy event loop sets `has_connected` late."""
         return not self.has_connected and self._connection.get_state() is grpc.ChannelConnectivity.CONNECTING
 
-    def _check_silence(self) -> None:
+    def _check_silence(self, due_at: float) -> None:
         self._watch = None
+        starvation().woke(due_at)
         if self._is_idle():
             return
         now = self._loop.time()
         # A late wake-up means that this process was stalled, so do not count that time as silence from the peer.
-        if now - self._watched_at > 2 * PING_INTERVAL_S:
+        if now - due_at > PING_INTERVAL_S:
             self._silent_since = self._opened_at = now
         # Timers are not exact, and one that fires early must not cost another interval.
         now += PING_INTERVAL_S / 10
-        if self._is_connecting() and now - self._opened_at > CONNECT_WAIT_S:
-            self._fail(f"not connected after {CONNECT_WAIT_S} s")
-        elif now - self._silent_since > SILENCE_S_MAX:
-            self.fell_silent = True
-            self._fail(f"silent for {SILENCE_S_MAX} s")
+        stretch = self._health.stretch
+        if self._is_connecting() and now - self._opened_at > CONNECT_WAIT_S * stretch:
+            self._fail(f"not connected after {CONNECT_WAIT_S * stretch} s")
+        elif now - self._silent_since > SILENCE_S_MAX * stretch:
+            self.fell_silent = self._health.has_fallen_silent = True
+            self._fail(f"silent for {SILENCE_S_MAX * stretch} s")
         else:
             self.ping()
 
@@ -268,6 +272,9 @@ class Stream:
         if not self._has_response.is_set():
             self._has_response.set()
             metrics.record("bookstore.connections.open", 1)
+        if self._health.has_fallen_silent:
+            self._health.has_fallen_silent = False
+            self._health.silences.add_mistake()
         now = self._loop.time()
         self._is_unanswered = False
         self._silent_since = self._health.responded_at = now

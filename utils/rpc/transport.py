@@ -17,6 +17,8 @@ MESSAGE_BYTES_MAX = 16 * 1024 * 1024
 # A TLS handshake costs far more CPU time than a call. With a short timeout, an overloaded machine would keep repeating
 # handshakes, and so stay overloaded. Calls stop waiting earlier (CONNECT_WAIT_S in stream.py).
 CONNECT_TIMEOUT_S = 5.0
+# Despite its name, this option is the connect timeout.
+_CONNECT_TIMEOUT_MS = "grpc.min_reconnect_backoff_ms"
 
 _LIMITS = [
     ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
@@ -41,9 +43,8 @@ CHANNEL_OPTIONS = [
     # Reconnect quickly when a peer recovers, possibly at a new address.
     ("grpc.initial_reconnect_backoff_ms", 50),
     ("grpc.max_reconnect_backoff_ms", 500),
-    # Despite its name, this option is the connect timeout. If the peer drops packets, Linux gives up earlier, after
-    # the keepalive timeout below.
-    ("grpc.min_reconnect_backoff_ms", int(CONNECT_TIMEOUT_S * 1_000)),
+    # If the peer drops packets, Linux gives up earlier, after the keepalive timeout below.
+    (_CONNECT_TIMEOUT_MS, int(CONNECT_TIMEOUT_S * 1_000)),
     # With keepalive on, gRPC sets TCP_USER_TIMEOUT to the keepalive timeout, so Linux closes a connection whose data is
     # not acknowledged. Raft's one-way streams need that: a peer that returned at a new address is heard on its own
     # stream, while ours still leads to the old address. Servers accept at most one idle ping in 5 minutes.
@@ -156,14 +157,16 @@ def credentials_from(config: TlsConfig) -> Credentials:
     return MutualTls(files)
 
 
-def open_channel(address: str, credentials: Credentials | None = None) -> grpc.aio.Channel:
+def open_channel(address: str, credentials: Credentials | None = None, *, stretch: int = 1) -> grpc.aio.Channel:
     """Returns a gRPC channel to host:port, which connects when it is first used.
 
     With an address of the form name@ip:port, the channel connects to the IP address and TLS verifies the name.
+    A handshake may take `stretch` times CONNECT_TIMEOUT_S.
     """
     name, _, address = address.rpartition("@")
     credentials = credentials or _own
-    options = [*CHANNEL_OPTIONS, *PROXY_OPTIONS, *credentials.options]
+    stretched = dict(CHANNEL_OPTIONS) | {_CONNECT_TIMEOUT_MS: int(stretch * CONNECT_TIMEOUT_S * 1_000)}
+    options = [*stretched.items(), *PROXY_OPTIONS, *credentials.options]
     tls = credentials.channel()
     if tls is None:
         if name:

@@ -212,6 +212,11 @@ class SimulatedLoop:
             return
 
 
+def this_process() -> Process | None:
+    """Replaces `utils.stretch.this_process` in the simulation."""
+    return _PROCESS.get()
+
+
 def end_process(status: int, what: str, error: BaseException) -> NoReturn:
     """Replaces `utils.raft.io.failure.end_process` in the simulation."""
     process = _PROCESS.get()

@@ -58,7 +58,7 @@ class MemoryNetwork:
         self.doubles[name] = PaymentDouble()
         add_servicers(self.servers[name], self.doubles[name])
 
-    def _open(self, address: str, host: Host) -> Any:
+    def _open(self, address: str, host: Host, **_: Any) -> Any:
         def exchange() -> _Exchange:
             return _Exchange(self, host.name, address)
 

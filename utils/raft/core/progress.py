@@ -53,6 +53,8 @@ class Progress:
         # them counts, because a slow follower may never respond before the next probe is sent.
         self._first_probe_id = 1
         self._match_when_probed = 0
+        # The probes up to this id were sent before the match index was found, so their rejections are stale.
+        self._stale_probe_id = 0
         # The last index of each unacknowledged AppendEntries, oldest first. Empty requests are not tracked.
         self._in_flight: deque[int] = deque()
         # The index of the snapshot being sent, and how many of its bytes the follower has acknowledged.
@@ -163,6 +165,7 @@ class Progress:
         ):
             self.state = ProgressState.REPLICATE
             self.next_index = self.match_index + 1
+            self._stale_probe_id = self._probe_id
         self.next_index = max(self.next_index, self.match_index + 1)
         while self._in_flight and self._in_flight[0] <= self.match_index:
             self._in_flight.popleft()
@@ -185,14 +188,15 @@ class Progress:
         """Lowers `next_index`, because the follower's log does not match at `response.rejected_index`.
 
         Stale rejections are ignored. In the PROBE state, a rejection is stale unless it answers the latest request. In
-        the REPLICATE state, a rejection is stale if the rejected index is at most `match_index`.
+        the REPLICATE state, a rejection is stale if the rejected index is at most `match_index`, or if it answers a
+        probe from before that state. Acting on it would repeat all the entries that are on their way.
         """
         if self.state is ProgressState.SNAPSHOT:
             return
         if self.state is ProgressState.PROBE:
             is_late = response.rejected_index != self.next_index - 1
         else:
-            is_late = response.rejected_index <= self.match_index
+            is_late = response.rejected_index <= self.match_index or 0 < response.probe_id <= self._stale_probe_id
         if is_late:
             return
         self.state = ProgressState.PROBE

@@ -39,6 +39,7 @@ def message_to_proto(message: messages.RaftMessage) -> raft_pb2.Message:
         sender=message.sender,
         recipient=message.recipient,
         founding_id=message.founding_id,
+        stretch=message.stretch,
         **{_NAMES[type(body)]: fields},
     )
 
@@ -58,7 +59,7 @@ def message_from_proto(proto: raft_pb2.Message) -> messages.RaftMessage:
     if "doubt" in fields:
         fields["doubt"] = messages.Doubt(body.doubt)
     founding_id = proto.founding_id if proto.HasField("founding_id") else None
-    return messages.RaftMessage(proto.sender, proto.recipient, body_type(**fields), founding_id)
+    return messages.RaftMessage(proto.sender, proto.recipient, body_type(**fields), founding_id, proto.stretch or 1)
 
 
 def check_message(message: messages.RaftMessage) -> None:

@@ -35,6 +35,7 @@ from utils.raft.errors import MembershipBusyError, NotLeaderError
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.applier import Applier
 from utils.raft.io.failure import FORMAT_TOO_NEW, INVARIANT_BROKEN, end_process
+from utils.raft.io.pace import Pace
 from utils.raft.io.proposals import Proposals
 from utils.raft.io.recorder import RaftRecorder
 from utils.raft.io.role_log import RoleLog
@@ -87,6 +88,7 @@ class Owner:
         # a heartbeat interval, so that only heartbeats wake a follower.
         self._sleep_ticks_max = max(self._election_ticks // 2, self._heartbeat_ticks + 1)
         self._ticker = Ticker(tick_s, self.wake)
+        self._pace = Pace()
         self._recorder = RaftRecorder(config.node_id, tick_s)
         self._roles = RoleLog()
         self._is_new = False
@@ -270,6 +272,7 @@ class Owner:
             if ready is not None:
                 self._handle(ready)
             self._publish()
+            self._ticker.stretch(self._pace.leader_factor if self.leads else self._pace.follower_factor)
             self._ticker.wait(min(core.quiet_ticks, self._sleep_ticks_max))
             if core.has_more_committed:
                 self.wake()
@@ -285,7 +288,10 @@ class Owner:
                 self._write_ticks += 1
             # A vote or a request for votes may be waiting for the disk, so no response to it is overdue yet.
             if core.role is RaftRole.LEADER or not self._is_delayed:
+                term, role = core.current_term, core.role
                 core.tick()
+                if core.role is not role:
+                    self._pace.gave_up(term)
             self._ticks += 1
             if self._ticks % self._election_ticks == 0:
                 self._update_membership(core)
@@ -295,7 +301,7 @@ class Owner:
         message = core.keepalive()
         if message is not None and self._keepalive_tick != self._ticks:
             self._keepalive_tick = self._ticks
-            self._transport.send([message])
+            self._transport.send(self._pace.with_stretch([message]))
 
     def _take_input(self, core: RaftCore) -> list[RaftMessage]:
         """Returns the messages that the core has handled."""
@@ -303,6 +309,7 @@ class Owner:
         for call in calls:
             call(core)
         inbox, self._inbox = self._inbox, []
+        self._pace.received(inbox)
         for message in inbox:
             core.step(message)
         if inbox:
@@ -356,6 +363,8 @@ class Owner:
                 # A leader that steps down always becomes a follower, so this check detects every loss of leadership.
                 if role is RaftRole.FOLLOWER:
                     self._stop_leading(term)
+                elif role is RaftRole.LEADER:
+                    self._pace.elected()
             case ConfigurationChanged(configuration, index):
                 voters, learners = list(configuration.voters), list(configuration.learners)
                 log.info("the configuration changed", voters=voters, learners=learners, index=index)
@@ -438,7 +447,7 @@ class Owner:
             self._write_ticks = 0
         messages = [message for ready in group for message in ready.messages]
         self._recorder.sent(messages)
-        self._transport.send(messages)
+        self._transport.send(self._pace.with_stretch(messages))
         # It is enough to report the last entry, because if it is durable, so are all earlier ones.
         if last := next((ready.entries[-1] for ready in reversed(group) if ready.entries), None):
             self.tell(lambda core: core.persisted(last.index, last.term))

@@ -3,6 +3,8 @@
 import asyncio
 from collections.abc import Callable
 
+from utils.stretch import starvation
+
 
 class Ticker:
     """Counts time in ticks, and calls `wake` when the node has something to do.
@@ -11,7 +13,7 @@ class Ticker:
     """
 
     def __init__(self, interval_s: float, wake: Callable[[], None]) -> None:
-        self._interval_s = interval_s
+        self._usual_interval_s = self._interval_s = interval_s
         self._wake = wake
         self._counted_until = 0.0
         self._due_at = 0.0
@@ -26,6 +28,10 @@ class Ticker:
         self._is_stopped = True
         if self._timer is not None:
             self._timer.cancel()
+
+    def stretch(self, factor: int) -> None:
+        """Makes later ticks `factor` times as long as usual. Call it between `passed` and `wait`."""
+        self._interval_s = self._usual_interval_s * factor
 
     def passed(self) -> int:
         """Returns the number of ticks since the last call.
@@ -53,4 +59,5 @@ class Ticker:
 
     def _fire(self) -> None:
         self._timer = None
+        starvation().woke(self._due_at)
         self._wake()

@@ -35,6 +35,7 @@ from utils.rpc.fragments import fragments_of, needs_fragments
 from utils.rpc.names import Name
 from utils.rpc.outbox import Outbox
 from utils.rpc.transport import CONNECT_TIMEOUT_S, Credentials, open_channel, own_credentials
+from utils.stretch import Stretch, starvation
 from utils.tasks import Tasks, background
 
 log = get_logger()
@@ -43,7 +44,7 @@ log = get_logger()
 # control bounds those, and on a slow link, dropping one would make it repeat all the later ones.
 MESSAGES_WAITING_MAX = 128
 # Reconnect if a peer is silent for this long. Waiting for a write error would take much longer, because writes to a
-# paused or partitioned peer keep succeeding.
+# paused or partitioned peer keep succeeding. The limit grows if the peer keeps responding later (utils/stretch.py).
 _SILENCE_S_MAX = 1.5
 # How long a new connection waits for DNS before it uses the peer's last known address.
 _LOOKUP_S_MAX = 0.1
@@ -139,7 +140,7 @@ class _Connection:
 
     def __init__(self, address: str, credentials: Credentials) -> None:
         self.credentials_version = credentials.version
-        self._channel = open_channel(address, credentials)
+        self._channel = open_channel(address, credentials, stretch=starvation().factor)
         self.stream = raft_pb2_grpc.RaftServiceStub(self._channel).Deliver()
 
     async def close(self) -> None:
@@ -171,6 +172,8 @@ class _PeerLink:
         self._written_at = -math.inf
         self._unanswered_since: float | None = None
         self._write_timeout: asyncio.Timeout | None = None
+        self._late_peer = Stretch(f"{peer} keeps responding late")
+        self._has_timed_out = False
         # The number of stream failures since the peer last responded. A successful write does not reset the count,
         # because the peer may still reject what was written.
         self._failures = 0
@@ -192,8 +195,11 @@ class _PeerLink:
 
     def heard(self) -> None:
         self._unanswered_since = None
+        if self._has_timed_out:
+            self._has_timed_out = False
+            self._late_peer.add_mistake()
         if self._write_timeout is not None and not self._write_timeout.expired():
-            self._write_timeout.reschedule(asyncio.get_running_loop().time() + _SILENCE_S_MAX)
+            self._write_timeout.reschedule(asyncio.get_running_loop().time() + self._silence_s_max)
         if not self._has_written:
             return
         self._failures = 0
@@ -244,7 +250,7 @@ class _PeerLink:
             connection = None
         if connection is None or not self._is_connected():
             connection = await self._connect()
-        elif now - self._written_at > _SILENCE_S_MAX:
+        elif now - self._written_at > self._silence_s_max:
             connection, messages = await self._replace_idle(connection, messages)
         self._check_silence()
         await self._write_to(connection, messages)
@@ -277,7 +283,7 @@ class _PeerLink:
     async def _write_to(self, connection: _Connection, messages: Sequence[RaftMessage]) -> None:
         for batch in self._batches(messages):
             try:
-                async with asyncio.timeout(_SILENCE_S_MAX) as self._write_timeout:
+                async with asyncio.timeout(self._silence_s_max) as self._write_timeout:
                     await connection.stream.write(batch)
             finally:
                 self._write_timeout = None
@@ -287,8 +293,12 @@ class _PeerLink:
         now = asyncio.get_running_loop().time()
         if self._unanswered_since is None:
             self._unanswered_since = now
-        elif now - self._unanswered_since > _SILENCE_S_MAX:
-            raise TimeoutError(f"silent for {_SILENCE_S_MAX} s")
+        elif now - self._unanswered_since > self._silence_s_max:
+            raise TimeoutError(f"silent for {self._silence_s_max} s")
+
+    @property
+    def _silence_s_max(self) -> float:
+        return _SILENCE_S_MAX * max(self._late_peer.factor, starvation().factor)
 
     async def _connect(self) -> _Connection:
         """Opens a connection, and replaces the current one only once the new one works."""
@@ -296,7 +306,7 @@ class _PeerLink:
         await name.refreshed(_LOOKUP_S_MAX)
         connection = _Connection(name.target, self._credentials)
         try:
-            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+            async with asyncio.timeout(CONNECT_TIMEOUT_S * starvation().factor):
                 await connection.stream.write(self._empty_batch())
         except BaseException:
             await connection.close()
@@ -314,6 +324,7 @@ class _PeerLink:
     async def _failed(self, error: Exception) -> None:
         self._failures += 1
         self._has_written = False
+        self._has_timed_out = isinstance(error, TimeoutError)
         if not self._has_warned:
             self._report(error)
         self._attempts += 1

@@ -97,10 +97,12 @@ def _replace_network(system: System, patch: pytest.MonkeyPatch) -> None:
     async def ip_addresses(host: str, _port: int) -> list[str]:
         return [await network.resolve(host)]
 
+    patch.setattr("utils.stretch.this_process", current_process)
     for release in system.releases:
         # Releases up to 1.1 have no shared connections, and leave names to gRPC.
         with contextlib.suppress(ModuleNotFoundError):
-            patch.setattr(release.module("utils.rpc.peer"), "this_process", current_process)
+            # Releases 1.2 to 1.4 have the function in this module.
+            patch.setattr(release.module("utils.rpc.peer"), "this_process", current_process, raising=False)
             patch.setattr(release.module("utils.rpc.names"), "_ip_addresses", ip_addresses)
     # An earlier run must not decide which refusals this one logs.
     patch.setattr("utils.rpc.gate._logged_at", {})

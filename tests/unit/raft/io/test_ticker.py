@@ -58,6 +58,7 @@ class Node:
 def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
     clock = Clock()
     monkeypatch.setattr(asyncio, "get_running_loop", lambda: clock)
+    monkeypatch.setattr("utils.stretch.this_process", lambda: clock)
     return clock
 
 

@@ -1,0 +1,59 @@
+"""Decides how much longer than usual a node's ticks are (utils/stretch.py). The core knows nothing of that.
+
+| what happens repeatedly | effect |
+|---|---|
+| a peer that this node had given up on turns out to be alive | this node's timeouts grow |
+| this node gets too little CPU time | its election timeout grows |
+| a majority gets too little CPU time | the leader also sends fewer heartbeats, which frees time for orders |
+| only the leader is slow | its followers keep their timeouts, and replace it |
+"""
+
+import statistics
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from utils.raft.core.messages import AppendEntriesRequest, AppendEntriesResponse, RaftMessage, RequestVoteResponse
+from utils.stretch import Stretch, starvation
+
+# These show that a leader, a follower or a voter was alive in their term.
+_SIGNS_OF_LIFE = (AppendEntriesRequest, AppendEntriesResponse, RequestVoteResponse)
+
+
+class Pace:
+    def __init__(self) -> None:
+        self._late_peers = Stretch("this node's peers keep responding late")
+        self._given_up_term: int | None = None
+        # The factor that each follower has last reported to this leader.
+        self._followers: dict[str, int] = {}
+
+    @property
+    def follower_factor(self) -> int:
+        return max(self._late_peers.factor, starvation().factor)
+
+    @property
+    def leader_factor(self) -> int:
+        """A leader's ticks also space its heartbeats, so they stay well below those of enough followers."""
+        tolerated = statistics.median_high(self._followers.values() or [1])
+        return max(self._late_peers.factor, min(starvation().factor, tolerated) // 2)
+
+    def gave_up(self, term: int) -> None:
+        """Records that a timeout has made this node give up on its leader, its election or its followers."""
+        self._given_up_term = term
+
+    def elected(self) -> None:
+        self._followers.clear()
+
+    def received(self, messages: Sequence[RaftMessage]) -> None:
+        for message in messages:
+            body = message.body
+            if isinstance(body, AppendEntriesResponse):
+                self._followers[message.sender] = message.stretch
+            if body.term == self._given_up_term and isinstance(body, _SIGNS_OF_LIFE):
+                self._given_up_term = None
+                self._late_peers.add_mistake()
+
+    def with_stretch(self, messages: Sequence[RaftMessage]) -> Sequence[RaftMessage]:
+        """Returns the messages with this node's factor, for its leader."""
+        factor = self.follower_factor
+        return messages if factor == 1 else [replace(message, stretch=factor) for message in messages]

@@ -1,0 +1,81 @@
+"""Lets timeouts grow while they keep proving too short, and shrink again afterwards.
+
+Delays have no known bound, so a protocol with fixed timeouts can fail for ever. It is live only if they grow with each
+mistake (Chandra and Toueg 1996). A peer that stays silent proves nothing, so a crash slows no later failover.
+
+A timeout that ends too early also causes work: an election, a handshake or a retry. On a starved machine, that work
+causes more timeouts. A process that keeps waking up late therefore stretches all its timeouts and its periodic work.
+"""
+
+import asyncio
+import math
+import weakref
+from collections.abc import Callable, Hashable
+from typing import Final
+
+from utils.observe.logging import get_logger, uptime_s
+
+log = get_logger()
+
+# One pause, or one partition that heals, causes up to this many mistakes. They stretch nothing.
+_FREE_MISTAKES: Final = 2
+_DOUBLINGS_MAX: Final = 4
+# After this long without a mistake, one mistake is forgotten in each _FORGET_S.
+_HOLD_S: Final = 10.0
+_FORGET_S: Final = 3.0
+# The default election timeout allows for this much delay of a heartbeat.
+LATE_WAKE_UP_S: Final = 0.2
+
+# A real process has one event loop for its calls. A simulator runs many processes on one, and replaces this function.
+this_process: Callable[[], Hashable] = asyncio.get_running_loop
+
+
+class Stretch:
+    """The factor by which a timeout is longer than usual. It doubles with each recent mistake."""
+
+    def __init__(self, cause: str) -> None:
+        """`cause` explains the mistakes in the log."""
+        self._cause = cause
+        self._mistakes = 0
+        self._mistaken_at = -math.inf
+
+    @property
+    def factor(self) -> int:
+        return 1 << max(0, self._recent_mistakes() - _FREE_MISTAKES)
+
+    def add_mistake(self) -> None:
+        before = self.factor
+        self._mistakes = min(self._recent_mistakes() + 1, _FREE_MISTAKES + _DOUBLINGS_MAX)
+        self._mistaken_at = asyncio.get_running_loop().time()
+        # Only a service has a log. A command would print the line into its output.
+        if self.factor > before and math.isfinite(uptime_s()):
+            log.info("timeouts grow", why=self._cause, factor=self.factor)
+
+    def _recent_mistakes(self) -> int:
+        if not self._mistakes:
+            return 0
+        calm_s = asyncio.get_running_loop().time() - self._mistaken_at
+        return max(0, self._mistakes - max(0, int((calm_s - _HOLD_S) / _FORGET_S)))
+
+
+class Starvation(Stretch):
+    """The stretch of a whole process. Its timers report when they fire, so it needs no timer of its own."""
+
+    def __init__(self) -> None:
+        super().__init__("this process keeps waking up late")
+
+    def woke(self, due_at: float) -> None:
+        # One pause delays many timers, but is one mistake.
+        if due_at > self._mistaken_at and asyncio.get_running_loop().time() - due_at > LATE_WAKE_UP_S:
+            self.add_mistake()
+
+
+_starvations: "weakref.WeakKeyDictionary[Hashable, Starvation]" = weakref.WeakKeyDictionary()
+
+
+def starvation() -> Starvation:
+    """Returns the stretch of the calling process. Call it on the event loop."""
+    process = this_process()
+    if process not in _starvations:
+        _starvations[process] = Starvation()
+    return _starvations[process]
