@@ -342,7 +342,7 @@ class Owner:
     def _handle(self, ready: Ready) -> None:
         for event in ready.events:
             self._on_event(event)
-        self._transport.send(ready.early_messages)
+        self._transport.send(self._pace.with_stretch(ready.early_messages))
         self._writer.put(ready)
         if ready.snapshot is not None:
             self.applier.restore(ready.snapshot)

@@ -35,7 +35,7 @@ class Pace:
     def leader_factor(self) -> int:
         """A leader's ticks also space its heartbeats, so they stay well below those of enough followers."""
         tolerated = statistics.median_high(self._followers.values() or [1])
-        return max(self._late_peers.factor, min(starvation().factor, tolerated) // 2)
+        return max(1, max(self._late_peers.factor, min(starvation().factor, tolerated)) // 2)
 
     def gave_up(self, term: int) -> None:
         """Records that a timeout has made this node give up on its leader, its election or its followers."""
@@ -49,11 +49,14 @@ class Pace:
             body = message.body
             if isinstance(body, AppendEntriesResponse):
                 self._followers[message.sender] = message.stretch
+            elif message.stretch > self.follower_factor and starvation().factor > 1:
+                # A follower does less work than its leader, so it notices less of a starvation that both share.
+                self._late_peers.add_mistake()
             if body.term == self._given_up_term and isinstance(body, _SIGNS_OF_LIFE):
                 self._given_up_term = None
                 self._late_peers.add_mistake()
 
     def with_stretch(self, messages: Sequence[RaftMessage]) -> Sequence[RaftMessage]:
-        """Returns the messages with this node's factor, for its leader."""
+        """Returns the messages with this node's factor, for its peers."""
         factor = self.follower_factor
         return messages if factor == 1 else [replace(message, stretch=factor) for message in messages]
