@@ -61,7 +61,7 @@ def wait_until(is_ready: Callable[[], object], processes: Sequence[subprocess.Po
 @contextmanager
 def paused(pids: Iterable[int]) -> Iterator[None]:
     """Stops these processes and their descendants during the `with` block, so that they take no CPU time."""
-    members = {member for pid in pids for member in _tree(pid)}
+    members = {member for pid in pids for member in process_tree(pid)}
     try:
         for member in members:
             with suppress(psutil.NoSuchProcess):
@@ -73,14 +73,14 @@ def paused(pids: Iterable[int]) -> Iterator[None]:
                 member.resume()
 
 
-def _tree(pid: int) -> list[psutil.Process]:
+def process_tree(pid: int) -> list[psutil.Process]:
     return [psutil.Process(pid), *psutil.Process(pid).children(recursive=True)]
 
 
 def cpu_ms(pid: int) -> float:
     """Returns the CPU time of a process and its descendants, including those that have exited."""
     spent_ms = 0.0
-    for member in _tree(pid):
+    for member in process_tree(pid):
         # PostgreSQL's child processes can exit at any time.
         with suppress(psutil.NoSuchProcess, OSError):
             times = member.cpu_times()

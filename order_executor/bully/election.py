@@ -26,6 +26,7 @@ from utils.raft.io.ticker import Ticker
 from utils.retries import repeat
 from utils.rpc.errors import FailedPrecondition, ServiceError, Unavailable
 from utils.rpc.server import RpcServer
+from utils.stretch import Stretch, starvation
 from utils.tasks import Tasks
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command, DecisionLog, RecordDecision
@@ -46,6 +47,8 @@ class BullyElection:
         self._messenger = Messenger(config.node_id, config.peers, config.election_timeout_ms / 1_000)
         self._tick_ms = config.heartbeat_interval_ms
         self._ticker = Ticker(self._tick_ms / 1_000, self._tick)
+        self._late_leaders = Stretch("this node's leader keeps responding late")
+        self._given_up_on: str | None = None
         # The epoch that this node holds. It stays None until the node has read all earlier decisions.
         self._epoch: Epoch | None = None
         self._epoch_seen = 0
@@ -120,10 +123,17 @@ class BullyElection:
 
     def _tick(self) -> None:
         for _ in range(self._ticker.passed()):
+            leader_id = self._core.leader_id
             self._after_step(self._core.tick())
+            if leader_id is not None and self._core.leader_id is None:
+                self._given_up_on = leader_id
+        self._ticker.stretch(max(self._late_leaders.factor, starvation().factor))
         self._ticker.wait(1)
 
     def _receive(self, message: Message, epoch: int) -> None:
+        if message.sender == self._given_up_on:
+            self._given_up_on = None
+            self._late_leaders.add_mistake()
         self._epoch_seen = max(self._epoch_seen, epoch)
         if self._epoch is not None and self._epoch.number < epoch:
             self._fenced(self._epoch, f"{message.sender} has seen epoch {epoch}")

@@ -1,4 +1,4 @@
-"""Runs test_batching.py and test_detours.py in virtual time. Tests that use sockets need real time."""
+"""Runs the tests of batches, detours and slow peers in virtual time. Tests that use sockets need real time."""
 
 import asyncio
 from collections.abc import Callable
@@ -9,6 +9,6 @@ from tests.unit.order_executor.virtual_time import VirtualTimeLoop
 
 
 def pytest_asyncio_loop_factories(item: pytest.Item) -> dict[str, Callable[[], asyncio.AbstractEventLoop]]:
-    if item.path.name in ("test_batching.py", "test_detours.py"):
+    if item.path.name in ("test_batching.py", "test_detours.py", "test_slow_peers.py"):
         return {"virtual time": VirtualTimeLoop}
     return {"real time": asyncio.new_event_loop}

@@ -38,6 +38,8 @@ class MemoryNetwork:
     def __init__(self, patch: pytest.MonkeyPatch, stack: contextlib.AsyncExitStack) -> None:
         self.stack = stack
         self.delays: dict[tuple[str, str], float] = {}
+        # The bytes per second of each direction of each stream.
+        self.bandwidth = math.inf
         self.servers: dict[str, server.RpcServer] = {}
         self.doubles: dict[str, PaymentDouble] = {}
         self.links: dict[str, Links] = {}
@@ -71,7 +73,9 @@ class MemoryNetwork:
 
 class _Pipe:
     def __init__(self, network: MemoryNetwork, sender: str, receiver: str) -> None:
+        self._network = network
         self._delays = network.delays
+        self._free_at = 0.0
         self._link = (sender, receiver)
         self._arrived: asyncio.Queue[Any] = asyncio.Queue()
 
@@ -81,7 +85,9 @@ class _Pipe:
 
     def send(self, message: Any) -> None:
         if self.delay_s not in (DEAD, SILENT):
-            asyncio.get_running_loop().call_later(self.delay_s, self._arrived.put_nowait, message)
+            loop = asyncio.get_running_loop()
+            self._free_at = max(self._free_at, loop.time()) + message.ByteSize() / self._network.bandwidth
+            loop.call_at(self._free_at + self.delay_s, self._arrived.put_nowait, message)
 
     def __aiter__(self) -> "_Pipe":
         return self

@@ -70,13 +70,10 @@ class RaftNode:
                 directory, cluster_id=config.cluster_id, node_id=config.node_id, recovers=config.recovers
             )
         self._storage = storage
-        fragment_readers: set[str] = set()
         self._transport = transport or GrpcTransport(
-            cluster_id=config.cluster_id,
-            node_id=config.node_id,
-            credentials=credentials,
-            fragment_readers=fragment_readers,
+            cluster_id=config.cluster_id, node_id=config.node_id, credentials=credentials
         )
+        fragment_readers = self._transport.fragment_readers if isinstance(self._transport, GrpcTransport) else None
         self._addresses = Addresses(config.node_id, config.peers)
         self._servicer = RaftServicer(
             self, cluster_id=config.cluster_id, node_id=config.node_id, fragment_readers=fragment_readers

@@ -74,16 +74,9 @@ class Transport(Protocol):
 class GrpcTransport:
     """Keeps a connection to each member, and connects to any other node when it has a message for it."""
 
-    def __init__(
-        self,
-        *,
-        cluster_id: str,
-        node_id: str,
-        credentials: Credentials | None = None,
-        fragment_readers: Container[str] = (),
-    ) -> None:
-        """`fragment_readers` holds the peers that read fragments. The node's RaftServicer keeps it up to date."""
-        self._fragment_readers = fragment_readers
+    def __init__(self, *, cluster_id: str, node_id: str, credentials: Credentials | None = None) -> None:
+        # The peers that read fragments. The node's RaftServicer keeps this set up to date.
+        self.fragment_readers: set[str] = set()
         self._cluster_id = cluster_id
         self._node_id = node_id
         self._credentials = credentials or own_credentials()
@@ -130,7 +123,7 @@ class GrpcTransport:
         addresses = self._addresses
         if addresses is None or peer == self._node_id or addresses.of(peer) is None or len(self._links) >= LINKS_MAX:
             return None
-        link = _PeerLink(peer, addresses, self._cluster_id, self._credentials, self._fragment_readers)
+        link = _PeerLink(peer, addresses, self._cluster_id, self._credentials, self.fragment_readers)
         self._links[peer] = link
         return link
 

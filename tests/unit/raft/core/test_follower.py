@@ -24,6 +24,14 @@ def test_a_follower_responds_only_after_entries_and_term_are_durable_figure_2() 
     assert ready.messages == (RaftMessage("a", "b", AppendEntriesResponse(3, success=True, match_index=1)),)
 
 
+def test_a_keepalive_postpones_the_election_and_its_response_says_nothing_about_the_log() -> None:
+    bench = Bench(term=2, log=entries_of(1, 2))
+    for _ in range(3):
+        [response] = bench.receive("b", AppendEntriesRequest(2, 0, 0, (), 0, is_keepalive=True))
+        assert response.body == AppendEntriesResponse(2, success=False, is_keepalive=True)
+        assert bench.tick(ELECTION_TICKS - 1) == []
+
+
 def test_a_follower_refuses_a_leader_of_an_older_term_and_tells_it_the_current_one_5_1() -> None:
     bench = Bench(term=5, log=entries_of(1))
     bench.tick(ELECTION_TICKS - 1)

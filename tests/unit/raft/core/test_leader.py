@@ -185,6 +185,17 @@ def test_a_late_rejection_changes_nothing() -> None:
     assert [indexes(request) for request in bench.sent_to("b", AppendEntriesRequest)] == [[5]]
 
 
+def test_a_repeated_rejection_of_an_earlier_probe_repeats_no_entries() -> None:
+    bench = Bench(term=1, log=entries_of(1, 1, 1))
+    bench.campaign_and_win()
+    [first] = bench.sent_to("b", AppendEntriesRequest)
+    refusal = AppendEntriesResponse(2, success=False, conflict_index=2, rejected_index=3, probe_id=first.probe_id)
+    bench.receive("b", refusal)
+    bench.accept("b", 1)
+    assert [indexes(request) for request in bench.sent_to("b", AppendEntriesRequest)] == [[2, 3, 4]]
+    assert bench.receive("b", refusal) == []
+
+
 def test_writes_of_an_earlier_term_do_not_count_for_this_one() -> None:
     """The leader ignores the completion of a disk write from an earlier term.
 

@@ -15,11 +15,18 @@ from tests.support.relay import Relay
 from tests.support.startup import WAITING, Startup, messages
 from tests.support.waiting import eventually_async
 from utils.pb import raft_pb2, raft_pb2_grpc
-from utils.raft.core.messages import PreVoteRequest, PreVoteResponse, RaftMessage, TimeoutNowRequest
+from utils.raft.core.messages import (
+    InstallSnapshotRequest,
+    PreVoteRequest,
+    PreVoteResponse,
+    RaftMessage,
+    TimeoutNowRequest,
+)
 from utils.raft.core.ready import RaftRole
 from utils.raft.io import transport as module
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.codec import message_to_proto
+from utils.raft.io.heartbeats import FRAGMENT_BYTES, heartbeat_of
 from utils.raft.io.servicer import RaftServicer
 from utils.raft.io.status import RaftStatus
 from utils.raft.io.transport import GrpcTransport
@@ -122,6 +129,43 @@ async def test_the_queue_for_an_unavailable_peer_is_bounded() -> None:
             while received[-1].body != PreVoteRequest(count, 0, 0):
                 received.append(await inbox.next())
             assert len(received) <= module.MESSAGES_WAITING_MAX + 1
+
+
+def _chunk(size_bytes: int) -> RaftMessage:
+    return RaftMessage("node_1", "node_2", InstallSnapshotRequest(1, 1, 1, b"", 0, bytes(size_bytes), done=True))
+
+
+async def test_a_full_queue_still_takes_what_flow_control_allows() -> None:
+    inbox = Inbox()
+    async with _served(_servicer(inbox)) as port, _transport(port) as transport:
+        kept = [*[_message(1)] * module.MESSAGES_WAITING_MAX, _chunk(1)]
+        transport.send([*kept[:-1], _message(2), kept[-1]])
+        assert [await inbox.next() for _ in kept] == kept
+
+
+@pytest.mark.parametrize(("readers", "heartbeats"), [({"node_2"}, 3), (set(), 0)], ids=["current", "release 1.4"])
+async def test_each_fragment_of_a_large_message_brings_a_heartbeat(readers: set[str], heartbeats: int) -> None:
+    inbox = Inbox()
+    large = _chunk(3 * FRAGMENT_BYTES)
+    async with _served(_servicer(inbox)) as port, _transport(port) as transport:
+        transport.fragment_readers.update(readers)
+        transport.send([_message(1), large, _message(2)])
+        expected = [_message(1), *[heartbeat_of(large)] * heartbeats, large, _message(2)]
+        assert [await inbox.next() for _ in expected] == expected
+
+
+async def test_a_peer_that_goes_back_to_an_earlier_release_gets_no_more_fragments() -> None:
+    inbox, readers = Inbox(), set[str]()
+    servicer = RaftServicer(inbox, cluster_id="c", node_id="node_2", fragment_readers=readers)
+    async with _served(servicer) as port, _transport(port) as transport:
+        await _deliver(_message(1), transport, inbox)
+        assert readers == {"node_1"}
+        async with grpc.aio.insecure_channel(f"127.0.0.1:{port}") as channel:
+            batch = raft_pb2.MessageBatch(cluster_id="c", messages=[message_to_proto(_message(2))])
+            await transport.close()
+            await inbox.ended.get()
+            await raft_pb2_grpc.RaftServiceStub(channel).Deliver(iter([batch]))
+        assert readers == set()
 
 
 class Counted(RaftServicer):

@@ -1,0 +1,51 @@
+"""A node's ticks grow only with evidence that its timeouts are too short."""
+
+import pytest
+
+from utils.raft.core.messages import AppendEntriesRequest, AppendEntriesResponse, Body, PreVoteRequest, RaftMessage
+from utils.raft.io.pace import Pace
+from utils.stretch import starvation
+
+HEARTBEAT = AppendEntriesRequest(3, 0, 0, (), 0)
+RESPONSE = AppendEntriesResponse(3, success=True)
+
+
+def starve(factor: int) -> None:
+    while starvation().factor < factor:
+        starvation().add_mistake()
+
+
+@pytest.mark.parametrize(
+    ("later", "factor"),
+    [(HEARTBEAT, 4), (RESPONSE, 4), (AppendEntriesRequest(4, 0, 0, (), 0), 1), (PreVoteRequest(3, 0, 0), 1)],
+    ids=["the same leader", "a follower", "a new leader", "a rival"],
+)
+async def test_a_timeout_was_a_mistake_if_the_peer_was_alive_in_that_term(later: Body, factor: int) -> None:
+    pace = Pace()
+    for _ in range(4):
+        pace.gave_up(3)
+        pace.received([RaftMessage("b", "a", later)] * 5)
+    assert pace.follower_factor == factor
+
+
+@pytest.mark.parametrize(
+    ("own", "followers", "factor"), [(16, (1, 1), 1), (16, (1, 8), 4), (16, (1, 1, 1, 8), 1), (1, (16, 16), 1)]
+)
+async def test_a_leader_slows_down_only_together_with_a_majority(
+    own: int, followers: tuple[int, ...], factor: int
+) -> None:
+    starve(own)
+    pace = Pace()
+    pace.received([RaftMessage(str(node), "a", RESPONSE, stretch=stretch) for node, stretch in enumerate(followers)])
+    assert pace.leader_factor == factor
+    pace.elected()
+    assert pace.leader_factor == 1
+
+
+@pytest.mark.parametrize(("own", "factor"), [(1, 1), (2, 8)])
+async def test_only_a_starved_follower_adopts_its_leaders_factor(own: int, factor: int) -> None:
+    starve(own)
+    pace = Pace()
+    pace.received([RaftMessage("b", "a", HEARTBEAT, stretch=8)] * 10)
+    [response] = pace.with_stretch([RaftMessage("a", "b", RESPONSE)])
+    assert response.stretch == pace.follower_factor == factor

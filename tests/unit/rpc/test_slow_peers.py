@@ -1,0 +1,122 @@
+"""Calls outlast a slow link while their bytes move, and a peer that keeps responding late gets more time."""
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator
+
+import pytest
+
+from tests.integration.rpc.serving import Get, stub_of
+from tests.unit.rpc.memory_network import SILENT, Host, MemoryNetwork, _Pipe
+from utils.pb.fragment_pb2 import Fragment
+from utils.pb.multiplex_pb2 import CallBatch, OutcomeBatch
+from utils.rpc import errors, server, stream
+from utils.rpc.channel import Channel
+from utils.rpc.fragments import Reassembly
+from utils.rpc.stream import PING_INTERVAL_S, SILENCE_S_MAX
+from utils.rpc.transport import MESSAGE_BYTES_MAX
+from utils.stretch import starvation
+
+TWO_MBIT_PER_S = 250_000
+# The payment double returns the order id, so this takes 4 s in each direction.
+LARGE = "x" * 1_000_000
+
+
+@pytest.fixture
+async def network(monkeypatch: pytest.MonkeyPatch) -> MemoryNetwork:
+    network = MemoryNetwork(monkeypatch, contextlib.AsyncExitStack())
+    network.add_without_links("payment")
+    network.bandwidth = TWO_MBIT_PER_S
+    return network
+
+
+@pytest.fixture
+async def channel(network: MemoryNetwork) -> AsyncIterator[Channel]:
+    async with contextlib.aclosing(Channel("payment", Host("caller"), pings_when_idle=False)) as channel:
+        yield channel
+
+
+async def echo(channel: Channel, text: str, timeout_s: float = 1) -> str:
+    return (await stub_of(channel).GetPayment(Get(order_id=text), timeout=timeout_s)).order_id
+
+
+def now() -> float:
+    return asyncio.get_running_loop().time()
+
+
+async def test_a_large_call_and_one_behind_it_outlast_their_timeouts(network: MemoryNetwork, channel: Channel) -> None:
+    began = now()
+    assert await asyncio.gather(echo(channel, LARGE), echo(channel, "small")) == [LARGE, "small"]
+    assert now() - began == pytest.approx(8, abs=0.1)
+    assert network.doubles["payment"].calls == 2
+
+
+async def test_the_transfers_of_others_do_not_prolong_a_stuck_call(network: MemoryNetwork, channel: Channel) -> None:
+    network.doubles["payment"].block("stuck")
+    stuck = asyncio.create_task(echo(channel, "stuck"))
+    while not stuck.done():
+        await echo(channel, LARGE[:100_000])
+    with pytest.raises(errors.DeadlineExceeded):
+        await stuck
+    assert now() < 3
+
+
+async def test_a_call_times_out_once_its_bytes_stop(network: MemoryNetwork, channel: Channel) -> None:
+    call = asyncio.create_task(echo(channel, LARGE))
+    await asyncio.sleep(2)
+    network.delays["payment", "caller"] = SILENT
+    with pytest.raises(errors.DeadlineExceeded):
+        await call
+    assert 2.5 < now() < 3.1
+
+
+@pytest.mark.parametrize(("announcement", "sender"), [(CallBatch, server), (OutcomeBatch, stream)])
+async def test_a_peer_that_does_not_announce_fragments_gets_whole_batches(
+    network: MemoryNetwork, channel: Channel, monkeypatch: pytest.MonkeyPatch, announcement: type, sender: object
+) -> None:
+    """Release 1.4 would ignore the fragments."""
+    send = _Pipe.send
+
+    def send_as_release_1_4(pipe: _Pipe, batch: CallBatch | OutcomeBatch) -> None:
+        if isinstance(batch, announcement):
+            batch.ClearField("reads_fragments")
+        send(pipe, batch)
+
+    monkeypatch.setattr(_Pipe, "send", send_as_release_1_4)
+    monkeypatch.setattr(sender, "fragments_of", None)
+    network.bandwidth *= 10
+    assert await echo(channel, LARGE, timeout_s=5) == LARGE
+
+
+def test_fragments_cannot_exceed_the_limit_of_a_message() -> None:
+    reassembly = Reassembly()
+    assert reassembly.add(Fragment(data=bytes(MESSAGE_BYTES_MAX))) is None
+    with pytest.raises(ValueError, match="more than"):
+        reassembly.add(Fragment(data=b"x", is_last=True))
+
+
+async def seconds_to_notice_silence(network: MemoryNetwork, channel: Channel) -> float:
+    network.delays["caller", "payment"] = SILENT
+    began = now()
+    with pytest.raises(errors.Unreachable, match="silent"):
+        await echo(channel, "a", timeout_s=60)
+    del network.delays["caller", "payment"]
+    return now() - began
+
+
+@pytest.mark.parametrize(("recovers", "factors"), [(True, [1, 1, 1, 2, 4]), (False, [1, 1, 1, 1, 1])])
+async def test_the_silence_limit_grows_only_if_the_peer_turns_out_to_be_alive(
+    network: MemoryNetwork, channel: Channel, recovers: bool, factors: list[int]
+) -> None:
+    for factor in factors:
+        noticed_s = await seconds_to_notice_silence(network, channel)
+        assert noticed_s == pytest.approx(factor * SILENCE_S_MAX, abs=PING_INTERVAL_S)
+        if recovers:
+            await echo(channel, "a")
+
+
+async def test_a_starved_caller_waits_longer_for_a_response(network: MemoryNetwork, channel: Channel) -> None:
+    while starvation().factor < 4:
+        starvation().add_mistake()
+    network.delays["caller", "payment"] = 3
+    assert await echo(channel, "a", timeout_s=1) == "a"
