@@ -1,0 +1,1 @@
+"""Measures large transfers on slow links. `python -m benchmarks.links` runs it."""
