@@ -167,7 +167,7 @@ async def snapshot_read(mbit_per_s: float) -> Transfer:
         await _write(near, b"small", _SNAPSHOT_ENTRIES)
         await _write(near, _BATCH, batches)
         async with asyncio.timeout(WAIT_S_MAX):
-            while not (await cluster.view()).snapshot:
+            while not (await cluster.view()).snapshot:  # noqa: ASYNC110 no watch covers this key
                 await asyncio.sleep(_POLL_S)
         far = await cluster.start("far")
         return await cluster.measure(

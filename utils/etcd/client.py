@@ -3,24 +3,43 @@
 All calls go to one member until it fails, and then to the next. A paused or partitioned member accepts calls but never
 responds, so each attempt has a short timeout and is retried on another member. A request may therefore be executed more
 than once, and every transaction must tolerate that.
+
+No timeout suits a large message, because the link's bandwidth is unknown and gRPC does not show its progress. So a
+transfer has none. It runs on a second connection, and continues for as long as the member responds to small probes.
+
+| fault | effect |
+|---|---|
+| The member is silent, or has no quorum. | A call or a probe times out, and the next member is tried. |
+| All members are slow, or this process is. | The timeouts grow until responses arrive in time. |
+| The link is slow. | Transfers take longer. Leases and small calls do not wait behind them. |
+| Only a transfer's connection is dead. | TCP notices it when a probe is sent on it, or else that probe times out. |
+| etcd is overloaded. | The call is retried. |
+| etcd refuses the request. | The caller gets EtcdRefusedError. |
 """
 
 import asyncio
 import contextlib
-from collections.abc import AsyncGenerator, Awaitable, Callable
+import math
+import time
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator
 from typing import Any, TypeVar
 
 import grpc
 
 from utils.etcd.errors import EtcdFullError, EtcdRefusedError, EtcdUnavailableError
+from utils.etcd.member import EtcdMember
+from utils.etcd.timeouts import GrowingTimeout
 from utils.observe import metrics
-from utils.pb import etcd_pb2 as pb, etcd_pb2_grpc
+from utils.pb import etcd_pb2 as pb
 from utils.retries import QUICK
-from utils.rpc.transport import CHANNEL_OPTIONS, open_channel, own_credentials
-from utils.tasks import Tasks
+from utils.tasks import background
 
 # Long enough for a healthy member with a slow disk, but short enough to retry before a lease expires.
 TRY_TIMEOUT_S = 1.0
+# An election in etcd makes a call to each of three members time out, although none of them is slow.
+_EXPIRIES_PER_DOUBLING = 3
+# A probe on a transfer's own connection waits behind the socket buffers, which hold a few megabytes at most.
+BULK_PROBE_TIMEOUT_S = 60.0
 
 # After these status codes, a call is retried on another member.
 _RETRYABLE = (
@@ -35,72 +54,53 @@ _RETRYABLE = (
 )
 # etcd returns this error message when it refuses writes until an operator frees space.
 _NO_SPACE = "database space exceeded"
+# etcd returns this error message while it is behind with applying its own log.
+_OVERLOADED = "too many requests"
 
 _Response = TypeVar("_Response")
 
 
-class _EtcdMember:
-    def __init__(self, address: str, credentials: grpc.ChannelCredentials | None) -> None:
-        self.address = address
-        self._given = credentials
-        self._own = own_credentials()
-        self._closing = Tasks()
-        self._open()
-
-    def check(self) -> None:
-        """Reconnects if this process's certificate was renewed. Raises EtcdUnavailableError if it is unusable."""
-        if self._given is not None:
-            return
-        if self._version is not self._own.version:
-            # In-flight calls get a grace period on the old connection. Watches are cancelled, and then restarted.
-            self._closing.start(self._channel.close(TRY_TIMEOUT_S))
-            self._open()
-        if expired := self._own.expiry_error():
-            raise EtcdUnavailableError(expired)
-
-    async def close(self) -> None:
-        await self._channel.close()
-        await self._closing.wait()
-
-    def _open(self) -> None:
-        self._version = self._own.version
-        if self._given is None:
-            self._channel = open_channel(self.address, self._own)
-        else:
-            self._channel = grpc.aio.secure_channel(self.address, self._given, options=CHANNEL_OPTIONS)
-        self.kv = etcd_pb2_grpc.KVStub(self._channel)
-        self.lease = etcd_pb2_grpc.LeaseStub(self._channel)
-        self.watch = etcd_pb2_grpc.WatchStub(self._channel)
-
-
 class EtcdClient:
-    """Use the client from one event loop. Every method may raise EtcdUnavailableError or EtcdRefusedError."""
+    """Use the client from one event loop. Every method may raise EtcdUnavailableError or EtcdRefusedError.
+
+    No try begins after `timeout_s`. The last try ends later than that only if timeouts have grown, or in a transfer.
+    """
 
     def __init__(self, endpoints: tuple[str, ...], credentials: grpc.ChannelCredentials | None = None) -> None:
         """`endpoints` has the host:port of each member. `credentials` defaults to those of this process."""
-        self._members = [_EtcdMember(address, credentials) for address in endpoints]
+        self._members = [EtcdMember(address, credentials, grace_s=TRY_TIMEOUT_S) for address in endpoints]
         self._current = 0
         self._watches: set[grpc.aio.Call] = set()
+        self._timeout = GrowingTimeout(TRY_TIMEOUT_S, expiries_per_doubling=_EXPIRIES_PER_DOUBLING)
+        self._bulk_probe_timeout = GrowingTimeout(BULK_PROBE_TIMEOUT_S, expiries_per_doubling=1)
+        # The `time.monotonic()` at which a member last responded to a probe.
+        self.probed_at = -math.inf
 
     async def txn(self, request: pb.TxnRequest, *, timeout_s: float) -> pb.TxnResponse:
-        """Runs a transaction linearizably, even a read-only one.
+        """Runs a transaction linearizably, even a read-only one. Its request and response must be small.
 
         After EtcdUnavailableError, the transaction may still take effect.
         """
-        return await self._with_retries(lambda member, try_s: member.kv.Txn(request, timeout=try_s), timeout_s)
+        return await self._with_retries(lambda member, try_s: self._call(member.kv.Txn, request, try_s), timeout_s)
+
+    async def transfer(self, request: pb.TxnRequest, *, probe: pb.TxnRequest, timeout_s: float) -> pb.TxnResponse:
+        """Like `txn`, for a request or response that may be large. `probe` is any small read."""
+        return await self._with_retries(lambda member, _: self._try_transfer(member, request, probe), timeout_s)
 
     async def grant_lease(self, ttl_s: int, *, timeout_s: float) -> pb.LeaseGrantResponse:
         """A lost response leaves an unused lease in etcd, which expires by itself."""
         request = pb.LeaseGrantRequest(TTL=ttl_s)
         return await self._with_retries(
-            lambda member, try_s: member.lease.LeaseGrant(request, timeout=try_s), timeout_s
+            lambda member, try_s: self._call(member.lease.LeaseGrant, request, try_s), timeout_s
         )
 
     async def revoke_lease(self, lease_id: int, *, timeout_s: float) -> None:
-        """Revokes the lease. Does nothing if the lease has already expired."""
+        """Revokes the lease, unless it has already expired. The timeout never grows, because a node may be stopping."""
         request = pb.LeaseRevokeRequest(ID=lease_id)
         with contextlib.suppress(EtcdRefusedError):
-            await self._with_retries(lambda member, try_s: member.lease.LeaseRevoke(request, timeout=try_s), timeout_s)
+            await self._with_retries(
+                lambda member, try_s: member.lease.LeaseRevoke(request, timeout=min(try_s, timeout_s)), timeout_s
+            )
 
     async def keep_lease_alive(self, lease_id: int, *, timeout_s: float) -> int:
         """Renews the lease. Returns its new TTL in seconds, or 0 if it has expired.
@@ -108,7 +108,7 @@ class EtcdClient:
         Tries only one member. If that member does not respond within `timeout_s`, the next call goes to another.
         """
 
-        async def ask(member: _EtcdMember) -> int:
+        async def ask(member: EtcdMember) -> int:
             stream = member.lease.LeaseKeepAlive(timeout=timeout_s)
             try:
                 await stream.write(pb.LeaseKeepAliveRequest(ID=lease_id))
@@ -124,7 +124,7 @@ class EtcdClient:
     async def watch(self, key: bytes, range_end: bytes) -> AsyncGenerator[None, None]:
         """Yields when the watch starts, and again whenever a watched key changes. Use with contextlib.aclosing."""
 
-        async def begin(member: _EtcdMember) -> Any:
+        async def begin(member: EtcdMember) -> Any:
             stream = member.watch.Watch()
             create = pb.WatchCreateRequest(key=key, range_end=range_end)
             try:
@@ -151,16 +151,62 @@ class EtcdClient:
         """Fails the in-flight calls with EtcdUnavailableError."""
         await asyncio.gather(*(member.close() for member in self._members))
 
+    async def _call(self, method: Callable[..., Awaitable[_Response]], request: object, timeout_s: float) -> _Response:
+        with _measuring(self._timeout):
+            return await method(request, timeout=timeout_s)
+
+    async def _try_transfer(self, member: EtcdMember, request: pb.TxnRequest, probe: pb.TxnRequest) -> pb.TxnResponse:
+        call = member.bulk_kv.Txn(request)
+        ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        call.add_done_callback(lambda _: ended.set_result(None))
+        try:
+            # This wait and the first probe take one try's timeout, so a silent member is left as quickly as by `txn`.
+            await asyncio.wait([ended], timeout=self._timeout.seconds / 2)
+            if not call.done():
+                probing = (self._probe_member(member, probe), self._probe_connection(member, probe))
+                async with background(*probing) as probes:
+                    await asyncio.wait([ended, *probes], return_when=asyncio.FIRST_COMPLETED)
+            if not call.done():
+                member.reconnect_bulk()
+                raise EtcdUnavailableError("no response to a probe")
+            response: pb.TxnResponse = await call
+            return response
+        finally:
+            call.cancel()
+
+    async def _probe_member(self, member: EtcdMember, probe: pb.TxnRequest) -> None:
+        """Returns when a probe fails."""
+        started_at = time.monotonic()
+        with contextlib.suppress(grpc.aio.AioRpcError):
+            while True:
+                # A long transfer is costly to repeat, so it outlasts a longer silence.
+                timeout_s = max(self._timeout.seconds / 2, (time.monotonic() - started_at) / 4)
+                await self._call(member.kv.Txn, probe, timeout_s)
+                self.probed_at = time.monotonic()
+                await asyncio.sleep(self._timeout.base_s / 2)
+
+    async def _probe_connection(self, member: EtcdMember, probe: pb.TxnRequest) -> None:
+        """Returns when a probe on the transfer's own connection fails."""
+        with contextlib.suppress(grpc.aio.AioRpcError):
+            while True:
+                with _measuring(self._bulk_probe_timeout):
+                    await member.bulk_kv.Txn(probe, timeout=self._bulk_probe_timeout.seconds)
+                await asyncio.sleep(self._timeout.seconds)
+
     async def _with_retries(
-        self, call: Callable[[_EtcdMember, float], Awaitable[_Response]], timeout_s: float
+        self, call: Callable[[EtcdMember, float], Awaitable[_Response]], timeout_s: float
     ) -> _Response:
         """Unlike `retry`, this also works in a cancelled task, which still has to revoke its lease."""
         loop = asyncio.get_running_loop()
         deadline = loop.time() + timeout_s
         tries = 0
         while True:
+            try_s = min(TRY_TIMEOUT_S, deadline - loop.time()) * self._timeout.factor
             try:
-                return await self._call_member(self._current, call, min(TRY_TIMEOUT_S, deadline - loop.time()))
+                return await self._call_member(self._current, call, try_s)
+            except EtcdRefusedError as error:
+                error.was_retried = tries > 0
+                raise
             except EtcdUnavailableError:
                 tries += 1
                 pause_s = QUICK.delay_s(tries)
@@ -180,7 +226,7 @@ class EtcdClient:
             what = f"{member.address}: {error.details() or error.code().name}"
             if _NO_SPACE in what:
                 raise EtcdFullError(f"{what} (to free space, see docs/operate/etcd.md)") from error
-            if error.code() not in _RETRYABLE:
+            if error.code() not in _RETRYABLE and _OVERLOADED not in what:
                 raise EtcdRefusedError(what) from error
             self._fail_over(member_index)
             raise EtcdUnavailableError(what) from error
@@ -189,7 +235,7 @@ class EtcdClient:
             self._fail_over(member_index)
             raise EtcdUnavailableError(f"{member.address}: {error}") from error
         except asyncio.CancelledError:
-            # gRPC also raises CancelledError when `_fail_over` cancels the stream, even if this task is not cancelled.
+            # gRPC also raises CancelledError when this client cancels the call, even if this task is not cancelled.
             if (task := asyncio.current_task()) is None or task.cancelling():
                 raise
             raise EtcdUnavailableError(f"{member.address} was abandoned for another member") from None
@@ -202,6 +248,20 @@ class EtcdClient:
             self._current = (member_index + 1) % len(self._members)
             for stream in self._watches:
                 stream.cancel()
+
+
+@contextlib.contextmanager
+def _measuring(timeout: GrowingTimeout) -> Iterator[None]:
+    """Tells `timeout` how long the call in the block took, or that it timed out."""
+    loop = asyncio.get_running_loop()
+    started_at = loop.time()
+    try:
+        yield
+    except grpc.aio.AioRpcError as error:
+        if error.code() == grpc.StatusCode.DEADLINE_EXCEEDED:
+            timeout.expired(started_at)
+        raise
+    timeout.responded(loop.time() - started_at)
 
 
 async def _propagating_cancellation(call: Awaitable[_Response]) -> _Response:

@@ -14,6 +14,9 @@ class EtcdUnavailableError(EtcdError):
 class EtcdRefusedError(EtcdError):
     """A member refused the request."""
 
+    # True if the request had been tried before. That earlier try may still take effect.
+    was_retried = False
+
 
 class EtcdFullError(EtcdRefusedError):
     """etcd refuses writes until an operator frees space."""

@@ -93,8 +93,17 @@ class Layout:
         reads = [_get(self._leader), _get(self._head), _get(self._snapshot), log]
         return pb.TxnRequest(success=reads if after else [*reads, _first_of_a_later_version()])
 
+    def follow(self, after: int) -> pb.TxnRequest:
+        """Like `look`, but reads no commands if the next one was compacted, because they cannot be applied yet."""
+        request = self.look(after)
+        request.failure.extend(request.success)
+        request.compare.append(_is_absent(self._log_key(after + 1)))
+        _, _, _, log, *_ = request.success
+        log.request_range.ClearField("range_end")
+        return request
+
     def view(self, response: pb.TxnResponse) -> View:
-        """Decodes the response to `look`, or to a failed `append`. Raises FormatTooNewError."""
+        """Decodes the response to `look`, to `follow`, or to a failed `append`. Raises FormatTooNewError."""
         leader, head, snapshot, log, *later = (part.response_range for part in response.responses)
         if later and later[0].kvs:
             key = later[0].kvs[0].key.decode()
@@ -125,6 +134,10 @@ class Layout:
             return response.header.revision
         found = response.responses[0].response_range.kvs
         return found[0].create_revision if found and found[0].lease == lease_id else None
+
+    def change_lease(self, term: int, leader: EtcdLeader, lease_id: int) -> pb.TxnRequest:
+        """Attaches the leader key to another lease. The key keeps its create revision, so the term continues."""
+        return pb.TxnRequest(compare=[self._leads(term)], success=[_put(self._leader, _encode(leader), lease_id)])
 
     def depose(self, term: int) -> pb.TxnRequest:
         """Deletes the leader key if it still belongs to `term`."""

@@ -1,9 +1,11 @@
 """A lease in etcd, and how long its holder may rely on it."""
 
 import asyncio
+from collections.abc import Awaitable, Callable
 
 from utils.etcd.client import EtcdClient
 from utils.etcd.errors import EtcdError, EtcdUnavailableError
+from utils.etcd.timeouts import GrowingTimeout
 from utils.observe import metrics
 from utils.observe.logging import get_logger
 from utils.retries import QUICK
@@ -24,7 +26,7 @@ class Lease:
         self._client = client
         self.id = lease_id
         self._loop = asyncio.get_running_loop()
-        self._granted_s = granted_s
+        self.granted_s = granted_s
         # The local expiry time, on the event loop's clock.
         self.ends_at = self._end(granted_s, requested_at)
 
@@ -41,27 +43,23 @@ class Lease:
 
     async def keep_alive(self) -> None:
         """Keeps renewing the lease, and returns when it has expired."""
-        interval_s = self._granted_s / _KEEP_ALIVES_PER_LEASE
-        failures = 0
-        while self.is_held:
-            requested_at = self._loop.time()
-            try:
-                # The renewal uses a short timeout, to leave time for trying another etcd member.
-                timeout_s = min(self.ends_at - requested_at, interval_s)
-                ttl_s = await self._client.keep_lease_alive(self.id, timeout_s=timeout_s)
-            except EtcdError as error:
-                failures += 1
-                log.info("etcd did not extend the lease", why=str(error), tries=failures)
-                metrics.record("bookstore.retries")
-                await asyncio.sleep(min(QUICK.delay_s(failures), interval_s))
-                continue
-            failures = 0
-            # A paused process may read the response after the local expiry time. The lease then stays expired.
-            if ttl_s == 0 or not self.is_held:
-                self.ends_at = min(self.ends_at, requested_at)
-                return
-            self.ends_at = self._end(ttl_s, requested_at)
-            await asyncio.sleep(interval_s)
+        while await self._renew():  # noqa: ASYNC110 renewals are periodic
+            await asyncio.sleep(self._interval_s)
+
+    async def keep_alive_and_shorten(self, ttl: GrowingTimeout, move_keys: Callable[[int], Awaitable[bool]]) -> None:
+        """Like `keep_alive`, for a lease that was requested with a grown `ttl`. It is shortened when `ttl` is reset.
+
+        etcd cannot change a TTL, so `move_keys` must attach this lease's keys to the new lease whose id it is given.
+        """
+        due_at = self._loop.time()
+        while await self._renew():
+            # A slow response also delays the next request, so its delay uses up the TTL twice.
+            ttl.responded(2 * (self._loop.time() - due_at))
+            if ttl.factor == 1 and await self._replace(int(ttl.base_s), move_keys):
+                break
+            due_at = self._loop.time() + self._interval_s
+            await asyncio.sleep(self._interval_s)
+        await self.keep_alive()
 
     async def revoke(self) -> None:
         """Releases the lease, so that other nodes need not wait for it to expire.
@@ -73,6 +71,54 @@ class Lease:
             await self._client.revoke_lease(self.id, timeout_s=_REVOKE_TIMEOUT_S)
         except EtcdUnavailableError as error:
             log.info("etcd did not revoke the lease", why=str(error))
+
+    @property
+    def _interval_s(self) -> float:
+        return self.granted_s / _KEEP_ALIVES_PER_LEASE
+
+    async def _renew(self) -> bool:
+        """Tries until the lease is renewed. Returns False if it has expired."""
+        failures = 0
+        while self.is_held:
+            requested_at = self._loop.time()
+            try:
+                # The renewal uses a short timeout, to leave time for trying another etcd member.
+                timeout_s = min(self.ends_at - requested_at, self._interval_s)
+                ttl_s = await self._client.keep_lease_alive(self.id, timeout_s=timeout_s)
+            except EtcdError as error:
+                failures += 1
+                log.info("etcd did not extend the lease", why=str(error), tries=failures)
+                metrics.record("bookstore.retries")
+                await asyncio.sleep(min(QUICK.delay_s(failures), self._interval_s))
+                continue
+            # A paused process may read the response after the local expiry time. The lease then stays expired.
+            if ttl_s == 0 or not self.is_held:
+                self.ends_at = min(self.ends_at, requested_at)
+                return False
+            self.ends_at = self._end(ttl_s, requested_at)
+            return True
+        return False
+
+    async def _replace(self, ttl_s: int, move_keys: Callable[[int], Awaitable[bool]]) -> bool:
+        """Continues as a new lease, or expires if the keys may not have moved. Returns False if nothing has changed."""
+        try:
+            new = await Lease.grant(self._client, ttl_s)
+        except EtcdError as error:
+            log.info("etcd did not grant a shorter lease", why=str(error))
+            return False
+        # Until etcd responds, the keys may be attached to either lease.
+        self.ends_at = min(self.ends_at, new.ends_at)
+        try:
+            async with asyncio.timeout_at(self.ends_at):
+                has_moved = await move_keys(new.id)
+        except (EtcdError, TimeoutError) as error:
+            log.info("etcd did not confirm the shorter lease", why=str(error) or "timeout")
+            has_moved = False
+        if has_moved:
+            self.id, self.granted_s = new.id, new.granted_s
+        else:
+            self.ends_at = min(self.ends_at, self._loop.time())
+        return True
 
     @staticmethod
     def _end(ttl_s: int, requested_at: float) -> float:

@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import time
 from collections.abc import AsyncIterator, Coroutine
+from functools import partial
 from typing import Any
 
 import grpc
@@ -20,7 +21,9 @@ from utils.etcd.errors import EtcdError, EtcdFullError
 from utils.etcd.layout import EtcdLeader, Layout, View
 from utils.etcd.leader_term import LeaderTerm
 from utils.etcd.lease import Lease
+from utils.etcd.problems import Problems
 from utils.etcd.replica import CALL_TIMEOUT_S, Replica
+from utils.etcd.timeouts import GrowingTimeout
 from utils.observe.logging import get_logger
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.pb.servicers import add_servicers
@@ -46,6 +49,7 @@ _POLLS_PER_LEASE = 3
 # A follower that cannot catch up for a read within this time sends the caller to the leader.
 _FOLLOWER_READ_S_MAX = 0.5
 _FULL = "etcd is out of space"
+_FOLLOWING = "follow its log"
 
 
 class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
@@ -73,6 +77,9 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         # True during a leadership transfer, when this node must not campaign.
         self._abstains = False
         self._is_etcd_full = False
+        self._problems = Problems()
+        # The TTL of this node's next lease. One expiry may be an outage, but a second suggests that it is too short.
+        self._lease_ttl = GrowingTimeout(config.etcd_lease_s, expiries_per_doubling=2)
         self._etcd_changed = asyncio.Event()
         self._tasks = Tasks()
         self._watch = StatusWatch()
@@ -80,6 +87,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
     def add_to(self, server: RpcServer) -> None:
         add_servicers(server, self)
         server.report_problem(lambda: f"cannot write its log, because {_FULL}." if self._is_etcd_full else "")
+        server.report_problem(self._problems.problem)
 
     async def start(self) -> None:
         self._tasks.start(self._run())
@@ -140,7 +148,9 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         if leading is None:
             leads = is_ready = False
             term = self._term
-            is_stale = time.monotonic() - self._last_read_at > self._config.etcd_lease_s
+            # A read can take longer than a lease period on a slow link. Its probes show that etcd is reachable.
+            reached_at = max(self._last_read_at, self._client.probed_at)
+            is_stale = time.monotonic() - reached_at > self._config.etcd_lease_s
             leader = None if is_stale else self._leader
         else:
             leads = leading.lease.is_held
@@ -192,6 +202,9 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         try:
             await self._follow()
             await self._campaign()
+        except EtcdError as error:
+            self._problems.failed(_FOLLOWING, error)
+            raise
         finally:
             # While etcd is unreachable, what this node knows of the leader expires.
             self._publish()
@@ -220,13 +233,16 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         requested_at = time.monotonic()
         view = await self._replica.look()
         self._last_read_at = requested_at
+        self._problems.clear(_FOLLOWING)
         self._term, self._leader = max(self._term, view.term), view.leader
         self._publish()
         return view
 
     async def _campaign(self) -> None:
         """Tries to become the leader, and on success leads until the term is over."""
-        lease = await Lease.grant(self._client, self._config.etcd_lease_s)
+        started_at = asyncio.get_running_loop().time()
+        ttl_s = int(self._lease_ttl.seconds)
+        lease = await Lease.grant(self._client, ttl_s)
         try:
             request = self._layout.campaign(self._self, lease.id)
             response = await self._client.txn(request, timeout_s=CALL_TIMEOUT_S)
@@ -235,8 +251,10 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
                 return
             await self._catch_up(lease)
             if lease.is_held:
-                await self._lead(lease, term)
+                await self._lead(lease, term, has_long_lease=ttl_s > self._config.etcd_lease_s)
         finally:
+            if not lease.is_held:
+                self._lease_ttl.expired(started_at)
             await lease.revoke()
 
     async def _catch_up(self, lease: Lease) -> None:
@@ -245,17 +263,22 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
             while lease.is_held and (await self._look()).head > self._replica.last_applied:
                 pass
 
-    async def _lead(self, lease: Lease, term: int) -> None:
-        leading = LeaderTerm(self._client, self._layout, self._replica, lease, term)
+    async def _lead(self, lease: Lease, term: int, *, has_long_lease: bool) -> None:
+        leading = LeaderTerm(self._client, self._layout, self._replica, lease, term, problems=self._problems)
+        shorten = partial(lease.keep_alive_and_shorten, self._lease_ttl, partial(self._change_lease, term))
         self._term, self._leading = term, leading
         self._publish()
         try:
-            await leading.run()
+            await leading.run(shorten if has_long_lease else lease.keep_alive)
         finally:
             self._leading, self._leader = None, None
             leading.close(self._not_leader())
             self._publish()
             log.info("this node no longer leads", term=term)
+
+    async def _change_lease(self, term: int, lease_id: int) -> bool:
+        request = self._layout.change_lease(term, self._self, lease_id)
+        return (await self._client.txn(request, timeout_s=CALL_TIMEOUT_S)).succeeded
 
     async def _watch_etcd(self) -> None:
         """Sets `_etcd_changed` whenever the log grows or the leader changes. Ends only with an EtcdError."""

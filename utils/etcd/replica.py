@@ -1,13 +1,15 @@
 """Applies the log in etcd to a node's state machine."""
 
 import asyncio
-import io
+from functools import lru_cache, partial
 from typing import Any
 
+from utils.etcd.chunks import for_each_chunk
 from utils.etcd.client import EtcdClient
-from utils.etcd.layout import Layout, View
+from utils.etcd.layout import Layout, SnapshotPointer, View
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
+from utils.pb.etcd_pb2 import TxnRequest, TxnResponse
 from utils.raft.io.snapshots import SnapshotSchedule
 from utils.raft.state_machine import StateMachine
 
@@ -20,6 +22,10 @@ class LogLostError(Exception):
     """etcd has fewer commands than this node has applied. etcd must have been replaced or restored from a backup."""
 
 
+class _SnapshotReplacedError(Exception):
+    """A newer snapshot has replaced the one that is being read."""
+
+
 class Replica:
     """A node's state machine, and how far it has applied the log in etcd."""
 
@@ -30,20 +36,24 @@ class Replica:
         self.schedule = schedule
         self.last_applied = 0
         self._progress = asyncio.Event()
+        # An idle follower polls with the same request, which is costly to build.
+        self._follow_request = lru_cache(maxsize=1)(layout.follow)
+        self._probe = layout.read_index()
+        # The snapshot that is being read, and its chunks so far. They are kept if a read fails.
+        self._snapshot: SnapshotPointer | None = None
+        self._chunks: dict[int, bytes] = {}
 
     async def look(self) -> View:
         """Reads the log linearizably and applies new commands. Call again if `last_applied` is still below `head`.
 
         Raises EtcdError or LogLostError.
         """
-        response = await self._client.txn(self._layout.look(self.last_applied), timeout_s=CALL_TIMEOUT_S)
-        view = self._layout.view(response)
+        view = self._layout.view(await self._read(self._follow_request(self.last_applied)))
         if view.head < self.last_applied:
             raise LogLostError(
                 f"this node has applied {self.last_applied} commands, and etcd's log has only {view.head}"
             )
-        has_next = bool(view.entries) and view.entries[0][0] == self.last_applied + 1
-        if view.head > self.last_applied and not has_next:
+        if view.head > self.last_applied and not view.entries:
             # The next command is no longer in the log because it was compacted, so restore the snapshot.
             await self._restore(view)
         else:
@@ -69,19 +79,28 @@ class Replica:
     async def _restore(self, view: View) -> None:
         pointer = view.snapshot
         assert pointer is not None, f"the log continues after {self.last_applied}, and there is no snapshot"
-        received = io.BytesIO()
-        for number in range(pointer.chunks):
-            response = await self._client.txn(self._layout.read_chunk(pointer, number), timeout_s=CALL_TIMEOUT_S)
-            chunk = self._layout.chunk(response)
-            if chunk is None:
-                # A newer snapshot has replaced this one, and the next call of `look` will find the newer snapshot.
-                return
-            received.write(chunk)
-        data = received.getvalue()
+        if pointer != self._snapshot:
+            self._snapshot, self._chunks = pointer, {}
+        missing = [number for number in range(pointer.chunks) if number not in self._chunks]
+        try:
+            await for_each_chunk(missing, partial(self._read_chunk, pointer))
+        except _SnapshotReplacedError:
+            # The next call of `look` will find the newer snapshot.
+            return
+        data = b"".join(self._chunks.pop(number) for number in range(pointer.chunks))
         self.machine.restore(data)
         log.info("snapshot restored from etcd", index=pointer.last_included_index, size_bytes=len(data))
         self.schedule.restored(len(data))
         self._advance(pointer.last_included_index)
+
+    async def _read_chunk(self, pointer: SnapshotPointer, number: int) -> None:
+        chunk = self._layout.chunk(await self._read(self._layout.read_chunk(pointer, number)))
+        if chunk is None:
+            raise _SnapshotReplacedError
+        self._chunks[number] = chunk
+
+    async def _read(self, request: TxnRequest) -> TxnResponse:
+        return await self._client.transfer(request, probe=self._probe, timeout_s=CALL_TIMEOUT_S)
 
     def _advance(self, index: int) -> None:
         self.last_applied = index

@@ -1,4 +1,4 @@
-"""Runs test_lease.py in virtual time. The tests that use sockets need real time."""
+"""Runs the tests in virtual time, except those that use sockets."""
 
 import asyncio
 from collections.abc import Callable
@@ -9,6 +9,6 @@ from tests.unit.order_executor.virtual_time import VirtualTimeLoop
 
 
 def pytest_asyncio_loop_factories(item: pytest.Item) -> dict[str, Callable[[], asyncio.AbstractEventLoop]]:
-    if item.path.name == "test_lease.py":
-        return {"virtual time": VirtualTimeLoop}
-    return {"real time": asyncio.new_event_loop}
+    if item.path.name in ("test_client.py", "test_node.py"):
+        return {"real time": asyncio.new_event_loop}
+    return {"virtual time": VirtualTimeLoop}

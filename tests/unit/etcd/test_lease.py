@@ -1,11 +1,13 @@
 """A node treats its lease as expired before etcd expires it, and never treats that lease as valid again."""
 
 import asyncio
+from unittest.mock import AsyncMock
 
 import pytest
 
 from utils.etcd.errors import EtcdUnavailableError
 from utils.etcd.lease import CLOCK_DRIFT_MAX, Lease
+from utils.etcd.timeouts import GrowingTimeout
 from utils.pb import etcd_pb2 as pb
 
 GRANTED_S = 1
@@ -17,13 +19,15 @@ class EtcdDouble:
     def __init__(self) -> None:
         self.late_s = 0.0
         self.ttl_s: int | None = GRANTED_S
+        self.grants = 0
         self.asked = 0
         self.given_up = 0
         self.revoked: list[int] = []
 
     async def grant_lease(self, ttl_s: int, *, timeout_s: float) -> pb.LeaseGrantResponse:
         await asyncio.sleep(self.late_s)
-        return pb.LeaseGrantResponse(ID=7, TTL=ttl_s)
+        self.grants += 1
+        return pb.LeaseGrantResponse(ID=self.grants, TTL=ttl_s)
 
     async def keep_lease_alive(self, lease_id: int, *, timeout_s: float) -> int:
         self.asked += 1
@@ -90,6 +94,36 @@ async def test_a_late_response_does_not_revive_an_expired_lease(monkeypatch: pyt
     assert not lease.is_held
     monkeypatch.undo()
     assert not lease.is_held, "the lease stays expired"
+
+
+async def long_lease(etcd: EtcdDouble) -> tuple[Lease, GrowingTimeout]:
+    ttl = GrowingTimeout(GRANTED_S, expiries_per_doubling=1)
+    for _ in range(2):
+        ttl.expired(asyncio.get_running_loop().time())
+    etcd.ttl_s = int(ttl.seconds)
+    return await Lease.grant(etcd, etcd.ttl_s), ttl
+
+
+async def test_a_long_lease_is_replaced_only_when_renewals_are_quick_again() -> None:
+    etcd = EtcdDouble()
+    etcd.late_s = 0.4 * GRANTED_S
+    lease, ttl = await long_lease(etcd)
+    move_keys = AsyncMock(return_value=True)
+    keeping = asyncio.create_task(lease.keep_alive_and_shorten(ttl, move_keys))
+    await asyncio.sleep(60)
+    move_keys.assert_not_called()
+    etcd.late_s = 0
+    await asyncio.sleep(15)
+    move_keys.assert_awaited_once_with(2)
+    assert (lease.id, lease.is_held) == (2, True)
+    keeping.cancel()
+
+
+@pytest.mark.parametrize("outcome", [False, EtcdUnavailableError("unavailable")])
+async def test_it_expires_if_its_keys_may_not_have_moved(outcome: object) -> None:
+    lease, ttl = await long_lease(EtcdDouble())
+    await asyncio.wait_for(lease.keep_alive_and_shorten(ttl, AsyncMock(side_effect=[outcome])), 60)
+    assert not lease.is_held
 
 
 @pytest.mark.parametrize("ttl_s", [GRANTED_S, None])
