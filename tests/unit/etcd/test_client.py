@@ -71,18 +71,23 @@ class DistantMember(Member):
     def __init__(self) -> None:
         super().__init__()
         self.large_requests = 0
-        self._bulk_peer = ""
+        self.bulk_peer = self.lease_peer = ""
         self._probes = asyncio.Semaphore(0)
 
     async def Txn(self, request: Any, context: Any) -> pb.TxnResponse:
         if request == LARGE:
             self.large_requests += 1
-            self._bulk_peer = context.peer()
+            self.bulk_peer = context.peer()
             for _ in range(3):
                 await self._probes.acquire()
-        elif context.peer() != self._bulk_peer:
+        elif context.peer() != self.bulk_peer:
             self._probes.release()
         return pb.TxnResponse(succeeded=True)
+
+    async def LeaseKeepAlive(self, request_iterator: Any, context: Any) -> AsyncIterator[pb.LeaseKeepAliveResponse]:
+        self.lease_peer = context.peer()
+        async for response in super().LeaseKeepAlive(request_iterator, context):
+            yield response
 
 
 class HalfDeadMember(Member):
@@ -176,7 +181,9 @@ async def test_a_transfer_is_not_repeated_while_the_member_responds_to_probes() 
     member = DistantMember()
     async with client_of(member) as client:
         assert (await client.transfer(LARGE, probe=PROBE, timeout_s=TIMEOUT_S)).succeeded
+        await client.keep_lease_alive(7, timeout_s=TIMEOUT_S)
     assert member.large_requests == 1
+    assert member.lease_peer != member.bulk_peer, "a renewal does not wait behind a transfer"
 
 
 async def test_a_transfer_leaves_a_silent_member(monkeypatch: pytest.MonkeyPatch) -> None:
