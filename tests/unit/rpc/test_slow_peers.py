@@ -70,7 +70,9 @@ async def test_a_call_times_out_once_its_bytes_stop(network: MemoryNetwork, chan
     assert 2.5 < now() < 3.1
 
 
-@pytest.mark.parametrize(("announcement", "sender"), [(CallBatch, server), (OutcomeBatch, stream)])
+@pytest.mark.parametrize(
+    ("announcement", "sender"), [(CallBatch | OutcomeBatch, server), (OutcomeBatch, stream)], ids=["caller", "server"]
+)
 async def test_a_peer_that_does_not_announce_fragments_gets_whole_batches(
     network: MemoryNetwork, channel: Channel, monkeypatch: pytest.MonkeyPatch, announcement: type, sender: object
 ) -> None:

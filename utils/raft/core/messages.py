@@ -201,5 +201,5 @@ class RaftMessage(msgspec.Struct, frozen=True):
     body: Body
     # None if the sender belongs to no founding yet, or runs a release without founding ids (founding.py).
     founding_id: int | None = None
-    # How many times longer than usual the sender's ticks are. The core neither sets nor reads it (io/pace.py).
+    # How many times longer than usual the sender's timeouts are. The core neither sets nor reads it (io/pace.py).
     stretch: int = 1
