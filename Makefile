@@ -178,6 +178,9 @@ bench-growth: setup ## Shows the load of each process when a bookstore is satura
 bench-memory: setup ## Fills a queue node to its limits, and shows its peak memory and longest pauses (ITEMS=n)
 	@$(PYTHON) -m benchmarks.memory $(if $(ITEMS),--items $(ITEMS))
 
+bench-links: setup ## Moves snapshots, imports and backups over slow links, and checks their limits (RATES="Mbit/s ...", ONLY=names, COMMIT=id)
+	@$(PYTHON) -m benchmarks.links $(ONLY) $(if $(RATES),--rates $(RATES)) $(if $(COMMIT),--commit $(COMMIT))
+
 bench-telemetry: setup ## Shows what it costs to trace 1 % of the orders, or all, and to log them (SECONDS=n, ROUNDS=n)
 	@$(PYTHON) -m benchmarks.telemetry $(if $(SECONDS),--seconds $(SECONDS)) $(if $(ROUNDS),--rounds $(ROUNDS))
 

@@ -25,16 +25,20 @@ def notice_silence_quickly(monkeypatch: pytest.MonkeyPatch) -> float:
 
 
 class Bandwidth:
-    """One direction of a slow link, which several connections and relays may share."""
+    """One direction of a slow link, which several connections and relays may share. A test may change its rate."""
 
     def __init__(self, mbit_per_s: float) -> None:
-        self.bytes_per_s = mbit_per_s * 1e6 / 8
+        self.mbit_per_s = mbit_per_s
         self.carried_bytes = 0
         self._free_at = 0.0
 
     @property
+    def bytes_per_s(self) -> float:
+        return self.mbit_per_s * 1e6 / 8
+
+    @property
     def block_bytes(self) -> int:
-        return min(_BLOCK_BYTES_MAX, max(1, int(self.bytes_per_s * _BLOCK_S)))
+        return int(min(_BLOCK_BYTES_MAX, max(1, self.bytes_per_s * _BLOCK_S)))
 
     async def carry(self, size_bytes: int) -> float:
         """Returns the time at which the last byte leaves. It returns earlier, so that a late timer wastes nothing."""
