@@ -111,7 +111,8 @@ class ExecutorNode(Service):
         add_servicers(self._server, MemberServicer(self._member), LevelRelay(queue, config.payment_nodes))
         servicer = ExecutorServicer(self.election, self.executor, ArchiveServiceStub(queue))
         witness = ExecutorWitness(self.election, config.election, participants[PAYMENT], tuple(participants))
-        add_servicers(self._server, servicer, witness, BackupServicer(servicer.capture))
+        add_servicers(self._server, servicer, witness)
+        BackupServicer(servicer.capture).add_to(self._server)
 
     async def _start_parts(self, stack: contextlib.AsyncExitStack) -> None:
         """Raises LogDamagedError, and RuntimeError if the port is in use."""

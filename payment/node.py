@@ -49,7 +49,8 @@ async def start_node(config: PaymentNodeConfig, server: RpcServer, stack: contex
     participant = ReplicatedPayments(node, machine, config.gateway)
     is_behind = asyncio.Event()
     queries = PaymentServicer(participant, participant.payments, lambda: machine.is_rebuilding, is_behind.set)
-    add_servicers(server, queries, _PeerServicer(), MemberServicer(node), BackupServicer(participant.capture))
+    add_servicers(server, queries, _PeerServicer(), MemberServicer(node))
+    BackupServicer(participant.capture).add_to(server)
     links = Links(
         server, peers=config.peers, callees=config.order_executor, leader_address=lambda: node.status.leader_address
     )

@@ -14,8 +14,9 @@ from pathlib import Path
 from typing import IO, Any, Final
 
 from bookstore.backup import archive, report, tables
-from bookstore.backup.cut import download, find_leader, take_cut
-from bookstore.backup.turn import take_turn
+from bookstore.backup.cut import find_leader, take_cut
+from bookstore.backup.downloads import download_all
+from bookstore.backup.turn import keep_turn, take_turn
 from bookstore.shop.checks import health
 from bookstore.shop.checks.dates import SKEW
 from bookstore.shop.connection import Shop
@@ -180,10 +181,8 @@ async def _write(source: Source, file: IO[bytes], recipients: Sequence[Any]) -> 
         writer = stack.enter_context(archive.writing(file, manifest, recipients))
         for name, data in {**files, ORDER_EXECUTOR: cut.decisions}.items():
             writer.add(name, data)
-        for name, capture in cut.captures.items():
-            if name != ORDER_EXECUTOR:
-                async for piece in download(stubs[name], capture):
-                    writer.add(name, piece)
+        captures = {name: capture for name, capture in cut.captures.items() if name != ORDER_EXECUTOR}
+        await download_all(stubs, captures, writer.add, functools.partial(keep_turn, postgres))
         for name, table in cut.tables.items():
             await tables.dump(postgres, name, table, functools.partial(writer.add, name))
 

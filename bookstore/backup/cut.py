@@ -15,19 +15,20 @@
 | One node of a cluster is dead. | `find_leader` passes over it before the pause. |
 | A participant is rebuilding its journal. | It refuses, and the queue resumes immediately. |
 | The queue's leader changes, or an old one comes back. | Step 4 fails. |
-| Another cluster's leader changes. | The new leader is captured. If the old one had a capture, its download fails. |
+| Another cluster's leader changes. | The new leader is captured. An earlier capture is read from the old leader. |
 | Another backup is running. | This one waits before step 1 (turn.py). |
 | This process dies. | The pause expires, and the services drop their captures later. |
 """
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
 from bookstore.backup import tables
 from bookstore.backup.archive import Table
+from bookstore.backup.downloads import download, naming
 from order_queue.shop.backup.backup_servicer import PAUSE_S_MAX
 from utils.identity.permissions import ORDER_EXECUTOR, ORDER_QUEUE
 from utils.pb import backup_pb2 as pb
@@ -35,8 +36,6 @@ from utils.pb.backup_pb2_grpc import BackupServiceStub
 from utils.rpc.errors import FailedPrecondition, ServiceError, Unavailable
 
 _TIMEOUT_S: Final = 10.0
-# The first piece waits until the whole capture is encoded.
-_READ_TIMEOUT_S: Final = 60.0
 
 
 @dataclass(frozen=True)
@@ -79,14 +78,6 @@ async def find_leader(stub: BackupServiceStub) -> None:
         await stub.CaptureState(pb.CaptureStateRequest(), timeout=PAUSE_S_MAX)
 
 
-async def download(stub: BackupServiceStub, capture: pb.CaptureStateResponse) -> AsyncIterator[bytes]:
-    """Raises ServiceError."""
-    request = pb.ReadCaptureRequest(capture_id=capture.capture_id)
-    while data := (await stub.ReadCapture(request, timeout=_READ_TIMEOUT_S)).data:
-        request.offset += len(data)
-        yield data
-
-
 async def _capture_others(stubs: Mapping[str, BackupServiceStub]) -> tuple[dict[str, pb.CaptureStateResponse], bytes]:
     captures: dict[str, pb.CaptureStateResponse] = {}
     participants = [name for name in stubs if name not in (ORDER_QUEUE, ORDER_EXECUTOR)]
@@ -94,7 +85,8 @@ async def _capture_others(stubs: Mapping[str, BackupServiceStub]) -> tuple[dict[
     while True:
         # The last capture's term is at least the epoch of any attempt that a captured participant has seen.
         captures[ORDER_EXECUTOR] = await _capture(stubs, ORDER_EXECUTOR)
-        decisions = b"".join([piece async for piece in download(stubs[ORDER_EXECUTOR], captures[ORDER_EXECUTOR])])
+        pieces = download(stubs[ORDER_EXECUTOR], captures[ORDER_EXECUTOR], ORDER_EXECUTOR)
+        decisions = b"".join([piece async for piece in pieces])
         if decisions == before:
             return captures, decisions
         before = decisions
@@ -103,7 +95,5 @@ async def _capture_others(stubs: Mapping[str, BackupServiceStub]) -> tuple[dict[
 
 
 async def _capture(stubs: Mapping[str, BackupServiceStub], name: str) -> pb.CaptureStateResponse:
-    try:
+    with naming(name):
         return await stubs[name].CaptureState(pb.CaptureStateRequest(), timeout=_TIMEOUT_S)
-    except ServiceError as error:
-        raise type(error)(f"{name}: {error.message}") from error

@@ -24,7 +24,7 @@ Connection: TypeAlias = psycopg.AsyncConnection[Any]
 # Each table has the same name as its component in utils.storage.schema.
 _STEPS: Final = {record_store.COMPONENT: record_store.STEPS, cover_store.COMPONENT: cover_store.STEPS}
 _TIMEOUT_S: Final = 10
-# A statement that copies a whole table gets this long.
+# The server gets this long to work on a whole table. A COPY gets it again whenever its data moves.
 _TABLE_TIMEOUT_S: Final = 3_600
 # TCP also counts the time in which a busy peer reads nothing of a COPY.
 _SILENCE_S: Final = 60
@@ -75,9 +75,10 @@ async def take_snapshot(connection: Connection) -> dict[str, Table]:
 
 async def dump(connection: Connection, name: str, table: Table, write: Callable[[memoryview], None]) -> None:
     statement = SQL("COPY {} ({}) TO STDOUT").format(Identifier(name), _listed(table))
-    async with asyncio.timeout(_TABLE_TIMEOUT_S), connection.cursor().copy(statement) as copy:
+    async with asyncio.timeout(_TABLE_TIMEOUT_S) as timeout, connection.cursor().copy(statement) as copy:
         async for row in copy:
             write(memoryview(row))
+            _restart(timeout)
 
 
 async def create(connection: Connection) -> bool:
@@ -96,11 +97,12 @@ async def load(connection: Connection, name: str, table: Table, pieces: Iterable
     if table.schema_version > len(_STEPS.get(name, ())):
         raise InvalidInputError(f"the backup's table {name} is newer than this program: use a later version")
     names = {"table": Identifier(name), "columns": _listed(table), "action": _on_conflict(name, table)}
-    async with asyncio.timeout(_TABLE_TIMEOUT_S), connection.cursor() as cursor:
+    async with asyncio.timeout(_TABLE_TIMEOUT_S) as timeout, connection.cursor() as cursor:
         await cursor.execute(SQL("CREATE TEMP TABLE loaded AS SELECT {columns} FROM {table} LIMIT 0").format(**names))
         async with cursor.copy("COPY loaded FROM STDIN") as copy:
             for piece in pieces:
                 await copy.write(piece)
+                _restart(timeout)
         insert = SQL("INSERT INTO {table} ({columns}) SELECT * FROM loaded ON CONFLICT {action}").format(**names)
         count = (await cursor.execute(insert)).rowcount
         await cursor.execute(SQL("DROP TABLE loaded; ANALYZE {table}").format(**names))
@@ -110,6 +112,10 @@ async def load(connection: Connection, name: str, table: Table, pieces: Iterable
 async def commit(connection: Connection) -> None:
     async with asyncio.timeout(_TABLE_TIMEOUT_S):
         await connection.commit()
+
+
+def _restart(timeout: asyncio.Timeout) -> None:
+    timeout.reschedule(asyncio.get_running_loop().time() + _TABLE_TIMEOUT_S)
 
 
 def _on_conflict(name: str, table: Table) -> Any:

@@ -18,7 +18,7 @@ from utils.storage.postgres import Connection
 
 # The id is arbitrary.
 _LOCK: Final = 7_402_117
-# The session is idle while the captures are downloaded.
+# The session is idle while the captures are downloaded, unless `keep_turn` reports their progress.
 _IDLE_S_MAX: Final = 3_600.0
 _POLL_S: Final = 1.0
 _TIMEOUT_S: Final = 10.0
@@ -39,6 +39,12 @@ async def take_turn(connection: Connection) -> None:
     # A statement that waits for the lock could not be told from a server that hangs.
     while not await _try_lock(connection):  # noqa: ASYNC110
         await asyncio.sleep(_POLL_S)
+
+
+async def keep_turn(connection: Connection) -> None:
+    """Shows PostgreSQL that this backup is not frozen. Raises psycopg.Error or TimeoutError."""
+    async with asyncio.timeout(_TIMEOUT_S):
+        await connection.execute("SELECT 1")
 
 
 async def _try_lock(connection: Connection) -> bool:

@@ -29,6 +29,8 @@ STALE_TRY_TIMEOUT_S = 1.0
 STALE_MS_ACCEPTED = 5_000
 WRITES_IN_FLIGHT_MAX = 64
 _PAGE = 1_000
+# On a slow link, sending such a write twice costs more than finding the primary first.
+_LARGE_WRITE_BYTES = 100_000
 # The request's `quantity` field is a uint32.
 _QUANTITY_MAX = 2**32 - 1
 
@@ -103,6 +105,7 @@ class DatabaseClient:
             raise TypeError(f"addresses must be a list, not a single string: [{addresses!r}]")
         self._primary_channel = ClusterChannel(addresses, credentials)
         self._primary = database_pb2_grpc.DatabaseServiceStub(self._primary_channel)
+        self._has_found_primary = False
         self._channels = {address: Channel(address, credentials) for address in addresses}
         self._nodes = {
             address: database_pb2_grpc.DatabaseServiceStub(channel) for address, channel in self._channels.items()
@@ -132,7 +135,7 @@ class DatabaseClient:
     async def read_all(self, prefix: str, *, timeout_s: float) -> tuple[DatabaseEntry, ...]:
         """Returns every key that begins with `prefix`, sorted.
 
-        Each page is linearizable, but the scan is not atomic.
+        Each page is linearizable, but the scan is not atomic. `timeout_s` applies to each page.
         """
         return (await _scan(prefix, pb.CONSISTENCY_LINEARIZABLE, self._any_node, timeout_s)).entries
 
@@ -176,7 +179,7 @@ class DatabaseClient:
         return await self._read_round_robin(ask, timeout_s)
 
     async def read_all_stale(self, prefix: str, *, timeout_s: float) -> StaleEntries:
-        """Returns every key that begins with `prefix`, sorted, from any one node."""
+        """Returns every key that begins with `prefix`, sorted, from any one node. `timeout_s` applies to each page."""
         return await self._read_round_robin(partial(_scan, prefix, pb.CONSISTENCY_STALE), timeout_s)
 
     async def read_page_stale(self, prefix: str, after_key: str, *, min_revision: int = 0, timeout_s: float) -> Page:
@@ -225,6 +228,10 @@ class DatabaseClient:
         """
         why = pb.Cause(**msgspec.structs.asdict(cause)) if cause else None
         request = pb.TransactRequest(operations=[_operation(operation) for operation in operations], cause=why)
+        if request.ByteSize() > _LARGE_WRITE_BYTES and not self._has_found_primary:
+            # A replica redirects a write only after it has received all of it. This one changes nothing.
+            check = pb.TransactRequest(operations=[pb.Operation(key=operations[0].key)])
+            await self._send_once(self._primary.Transact, check, timeout_s)
         await self._send_once(self._primary.Transact, request, timeout_s)
 
     async def decrement_stock(self, title: str, quantity: int, *, timeout_s: float) -> int:
@@ -245,7 +252,9 @@ class DatabaseClient:
             raise DeadlineExceeded(f"{WRITES_IN_FLIGHT_MAX} writes are in flight") from None
         try:
             request.request_id.CopyFrom(pb.RequestId(client_id=client_id, sequence=next(sequence)))
-            return await method(request, timeout=deadline - asyncio.get_running_loop().time())
+            response = await method(request, timeout=deadline - asyncio.get_running_loop().time())
+            self._has_found_primary = True
+            return response
         finally:
             self._ids.put_nowait((client_id, sequence))
 
@@ -279,16 +288,14 @@ async def _scan(
     prefix: str, consistency: pb.Consistency.ValueType, node: database_pb2_grpc.DatabaseServiceStub, timeout_s: float
 ) -> StaleEntries:
     """Returns all entries, and the highest staleness bound among the pages (None if one is unknown)."""
-    deadline = asyncio.get_running_loop().time() + timeout_s
+    if consistency == pb.CONSISTENCY_STALE:
+        timeout_s = min(timeout_s, STALE_TRY_TIMEOUT_S)
     entries: list[DatabaseEntry] = []
     stale_ms: int | None = 0
     while True:
         after_key = entries[-1].key if entries else ""
         request = pb.ReadAllRequest(prefix=prefix, after_key=after_key, max_entries=_PAGE, consistency=consistency)
-        page_timeout_s = deadline - asyncio.get_running_loop().time()
-        if consistency == pb.CONSISTENCY_STALE:
-            page_timeout_s = min(page_timeout_s, STALE_TRY_TIMEOUT_S)
-        page = await node.ReadAll(request, timeout=page_timeout_s)
+        page = await node.ReadAll(request, timeout=timeout_s)
 
         entries += [_entry(entry) for entry in page.entries]
         if not page.HasField("stale_ms"):

@@ -47,6 +47,9 @@ class RoundRobinChannel(StubChannel):
         for node in self._nodes:
             # A skipped node gets no calls, so only pings show its recovery.
             node.peer.watch()
+            if not self._turn:
+                # Otherwise each of the first reads would wait for the handshake with another node.
+                node.ping()
         now = asyncio.get_running_loop().time()
         nodes = [node for node in self._nodes if node.failed_at is None and now - node.peer.health.refused_at >= SKIP_S]
         self._turn += 1

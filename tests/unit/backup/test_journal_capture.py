@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.backup.cut import download
+from bookstore.backup.downloads import download
 from payment.journal_format import open_journal
 from payment.payments import Charge, Payments
 from tests.unit.payment.local_payment import GATEWAY, Stub
