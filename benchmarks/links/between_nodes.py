@@ -48,7 +48,7 @@ async def _follower_returns(name: str, mbit_per_s: float, *, is_compacted: bool)
         follower = next(node for node in cluster.addresses if node != leader)
         others = [node for node in cluster.addresses if node != follower]
         await cluster.stop(follower)
-        await database.fill(others)
+        await database.fill(others, database.TEXT_BYTES_FOR_SNAPSHOT if is_compacted else database.STATE_BYTES)
         if is_compacted:
             await asyncio.gather(*map(database.take_snapshot, others))
         before = await database.status_of(await cluster.leader())

@@ -1,11 +1,11 @@
 """A database cluster of three processes, and the data that the transfers move."""
 
 import asyncio
+import base64
 import contextlib
 import io
 import os
 import random
-import string
 import sys
 import tempfile
 from collections.abc import AsyncIterator, Iterable, Sequence
@@ -28,6 +28,8 @@ from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
 
 STATE_BYTES: Final = 8 * 1024 * 1024
+# A snapshot is compressed, and each character of the random text has six bits.
+TEXT_BYTES_FOR_SNAPSHOT: Final = STATE_BYTES * 8 // 6
 # 250 such books fill the 750 KB of an import's batch.
 DESCRIPTION_BYTES: Final = 2_900
 _ENTRY_BYTES: Final = 4_096
@@ -109,9 +111,9 @@ async def take_snapshot(node: str) -> None:
         await RaftAdminServiceStub(channel).TakeSnapshot(TakeSnapshotRequest(), timeout=_TIMEOUT_S)
 
 
-async def fill(nodes: Sequence[str]) -> None:
-    """Writes STATE_BYTES in many log entries."""
-    numbers = iter(range(STATE_BYTES // _ENTRY_BYTES))
+async def fill(nodes: Sequence[str], text_bytes: int) -> None:
+    """Writes the text in many log entries."""
+    numbers = iter(range(text_bytes // _ENTRY_BYTES))
 
     async def write() -> None:
         for number in numbers:
@@ -133,7 +135,7 @@ def import_books(shop: Shop, books: BookRows) -> None:
 
 
 def _text(size_bytes: int) -> str:
-    return "".join(random.choices(string.ascii_letters, k=size_bytes))
+    return base64.b64encode(random.randbytes(size_bytes * 3 // 4), altchars=b"._").decode()
 
 
 async def _status(node: Channel) -> GetRaftStatusResponse:

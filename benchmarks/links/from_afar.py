@@ -74,7 +74,7 @@ async def backup(mbit_per_s: float) -> Transfer:
         system = stack.enter_context(RunningSystem(directory / "shop", WITHOUT_MODEL, is_empty=True))
         addresses = {name: [system.address(node) for node in system.state.nodes(name)] for name in NODE_PREFIXES}
         addresses |= {name: [system.address(name)] for name in PARTICIPANTS}
-        await database.fill(addresses[DB_NODE])
+        await database.fill(addresses[DB_NODE], database.TEXT_BYTES_FOR_SNAPSHOT)
         relayed = await link.address_of(system.state.process(POSTGRES).port)
         database_url = postgres.database_url(system.data_directory, int(relayed.rpartition(":")[2]))
         source = create.Source(system.data_directory, addresses, database_url, sample_books="off")

@@ -5,6 +5,7 @@ import bisect
 import contextlib
 import functools
 import glob
+import itertools
 import sqlite3
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -23,6 +24,7 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError, UnavailableError
 from utils.identity.permissions import ORDER_EXECUTOR, ORDER_QUEUE
 from utils.pb.backup_pb2_grpc import BackupServiceStub
+from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
 from utils.witnesses import fingerprint
 
@@ -160,13 +162,17 @@ def _run_to_its_end(shop: Shop, call: Callable[[], Awaitable[None]]) -> None:
 
 async def _write(source: Source, file: IO[bytes], recipients: Sequence[Any]) -> None:
     async with contextlib.AsyncExitStack() as stack:
+        for address in itertools.chain(*source.addresses.values()):
+            # The channels below share these connections, so that no handshake delays a redirect or the queue's pause.
+            channel = await stack.enter_async_context(contextlib.aclosing(Channel(address)))
+            channel.ping()
         postgres = await stack.enter_async_context(tables.connect(source.database_url))
         await take_turn(postgres)
         files = _read_files(source.data_directory)
         stubs: dict[str, BackupServiceStub] = {}
         for name, nodes in source.addresses.items():
-            channel = await stack.enter_async_context(contextlib.aclosing(ClusterChannel(nodes)))
-            stubs[name] = BackupServiceStub(channel)
+            cluster = await stack.enter_async_context(contextlib.aclosing(ClusterChannel(nodes)))
+            stubs[name] = BackupServiceStub(cluster)
         # The queue's first capture begins the pause, and finds its leader before that.
         clusters = [name for name, nodes in source.addresses.items() if len(nodes) > 1 and name != ORDER_QUEUE]
         await asyncio.gather(*(find_leader(stubs[name]) for name in clusters))

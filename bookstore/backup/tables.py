@@ -38,9 +38,11 @@ _NO_TRANSACTION_TIMEOUT: Final = (
     "SELECT set_config(name, '0', false) FROM pg_settings WHERE name = 'transaction_timeout'"
 )
 _COLUMNS: Final = """
-SELECT attname FROM pg_attribute
-WHERE attrelid = to_regclass(%s) AND attnum > 0 AND NOT attisdropped AND attgenerated = '' ORDER BY attnum
+SELECT name, array_agg(attname::text ORDER BY attnum)
+FROM unnest(%s::text[]) AS name JOIN pg_attribute ON attrelid = to_regclass(name)
+WHERE attnum > 0 AND NOT attisdropped AND attgenerated = '' GROUP BY name
 """
+_VERSIONS: Final = "SELECT component, max(version) FROM schema_versions GROUP BY component"
 
 
 @contextlib.asynccontextmanager
@@ -63,14 +65,11 @@ async def connect(database_url: str) -> AsyncIterator[postgres.Connection]:
 
 async def take_snapshot(connection: Connection) -> dict[str, Table]:
     """Fixes the state that `dump` reads, and describes the tables that exist in it."""
-    tables: dict[str, Table] = {}
     async with asyncio.timeout(_TIMEOUT_S):
         await connection.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
-        for name in _STEPS:
-            if columns := await _values(connection, _COLUMNS, name):
-                versions = await _values(connection, "SELECT version FROM schema_versions WHERE component = %s", name)
-                tables[name] = Table(max(versions, default=0), tuple(columns))
-    return tables
+        columns = dict(await _rows(connection, _COLUMNS, list(_STEPS)))
+        versions = dict(await _rows(connection, _VERSIONS)) if columns else {}
+    return {name: Table(versions.get(name, 0), tuple(columns[name])) for name in _STEPS if name in columns}
 
 
 async def dump(connection: Connection, name: str, table: Table, write: Callable[[memoryview], None]) -> None:
@@ -86,7 +85,7 @@ async def create(connection: Connection) -> bool:
     async with asyncio.timeout(_TABLE_TIMEOUT_S):
         for name, steps in _STEPS.items():
             await migrate(connection, name, steps)
-        return any([await _values(connection, SQL("SELECT 1 FROM {} LIMIT 1").format(Identifier(n))) for n in _STEPS])
+        return any([await _rows(connection, SQL("SELECT 1 FROM {} LIMIT 1").format(Identifier(n))) for n in _STEPS])
 
 
 async def load(connection: Connection, name: str, table: Table, pieces: Iterable[bytes]) -> int:
@@ -130,5 +129,5 @@ def _listed(table: Table) -> Any:
     return SQL(", ").join(map(Identifier, table.columns))
 
 
-async def _values(connection: Connection, query: Any, *parameters: str) -> list[Any]:
-    return [row[0] for row in await (await connection.execute(query, parameters)).fetchall()]
+async def _rows(connection: Connection, query: Any, *parameters: object) -> list[Any]:
+    return await (await connection.execute(query, parameters)).fetchall()

@@ -63,11 +63,9 @@ class CatalogueCache:
         return any(key != book.key and it.title == book.title and not it.details.removed for _, key, it in rows)
 
     def catch_up(self, shop: Shop, revision: int, currency: str) -> None:
-        # The first read has no time limit, because it may load the whole catalogue over a slow link.
-        self._read_changes(shop)
         deadline = time.monotonic() + storage.READ_ALL_TIMEOUT_S
         # A replica may lag, but the watcher asks the nodes in turn, so it soon reaches the primary.
-        while self._watcher.revision < revision and self._read_changes(shop) < revision:
+        while self._read_changes(shop) < revision:
             if time.monotonic() > deadline:
                 raise UnavailableError("the database did not report its latest changes in time")
         shared = (currency, self.entries.has_samples())

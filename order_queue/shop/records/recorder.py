@@ -63,6 +63,8 @@ class OrderRecorder:
         self._outage = Outage()
         self._backoff = Backoff(first_s=self.interval_s, longest_s=self.backoff_s_max, jitter=0)
         self._failures = 0
+        # It halves after a timeout, because a slow link may never carry a full batch of large orders in time.
+        self._batch_size = BATCH_MAX
         # The SQLSTATE with which PostgreSQL has rejected the data of the latest batch. Its message may quote a row.
         self._rejection: str | None = None
 
@@ -115,9 +117,10 @@ class OrderRecorder:
 
     async def _record(self) -> bool:
         """Writes one batch to PostgreSQL and marks it as recorded. Returns whether both steps succeeded."""
-        records = self.machine.first_unrecorded(BATCH_MAX)
+        records = self.machine.first_unrecorded(self._batch_size)
         try:
             await self.store.write(records)
+            self._batch_size = min(2 * self._batch_size, BATCH_MAX)
             self._outage.end()
             self._rejection = None
             if self.keeper is not None:
@@ -125,6 +128,8 @@ class OrderRecorder:
             up_to_index = records[-1].changed_index
             await self.node.propose(encode(MarkRecorded(up_to_index)), timeout_s=PROPOSE_TIMEOUT_S)
         except STORE_ERRORS as error:
+            if isinstance(error, TimeoutError):
+                self._batch_size = max(1, len(records) // 2)
             self._rejection = error.sqlstate if isinstance(error, psycopg.DataError) else None
             if self._outage.should_log():
                 unrecorded = self.machine.unrecorded_count

@@ -44,6 +44,7 @@ async def test_two_slow_backups_both_succeed_at_their_first_attempt(postgres: Po
     stubs = {name: Stub(SlowService()) for name in SERVICES}
     paths = [tmp_path / "first", tmp_path / "second"]
     with (
+        mock.patch.object(create, "Channel", autospec=True),
         mock.patch.object(create, "ClusterChannel", lambda nodes: mock.AsyncMock(stub=stubs[nodes[0]])),
         mock.patch.object(create, "BackupServiceStub", lambda channel: channel.stub),
         paths[0].open("wb") as first,
@@ -68,3 +69,13 @@ async def test_a_frozen_backup_loses_its_turn(postgres: PostgresServer, capsys: 
         with mock.patch.object(turn, "_IDLE_S_MAX", 0.2):
             await turn.take_turn(frozen)
         await asyncio.wait_for(waiting, 30)
+
+
+async def test_a_backup_that_reports_progress_restarts_its_idle_time(postgres: PostgresServer) -> None:
+    async with tables.connect(postgres.dsn) as connection:
+        await turn.take_turn(connection)
+        await tables.take_snapshot(connection)
+        idle_since = f"SELECT state_change FROM pg_stat_activity WHERE pid = {connection.info.backend_pid}"
+        before = postgres.sql(idle_since)
+        await turn.keep_turn(connection)
+        assert postgres.sql(idle_since) > before

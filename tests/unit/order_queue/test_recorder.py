@@ -59,6 +59,15 @@ async def test_orders_that_complete_during_a_write_are_batched() -> None:
     assert [len(batch) for batch in store.batches] == [1, 2]
 
 
+async def test_batches_shrink_while_they_time_out_and_grow_again_afterwards() -> None:
+    queue, store = Harness(), FakeStore()
+    store.failures = [TimeoutError(), TimeoutError()]
+    queue.commit(*(words.rejection(number) for number in range(16)))
+    async with recording(queue, store):
+        await eventually_async(lambda: queue.machine.unrecorded_count == 0, "all orders are recorded")
+    assert [len(batch) for batch in store.batches] == [4, 8, 4]
+
+
 async def test_a_backlog_is_written_in_bounded_batches() -> None:
     queue, store = Harness(), FakeStore()
     bounds = Bounds(pending_max=9, unrecorded_max=9_999)

@@ -1,0 +1,57 @@
+"""What DatabaseClient does so that a large transfer survives a slow link."""
+
+from typing import Any
+
+import pytest
+
+from tests.support.waiting import eventually_async
+from tests.unit.db_client.fake_node import Node, serving
+from utils.db_client.client import Operation
+from utils.db_client.round_robin import RoundRobinChannel
+from utils.pb import database_pb2 as pb
+from utils.rpc.errors import NotLeader
+
+
+class Transacting(Node):
+    def __init__(self, *, is_primary: bool) -> None:
+        super().__init__()
+        self._is_primary = is_primary
+        self.requests: list[pb.TransactRequest] = []
+
+    async def Transact(self, request: pb.TransactRequest, context: Any) -> pb.TransactResponse:
+        self.requests.append(request)
+        if not self._is_primary:
+            raise NotLeader("this is a replica")
+        return pb.TransactResponse()
+
+
+async def test_a_large_transaction_is_sent_only_to_the_primary() -> None:
+    replica, primary = Transacting(is_primary=False), Transacting(is_primary=True)
+    large = [Operation("text", put="x" * 200_000)]
+    async with serving(replica, primary) as client:
+        await client.transact(large, timeout_s=60)
+        await client.transact(large, timeout_s=60)
+    check, *writes = primary.requests
+    assert list(check.operations) == [pb.Operation(key="text")]
+    assert (replica.requests, len(writes)) == ([check], 2)
+
+
+async def test_each_page_of_a_scan_gets_the_whole_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    timeouts_s = []
+
+    async def read_page(_: object, method: str, request: bytes, *, timeout_s: float) -> bytes:
+        timeouts_s.append(timeout_s)
+        return pb.ReadAllResponse(entries=[pb.Entry(key="a")], more=len(timeouts_s) < 3).SerializeToString()
+
+    monkeypatch.setattr(RoundRobinChannel, "call", read_page)
+    async with serving(Node()) as client:
+        await client.read_all("", timeout_s=5)
+    assert timeouts_s == [5, 5, 5]
+
+
+async def test_the_first_read_connects_to_all_nodes(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("utils.rpc.peer.IDLE_PING_INTERVAL_S", 600)
+    async with serving(Node(), Node(), Node()) as client:
+        await client.read("price:a", timeout_s=60)
+        peers = [channel.peer for channel in client._channels.values()]
+        await eventually_async(lambda: all(peer.health.responded_at > 0 for peer in peers), "all nodes have responded")
