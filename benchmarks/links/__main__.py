@@ -2,8 +2,10 @@
 
 python -m benchmarks.links [TRANSFER ...] [--rates MBIT_PER_S ...] [--commit COMMIT]
 
-A transfer may take twice its ideal time plus 2 s, may send 1.5 times its payload, and may cause no election. It is given
-up at twice its limit. The exit status is 1 if a limit is missed. Run the benchmark on an otherwise idle machine.
+A transfer may take twice its ideal time plus 2 s, and send 1.5 times its payload. It must cause no election. One that
+is far beyond its limit is given up. The transfers on etcd need that program.
+
+The exit status is 1 if a limit is missed. Run the benchmark on an otherwise idle machine.
 """
 
 import argparse
@@ -15,13 +17,15 @@ from collections.abc import Sequence
 from typing import Final
 
 from benchmarks.against import ROOT, code_of
-from benchmarks.links import between_nodes, from_afar
+from benchmarks.links import between_nodes, etcd, from_afar
 from benchmarks.links.transfer import SENT_PER_PAYLOAD_BYTE_MAX, Transfer, ideal_s, limit_s
 from tests.support.environment import isolate
 
-_TRANSFERS: Final = {transfer.__name__: transfer for transfer in (*between_nodes.TRANSFERS, *from_afar.TRANSFERS)}
+_ON_RAFT: Final = {transfer.__name__: transfer for transfer in (*between_nodes.TRANSFERS, *from_afar.TRANSFERS)}
+_ON_ETCD: Final = {f"etcd_{transfer.__name__}": transfer for transfer in etcd.TRANSFERS}
+_TRANSFERS: Final = {**_ON_RAFT, **_ON_ETCD}
 _RATES: Final = (2.0, 10.0, 100.0)
-_ROW: Final = "{:<46}{:>7}{:>9}{:>7}{:>7}{:>14}{:>11}  {}"
+_ROW: Final = "{:<36}{:>7}{:>9}{:>7}{:>7}{:>14}{:>11}  {}"
 
 
 def _missed_limits(transfer: Transfer, mbit_per_s: float) -> list[str]:
@@ -77,6 +81,8 @@ def main() -> int:
     names = arguments.names or list(_TRANSFERS)
     if unknown := [name for name in names if name not in _TRANSFERS]:
         parser.error(f"{unknown[0]} is not one of {', '.join(_TRANSFERS)}")
+    if not shutil.which("etcd") and not _ON_ETCD.keys().isdisjoint(names):
+        parser.error(f"etcd is not installed: install it, or choose from {', '.join(_ON_RAFT)}")
     if min(arguments.rates) <= 0:
         parser.error("a rate must be above 0")
     if arguments.commit:

@@ -6,7 +6,7 @@
 | The link is fast, but long. | Several pieces are requested concurrently. |
 | A connection breaks. | The download continues at the missing piece, on the same node. |
 | The node stays down, or has restarted. | The attempt fails, and the error says which service and why. |
-| A node runs release 1.4 or earlier. | Its pieces are requested one by one, because it does not report their number. |
+| A node runs release 1.4 or earlier. | Its pieces are requested one by one, because it does not report the size. |
 """
 
 import asyncio
@@ -64,19 +64,20 @@ async def download(
         with naming(service):
             return await stub.ReadCapture(request, timeout=_TIMEOUT_S)
 
-    first = await read(0)
-    if not first.size_bytes:
-        offset, data = 0, first.data
-        while data:
-            yield data
-            offset += len(data)
-            data = (await read(offset)).data
+    piece = await read(0)
+    if not piece.size_bytes:
+        offset = 0
+        while piece.data:
+            yield piece.data
+            offset += len(piece.data)
+            piece = await read(offset)
         return
-    yield first.data
-    in_flight: deque[asyncio.Future[pb.ReadCaptureResponse]] = deque()
+    yield piece.data
+    # A TaskGroup must not span a `yield`, so this block owns the reads.
+    in_flight: deque[asyncio.Task[pb.ReadCaptureResponse]] = deque()
     try:
-        for offset in range(len(first.data), first.size_bytes, len(first.data)):
-            in_flight.append(asyncio.ensure_future(read(offset)))
+        for offset in range(len(piece.data), piece.size_bytes, len(piece.data)):
+            in_flight.append(asyncio.create_task(read(offset)))  # noqa: TID251
             if len(in_flight) == _PIECES_IN_FLIGHT:
                 yield (await in_flight.popleft()).data
         while in_flight:

@@ -23,7 +23,8 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ServiceError, Unavailable
 from utils.rpc.transport import Credentials
 
-# A stale read tries the next node if the current node takes longer than this to return a response or a page.
+# A stale read tries the next node if the current node takes longer than this to return a response or a page. The limit
+# doubles whenever no node meets it, up to the caller's timeout, and halves again after a quick response.
 STALE_TRY_TIMEOUT_S = 1.0
 # A stale read also tries the next node if the data is older than this, because the current node may be partitioned.
 STALE_MS_ACCEPTED = 5_000
@@ -106,6 +107,7 @@ class DatabaseClient:
         self._primary_channel = ClusterChannel(addresses, credentials)
         self._primary = database_pb2_grpc.DatabaseServiceStub(self._primary_channel)
         self._has_found_primary = False
+        self._stale_try_s = STALE_TRY_TIMEOUT_S
         self._channels = {address: Channel(address, credentials) for address in addresses}
         self._nodes = {
             address: database_pb2_grpc.DatabaseServiceStub(channel) for address, channel in self._channels.items()
@@ -172,7 +174,7 @@ class DatabaseClient:
         request = pb.ReadRequest(key=key, consistency=pb.CONSISTENCY_STALE)
 
         async def ask(node: database_pb2_grpc.DatabaseServiceStub, timeout: float) -> StaleEntries:
-            response = await node.Read(request, timeout=min(timeout, STALE_TRY_TIMEOUT_S))
+            response = await node.Read(request, timeout=timeout)
             stale_ms = response.stale_ms if response.HasField("stale_ms") else None
             return StaleEntries((_entry(response.entry),), stale_ms)
 
@@ -189,7 +191,7 @@ class DatabaseClient:
         )
 
         async def ask(node: database_pb2_grpc.DatabaseServiceStub, timeout: float) -> Page:
-            page = await node.ReadAll(request, timeout=min(timeout, STALE_TRY_TIMEOUT_S))
+            page = await node.ReadAll(request, timeout=timeout)
             return _page(page, page.revision if page.HasField("revision") else None)
 
         return await self._read_round_robin(ask, timeout_s)
@@ -199,7 +201,7 @@ class DatabaseClient:
         request = pb.ReadChangesRequest(prefixes=prefixes, after_revision=after_revision)
 
         async def ask(node: database_pb2_grpc.DatabaseServiceStub, timeout: float) -> Page:
-            page = await node.ReadChanges(request, timeout=min(timeout, STALE_TRY_TIMEOUT_S))
+            page = await node.ReadChanges(request, timeout=timeout)
             return _page(page, page.revision)
 
         return await self._read_round_robin(ask, timeout_s)
@@ -262,25 +264,32 @@ class DatabaseClient:
         self, ask: Callable[[database_pb2_grpc.DatabaseServiceStub, float], Awaitable[_Stale]], timeout_s: float
     ) -> _Stale:
         """Returns the first response that is fresh enough, or else the freshest response. Raises if all nodes fail."""
-        deadline = asyncio.get_running_loop().time() + timeout_s
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + timeout_s
         # A node that is skipped for linearizable reads may still have data, so it comes last.
         channels = dict.fromkeys([*self._round_robin.next_nodes(), *self._channels.values()])
         responses: list[_Stale] = []
         error: ServiceError | None = None
+        has_timed_out = False
         for channel in channels:
-            remaining = deadline - asyncio.get_running_loop().time()
-            if remaining <= 0:
+            asked_at = loop.time()
+            if asked_at >= deadline:
                 break
             try:
-                response = await ask(self._nodes[channel.address], remaining)
+                response = await ask(self._nodes[channel.address], min(deadline - asked_at, self._stale_try_s))
             except (Unavailable, DeadlineExceeded) as failure:
                 error = failure
+                has_timed_out |= isinstance(failure, DeadlineExceeded)
                 continue
+            if loop.time() - asked_at < self._stale_try_s / 4:
+                self._stale_try_s = max(self._stale_try_s / 2, STALE_TRY_TIMEOUT_S)
             if _staleness_ms(response) <= STALE_MS_ACCEPTED:
                 return response
             responses.append(response)
         if responses:
             return min(responses, key=_staleness_ms)
+        if has_timed_out and self._stale_try_s < timeout_s:
+            self._stale_try_s *= 2
         raise error or DeadlineExceeded("no time was left to read")
 
 
@@ -288,8 +297,6 @@ async def _scan(
     prefix: str, consistency: pb.Consistency.ValueType, node: database_pb2_grpc.DatabaseServiceStub, timeout_s: float
 ) -> StaleEntries:
     """Returns all entries, and the highest staleness bound among the pages (None if one is unknown)."""
-    if consistency == pb.CONSISTENCY_STALE:
-        timeout_s = min(timeout_s, STALE_TRY_TIMEOUT_S)
     entries: list[DatabaseEntry] = []
     stale_ms: int | None = 0
     while True:

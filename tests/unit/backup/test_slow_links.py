@@ -6,7 +6,7 @@ import io
 import random
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable
-from typing import Any
+from typing import Any, Self
 from unittest import mock
 
 import pytest
@@ -109,7 +109,7 @@ class SlowPostgres:
     def copy(self, _: object) -> contextlib.nullcontext["SlowPostgres"]:
         return contextlib.nullcontext(self)
 
-    async def __aenter__(self) -> "SlowPostgres":
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *_: object) -> None:

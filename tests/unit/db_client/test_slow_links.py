@@ -1,5 +1,6 @@
 """What DatabaseClient does so that a large transfer survives a slow link."""
 
+import contextlib
 from typing import Any
 
 import pytest
@@ -9,7 +10,8 @@ from tests.unit.db_client.fake_node import Node, serving
 from utils.db_client.client import Operation
 from utils.db_client.round_robin import RoundRobinChannel
 from utils.pb import database_pb2 as pb
-from utils.rpc.errors import NotLeader
+from utils.rpc.channel import Channel
+from utils.rpc.errors import DeadlineExceeded, NotLeader
 
 
 class Transacting(Node):
@@ -47,6 +49,24 @@ async def test_each_page_of_a_scan_gets_the_whole_timeout(monkeypatch: pytest.Mo
     async with serving(Node()) as client:
         await client.read_all("", timeout_s=5)
     assert timeouts_s == [5, 5, 5]
+
+
+async def test_a_stale_reads_timeout_grows_while_it_fails_and_shrinks_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("utils.db_client.client.STALE_TRY_TIMEOUT_S", 100)
+    timeouts_s = []
+
+    async def read_page(_: object, method: str, request: bytes, *, timeout_s: float) -> bytes:
+        timeouts_s.append(timeout_s)
+        if len(timeouts_s) <= 2:
+            raise DeadlineExceeded("the node is slow")
+        return pb.ReadAllResponse(stale_ms=1).SerializeToString()
+
+    monkeypatch.setattr(Channel, "call", read_page)
+    async with serving(Node()) as client:
+        for _ in range(6):
+            with contextlib.suppress(DeadlineExceeded):
+                await client.read_page_stale("", "", timeout_s=1_000)
+    assert timeouts_s == [100, 200, 400, 200, 100, 100]
 
 
 async def test_the_first_read_connects_to_all_nodes(monkeypatch: pytest.MonkeyPatch) -> None:
