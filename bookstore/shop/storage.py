@@ -1,6 +1,8 @@
 """Reads books and settings from the database, and writes transactions that cannot overwrite a concurrent change."""
 
+import asyncio
 import functools
+import itertools
 import time
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -170,8 +172,8 @@ def read_inventory(shop: Shop, settings: StoredSettings | None = None) -> Invent
     # based on the scan fails with a conflict.
     settings = settings or read_stored_settings(shop)
     identities, entries = read_entry(shop, IDENTITIES_KEY), BookEntries()
-    for prefix in BOOK_PREFIXES:
-        for entry in shop.run(shop.database.read_all, prefix, timeout_s=READ_ALL_TIMEOUT_S):
+    for prefixes in (keys.DETAILS_PREFIX, keys.PRICE_PREFIX), (keys.STOCK_PREFIX, _CURRENCY_PREFIX):
+        for entry in shop.run(_read_concurrently, shop, prefixes):
             entries.put(entry)
     currency, has_samples = settings.settings.currency, entries.has_samples()
     books = (entries.book(key, currency=currency, has_samples=has_samples) for key in entries.prices)
@@ -314,6 +316,12 @@ def retry_conflicts(attempt: Callable[..., _T], *arguments: object) -> _T:
         except ConflictError as error:
             conflict = error
     raise ConflictError(f"{conflict}, in each of {_ATTEMPTS} attempts. Try again") from conflict
+
+
+async def _read_concurrently(shop: Shop, prefixes: Iterable[str]) -> Iterable[DatabaseEntry]:
+    """Each page takes a round trip, so the scans overlap."""
+    scans = (shop.database.read_all(prefix, timeout_s=READ_ALL_TIMEOUT_S) for prefix in prefixes)
+    return itertools.chain(*await asyncio.gather(*scans))
 
 
 def _details(key: str, stored: DatabaseEntry | None) -> tuple[BookDetails, int | None]:
