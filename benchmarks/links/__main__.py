@@ -14,7 +14,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Sequence
-from typing import Final
+from typing import Any, Final
 
 from benchmarks.against import ROOT, code_of
 from benchmarks.links import between_nodes, etcd, from_afar
@@ -50,8 +50,15 @@ def _row(transfer: Transfer, mbit_per_s: float) -> str:
     )
 
 
+def _ignore_closed_loops(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    """Each client has its own event loop, and gRPC passes a closed one's last events to any other."""
+    if str(context.get("exception")) != "Event loop is closed":
+        loop.default_exception_handler(context)
+
+
 async def _measure(names: Sequence[str], rates: Sequence[float]) -> int:
     """Returns the exit status."""
+    asyncio.get_running_loop().set_exception_handler(_ignore_closed_loops)
     print(_ROW.format("transfer", "Mbit/s", "seconds", "ideal", "limit", "sent/payload", "elections", "missed"))
     misses = 0
     for name in names:

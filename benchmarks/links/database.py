@@ -6,6 +6,7 @@ import contextlib
 import io
 import os
 import random
+import socket
 import sys
 import tempfile
 from collections.abc import AsyncIterator, Iterable, Sequence
@@ -145,10 +146,6 @@ async def _status(node: Channel) -> GetRaftStatusResponse:
         return GetRaftStatusResponse()
 
 
-async def _is_open(port: int) -> bool:
-    try:
-        _, writer = await asyncio.open_connection(HOST, port)
-    except OSError:
-        return False
-    writer.close()
-    return True
+def _is_open(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex((HOST, port)) == 0
