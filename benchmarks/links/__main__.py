@@ -10,6 +10,7 @@ The exit status is 1 if a limit is missed. Run the benchmark on an otherwise idl
 
 import argparse
 import asyncio
+import os
 import shutil
 import subprocess
 import sys
@@ -20,6 +21,7 @@ from benchmarks.against import ROOT, code_of
 from benchmarks.links import between_nodes, etcd, from_afar
 from benchmarks.links.transfer import SENT_PER_PAYLOAD_BYTE_MAX, Transfer, ideal_s, limit_s
 from tests.support.environment import isolate
+from utils.observe.logging import configure_logging
 
 _ON_RAFT: Final = {transfer.__name__: transfer for transfer in (*between_nodes.TRANSFERS, *from_afar.TRANSFERS)}
 _ON_ETCD: Final = {f"etcd_{transfer.__name__}": transfer for transfer in etcd.TRANSFERS}
@@ -99,4 +101,7 @@ def main() -> int:
 
 if __name__ == "__main__":
     isolate()
+    # The nodes on etcd run in this process, and would log between the rows.
+    os.environ.setdefault("LOG_LEVEL", "warning")
+    configure_logging("benchmark", "links")
     sys.exit(main())
