@@ -52,8 +52,8 @@ class Link:
         """
         relayed = {address: await self.address_of(int(address.rpartition(":")[2])) for address in addresses}
 
-        def open_channel(address: str, credentials: transport.Credentials) -> Any:
-            return transport.open_channel(relayed[address], credentials)
+        def open_channel(address: str, *arguments: Any, **options: Any) -> Any:
+            return transport.open_channel(relayed[address], *arguments, **options)
 
         self.throttle()
         with mock.patch.object(peer, "open_channel", open_channel):
