@@ -5,6 +5,7 @@ import bisect
 import contextlib
 import functools
 import glob
+import itertools
 import sqlite3
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -14,14 +15,16 @@ from pathlib import Path
 from typing import IO, Any, Final
 
 from bookstore.backup import archive, report, tables
-from bookstore.backup.cut import download, find_leader, take_cut
-from bookstore.backup.turn import take_turn
+from bookstore.backup.cut import find_leader, take_cut
+from bookstore.backup.downloads import download_all
+from bookstore.backup.turn import keep_turn, take_turn
 from bookstore.shop.checks import health
 from bookstore.shop.checks.dates import SKEW
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError, UnavailableError
 from utils.identity.permissions import ORDER_EXECUTOR, ORDER_QUEUE
 from utils.pb.backup_pb2_grpc import BackupServiceStub
+from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
 from utils.witnesses import fingerprint
 
@@ -159,13 +162,17 @@ def _run_to_its_end(shop: Shop, call: Callable[[], Awaitable[None]]) -> None:
 
 async def _write(source: Source, file: IO[bytes], recipients: Sequence[Any]) -> None:
     async with contextlib.AsyncExitStack() as stack:
+        for address in itertools.chain(*source.addresses.values()):
+            # The channels below share these connections, so that no handshake delays a redirect or the queue's pause.
+            channel = await stack.enter_async_context(contextlib.aclosing(Channel(address)))
+            channel.ping()
         postgres = await stack.enter_async_context(tables.connect(source.database_url))
         await take_turn(postgres)
         files = _read_files(source.data_directory)
         stubs: dict[str, BackupServiceStub] = {}
         for name, nodes in source.addresses.items():
-            channel = await stack.enter_async_context(contextlib.aclosing(ClusterChannel(nodes)))
-            stubs[name] = BackupServiceStub(channel)
+            cluster = await stack.enter_async_context(contextlib.aclosing(ClusterChannel(nodes)))
+            stubs[name] = BackupServiceStub(cluster)
         # The queue's first capture begins the pause, and finds its leader before that.
         clusters = [name for name, nodes in source.addresses.items() if len(nodes) > 1 and name != ORDER_QUEUE]
         await asyncio.gather(*(find_leader(stubs[name]) for name in clusters))
@@ -180,10 +187,8 @@ async def _write(source: Source, file: IO[bytes], recipients: Sequence[Any]) -> 
         writer = stack.enter_context(archive.writing(file, manifest, recipients))
         for name, data in {**files, ORDER_EXECUTOR: cut.decisions}.items():
             writer.add(name, data)
-        for name, capture in cut.captures.items():
-            if name != ORDER_EXECUTOR:
-                async for piece in download(stubs[name], capture):
-                    writer.add(name, piece)
+        captures = {name: capture for name, capture in cut.captures.items() if name != ORDER_EXECUTOR}
+        await download_all(stubs, captures, writer.add, functools.partial(keep_turn, postgres))
         for name, table in cut.tables.items():
             await tables.dump(postgres, name, table, functools.partial(writer.add, name))
 

@@ -24,7 +24,7 @@ Connection: TypeAlias = psycopg.AsyncConnection[Any]
 # Each table has the same name as its component in utils.storage.schema.
 _STEPS: Final = {record_store.COMPONENT: record_store.STEPS, cover_store.COMPONENT: cover_store.STEPS}
 _TIMEOUT_S: Final = 10
-# A statement that copies a whole table gets this long.
+# The server gets this long to work on a whole table. A COPY gets it again whenever its data moves.
 _TABLE_TIMEOUT_S: Final = 3_600
 # TCP also counts the time in which a busy peer reads nothing of a COPY.
 _SILENCE_S: Final = 60
@@ -38,9 +38,11 @@ _NO_TRANSACTION_TIMEOUT: Final = (
     "SELECT set_config(name, '0', false) FROM pg_settings WHERE name = 'transaction_timeout'"
 )
 _COLUMNS: Final = """
-SELECT attname FROM pg_attribute
-WHERE attrelid = to_regclass(%s) AND attnum > 0 AND NOT attisdropped AND attgenerated = '' ORDER BY attnum
+SELECT name, array_agg(attname::text ORDER BY attnum)
+FROM unnest(%s::text[]) AS name JOIN pg_attribute ON attrelid = to_regclass(name)
+WHERE attnum > 0 AND NOT attisdropped AND attgenerated = '' GROUP BY name
 """
+_VERSIONS: Final = "SELECT component, max(version) FROM schema_versions GROUP BY component"
 
 
 @contextlib.asynccontextmanager
@@ -63,21 +65,19 @@ async def connect(database_url: str) -> AsyncIterator[postgres.Connection]:
 
 async def take_snapshot(connection: Connection) -> dict[str, Table]:
     """Fixes the state that `dump` reads, and describes the tables that exist in it."""
-    tables: dict[str, Table] = {}
     async with asyncio.timeout(_TIMEOUT_S):
         await connection.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
-        for name in _STEPS:
-            if columns := await _values(connection, _COLUMNS, name):
-                versions = await _values(connection, "SELECT version FROM schema_versions WHERE component = %s", name)
-                tables[name] = Table(max(versions, default=0), tuple(columns))
-    return tables
+        columns = dict(await _rows(connection, _COLUMNS, list(_STEPS)))
+        versions = dict(await _rows(connection, _VERSIONS)) if columns else {}
+    return {name: Table(versions.get(name, 0), tuple(columns[name])) for name in _STEPS if name in columns}
 
 
 async def dump(connection: Connection, name: str, table: Table, write: Callable[[memoryview], None]) -> None:
     statement = SQL("COPY {} ({}) TO STDOUT").format(Identifier(name), _listed(table))
-    async with asyncio.timeout(_TABLE_TIMEOUT_S), connection.cursor().copy(statement) as copy:
+    async with asyncio.timeout(_TABLE_TIMEOUT_S) as timeout, connection.cursor().copy(statement) as copy:
         async for row in copy:
             write(memoryview(row))
+            _restart(timeout)
 
 
 async def create(connection: Connection) -> bool:
@@ -85,7 +85,7 @@ async def create(connection: Connection) -> bool:
     async with asyncio.timeout(_TABLE_TIMEOUT_S):
         for name, steps in _STEPS.items():
             await migrate(connection, name, steps)
-        return any([await _values(connection, SQL("SELECT 1 FROM {} LIMIT 1").format(Identifier(n))) for n in _STEPS])
+        return any([await _rows(connection, SQL("SELECT 1 FROM {} LIMIT 1").format(Identifier(n))) for n in _STEPS])
 
 
 async def load(connection: Connection, name: str, table: Table, pieces: Iterable[bytes]) -> int:
@@ -96,11 +96,12 @@ async def load(connection: Connection, name: str, table: Table, pieces: Iterable
     if table.schema_version > len(_STEPS.get(name, ())):
         raise InvalidInputError(f"the backup's table {name} is newer than this program: use a later version")
     names = {"table": Identifier(name), "columns": _listed(table), "action": _on_conflict(name, table)}
-    async with asyncio.timeout(_TABLE_TIMEOUT_S), connection.cursor() as cursor:
+    async with asyncio.timeout(_TABLE_TIMEOUT_S) as timeout, connection.cursor() as cursor:
         await cursor.execute(SQL("CREATE TEMP TABLE loaded AS SELECT {columns} FROM {table} LIMIT 0").format(**names))
         async with cursor.copy("COPY loaded FROM STDIN") as copy:
             for piece in pieces:
                 await copy.write(piece)
+                _restart(timeout)
         insert = SQL("INSERT INTO {table} ({columns}) SELECT * FROM loaded ON CONFLICT {action}").format(**names)
         count = (await cursor.execute(insert)).rowcount
         await cursor.execute(SQL("DROP TABLE loaded; ANALYZE {table}").format(**names))
@@ -110,6 +111,10 @@ async def load(connection: Connection, name: str, table: Table, pieces: Iterable
 async def commit(connection: Connection) -> None:
     async with asyncio.timeout(_TABLE_TIMEOUT_S):
         await connection.commit()
+
+
+def _restart(timeout: asyncio.Timeout) -> None:
+    timeout.reschedule(asyncio.get_running_loop().time() + _TABLE_TIMEOUT_S)
 
 
 def _on_conflict(name: str, table: Table) -> Any:
@@ -124,5 +129,5 @@ def _listed(table: Table) -> Any:
     return SQL(", ").join(map(Identifier, table.columns))
 
 
-async def _values(connection: Connection, query: Any, *parameters: str) -> list[Any]:
-    return [row[0] for row in await (await connection.execute(query, parameters)).fetchall()]
+async def _rows(connection: Connection, query: Any, *parameters: object) -> list[Any]:
+    return await (await connection.execute(query, parameters)).fetchall()
