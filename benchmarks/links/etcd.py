@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from typing import Final
 
-from benchmarks.links.transfer import ROUND_TRIP_S, Transfer, limit_s
+from benchmarks.links.transfer import ROUND_TRIP_S, Transfer, give_up_s
 from tests.support.etcd import WAIT_S_MAX, etcd_members
 from tests.support.relay import Bandwidth, Relay
 from utils.etcd.client import EtcdClient
@@ -94,7 +94,7 @@ class _Cluster:
     async def measure(self, name: str, payload_bytes: int, is_done: Callable[[View], bool]) -> Transfer:
         """Measures from now until `is_done`."""
         started_at, carried_before = time.monotonic(), self._carried_bytes()
-        give_up_at = started_at + 3 * limit_s(payload_bytes, self._mbit_per_s)
+        give_up_at = started_at + give_up_s(payload_bytes, self._mbit_per_s)
         terms = set()
         seconds = None
         while seconds is None and time.monotonic() < give_up_at:
@@ -142,7 +142,7 @@ async def large_write(mbit_per_s: float) -> Transfer:
     async with _cluster(mbit_per_s) as cluster:
         far = await cluster.start_leader("far")
         await cluster.start("near")
-        write = asyncio.create_task(far.propose(_BATCH, timeout_s=3 * limit_s(len(_BATCH), mbit_per_s)))
+        write = asyncio.create_task(far.propose(_BATCH, timeout_s=give_up_s(len(_BATCH), mbit_per_s)))
         transfer = await cluster.measure(
             "etcd: a write of 750 KB", len(_BATCH), lambda _: write.done() and not write.exception()
         )
