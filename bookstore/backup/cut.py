@@ -22,13 +22,13 @@
 
 import asyncio
 import contextlib
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
 from bookstore.backup import tables
 from bookstore.backup.archive import Table
-from bookstore.backup.downloads import download, naming
+from bookstore.backup.downloads import naming, read_pieces, release
 from order_queue.shop.backup.backup_servicer import PAUSE_S_MAX
 from utils.identity.permissions import ORDER_EXECUTOR, ORDER_QUEUE
 from utils.pb import backup_pb2 as pb
@@ -78,6 +78,16 @@ async def find_leader(stub: BackupServiceStub) -> None:
         await stub.CaptureState(pb.CaptureStateRequest(), timeout=PAUSE_S_MAX)
 
 
+async def download(stub: BackupServiceStub, capture: pb.CaptureStateResponse) -> AsyncIterator[bytes]:
+    """Yields a capture's pieces, and then lets the service drop it. Raises ServiceError."""
+    size_bytes = 0
+    async with contextlib.aclosing(read_pieces(stub, capture)) as pieces:
+        async for piece in pieces:
+            size_bytes += len(piece)
+            yield piece
+    await release(stub, capture, size_bytes)
+
+
 async def _capture_others(stubs: Mapping[str, BackupServiceStub]) -> tuple[dict[str, pb.CaptureStateResponse], bytes]:
     captures: dict[str, pb.CaptureStateResponse] = {}
     participants = [name for name in stubs if name not in (ORDER_QUEUE, ORDER_EXECUTOR)]
@@ -85,7 +95,7 @@ async def _capture_others(stubs: Mapping[str, BackupServiceStub]) -> tuple[dict[
     while True:
         # The last capture's term is at least the epoch of any attempt that a captured participant has seen.
         captures[ORDER_EXECUTOR] = await _capture(stubs, ORDER_EXECUTOR)
-        pieces = download(stubs[ORDER_EXECUTOR], captures[ORDER_EXECUTOR], ORDER_EXECUTOR)
+        pieces = read_pieces(stubs[ORDER_EXECUTOR], captures[ORDER_EXECUTOR], ORDER_EXECUTOR)
         decisions = b"".join([piece async for piece in pieces])
         if decisions == before:
             return captures, decisions

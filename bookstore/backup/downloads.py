@@ -43,7 +43,7 @@ async def download_all(
     waiting = dict(captures)
     sizes = dict.fromkeys(captures, 0)
     for name in captures:
-        async with contextlib.aclosing(download(stubs[name], waiting.pop(name), name)) as pieces:
+        async with contextlib.aclosing(read_pieces(stubs[name], waiting.pop(name), name)) as pieces:
             async for piece in pieces:
                 write(name, piece)
                 sizes[name] += len(piece)
@@ -54,13 +54,13 @@ async def download_all(
     await asyncio.gather(*(release(stubs[name], captures[name], sizes[name]) for name in captures))
 
 
-async def download(
+async def read_pieces(
     stub: BackupServiceStub, capture: pb.CaptureStateResponse, service: str = "the service"
 ) -> AsyncGenerator[bytes, None]:
-    """Yields the pieces in order. Raises a ServiceError that names `service`."""
+    """Yields the pieces in order. The caller should then `release` the capture. Raises a ServiceError that names `service`."""
 
     async def read(offset: int) -> pb.ReadCaptureResponse:
-        request = pb.ReadCaptureRequest(capture_id=capture.capture_id, offset=offset)
+        request = pb.ReadCaptureRequest(capture_id=capture.capture_id, offset=offset, tries_other_nodes=True)
         with naming(service):
             return await stub.ReadCapture(request, timeout=_TIMEOUT_S)
 
@@ -90,7 +90,7 @@ async def download(
 
 async def release(stub: BackupServiceStub, capture: pb.CaptureStateResponse, size_bytes: int) -> None:
     """A failure is harmless, because the capture expires."""
-    request = pb.ReadCaptureRequest(capture_id=capture.capture_id, offset=size_bytes)
+    request = pb.ReadCaptureRequest(capture_id=capture.capture_id, offset=size_bytes, tries_other_nodes=True)
     with contextlib.suppress(ServiceError):
         await stub.ReadCapture(request, timeout=_RELEASE_TIMEOUT_S)
 
@@ -106,6 +106,6 @@ def naming(service: str) -> Iterator[None]:
 
 async def _renew(stubs: Mapping[str, BackupServiceStub], captures: Mapping[str, pb.CaptureStateResponse]) -> None:
     for name, capture in captures.items():
-        request = pb.ReadCaptureRequest(capture_id=capture.capture_id, only_renews=True)
+        request = pb.ReadCaptureRequest(capture_id=capture.capture_id, only_renews=True, tries_other_nodes=True)
         with naming(name):
             await stubs[name].ReadCapture(request, timeout=_TIMEOUT_S)

@@ -57,8 +57,8 @@ class BackupServicer(backup_pb2_grpc.BackupServiceServicer):
         self._capture_id = ""
         self._capture: Capture | None = None
         self._content: asyncio.Future[IO[bytes]] | None = None
-        # The request that reached the end of its capture, and so dropped it. It may be resent.
-        self._final_read: pb.ReadCaptureRequest | None = None
+        # The capture id and the offset of the read that reached the end, and so dropped the capture. It may be resent.
+        self._final_read: tuple[str, int] | None = None
         self._expiry: asyncio.TimerHandle | None = None
 
     def add_to(self, server: RpcServer) -> None:
@@ -77,9 +77,9 @@ class BackupServicer(backup_pb2_grpc.BackupServiceServicer):
         )
 
     async def ReadCapture(self, request: pb.ReadCaptureRequest, context: CallContext) -> pb.ReadCaptureResponse:
-        if request == self._final_read:
+        if (request.capture_id, request.offset) == self._final_read:
             return pb.ReadCaptureResponse()
-        taken = self._current(request.capture_id)
+        taken = self._current(request)
         self._keep()
         if request.only_renews:
             return pb.ReadCaptureResponse()
@@ -87,26 +87,28 @@ class BackupServicer(backup_pb2_grpc.BackupServiceServicer):
             self._content = asyncio.get_running_loop().run_in_executor(None, taken.content)
         content = await asyncio.shield(self._content)
         # Another backup may have replaced the capture meanwhile.
-        self._current(request.capture_id)
+        self._current(request)
         size_bytes = content.seek(0, io.SEEK_END)
         content.seek(request.offset)
         data = content.read(PIECE_BYTES)
         if not data:
-            self._final_read = request
+            self._final_read = request.capture_id, request.offset
             self._drop()
         return pb.ReadCaptureResponse(data=data, size_bytes=size_bytes)
 
     async def ResumeWork(self, request: pb.ResumeWorkRequest, context: CallContext) -> pb.ResumeWorkResponse:
         raise Unimplemented("only the queue pauses for a backup")
 
-    def _current(self, capture_id: str) -> Capture:
-        owner = capture_id.rpartition("/")[0]
+    def _current(self, request: pb.ReadCaptureRequest) -> Capture:
+        owner = request.capture_id.rpartition("/")[0]
         if owner != self._node_id:
-            # After a broken connection, a ClusterChannel tries the nodes in turn. This error keeps it going.
-            raise Unavailable(f"the connection to {owner or 'the node'}, which has the capture, was lost")
+            if request.tries_other_nodes:
+                # After a broken connection, a ClusterChannel tries the nodes in turn. This error keeps it going.
+                raise Unavailable(f"the connection to {owner or 'the node'}, which has the capture, was lost")
+            raise NotFound("the capture is unknown, or is on another node")
         if not self._capture_id:
             raise NotFound("the node that had the capture has restarted")
-        if capture_id != self._capture_id:
+        if request.capture_id != self._capture_id:
             raise NotFound("another backup has replaced the capture")
         if self._capture is None:
             raise NotFound(f"the capture was dropped, because it was complete or was not read for {KEPT_S:g} s")

@@ -65,8 +65,7 @@ class BackupServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ReadCapture(self, request, context):
-        """Fails with NOT_FOUND if the capture was replaced, was read to its end, was idle for long, or was lost in a restart.
-        Fails with UNAVAILABLE if it is on another node, so that the caller returns to that node.
+        """Fails with NOT_FOUND if the capture was replaced, was read to its end, was idle for long, or is on another node.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

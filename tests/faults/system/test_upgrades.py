@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from bookstore.backup.downloads import download
+from bookstore.backup.cut import download
 from bookstore.cli import upgrade
 from order_queue.shop import machine
 from payment.level_follower import POLL_S

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from bookstore.backup.downloads import download
+from bookstore.backup.cut import download
 from bookstore.cli import cluster as cluster_command
 from bookstore.launcher.ports import reserve_ports
 from bookstore.shop.checks.audit_sources import Journal, read_journal

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.backup.downloads import download, release
+from bookstore.backup.cut import download
 from payment.journal_format import open_journal
 from payment.payments import Charge, Payments
 from tests.unit.payment.local_payment import GATEWAY, Stub
@@ -55,7 +55,6 @@ async def test_a_capture_copies_nothing_and_lacks_every_later_commit(payment: Pa
     _, captured = await asyncio.gather(payment.capture(), payment.capture())
     await payment.commit("after", large)
     (copy := tmp_path / "copy").write_bytes(b"".join([piece async for piece in download(payment.stub, captured)]))
-    await release(payment.stub, captured, copy.stat().st_size)
     with contextlib.closing(sqlite3.connect(copy)) as database:
         assert database.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
         assert database.execute("SELECT order_id FROM records").fetchall() == [("before",)]
@@ -79,5 +78,4 @@ async def test_the_read_that_ends_a_download_can_be_resent(payment: Payment) -> 
     captured = await payment.capture()
     size = sum([len(piece) async for piece in download(payment.stub, captured)])
     request = pb.ReadCaptureRequest(capture_id=captured.capture_id, offset=size)
-    for _ in range(2):
-        assert (await payment.stub.ReadCapture(request, timeout=1)).data == b""
+    assert (await payment.stub.ReadCapture(request, timeout=1)).data == b""

@@ -48,10 +48,18 @@ async def running(*node_ids: str) -> AsyncIterator[Cluster]:
 async def test_a_download_continues_on_its_node_after_a_broken_connection(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(backup_service, "PIECE_BYTES", 10)
     async with running("leader", "follower") as cluster:
-        pieces = downloads.download(cluster.stub, await cluster.capture())
+        pieces = downloads.read_pieces(cluster.stub, await cluster.capture())
         first = await anext(pieces)
         cluster.link.disconnect()
         assert first + b"".join([piece async for piece in pieces]) == STATE
+
+
+@pytest.mark.parametrize("capture_id", ["", "unknown", "other_node/1234", "leader/1234"])
+async def test_a_caller_of_release_1_4_gets_not_found_for_a_capture_that_the_node_lacks(capture_id: str) -> None:
+    async with running("leader") as cluster:
+        await cluster.capture()
+        with pytest.raises(NotFound):
+            await cluster.stub.ReadCapture(pb.ReadCaptureRequest(capture_id=capture_id), timeout=10)
 
 
 async def test_the_error_tells_another_backup_from_a_restart() -> None:
@@ -59,7 +67,7 @@ async def test_the_error_tells_another_backup_from_a_restart() -> None:
         capture = await cluster.capture()
         await cluster.capture()
         with pytest.raises(NotFound, match=r"^db_node: another backup has replaced the capture$"):
-            await anext(downloads.download(cluster.stub, capture, "db_node"))
+            await anext(downloads.read_pieces(cluster.stub, capture, "db_node"))
     async with running("leader") as restarted:
         with pytest.raises(NotFound, match=r"^db_node: the node that had the capture has restarted$"):
-            await anext(downloads.download(restarted.stub, capture, "db_node"))
+            await anext(downloads.read_pieces(restarted.stub, capture, "db_node"))

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from bookstore.backup.downloads import download
+from bookstore.backup.cut import download
 from order_queue.shop.backup.backup_servicer import PAUSE_S_MAX, QueueBackupServicer
 from order_queue.shop.bills.bill_servicer import BillServicer
 from order_queue.shop.bills.refund_servicer import RefundServicer
