@@ -5,27 +5,25 @@ import bisect
 import contextlib
 import functools
 import glob
-import itertools
 import sqlite3
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import IO, Any, Final
 
 from bookstore.backup import archive, report, tables
+from bookstore.backup.concurrency import concurrently
+from bookstore.backup.connections import Connections
 from bookstore.backup.cut import find_leader, take_cut
-from bookstore.backup.downloads import download_all
+from bookstore.backup.downloads import download_all, release
 from bookstore.backup.turn import keep_turn, take_turn
 from bookstore.shop.checks import health
 from bookstore.shop.checks.dates import SKEW
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError, UnavailableError
 from utils.identity.permissions import ORDER_EXECUTOR, ORDER_QUEUE
-from utils.pb.backup_pb2_grpc import BackupServiceStub
-from utils.rpc.channel import Channel
-from utils.rpc.cluster import ClusterChannel
 from utils.witnesses import fingerprint
 
 # These files are copied from the data directory. A part has the name of its file.
@@ -70,6 +68,23 @@ def back_up(
     if shop is None:
         with Shop(queue_nodes=source.addresses[ORDER_QUEUE]) as own:
             return back_up(source, path, recipients, is_dated=is_dated, shop=own)
+    with _connecting(source, shop) as connections:
+        write = functools.partial(_write, source, connections, recipients)
+        return _check_and_write(source, path, write, is_dated=is_dated, shop=shop)
+
+
+@contextlib.contextmanager
+def _connecting(source: Source, shop: Shop) -> Iterator[Connections]:
+    connections = shop.run(Connections.open, source.addresses, source.database_url, shop.backups)
+    try:
+        yield connections
+    finally:
+        shop.run(connections.close)
+
+
+def _check_and_write(
+    source: Source, path: Path, write: Callable[[IO[bytes]], Awaitable[None]], *, is_dated: bool, shop: Shop
+) -> Backup:
     partial = path.with_name(f"{path.name}.partial")
     # A backup of a shop that has lost data, or with the wrong key, would replace the good ones.
     key = fingerprint((source.data_directory / ORDER_ID_KEY).read_text())
@@ -86,7 +101,7 @@ def back_up(
                 # must not replace a file that has the others.
                 if is_loss_new := attempt > 1 and health.check_archive(shop).missing > status.missing:
                     raise UnavailableError("PostgreSQL lost orders during the backup: run the command again")
-                _run_to_its_end(shop, functools.partial(_write, source, file, recipients))
+                _run_to_its_end(shop, functools.partial(write, file))
                 break
             except ShopError as error:
                 if attempt == ATTEMPTS or is_loss_new or error.code in ("permission_denied", "unimplemented"):
@@ -160,22 +175,14 @@ def _run_to_its_end(shop: Shop, call: Callable[[], Awaitable[None]]) -> None:
         raise
 
 
-async def _write(source: Source, file: IO[bytes], recipients: Sequence[Any]) -> None:
-    async with contextlib.AsyncExitStack() as stack:
-        for address in itertools.chain(*source.addresses.values()):
-            # The channels below share these connections, so that no handshake delays a redirect or the queue's pause.
-            channel = await stack.enter_async_context(contextlib.aclosing(Channel(address)))
-            channel.ping()
-        postgres = await stack.enter_async_context(tables.connect(source.database_url))
+async def _write(source: Source, connections: Connections, recipients: Sequence[Any], file: IO[bytes]) -> None:
+    stubs = connections.stubs
+    async with connections.postgres() as postgres:
         await take_turn(postgres)
         files = _read_files(source.data_directory)
-        stubs: dict[str, BackupServiceStub] = {}
-        for name, nodes in source.addresses.items():
-            cluster = await stack.enter_async_context(contextlib.aclosing(ClusterChannel(nodes)))
-            stubs[name] = BackupServiceStub(cluster)
-        # The queue's first capture begins the pause, and finds its leader before that.
+        # The checks have found the queue's leader. A capture would pause it.
         clusters = [name for name, nodes in source.addresses.items() if len(nodes) > 1 and name != ORDER_QUEUE]
-        await asyncio.gather(*(find_leader(stubs[name]) for name in clusters))
+        await concurrently(*(find_leader(stubs[name]) for name in clusters))
         cut = await take_cut(stubs, postgres)
         manifest = archive.Manifest(
             created_at=datetime.now(UTC),
@@ -184,13 +191,21 @@ async def _write(source: Source, file: IO[bytes], recipients: Sequence[Any]) -> 
             journals={name: c.file_name for name, c in cut.captures.items() if c.file_name},
             tables=cut.tables,
         )
-        writer = stack.enter_context(archive.writing(file, manifest, recipients))
-        for name, data in {**files, ORDER_EXECUTOR: cut.decisions}.items():
-            writer.add(name, data)
-        captures = {name: capture for name, capture in cut.captures.items() if name != ORDER_EXECUTOR}
-        await download_all(stubs, captures, writer.add, functools.partial(keep_turn, postgres))
-        for name, table in cut.tables.items():
-            await tables.dump(postgres, name, table, functools.partial(writer.add, name))
+        with archive.writing(file, manifest, recipients) as writer:
+            for name, data in {**files, ORDER_EXECUTOR: cut.decisions}.items():
+                writer.add(name, data)
+            captures = {name: capture for name, capture in cut.captures.items() if name != ORDER_EXECUTOR}
+            sizes = await download_all(stubs, captures, writer.add, functools.partial(keep_turn, postgres))
+            sizes[ORDER_EXECUTOR] = len(cut.decisions)
+            releases = (release(stubs[name], capture, sizes[name]) for name, capture in cut.captures.items())
+            await concurrently(_dump_tables(postgres, cut.tables, writer), *releases)
+
+
+async def _dump_tables(
+    postgres: tables.Connection, described: Mapping[str, archive.Table], writer: archive.Writer
+) -> None:
+    for name, table in described.items():
+        await tables.dump(postgres, name, table, functools.partial(writer.add, name))
 
 
 def _read_files(data_directory: Path) -> dict[str, bytes]:

@@ -3,9 +3,9 @@
 1. The queue is captured, and pauses (order_queue/shop/backup). Whatever the queue knows to be done is in all
    later captures. Whatever the other services do from now on is unfinished work in the queue's capture, so a restored
    shop repeats it, and every such step is idempotent.
-2. The participants are captured between two captures of the decision log. If those two are equal, each commit decision
-   has its prepared participants, and each committed participant has its decision. Otherwise the step is repeated,
-   which ends as soon as the orders in flight are decided.
+2. The participants are captured concurrently, between two captures of the decision log. If those two are equal, each
+   commit decision has its prepared participants, and each committed participant has its decision. Otherwise the step
+   is repeated, which ends as soon as the orders in flight are decided.
 3. PostgreSQL's snapshot is taken. It has every record that the queue has evicted, and the cover of every captured book.
 4. The queue resumes, and confirms that its pause was never interrupted.
 
@@ -28,6 +28,7 @@ from typing import Final
 
 from bookstore.backup import tables
 from bookstore.backup.archive import Table
+from bookstore.backup.concurrency import concurrently
 from bookstore.backup.downloads import naming, read_pieces, release
 from order_queue.shop.backup.backup_servicer import PAUSE_S_MAX
 from utils.identity.permissions import ORDER_EXECUTOR, ORDER_QUEUE
@@ -89,19 +90,27 @@ async def download(stub: BackupServiceStub, capture: pb.CaptureStateResponse) ->
 
 
 async def _capture_others(stubs: Mapping[str, BackupServiceStub]) -> tuple[dict[str, pb.CaptureStateResponse], bytes]:
-    captures: dict[str, pb.CaptureStateResponse] = {}
-    participants = [name for name in stubs if name not in (ORDER_QUEUE, ORDER_EXECUTOR)]
-    before = None
+    first = await _capture(stubs, ORDER_EXECUTOR)
+    # A capture never changes, so reading it may overlap the next step.
+    before, participants = await concurrently(_read_decisions(stubs, first), _capture_participants(stubs))
     while True:
         # The last capture's term is at least the epoch of any attempt that a captured participant has seen.
-        captures[ORDER_EXECUTOR] = await _capture(stubs, ORDER_EXECUTOR)
-        pieces = read_pieces(stubs[ORDER_EXECUTOR], captures[ORDER_EXECUTOR], ORDER_EXECUTOR)
-        decisions = b"".join([piece async for piece in pieces])
+        last = await _capture(stubs, ORDER_EXECUTOR)
+        decisions = await _read_decisions(stubs, last)
         if decisions == before:
-            return captures, decisions
+            return {ORDER_EXECUTOR: last, **participants}, decisions
         before = decisions
-        for name in participants:
-            captures[name] = await _capture(stubs, name)
+        participants = await _capture_participants(stubs)
+
+
+async def _capture_participants(stubs: Mapping[str, BackupServiceStub]) -> dict[str, pb.CaptureStateResponse]:
+    names = [name for name in stubs if name not in (ORDER_QUEUE, ORDER_EXECUTOR)]
+    captures = await concurrently(*(_capture(stubs, name) for name in names))
+    return dict(zip(names, captures, strict=True))
+
+
+async def _read_decisions(stubs: Mapping[str, BackupServiceStub], capture: pb.CaptureStateResponse) -> bytes:
+    return b"".join([piece async for piece in read_pieces(stubs[ORDER_EXECUTOR], capture, ORDER_EXECUTOR)])
 
 
 async def _capture(stubs: Mapping[str, BackupServiceStub], name: str) -> pb.CaptureStateResponse:

@@ -3,7 +3,7 @@
 | what happens | the result |
 |---|---|
 | The link is slow. | The captures that are still to be downloaded are renewed, and so is the backup's turn. |
-| The link is fast, but long. | Several pieces are requested concurrently. |
+| The link is fast, but long. | All first pieces are requested concurrently, and then several pieces of one capture. |
 | A connection breaks. | The download continues at the missing piece, on the same node. |
 | The node stays down, or has restarted. | The attempt fails, and the error says which service and why. |
 | A node runs release 1.4 or earlier. | Its pieces are requested one by one, because it does not report the size. |
@@ -11,10 +11,12 @@
 
 import asyncio
 import contextlib
+import functools
 from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Mapping
 from typing import Final
 
+from bookstore.backup.concurrency import concurrently
 from utils.cluster.backup_service import KEPT_S
 from utils.pb import backup_pb2 as pb
 from utils.pb.backup_pb2_grpc import BackupServiceStub
@@ -33,17 +35,18 @@ async def download_all(
     captures: Mapping[str, pb.CaptureStateResponse],
     write: Callable[[str, bytes], None],
     keep_turn: Callable[[], Awaitable[None]],
-) -> None:
-    """Downloads one capture after the other, and lets the services drop them. Raises ServiceError.
+) -> dict[str, int]:
+    """Writes one capture after the other, and returns their sizes for `release`. Raises ServiceError.
 
     Only the arrival of a piece renews anything, so a backup that hangs still loses its captures and its turn.
     """
     loop = asyncio.get_running_loop()
     renewed_at = loop.time()
+    first_pieces = await concurrently(*(_read(stubs[name], captures[name], name, 0) for name in captures))
     waiting = dict(captures)
     sizes = dict.fromkeys(captures, 0)
-    for name in captures:
-        async with contextlib.aclosing(read_pieces(stubs[name], waiting.pop(name), name)) as pieces:
+    for name, first in zip(captures, first_pieces, strict=True):
+        async with contextlib.aclosing(_pieces_from(first, stubs[name], waiting.pop(name), name)) as pieces:
             async for piece in pieces:
                 write(name, piece)
                 sizes[name] += len(piece)
@@ -51,20 +54,32 @@ async def download_all(
                     renewed_at = loop.time()
                     await keep_turn()
                     await _renew(stubs, waiting)
-    await asyncio.gather(*(release(stubs[name], captures[name], sizes[name]) for name in captures))
+    return sizes
 
 
 async def read_pieces(
     stub: BackupServiceStub, capture: pb.CaptureStateResponse, service: str = "the service"
 ) -> AsyncGenerator[bytes, None]:
-    """Yields the pieces in order. The caller should then `release` the capture. Raises a ServiceError that names `service`."""
+    """Yields the pieces in order. The capture stays until `release`. Raises a ServiceError that names `service`."""
+    first = await _read(stub, capture, service, 0)
+    async with contextlib.aclosing(_pieces_from(first, stub, capture, service)) as pieces:
+        async for piece in pieces:
+            yield piece
 
-    async def read(offset: int) -> pb.ReadCaptureResponse:
-        request = pb.ReadCaptureRequest(capture_id=capture.capture_id, offset=offset, tries_other_nodes=True)
-        with naming(service):
-            return await stub.ReadCapture(request, timeout=_TIMEOUT_S)
 
-    piece = await read(0)
+async def _read(
+    stub: BackupServiceStub, capture: pb.CaptureStateResponse, service: str, offset: int
+) -> pb.ReadCaptureResponse:
+    request = pb.ReadCaptureRequest(capture_id=capture.capture_id, offset=offset, tries_other_nodes=True)
+    with naming(service):
+        return await stub.ReadCapture(request, timeout=_TIMEOUT_S)
+
+
+async def _pieces_from(
+    piece: pb.ReadCaptureResponse, stub: BackupServiceStub, capture: pb.CaptureStateResponse, service: str
+) -> AsyncGenerator[bytes, None]:
+    """Yields the first piece, which the caller has read, and then the others."""
+    read = functools.partial(_read, stub, capture, service)
     if not piece.size_bytes:
         offset = 0
         while piece.data:

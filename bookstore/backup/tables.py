@@ -6,11 +6,11 @@ because the suggestions service rebuilds it from the catalogue.
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from typing import Any, Final, TypeAlias
 
 import psycopg
-from psycopg.sql import SQL, Identifier
+from psycopg.sql import SQL, Identifier, Literal
 
 from bookstore.backup.archive import Table
 from bookstore.shop.errors import InvalidInputError, UnavailableError
@@ -39,7 +39,7 @@ _NO_TRANSACTION_TIMEOUT: Final = (
 )
 _COLUMNS: Final = """
 SELECT name, array_agg(attname::text ORDER BY attnum)
-FROM unnest(%s::text[]) AS name JOIN pg_attribute ON attrelid = to_regclass(name)
+FROM unnest({names}::text[]) AS name JOIN pg_attribute ON attrelid = to_regclass(name)
 WHERE attnum > 0 AND NOT attisdropped AND attgenerated = '' GROUP BY name
 """
 _VERSIONS: Final = "SELECT component, max(version) FROM schema_versions GROUP BY component"
@@ -48,12 +48,29 @@ _VERSIONS: Final = "SELECT component, max(version) FROM schema_versions GROUP BY
 @contextlib.asynccontextmanager
 async def connect(database_url: str) -> AsyncIterator[postgres.Connection]:
     """Rolls back what the block has not committed. Turns PostgreSQL's errors and timeouts into UnavailableError."""
+    async with using(open_session(database_url)) as connection:
+        await connection.set_autocommit(False)
+        yield connection
+
+
+async def open_session(database_url: str) -> postgres.Connection:
+    """Returns a connection in autocommit mode, which spends no round trip on BEGIN. Pass the call to `using`."""
+    connection = await postgres.connect(database_url, "backup", options=_SESSION, silence_s=_SILENCE_S)
     try:
-        connection = await postgres.connect(database_url, "backup", options=_SESSION, silence_s=_SILENCE_S)
+        async with asyncio.timeout(_TIMEOUT_S):
+            await connection.execute(_NO_TRANSACTION_TIMEOUT)
+    except BaseException:
+        await connection.close()
+        raise
+    return connection
+
+
+@contextlib.asynccontextmanager
+async def using(session: Awaitable[postgres.Connection]) -> AsyncIterator[postgres.Connection]:
+    """Closes the session after the block. Turns PostgreSQL's errors and timeouts into UnavailableError."""
+    try:
+        connection = await session
         try:
-            async with asyncio.timeout(_TIMEOUT_S):
-                await connection.execute(_NO_TRANSACTION_TIMEOUT)
-            await connection.set_autocommit(False)
             yield connection
         finally:
             await connection.close()
@@ -65,9 +82,14 @@ async def connect(database_url: str) -> AsyncIterator[postgres.Connection]:
 
 async def take_snapshot(connection: Connection) -> dict[str, Table]:
     """Fixes the state that `dump` reads, and describes the tables that exist in it."""
+    # Without autocommit, psycopg begins the transaction itself.
+    begin = "BEGIN" if connection.autocommit else "SET TRANSACTION"
+    # Statements without parameters can share a round trip.
+    statements = SQL(f"{begin} ISOLATION LEVEL REPEATABLE READ, READ ONLY; {_COLUMNS}")
     async with asyncio.timeout(_TIMEOUT_S):
-        await connection.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
-        columns = dict(await _rows(connection, _COLUMNS, list(_STEPS)))
+        cursor = await connection.execute(statements.format(names=Literal(list(_STEPS))))
+        cursor.nextset()
+        columns = dict(await cursor.fetchall())
         versions = dict(await _rows(connection, _VERSIONS)) if columns else {}
     return {name: Table(versions.get(name, 0), tuple(columns[name])) for name in _STEPS if name in columns}
 
@@ -129,5 +151,5 @@ def _listed(table: Table) -> Any:
     return SQL(", ").join(map(Identifier, table.columns))
 
 
-async def _rows(connection: Connection, query: Any, *parameters: object) -> list[Any]:
-    return await (await connection.execute(query, parameters)).fetchall()
+async def _rows(connection: Connection, query: Any) -> list[Any]:
+    return await (await connection.execute(query)).fetchall()

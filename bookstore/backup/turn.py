@@ -31,7 +31,10 @@ SELECT
 
 
 async def take_turn(connection: Connection) -> None:
-    """Waits for any other backup. The turn ends with the connection. Raises psycopg.Error or TimeoutError."""
+    """Waits for any other backup. The turn ends with the connection, which must be in autocommit mode.
+
+    Raises psycopg.Error or TimeoutError.
+    """
     # Behind a pooler, the lock would outlive this connection.
     if connection.is_behind_pooler or await _try_lock(connection):
         return
@@ -48,7 +51,7 @@ async def keep_turn(connection: Connection) -> None:
 
 
 async def _try_lock(connection: Connection) -> bool:
-    async with asyncio.timeout(_TIMEOUT_S), connection.transaction():
+    async with asyncio.timeout(_TIMEOUT_S):
         cursor = await connection.execute(_TRY_LOCK, {"lock": _LOCK, "idle": f"{_IDLE_S_MAX}s"})
         ((is_locked, *_),) = await cursor.fetchall()
     return bool(is_locked)

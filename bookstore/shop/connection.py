@@ -16,6 +16,7 @@ from utils.cluster.topology import split_addresses
 from utils.db_client.client import DatabaseClient
 from utils.pb import (
     archive_pb2_grpc,
+    backup_pb2_grpc,
     billing_pb2_grpc,
     change_pb2,
     change_pb2_grpc,
@@ -119,6 +120,7 @@ class Shop:
         self.refunds = _stub(refund_pb2_grpc.RefundServiceStub, queue, "queue_nodes")
         self.bills = _stub(billing_pb2_grpc.BillServiceStub, queue, "queue_nodes")
         self.archive = _stub(archive_pb2_grpc.ArchiveServiceStub, queue, "queue_nodes")
+        self.backups = _stub(backup_pb2_grpc.BackupServiceStub, queue, "queue_nodes")
         self.outbox = _stub(outbox_pb2_grpc.OutboxServiceStub, queue, "queue_nodes")
         self.upgrades = _stub(upgrade_pb2_grpc.UpgradeServiceStub, queue, "queue_nodes")
         self.cross_check = _stub(witness_pb2_grpc.CrossCheckServiceStub, queue, "queue_nodes")

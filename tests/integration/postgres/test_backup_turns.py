@@ -1,6 +1,7 @@
 """Concurrent backups take turns, because each service keeps only one capture."""
 
 import asyncio
+import contextlib
 import io
 from pathlib import Path
 from unittest import mock
@@ -15,6 +16,7 @@ from utils.cluster.backup_service import BackupServicer, Capture
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.pb import backup_pb2 as pb
 from utils.rpc.dispatch import CallContext
+from utils.storage.postgres import Connection
 
 SERVICES = (ORDER_QUEUE, ORDER_EXECUTOR, DB_NODE)
 
@@ -31,6 +33,10 @@ class SlowService(BackupServicer):
         return pb.ResumeWorkResponse()
 
 
+def session(server: PostgresServer) -> contextlib.AbstractAsyncContextManager[Connection]:
+    return tables.using(tables.open_session(server.dsn))
+
+
 @pytest.fixture(autouse=True)
 def _quick_polls(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(turn, "_POLL_S", 0.01)
@@ -43,14 +49,9 @@ async def test_two_slow_backups_both_succeed_at_their_first_attempt(postgres: Po
     source = create.Source(tmp_path, {name: [name] for name in SERVICES}, postgres.dsn, "on")
     stubs = {name: Stub(SlowService()) for name in SERVICES}
     paths = [tmp_path / "first", tmp_path / "second"]
-    with (
-        mock.patch.object(create, "Channel", autospec=True),
-        mock.patch.object(create, "ClusterChannel", lambda nodes: mock.AsyncMock(stub=stubs[nodes[0]])),
-        mock.patch.object(create, "BackupServiceStub", lambda channel: channel.stub),
-        paths[0].open("wb") as first,
-        paths[1].open("wb") as second,
-    ):
-        await asyncio.gather(create._write(source, first, ()), create._write(source, second, ()))
+    connections = mock.Mock(stubs=stubs, postgres=lambda: session(postgres))
+    with paths[0].open("wb") as first, paths[1].open("wb") as second:
+        await asyncio.gather(*(create._write(source, connections, (), file) for file in (first, second)))
     for path in paths:
         with archive.reading(path, ()) as (_, parts):
             assert [name for name, pieces in parts if b"".join(pieces) == b"state"] == [
@@ -61,7 +62,7 @@ async def test_two_slow_backups_both_succeed_at_their_first_attempt(postgres: Po
 
 
 async def test_a_frozen_backup_loses_its_turn(postgres: PostgresServer, capsys: pytest.CaptureFixture[str]) -> None:
-    async with tables.connect(postgres.dsn) as frozen, tables.connect(postgres.dsn) as other:
+    async with session(postgres) as frozen, session(postgres) as other:
         await turn.take_turn(frozen)
         waiting = asyncio.create_task(turn.take_turn(other))
         await eventually_async(lambda: "another backup" in capsys.readouterr().err, "the wait is announced")
@@ -71,8 +72,21 @@ async def test_a_frozen_backup_loses_its_turn(postgres: PostgresServer, capsys: 
         await asyncio.wait_for(waiting, 30)
 
 
-async def test_a_backup_that_reports_progress_restarts_its_idle_time(postgres: PostgresServer) -> None:
+async def test_a_backups_snapshot_lacks_later_rows(postgres: PostgresServer) -> None:
     async with tables.connect(postgres.dsn) as connection:
+        await tables.create(connection)
+        await tables.commit(connection)
+    async with session(postgres) as connection:
+        await turn.take_turn(connection)
+        described = await tables.take_snapshot(connection)
+        postgres.sql("INSERT INTO covers VALUES ('c0ffee', 'image', now())")
+        rows = bytearray()
+        await tables.dump(connection, "covers", described["covers"], rows.extend)
+    assert not rows
+
+
+async def test_a_backup_that_reports_progress_restarts_its_idle_time(postgres: PostgresServer) -> None:
+    async with session(postgres) as connection:
         await turn.take_turn(connection)
         await tables.take_snapshot(connection)
         idle_since = f"SELECT state_change FROM pg_stat_activity WHERE pid = {connection.info.backend_pid}"

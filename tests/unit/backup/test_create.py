@@ -10,12 +10,14 @@ from unittest import mock
 
 import pytest
 
-from bookstore.backup import create, report
+from bookstore.backup import create, report, tables
 from bookstore.shop.checks import health
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, UnavailableError
+from tests.support.waiting import eventually
 from utils.pb.archive_pb2 import CheckArchiveResponse
 from utils.rpc.errors import FailedPrecondition
+from utils.storage.postgres import Connection
 from utils.witnesses import fingerprint
 
 SOURCE = create.Source(Path(), {"order_queue": []}, "", "on")
@@ -28,6 +30,12 @@ def require_intact(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest
     Path(create.ORDER_ID_KEY).write_text("the key\n")
     with mock.patch.object(Shop, "require_intact") as check:
         yield check
+
+
+@pytest.fixture(autouse=True)
+def open_session() -> Iterator[mock.AsyncMock]:
+    with mock.patch.object(tables, "open_session", return_value=mock.AsyncMock(Connection)) as opening:
+        yield opening
 
 
 @pytest.fixture
@@ -43,7 +51,7 @@ def test_no_file_is_replaced_while_postgresql_lacks_orders(
 ) -> None:
     status.missing = missing
     (path := tmp_path / "shop.backup").write_bytes(b"old")
-    with mock.patch.object(create, "_write", side_effect=lambda _, file, __: file.write(b"new")):
+    with mock.patch.object(create, "_write", side_effect=lambda *arguments: arguments[-1].write(b"new")):
         assert create.back_up(SOURCE, path).path.read_bytes() == b"new"
     assert sorted(file.read_bytes() for file in tmp_path.iterdir()) == contents
 
@@ -55,6 +63,19 @@ def test_no_file_is_replaced_if_the_witnesses_object_to_the_key(require_intact: 
     with mock.patch.object(create, "_write"), pytest.raises(RefusedError, match="not this shop's"):
         create.back_up(SOURCE, path)
     assert (require_intact.call_args.args, path.read_bytes()) == ((fingerprint("the key"),), b"old")
+
+
+def test_postgresql_is_connected_during_the_checks_and_closed_if_they_fail(
+    require_intact: mock.Mock, open_session: mock.AsyncMock, tmp_path: Path
+) -> None:
+    def refuse(*_: object, **__: object) -> None:
+        eventually(lambda: open_session.await_count, "the backup connects")
+        raise RefusedError("not this shop's")
+
+    require_intact.side_effect = refuse
+    with pytest.raises(RefusedError):
+        create.back_up(SOURCE, tmp_path / "shop.backup")
+    open_session.return_value.close.assert_awaited_once()
 
 
 def test_no_file_is_replaced_if_postgresql_loses_orders_between_two_attempts(
@@ -91,7 +112,7 @@ def test_ctrl_c_stops_the_writing_before_the_file_is_closed_although_the_connect
             interrupted.append(True)
             raise KeyboardInterrupt
 
-    async def write(_: object, file: IO[bytes], __: object) -> None:
+    async def write(_source: object, _connections: object, _recipients: object, file: IO[bytes]) -> None:
         try:
             # A signal that arrives just before the main thread blocks on a lock does not wake it, so it is repeated.
             while not interrupted:

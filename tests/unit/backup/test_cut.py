@@ -1,5 +1,6 @@
 """The order in which a backup captures the services."""
 
+import asyncio
 from collections.abc import Iterator
 from typing import Any
 from unittest import mock
@@ -43,6 +44,22 @@ async def test_the_participants_are_captured_again_if_an_order_was_decided_meanw
     cut = await cut_of({DATABASE: "12", QUEUE: "1", EXECUTORS: "abb", PAYMENT: "12"}, calls)
     assert calls == [QUEUE, *[EXECUTORS, DATABASE, PAYMENT] * 2, EXECUTORS, "postgres", "resume"]
     assert (cut.decisions, cut.captures[DATABASE].capture_id, cut.captures[PAYMENT].capture_id) == (b"b", "2", "2")
+
+
+async def test_the_participants_are_captured_concurrently_and_only_between_the_decision_logs() -> None:
+    calls: list[str] = []
+    capture = Service.CaptureState
+
+    async def capture_slowly(service: Service, request: Any, **options: float) -> pb.CaptureStateResponse:
+        response = await capture(service, request, **options)
+        await asyncio.sleep(0)
+        calls.append("done")
+        return response
+
+    with mock.patch.object(Service, "CaptureState", capture_slowly):
+        await cut_of({DATABASE: "1", QUEUE: "1", EXECUTORS: "aa", PAYMENT: "1"}, calls)
+    participants = [DATABASE, PAYMENT, "done", "done"]
+    assert calls == [QUEUE, "done", EXECUTORS, "done", *participants, EXECUTORS, "done", "postgres", "resume"]
 
 
 async def test_the_queue_resumes_if_a_service_cannot_be_captured() -> None:

@@ -13,7 +13,7 @@ import pytest
 
 from bookstore.backup import tables
 from bookstore.backup.archive import Table
-from bookstore.backup.downloads import download_all
+from bookstore.backup.downloads import download_all, release
 from tests.unit.order_queue.harness import Context
 from utils.cluster import backup_service
 from utils.cluster.backup_service import KEPT_S, BackupServicer, Capture
@@ -71,8 +71,10 @@ async def back_up(services: dict[str, DistantService]) -> list[float]:
         times_s.append(loop.time() - began_at)
 
     stubs: Any = services
-    await download_all(stubs, captures, lambda name, piece: parts[name].extend(piece), note_time)
+    sizes = await download_all(stubs, captures, lambda name, piece: parts[name].extend(piece), note_time)
     await note_time()
+    for name, capture in captures.items():
+        await release(stubs[name], capture, sizes[name])
     assert parts == {name: service.state for name, service in services.items()}
     assert all(service.release.call_count == 1 for service in services.values())
     return times_s
@@ -86,8 +88,10 @@ async def test_a_download_of_hours_keeps_the_other_captures_and_its_turn(kind: t
 
 
 async def test_a_download_takes_fewer_round_trips_than_it_has_pieces() -> None:
-    (round_trips,) = await back_up({"large": DistantService(pieces=41, delay_s=1)})
-    assert round_trips == 12
+    (round_trips,) = await back_up(
+        {name: DistantService(pieces, delay_s=1) for name, pieces in (("small", 1), ("large", 41), ("last", 1))}
+    )
+    assert round_trips == 11
 
 
 async def test_a_backup_that_hangs_loses_its_capture_and_is_told_why() -> None:
