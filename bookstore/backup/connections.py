@@ -21,7 +21,7 @@ class Connections:
     """Use it from one event loop. A failure to connect is raised when the connection is used."""
 
     def __init__(self, addresses: Mapping[str, Sequence[str]], database_url: str, queue: BackupServiceStub) -> None:
-        """`addresses` has each service's nodes. `queue` is the caller's stub, whose channel knows the queue's leader."""
+        """`addresses` has each service's nodes. `queue` is the caller's stub, whose channel knows the leader."""
         self._database_url = database_url
         # `postgres` or `close` awaits this task.
         self._first_session: asyncio.Task[Connection] | None = asyncio.create_task(  # noqa: TID251

@@ -79,10 +79,12 @@ async def find_leader(stub: BackupServiceStub) -> None:
         await stub.CaptureState(pb.CaptureStateRequest(), timeout=PAUSE_S_MAX)
 
 
-async def download(stub: BackupServiceStub, capture: pb.CaptureStateResponse) -> AsyncIterator[bytes]:
+async def download(
+    stub: BackupServiceStub, capture: pb.CaptureStateResponse, service: str = "the service"
+) -> AsyncIterator[bytes]:
     """Yields a capture's pieces, and then lets the service drop it. Raises ServiceError."""
     size_bytes = 0
-    async with contextlib.aclosing(read_pieces(stub, capture)) as pieces:
+    async with contextlib.aclosing(read_pieces(stub, capture, service)) as pieces:
         async for piece in pieces:
             size_bytes += len(piece)
             yield piece
