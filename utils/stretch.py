@@ -33,29 +33,52 @@ this_process: Callable[[], Hashable] = asyncio.get_running_loop
 class Stretch:
     """The factor by which a timeout is longer than usual. It doubles with each recent mistake."""
 
-    def __init__(self, cause: str) -> None:
-        """`cause` explains the mistakes in the log."""
+    def __init__(
+        self,
+        cause: str,
+        *,
+        free_mistakes: int = _FREE_MISTAKES,
+        doublings_max: int = _DOUBLINGS_MAX,
+        hold_s: float = _HOLD_S,
+    ) -> None:
+        """`cause` explains the mistakes in the log. A timeout of many seconds needs a longer `hold_s`."""
         self._cause = cause
+        self._free_mistakes = free_mistakes
+        self._mistakes_max = free_mistakes + doublings_max
+        self._hold_s = hold_s
         self._mistakes = 0
         self._mistaken_at = -math.inf
+        self._calm_since = -math.inf
 
     @property
     def factor(self) -> int:
-        return 1 << max(0, self._recent_mistakes() - _FREE_MISTAKES)
+        return 1 << max(0, self._recent_mistakes() - self._free_mistakes)
 
-    def add_mistake(self) -> None:
+    def add_mistake(self, began_at: float = math.inf) -> None:
+        """Pass the loop time at which the failed wait began, if waits overlap or are long.
+
+        Concurrent waits then count once, and the wait itself does not count as a time without mistakes.
+        """
+        if began_at < self._mistaken_at:
+            return
         before = self.factor
-        self._mistakes = min(self._recent_mistakes() + 1, _FREE_MISTAKES + _DOUBLINGS_MAX)
-        self._mistaken_at = asyncio.get_running_loop().time()
+        self._mistakes = min(self._recent_mistakes(began_at) + 1, self._mistakes_max)
+        self._mistaken_at = self._calm_since = asyncio.get_running_loop().time()
         # Only a service has a log. A command would print the line into its output.
         if self.factor > before and math.isfinite(uptime_s()):
             log.info("timeouts grow", why=self._cause, factor=self.factor)
 
-    def _recent_mistakes(self) -> int:
+    def note_response(self, delay_s: float, usual_timeout_s: float) -> None:
+        """A response that took over half of the usual timeout shows that the stretch is still needed."""
+        if delay_s > usual_timeout_s / 2:
+            self._mistakes = self._recent_mistakes()
+            self._calm_since = asyncio.get_running_loop().time()
+
+    def _recent_mistakes(self, until: float = math.inf) -> int:
         if not self._mistakes:
             return 0
-        calm_s = asyncio.get_running_loop().time() - self._mistaken_at
-        return max(0, self._mistakes - max(0, int((calm_s - _HOLD_S) / _FORGET_S)))
+        calm_s = min(until, asyncio.get_running_loop().time()) - self._calm_since
+        return max(0, self._mistakes - max(0, int((calm_s - self._hold_s) / _FORGET_S)))
 
 
 class Starvation(Stretch):

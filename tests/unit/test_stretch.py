@@ -41,6 +41,32 @@ def test_rare_mistakes_do_not_add_up() -> None:
     in_virtual_time(scenario)
 
 
+def test_concurrent_waits_count_once_and_a_long_wait_forgets_nothing() -> None:
+    async def scenario() -> None:
+        stretch = Stretch("a test", free_mistakes=0)
+        for factor in (2, 4):
+            began_at = asyncio.get_running_loop().time()
+            await asyncio.sleep(60)
+            for _ in range(5):
+                stretch.add_mistake(began_at)
+            assert stretch.factor == factor
+
+    in_virtual_time(scenario)
+
+
+def test_slow_responses_keep_a_stretch_but_cause_none() -> None:
+    async def scenario() -> None:
+        stretch = Stretch("a test", free_mistakes=0)
+        stretch.add_mistake()
+        for delay_s, factor in ((0.6, 2), (0.1, 1), (0.6, 1)):
+            for _ in range(15):
+                await asyncio.sleep(1)
+                stretch.note_response(delay_s, usual_timeout_s=1)
+            assert stretch.factor == factor
+
+    in_virtual_time(scenario)
+
+
 @pytest.mark.parametrize(("pauses", "late_s", "factor"), [(1, 60, 1), (4, 0.3, 4), (20, 0.1, 1)])
 def test_only_repeated_late_wake_ups_count_as_starvation(pauses: int, late_s: float, factor: int) -> None:
     async def scenario() -> int:

@@ -28,16 +28,18 @@ import grpc
 
 from utils.etcd.errors import EtcdFullError, EtcdRefusedError, EtcdUnavailableError
 from utils.etcd.member import EtcdMember
-from utils.etcd.timeouts import GrowingTimeout
 from utils.observe import metrics
 from utils.pb import etcd_pb2 as pb
 from utils.retries import QUICK
+from utils.stretch import Stretch
 from utils.tasks import background
 
 # Long enough for a healthy member with a slow disk, but short enough to retry before a lease expires.
 TRY_TIMEOUT_S = 1.0
 # An election in etcd makes a call to each of three members time out, although none of them is slow.
-_EXPIRIES_PER_DOUBLING = 3
+_FREE_TIMEOUTS = 3
+# etcd gives up on a request after 7 s, so little is gained by waiting for more than 8 times a try's usual 1 s.
+_DOUBLINGS_MAX = 3
 # A probe on a transfer's own connection waits behind the socket buffers, which hold a few megabytes at most.
 BULK_PROBE_TIMEOUT_S = 60.0
 
@@ -71,8 +73,15 @@ class EtcdClient:
         self._members = [EtcdMember(address, credentials, grace_s=TRY_TIMEOUT_S) for address in endpoints]
         self._current = 0
         self._watches: set[grpc.aio.Call] = set()
-        self._timeout = GrowingTimeout(TRY_TIMEOUT_S, expiries_per_doubling=_EXPIRIES_PER_DOUBLING)
-        self._bulk_probe_timeout = GrowingTimeout(BULK_PROBE_TIMEOUT_S, expiries_per_doubling=1)
+        self._slow_calls = Stretch(
+            "calls to etcd keep timing out", free_mistakes=_FREE_TIMEOUTS, doublings_max=_DOUBLINGS_MAX
+        )
+        self._slow_bulk_probes = Stretch(
+            "a probe timed out behind a transfer to or from etcd",
+            free_mistakes=0,
+            doublings_max=_DOUBLINGS_MAX,
+            hold_s=10 * BULK_PROBE_TIMEOUT_S,
+        )
         # The `time.monotonic()` at which a member last responded to a probe.
         self.probed_at = -math.inf
 
@@ -151,8 +160,12 @@ class EtcdClient:
         """Fails the in-flight calls with EtcdUnavailableError."""
         await asyncio.gather(*(member.close() for member in self._members))
 
+    @property
+    def _try_timeout_s(self) -> float:
+        return TRY_TIMEOUT_S * self._slow_calls.factor
+
     async def _call(self, method: Callable[..., Awaitable[_Response]], request: object, timeout_s: float) -> _Response:
-        with _measuring(self._timeout):
+        with _measuring(self._slow_calls, TRY_TIMEOUT_S):
             return await method(request, timeout=timeout_s)
 
     async def _try_transfer(self, member: EtcdMember, request: pb.TxnRequest, probe: pb.TxnRequest) -> pb.TxnResponse:
@@ -161,7 +174,7 @@ class EtcdClient:
         call.add_done_callback(lambda _: ended.set_result(None))
         try:
             # This wait and the first probe take one try's timeout, so a silent member is left as quickly as by `txn`.
-            await asyncio.wait([ended], timeout=self._timeout.seconds / 2)
+            await asyncio.wait([ended], timeout=self._try_timeout_s / 2)
             if not call.done():
                 probing = (self._probe_member(member, probe), self._probe_connection(member, probe))
                 async with background(*probing) as probes:
@@ -180,18 +193,18 @@ class EtcdClient:
         with contextlib.suppress(grpc.aio.AioRpcError):
             while True:
                 # A long transfer is costly to repeat, so it outlasts a longer silence.
-                timeout_s = max(self._timeout.seconds / 2, (time.monotonic() - started_at) / 4)
+                timeout_s = max(self._try_timeout_s / 2, (time.monotonic() - started_at) / 4)
                 await self._call(member.kv.Txn, probe, timeout_s)
                 self.probed_at = time.monotonic()
-                await asyncio.sleep(self._timeout.base_s / 2)
+                await asyncio.sleep(TRY_TIMEOUT_S / 2)
 
     async def _probe_connection(self, member: EtcdMember, probe: pb.TxnRequest) -> None:
         """Returns when a probe on the transfer's own connection fails."""
         with contextlib.suppress(grpc.aio.AioRpcError):
             while True:
-                with _measuring(self._bulk_probe_timeout):
-                    await member.bulk_kv.Txn(probe, timeout=self._bulk_probe_timeout.seconds)
-                await asyncio.sleep(self._timeout.seconds)
+                with _measuring(self._slow_bulk_probes, BULK_PROBE_TIMEOUT_S):
+                    await member.bulk_kv.Txn(probe, timeout=BULK_PROBE_TIMEOUT_S * self._slow_bulk_probes.factor)
+                await asyncio.sleep(self._try_timeout_s)
 
     async def _with_retries(
         self, call: Callable[[EtcdMember, float], Awaitable[_Response]], timeout_s: float
@@ -201,7 +214,7 @@ class EtcdClient:
         deadline = loop.time() + timeout_s
         tries = 0
         while True:
-            try_s = min(TRY_TIMEOUT_S, deadline - loop.time()) * self._timeout.factor
+            try_s = min(TRY_TIMEOUT_S, deadline - loop.time()) * self._slow_calls.factor
             try:
                 return await self._call_member(self._current, call, try_s)
             except EtcdRefusedError as error:
@@ -251,17 +264,17 @@ class EtcdClient:
 
 
 @contextlib.contextmanager
-def _measuring(timeout: GrowingTimeout) -> Iterator[None]:
-    """Tells `timeout` how long the call in the block took, or that it timed out."""
+def _measuring(stretch: Stretch, usual_timeout_s: float) -> Iterator[None]:
+    """Tells `stretch` how long the call in the block took, or that it timed out."""
     loop = asyncio.get_running_loop()
     started_at = loop.time()
     try:
         yield
     except grpc.aio.AioRpcError as error:
         if error.code() == grpc.StatusCode.DEADLINE_EXCEEDED:
-            timeout.expired(started_at)
+            stretch.add_mistake(started_at)
         raise
-    timeout.responded(loop.time() - started_at)
+    stretch.note_response(loop.time() - started_at, usual_timeout_s)
 
 
 async def _propagating_cancellation(call: Awaitable[_Response]) -> _Response:

@@ -20,10 +20,9 @@ from utils.etcd.config import EtcdConfig
 from utils.etcd.errors import EtcdError, EtcdFullError
 from utils.etcd.layout import EtcdLeader, Layout, View
 from utils.etcd.leader_term import LeaderTerm
-from utils.etcd.lease import Lease
+from utils.etcd.lease import Lease, lease_stretch
 from utils.etcd.problems import Problems
 from utils.etcd.replica import CALL_TIMEOUT_S, Replica
-from utils.etcd.timeouts import GrowingTimeout
 from utils.observe.logging import get_logger
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.pb.servicers import add_servicers
@@ -78,8 +77,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         self._abstains = False
         self._is_etcd_full = False
         self._problems = Problems()
-        # The TTL of this node's next lease. One expiry may be an outage, but a second suggests that it is too short.
-        self._lease_ttl = GrowingTimeout(config.etcd_lease_s, expiries_per_doubling=2)
+        self._lease_stretch = lease_stretch(config.etcd_lease_s)
         self._etcd_changed = asyncio.Event()
         self._tasks = Tasks()
         self._watch = StatusWatch()
@@ -240,8 +238,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
 
     async def _campaign(self) -> None:
         """Tries to become the leader, and on success leads until the term is over."""
-        started_at = asyncio.get_running_loop().time()
-        ttl_s = int(self._lease_ttl.seconds)
+        ttl_s = self._config.etcd_lease_s * self._lease_stretch.factor
         lease = await Lease.grant(self._client, ttl_s)
         try:
             request = self._layout.campaign(self._self, lease.id)
@@ -254,7 +251,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
                 await self._lead(lease, term, has_long_lease=ttl_s > self._config.etcd_lease_s)
         finally:
             if not lease.is_held:
-                self._lease_ttl.expired(started_at)
+                self._lease_stretch.add_mistake()
             await lease.revoke()
 
     async def _catch_up(self, lease: Lease) -> None:
@@ -265,7 +262,8 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
 
     async def _lead(self, lease: Lease, term: int, *, has_long_lease: bool) -> None:
         leading = LeaderTerm(self._client, self._layout, self._replica, lease, term, problems=self._problems)
-        shorten = partial(lease.keep_alive_and_shorten, self._lease_ttl, partial(self._change_lease, term))
+        move_keys = partial(self._change_lease, term)
+        shorten = partial(lease.keep_alive_and_shorten, self._config.etcd_lease_s, self._lease_stretch, move_keys)
         self._term, self._leading = term, leading
         self._publish()
         try:

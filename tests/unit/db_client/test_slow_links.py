@@ -1,7 +1,9 @@
 """What DatabaseClient does so that a large transfer survives a slow link."""
 
+import asyncio
 import contextlib
 from typing import Any
+from unittest import mock
 
 import pytest
 
@@ -52,21 +54,28 @@ async def test_each_page_of_a_scan_gets_the_whole_timeout(monkeypatch: pytest.Mo
 
 
 async def test_a_stale_reads_timeout_grows_while_it_fails_and_shrinks_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("utils.db_client.client.STALE_TRY_TIMEOUT_S", 100)
+    loop = asyncio.get_running_loop()
+    now = loop.time()
+    needed_s = 0.0
     timeouts_s = []
 
     async def read_page(_: object, method: str, request: bytes, *, timeout_s: float) -> bytes:
+        nonlocal now
         timeouts_s.append(timeout_s)
-        if len(timeouts_s) <= 2:
+        now += min(needed_s, timeout_s)
+        if needed_s > timeout_s:
             raise DeadlineExceeded("the node is slow")
         return pb.ReadAllResponse(stale_ms=1).SerializeToString()
 
     monkeypatch.setattr(Channel, "call", read_page)
+    monkeypatch.setattr(Channel, "ping", lambda _: None)
     async with serving(Node()) as client:
-        for _ in range(6):
-            with contextlib.suppress(DeadlineExceeded):
-                await client.read_page_stale("", "", timeout_s=1_000)
-    assert timeouts_s == [100, 200, 400, 200, 100, 100]
+        with mock.patch.object(loop, "time", side_effect=lambda: now):
+            for needed_s in [3] * 6 + [0] * 4:  # noqa: B007 - `read_page` uses it
+                with contextlib.suppress(DeadlineExceeded):
+                    await client.read_page_stale("", "", timeout_s=1_000)
+                now += 4.5
+    assert timeouts_s == [1, 2, 4, 4, 4, 4, 4, 4, 2, 1]
 
 
 async def test_the_first_read_connects_to_all_nodes(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -6,9 +6,9 @@ from unittest.mock import AsyncMock
 import pytest
 
 from utils.etcd.errors import EtcdUnavailableError
-from utils.etcd.lease import CLOCK_DRIFT_MAX, Lease
-from utils.etcd.timeouts import GrowingTimeout
+from utils.etcd.lease import CLOCK_DRIFT_MAX, Lease, lease_stretch
 from utils.pb import etcd_pb2 as pb
+from utils.stretch import Stretch
 
 GRANTED_S = 1
 
@@ -96,20 +96,31 @@ async def test_a_late_response_does_not_revive_an_expired_lease(monkeypatch: pyt
     assert not lease.is_held, "the lease stays expired"
 
 
-async def long_lease(etcd: EtcdDouble) -> tuple[Lease, GrowingTimeout]:
-    ttl = GrowingTimeout(GRANTED_S, expiries_per_doubling=1)
+async def long_lease(etcd: EtcdDouble) -> tuple[Lease, Stretch]:
+    stretch = lease_stretch(GRANTED_S)
     for _ in range(2):
-        ttl.expired(asyncio.get_running_loop().time())
-    etcd.ttl_s = int(ttl.seconds)
-    return await Lease.grant(etcd, etcd.ttl_s), ttl
+        stretch.add_mistake()
+    etcd.ttl_s = GRANTED_S * stretch.factor
+    return await Lease.grant(etcd, etcd.ttl_s), stretch
+
+
+@pytest.mark.parametrize("usual_ttl_s", [2, 60])
+async def test_the_ttl_doubles_up_to_a_limit_but_not_at_the_first_expiry(usual_ttl_s: int) -> None:
+    stretch = lease_stretch(usual_ttl_s)
+    factors = []
+    for _ in range(7):
+        factors.append(stretch.factor)
+        await asyncio.sleep(usual_ttl_s * stretch.factor)
+        stretch.add_mistake()
+    assert factors == [1, 1, 2, 4, 8, 8, 8]
 
 
 async def test_a_long_lease_is_replaced_only_when_renewals_are_quick_again() -> None:
     etcd = EtcdDouble()
     etcd.late_s = 0.4 * GRANTED_S
-    lease, ttl = await long_lease(etcd)
+    lease, stretch = await long_lease(etcd)
     move_keys = AsyncMock(return_value=True)
-    keeping = asyncio.create_task(lease.keep_alive_and_shorten(ttl, move_keys))
+    keeping = asyncio.create_task(lease.keep_alive_and_shorten(GRANTED_S, stretch, move_keys))
     await asyncio.sleep(60)
     move_keys.assert_not_called()
     etcd.late_s = 0
@@ -121,8 +132,8 @@ async def test_a_long_lease_is_replaced_only_when_renewals_are_quick_again() -> 
 
 @pytest.mark.parametrize("outcome", [False, EtcdUnavailableError("unavailable")])
 async def test_it_expires_if_its_keys_may_not_have_moved(outcome: object) -> None:
-    lease, ttl = await long_lease(EtcdDouble())
-    await asyncio.wait_for(lease.keep_alive_and_shorten(ttl, AsyncMock(side_effect=[outcome])), 60)
+    lease, stretch = await long_lease(EtcdDouble())
+    await asyncio.wait_for(lease.keep_alive_and_shorten(GRANTED_S, stretch, AsyncMock(side_effect=[outcome])), 60)
     assert not lease.is_held
 
 
