@@ -49,20 +49,15 @@ _VERSIONS: Final = "SELECT component, max(version) FROM schema_versions GROUP BY
 async def connect(database_url: str) -> AsyncIterator[postgres.Connection]:
     """Rolls back what the block has not committed. Turns PostgreSQL's errors and timeouts into UnavailableError."""
     async with using(open_session(database_url)) as connection:
+        async with asyncio.timeout(_TIMEOUT_S):
+            await connection.execute(_NO_TRANSACTION_TIMEOUT)
         await connection.set_autocommit(False)
         yield connection
 
 
 async def open_session(database_url: str) -> postgres.Connection:
     """Returns a connection in autocommit mode, which spends no round trip on BEGIN. Pass the call to `using`."""
-    connection = await postgres.connect(database_url, "backup", options=_SESSION, silence_s=_SILENCE_S)
-    try:
-        async with asyncio.timeout(_TIMEOUT_S):
-            await connection.execute(_NO_TRANSACTION_TIMEOUT)
-    except BaseException:
-        await connection.close()
-        raise
-    return connection
+    return await postgres.connect(database_url, "backup", options=_SESSION, silence_s=_SILENCE_S)
 
 
 @contextlib.asynccontextmanager
@@ -85,10 +80,10 @@ async def take_snapshot(connection: Connection) -> dict[str, Table]:
     # Without autocommit, psycopg begins the transaction itself.
     begin = "BEGIN" if connection.autocommit else "SET TRANSACTION"
     # Statements without parameters can share a round trip.
-    statements = SQL(f"{begin} ISOLATION LEVEL REPEATABLE READ, READ ONLY; {_COLUMNS}")
+    statements = SQL(f"{begin} ISOLATION LEVEL REPEATABLE READ, READ ONLY; {_NO_TRANSACTION_TIMEOUT}; {_COLUMNS}")
     async with asyncio.timeout(_TIMEOUT_S):
         cursor = await connection.execute(statements.format(names=Literal(list(_STEPS))))
-        cursor.nextset()
+        await cursor.set_result(-1)
         columns = dict(await cursor.fetchall())
         versions = dict(await _rows(connection, _VERSIONS)) if columns else {}
     return {name: Table(versions.get(name, 0), tuple(columns[name])) for name in _STEPS if name in columns}

@@ -85,6 +85,14 @@ async def test_a_backups_snapshot_lacks_later_rows(postgres: PostgresServer) -> 
     assert not rows
 
 
+async def test_a_backups_snapshot_has_no_transaction_timeout(postgres: PostgresServer) -> None:
+    setting = "FROM pg_settings WHERE name = 'transaction_timeout'"
+    async with session(postgres) as connection:
+        await connection.execute(f"SELECT set_config(name, '1h', false) {setting}")
+        await tables.take_snapshot(connection)
+        assert not await (await connection.execute(f"SELECT {setting} AND setting <> '0'")).fetchall()
+
+
 async def test_a_backup_that_reports_progress_restarts_its_idle_time(postgres: PostgresServer) -> None:
     async with session(postgres) as connection:
         await turn.take_turn(connection)
