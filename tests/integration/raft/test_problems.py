@@ -36,6 +36,15 @@ async def test_a_full_disk_is_reported_once_in_its_released_words(
         assert [text for text in texts if "node_2" in text and "full" in text] == ["The disk of node_2 is full."]
 
 
+async def test_a_leader_reports_a_follower_that_cannot_keep_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("utils.raft.core.replication.Replication.overtaken", ["node_4"])
+    async with raft_cluster(tmp_path, Journal, node_ids=["node_1"]) as cluster:
+        leader = await cluster.leader()
+        assert await own_problems("node_1", [leader.address]) == [
+            "node_1 cannot bring node_4 up to date, because the log grows faster than it can be copied."
+        ]
+
+
 async def test_the_advice_covers_the_problems_and_keys_of_a_node_that_joined_later(tmp_path: Path) -> None:
     async with raft_cluster(tmp_path, Journal) as cluster:
         leader = await cluster.leader()

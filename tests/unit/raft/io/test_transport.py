@@ -14,6 +14,7 @@ from bookstore.launcher.ports import reserve_ports
 from tests.support.relay import Relay
 from tests.support.startup import WAITING, Startup, messages
 from tests.support.waiting import eventually_async
+from tests.unit.order_executor.virtual_time import VirtualTimeLoop
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.core.messages import (
     InstallSnapshotRequest,
@@ -212,6 +213,30 @@ async def test_a_stream_in_use_is_replaced_only_if_the_peer_is_unresponsive(paus
             if responds:
                 transport.heard("node_2")
     assert (servicer.streams == 1) is responds
+
+
+@pytest.mark.parametrize("responds", [True, False])
+def test_a_slow_write_keeps_its_connection_while_the_peer_responds(
+    monkeypatch: pytest.MonkeyPatch, responds: bool
+) -> None:
+    async def write(batch: raft_pb2.MessageBatch) -> None:
+        await asyncio.sleep(10 if batch.messages else 0)
+
+    stream = mock.Mock(write=write, done=lambda: False)
+    connect = mock.Mock(return_value=mock.Mock(stream=stream, credentials_version=None, close=mock.AsyncMock()))
+    monkeypatch.setattr(module, "_Connection", connect)
+
+    async def scenario() -> None:
+        async with _transport(1) as transport:
+            for _ in range(30):
+                transport.send([_chunk(1)])
+                await asyncio.sleep(1)
+                if responds:
+                    transport.heard("node_2")
+
+    with asyncio.Runner(loop_factory=VirtualTimeLoop) as runner:
+        runner.run(scenario())
+    assert (connect.call_count == 1) is responds
 
 
 async def test_the_first_vote_request_arrives_although_the_idle_connection_has_died_silently(pause: Any) -> None:
