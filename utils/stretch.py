@@ -64,6 +64,11 @@ class Starvation(Stretch):
     def __init__(self) -> None:
         super().__init__("this process keeps waking up late")
 
+    @property
+    def is_ongoing(self) -> bool:
+        """False soon after the CPU has returned, although the factor is still shrinking."""
+        return self.factor > 1 and asyncio.get_running_loop().time() - self._mistaken_at < _FORGET_S
+
     def woke(self, due_at: float) -> None:
         # One pause delays many timers, but is one mistake.
         if due_at > self._mistaken_at and asyncio.get_running_loop().time() - due_at > LATE_WAKE_UP_S:

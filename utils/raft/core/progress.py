@@ -53,8 +53,10 @@ class Progress:
         # them counts, because a slow follower may never respond before the next probe is sent.
         self._first_probe_id = 1
         self._match_when_probed = 0
-        # The probes up to this id were sent before the match index was found, so their rejections are stale.
+        # The probes up to this id were sent before the latest change between PROBE and REPLICATE. Their responses
+        # must not change the state again, because each return to REPLICATE sends a whole window of entries.
         self._stale_probe_id = 0
+        self._accepted_probe_id = 0
         # The last index of each unacknowledged AppendEntries, oldest first. Empty requests are not tracked.
         self._in_flight: deque[int] = deque()
         # The index of the snapshot being sent, and how many of its bytes the follower has acknowledged.
@@ -134,12 +136,13 @@ class Progress:
         self.next_offset = self.snapshot_offset
         self._chunk_probe = None
 
-    def answered_probe(self, probe_id: int) -> None:
+    def accepted_probe(self, probe_id: int) -> None:
         """Repeats the chunks that were sent before this probe, if they are still unacknowledged.
 
         A stream keeps its order, so those chunks or their responses were lost. No timeout could tell that, because a
         slow link may need any time for a chunk.
         """
+        self._accepted_probe_id = max(self._accepted_probe_id, probe_id)
         if self._chunk_probe is None or probe_id < self._chunk_probe[0]:
             return
         _, sent_offset = self._chunk_probe
@@ -148,10 +151,12 @@ class Progress:
             self.repeat_chunk()
 
     def received_chunks(self, offset: int) -> None:
-        """Records that the follower has `offset` bytes of the snapshot. A follower's restart can lower the offset."""
-        has_restarted = offset < self.snapshot_offset
+        """Records that the follower has `offset` bytes of the snapshot. A follower's restart can lower the offset.
+
+        Only `accepted_probe` then repeats chunks, so that delayed responses cannot multiply them.
+        """
         self.snapshot_offset = offset
-        if has_restarted or offset > self.next_offset:
+        if offset > self.next_offset:
             self.repeat_chunk()
 
     def accepted(self, match_index: int, base_index: int) -> None:
@@ -160,7 +165,8 @@ class Progress:
         `base_index` is the leader's last compacted index. A follower that has reached `base_index` needs no snapshot.
         """
         self.match_index = max(self.match_index, match_index)
-        if self.state is ProgressState.PROBE or (
+        is_stale = 0 < self._accepted_probe_id <= self._stale_probe_id
+        if (self.state is ProgressState.PROBE and not is_stale) or (
             self.state is ProgressState.SNAPSHOT and self.match_index >= base_index
         ):
             self.state = ProgressState.REPLICATE
@@ -201,6 +207,7 @@ class Progress:
             return
         self.state = ProgressState.PROBE
         self._is_probe_sent = False
+        self._stale_probe_id = self._probe_id
         self._in_flight.clear()
         # `next_index` must stay above `match_index`, whatever the follower's hint says.
         self.next_index = max(self.match_index + 1, min(_index_to_try(response, log), response.rejected_index))

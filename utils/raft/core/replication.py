@@ -139,7 +139,7 @@ class Replication:
             case AppendEntriesResponse(is_keepalive=True):
                 pass
             case AppendEntriesResponse(success=True):
-                progress.answered_probe(response.probe_id)
+                progress.accepted_probe(response.probe_id)
                 progress.accepted(response.match_index, self._log.base.index)
             case AppendEntriesResponse():
                 has_lost_entries = progress.has_lost_entries(response)

@@ -49,7 +49,7 @@ class Pace:
             body = message.body
             if isinstance(body, AppendEntriesResponse):
                 self._followers[message.sender] = message.stretch
-            elif message.stretch > self.follower_factor and starvation().factor > 1:
+            elif message.stretch > self.follower_factor and starvation().is_ongoing:
                 # A follower does less work than its leader, so it notices less of a starvation that both share.
                 self._late_peers.add_mistake()
             if body.term == self._given_up_term and isinstance(body, _SIGNS_OF_LIFE):

@@ -196,6 +196,22 @@ def test_a_repeated_rejection_of_an_earlier_probe_repeats_no_entries() -> None:
     assert bench.receive("b", refusal) == []
 
 
+def test_after_a_rejection_only_a_later_probe_lets_the_leader_repeat_entries() -> None:
+    def accept_probe() -> None:
+        probe = bench.sent_to("b", AppendEntriesRequest)[-1]
+        bench.receive("b", AppendEntriesResponse(2, success=True, match_index=1, probe_id=probe.probe_id))
+
+    bench = Bench(term=1, log=entries_of(1))
+    bench.campaign_and_win()
+    accept_probe()
+    bench.propose(b"x")
+    bench.receive("b", rejection(2, rejected_index=2, conflict_index=2))
+    assert bench.receive("b", AppendEntriesResponse(2, success=True, match_index=1)) == []
+    bench.tick(HEARTBEAT_TICKS)
+    accept_probe()
+    assert [indexes(request) for request in bench.sent_to("b", AppendEntriesRequest)] == [[2, 3]]
+
+
 def test_writes_of_an_earlier_term_do_not_count_for_this_one() -> None:
     """The leader ignores the completion of a disk write from an earlier term.
 

@@ -125,7 +125,8 @@ def test_delayed_responses_do_not_disturb_a_snapshot_transfer() -> None:
 def test_a_follower_that_lost_the_first_chunks_gets_them_again() -> None:
     bench = leader_of_a_new_node()
     acknowledge_chunks(bench, 8)
-    acknowledge_chunks(bench, 0)
+    assert acknowledge_chunks(bench, 0) == []
+    bench.receive("c", heartbeat_response(bench))
     assert chunk(bench).offset == 0
 
 

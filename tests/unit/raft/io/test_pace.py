@@ -42,9 +42,10 @@ async def test_a_leader_slows_down_only_together_with_a_majority(
     assert pace.leader_factor == 1
 
 
-@pytest.mark.parametrize(("own", "factor"), [(1, 1), (2, 8)])
-async def test_only_a_starved_follower_adopts_its_leaders_factor(own: int, factor: int) -> None:
+@pytest.mark.parametrize(("own", "ago_s", "factor"), [(1, 0, 1), (2, 0, 8), (2, 5, 2)])
+async def test_only_a_starved_follower_adopts_its_leaders_factor(own: int, ago_s: float, factor: int) -> None:
     starve(own)
+    starvation()._mistaken_at -= ago_s
     pace = Pace()
     pace.received([RaftMessage("b", "a", HEARTBEAT, stretch=8)] * 10)
     [response] = pace.with_stretch([RaftMessage("a", "b", RESPONSE)])
