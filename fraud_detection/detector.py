@@ -1,12 +1,15 @@
 """Compares an order with recent ones and applies the fraud rules.
 
 Repeating an order never makes it look safer. Whatever counted against it is kept until its window has passed: the
-card's position among the cards of its contact and address, the contact's position among those of its address, the
-customer's highest pace, and the model's worst opinion.
+card's position among the cards of its contact and address, the customer's highest pace, and the model's worst opinion.
+
+A contact counts at an address from its order's check, so that concurrent orders see each other. It is retracted if the
+order is refused. Otherwise a stranger could put a resident's order on hold without ordering anything.
 
 This module does no I/O: the caller passes the time, which must be monotonic.
 """
 
+import re
 from collections import OrderedDict
 from collections.abc import Mapping
 from dataclasses import replace
@@ -36,6 +39,8 @@ from utils.domain.spelling import compact
 
 # An order is retried while its request is in flight, and an orchestrator has at most 1,024 such requests.
 RECENT_ORDERS_MAX: Final = 4_096
+# The numbers and single letters in an address's second line, such as those of "Flat 3B" or a parcel locker's customer.
+_DOOR_MARKS: Final = re.compile(r"\d+|(?<![^\W\d])[^\W\d](?![^\W\d])")
 
 
 class Detector:
@@ -51,6 +56,8 @@ class Detector:
         self._customer_links = LinkWindow(config.fraud_link_window_s, config.fraud_link_keys_max, LINKS_MAX)
         self._address_links = LinkWindow(config.fraud_link_window_s, config.fraud_link_keys_max, LINKS_MAX)
         self._address_contacts = LinkWindow(BURST_WINDOW_S, config.fraud_link_keys_max, LINKS_MAX)
+        # Maps the id of a recent order to the pairs of address and contact that it added to `_address_contacts`.
+        self._counted: OrderedDict[str, list[tuple[bytes, bytes]]] = OrderedDict()
         # Maps the address of a card tester to the time at which it stops counting as one.
         self._testers: OrderedDict[bytes, float] = OrderedDict()
         self._recent: OrderedDict[tuple[str, bytes], Pace] = OrderedDict()
@@ -64,7 +71,7 @@ class Detector:
             **vars(facts),
             customer_orders=pace.orders,
             interval_s=pace.interval_s,
-            address_new_contacts=self._new_contacts(facts, now_s),
+            address_new_contacts=self._new_contacts(facts, now_s, order_id),
         )
         return assess_user(suspect, self.thresholds)
 
@@ -94,7 +101,15 @@ class Detector:
     def judge(self, facts: OrderFacts, now_s: float, order_id: str = "") -> Assessment:
         """Performs both checks of an order whose form is valid. If the user check fails, the payment is not checked."""
         user = self.check_user(facts, now_s, order_id)
-        return user if user.user_reasons else self.check_payment(facts, user, now_s, order_id)
+        assessment = user if user.user_reasons else self.check_payment(facts, user, now_s, order_id)
+        if assessment.user_reasons or assessment.payment_reasons:
+            self.retract(order_id)
+        return assessment
+
+    def retract(self, order_id: str) -> None:
+        """Stops counting a refused order towards a burst at its addresses. Its card and its pace still count."""
+        for place, contact in self._counted.pop(order_id, ()):
+            self._address_contacts.retract(place, contact)
 
     def worst_opinion(self, facts: OrderFacts, signal: Signal | None, now_s: float) -> Signal | None:
         """Records the model's signal, if any, and returns its heaviest one for this order within the link window.
@@ -117,23 +132,27 @@ class Detector:
         return self._fingerprints.of("customer", mailbox(facts.customer.contact))
 
     def _place(self, address: Address | None) -> bytes | None:
-        """Identifies an address by its street and postal code, or its city if it has no code. Ignores punctuation.
+        """Identifies an address by its street, door and postal code, or its city if it has no code.
 
+        Punctuation is ignored, and so are the words of the second line: "Flat 3" is the same door as "Apt. 3".
         Returns None without a street. Customers who collect their books need not give one, and are not neighbours.
         """
         if address is None or not address.street.strip():
             return None
-        written = f"{address.street} {address.zip or address.city}"
+        door = "".join(_DOOR_MARKS.findall(address.street2))
+        written = f"{address.street} {door} {address.zip or address.city}"
         return self._fingerprints.of("address", "".join(filter(str.isalnum, written)))
 
-    def _new_contacts(self, facts: OrderFacts, now_s: float) -> int:
+    def _new_contacts(self, facts: OrderFacts, now_s: float, order_id: str) -> int:
         """Counts the contact at both addresses, because a fraudster may vary the billing address."""
-        if _has_test_card(facts):
-            return 0
         # Here each +tag counts as a new contact. A live shop sees no cards, and would otherwise miss a burst of tags.
         contact = self._fingerprints.of("contact", facts.customer.contact)
-        places = (self._place(facts.billing_address), self._place(facts.shipping_address))
-        return max((self._address_contacts.observe(place, contact, now_s) for place in places if place), default=0)
+        addresses = () if _has_test_card(facts) else (facts.billing_address, facts.shipping_address)
+        pairs = [(place, contact) for address in addresses if (place := self._place(address))]
+        self._counted[order_id] = pairs
+        if len(self._counted) > RECENT_ORDERS_MAX:
+            self._counted.popitem(last=False)
+        return max((self._address_contacts.observe(place, contact, now_s) for place, contact in pairs), default=0)
 
     def _has_tester(self, place: bytes, cards: int, now_s: float) -> bool:
         """Remembers the address if this order's contact has used too many `cards` there."""

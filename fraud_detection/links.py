@@ -1,6 +1,13 @@
 """Counts the distinct cards or contacts recently used with a key, such as an address. Counts stop at `links_max`."""
 
 from collections import OrderedDict
+from typing import NamedTuple
+
+
+class _Link(NamedTuple):
+    first_seen_s: float
+    position: int
+    observations: int
 
 
 class LinkWindow:
@@ -13,9 +20,9 @@ class LinkWindow:
         self._window_s = window_s
         self._keys_max = keys_max
         self._links_max = links_max
-        # Maps each key to {link: (time first seen, position)}, from oldest to newest. The inner maps are plain dicts,
-        # because an OrderedDict is three times as big.
-        self._links: OrderedDict[int, dict[int, tuple[float, int]]] = OrderedDict()
+        # Each key's links, from oldest to newest. The inner maps are plain dicts, because an OrderedDict is three times
+        # as big.
+        self._links: OrderedDict[int, dict[int, _Link]] = OrderedDict()
 
     def observe(self, key: bytes, other: bytes, now_s: float) -> int:
         """Records that `other` occurred together with `key`. `now_s` must be monotonic.
@@ -25,16 +32,28 @@ class LinkWindow:
         """
         number, link = _short(key), _short(other)
         links = self._links.pop(number, {})
-        while links and links[oldest := next(iter(links))][0] <= now_s - self._window_s:
+        while links and links[oldest := next(iter(links))].first_seen_s <= now_s - self._window_s:
             del links[oldest]
-        if link not in links:
+        if link in links:
+            links[link] = links[link]._replace(observations=links[link].observations + 1)
+        else:
             if len(links) >= self._links_max:
                 del links[next(iter(links))]
-            links[link] = (now_s, len(links) + 1)
+            links[link] = _Link(now_s, position=len(links) + 1, observations=1)
         self._links[number] = links
         if len(self._links) > self._keys_max:
             self._links.popitem(last=False)
-        return links[link][1]
+        return links[link].position
+
+    def retract(self, key: bytes, other: bytes) -> None:
+        """Undoes one call of `observe`. Other links keep their positions."""
+        links, link = self._links.get(_short(key), {}), _short(other)
+        if link not in links:
+            return
+        if links[link].observations > 1:
+            links[link] = links[link]._replace(observations=links[link].observations - 1)
+        else:
+            del links[link]
 
 
 def _short(fingerprint: bytes) -> int:

@@ -34,7 +34,7 @@ The shop has no exchange rates. The amount therefore counts only in currencies w
 | PACE (10) | the customer ordered more than 10 times in the window; more than 100 | 5; 10 | D |
 | | two of the customer's orders were less than 2 s apart | 5 | D |
 | | the card or account was used more than 10 times in the window; more than 100 | 5; 10 | E |
-| BURST (60) | an address's 5th new contact within 15 minutes | 60 | D |
+| BURST (60) | an address's 5th new contact within 15 minutes, without refused orders | 60 | D |
 | LINKS (80) | a contact's 5th, 6th new card or account within a day * | 40; 65 | E |
 | | a contact's 2nd, 3rd, if the email address looks random * | 15; 30 | E |
 | | an address's 4th, 7th * new card or account within a day | 10; 25 | E |

@@ -51,9 +51,11 @@ class FraudDetectionServicer(pb_grpc.FraudDetectionServiceServicer):
         facts = _facts(request)
         # Each check adds to the assessment when its event is due. Nothing is counted or scored before then.
         assessment = Assessment((), (), self._detector.thresholds)
+        is_counted = has_passed = False
 
         async def check_user() -> None:
-            nonlocal assessment
+            nonlocal assessment, is_counted
+            is_counted = True
             assessment = self._detector.check_user(facts, self._now_s(), order_id)
             if reasons := assessment.user_reasons:
                 raise RejectionError(reasons)
@@ -70,8 +72,17 @@ class FraudDetectionServicer(pb_grpc.FraudDetectionServiceServicer):
                 raise RejectionError(reasons)
 
         checks = [Check(Event.D, work=check_user), Check(Event.E, work=check_payment)]
-        outcome = await self._verification.perform(request.start, checks)
+        try:
+            outcome = await self._verification.perform(request.start, checks)
+            has_passed = not outcome.stopped
+        finally:
+            if is_counted and not has_passed:
+                self._detector.retract(order_id)
         return _report(order_id, outcome, assessment)
+
+    async def RetractOrder(self, request: pb.RetractOrderRequest, context: CallContext) -> pb.RetractOrderResponse:
+        self._detector.retract(request.order_id)
+        return pb.RetractOrderResponse()
 
     async def _with_second_opinion(self, facts: OrderFacts, assessment: Assessment, deadline: float) -> Assessment:
         """A call to the model that fails or times out adds no risk."""

@@ -182,8 +182,12 @@ class CheckoutFlow(OrderLookup):
         if verdict.reasons:
             log.info("rejected", order_id=ticket.order_id, reasons=[reason.code for reason in verdict.reasons])
             return self._reject(ticket, fingerprint, verdict)
-        order = sale.with_terms(_verified(priced, verdict), ticket.client, timeout_s=ticket.accept_by.remaining_s())
-        record = self._enqueue(ticket, sale, order, fingerprint, verdict)
+        try:
+            order = sale.with_terms(_verified(priced, verdict), ticket.client, timeout_s=ticket.accept_by.remaining_s())
+            record = self._enqueue(ticket, sale, order, fingerprint, verdict)
+        except _NOTHING_ORDERED:
+            verdict.retract()
+            raise
         self._recent.record_acceptance()
         # The queue may respond only when the order is completed, so its state may already be final.
         fields = {"state": record.state, "amount_cents": priced.amount_cents, "clock": verdict.clock.counts}

@@ -7,11 +7,11 @@ own thread waits for the workers, and merges their findings into a verdict.
 import secrets
 import threading
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, as_completed, wait
 from contextlib import contextmanager
 from contextvars import copy_context
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from orchestrator.clients.verification import REQUIRED, Finding, Service, VerificationRun
@@ -57,6 +57,8 @@ class Verdict:
     history: EventHistory = ()
     # See `QueuedOrder.review_reasons`.
     review_reasons: tuple[Reason, ...] = ()
+    # To be called if the order passed but is then refused, so that it does not count against other customers.
+    retract: Callable[[], None] = field(default=lambda: None, compare=False)
 
 
 class Verification:
@@ -84,7 +86,7 @@ class Verification:
         log.info("verification ended", order_id=order.order_id, run=run.run, duration_ms=round(duration_s * 1_000, 1))
 
         received = HistoryEvent(self._node_id, "received", run.clock)
-        verdict = _verdict(received, findings)
+        verdict = _verdict(received, findings, retract=self._client.retraction(run))
         self._client.forget(run, verdict.clock, findings.keys())
         if not verdict.reasons:
             _require_approval(calls)
@@ -174,7 +176,7 @@ def _findings(order_id: str, calls: Mapping[Service, Future[Finding]]) -> dict[S
     return findings
 
 
-def _verdict(received: HistoryEvent, findings: Mapping[Service, Finding]) -> Verdict:
+def _verdict(received: HistoryEvent, findings: Mapping[Service, Finding], retract: Callable[[], None]) -> Verdict:
     """Merges the services' clocks, reasons and events."""
     clock = received.clock
     reasons: list[Reason] = []
@@ -198,6 +200,7 @@ def _verdict(received: HistoryEvent, findings: Mapping[Service, Finding]) -> Ver
         books=suggestions.books if suggestions else (),
         history=tuple(pack(event) for event in (received, *events)),
         review_reasons=fraud.review_reasons[:REASONS_MAX] if fraud else (),
+        retract=retract,
     )
 
 

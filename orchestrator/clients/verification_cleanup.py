@@ -1,4 +1,4 @@
-"""Ends a run at the verification services: Stop after a failure, and Forget with the final clock."""
+"""Ends a run at the verification services: Stop after a failure, Forget, and RetractOrder after a late refusal."""
 
 import asyncio
 import math
@@ -12,6 +12,8 @@ from orchestrator.clients.verification import Service, VerificationRun
 from utils.clocks.vector_clock import VectorClock
 from utils.observe import tracing
 from utils.observe.logging import get_logger
+from utils.pb.fraud_detection_pb2 import RetractOrderRequest
+from utils.pb.fraud_detection_pb2_grpc import FraudDetectionServiceStub
 from utils.pb.verification_pb2 import ForgetRequest, RunId, StopRequest
 from utils.pb.verification_pb2_grpc import VerificationPeerStub
 from utils.rpc import convert
@@ -35,7 +37,7 @@ class _Unsent(NamedTuple):
 
 
 class RunCleanup:
-    """Request threads call `stop`, `forget` and `close`. Everything else runs on the clients' event loop."""
+    """Request threads call `stop`, `retract`, `forget` and `close`. The rest runs on the clients' event loop."""
 
     def __init__(self, runtime: BlockingRuntime) -> None:
         self._runtime = runtime
@@ -46,6 +48,10 @@ class RunCleanup:
 
     def stop(self, run: VerificationRun, cause: str) -> None:
         self._tasks.start(_stop_all(run, cause))
+
+    def retract(self, order_id: str, fraud_detection: Channel | None) -> None:
+        if fraud_detection is not None:
+            self._tasks.start(_retract(fraud_detection, order_id))
 
     def forget(self, run: VerificationRun, final_clock: VectorClock, responded: Collection[Service]) -> None:
         clock = convert.clock_to_proto(final_clock.entries)
@@ -104,6 +110,15 @@ async def _stop_all(run: VerificationRun, cause: str) -> None:
             _log_failure(service, run.run_id, error)
 
     await asyncio.gather(*(stop(service, channel) for service, channel in run.replicas.items() if channel is not None))
+
+
+async def _retract(channel: Channel, order_id: str) -> None:
+    """Tries once. If that fails, the order keeps counting at its address for a few minutes."""
+    request = RetractOrderRequest(order_id=order_id)
+    try:
+        await FraudDetectionServiceStub(channel).RetractOrder(request, timeout=_TIMEOUT_S)
+    except ServiceError as error:
+        log.warning("fraud detection still counts a refused order", order_id=order_id, error=error.message)
 
 
 async def _forget(service: Service, channel: Channel, request: ForgetRequest) -> None:

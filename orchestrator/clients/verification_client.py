@@ -1,7 +1,8 @@
 """Lets a thread make one of the three RPCs in verification.py. Each step of `_call` has a file of its own."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import CancelledError, Future
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -42,6 +43,10 @@ class VerificationClient:
     def stop(self, run: VerificationRun, cause: str) -> None:
         """Tells all three services to stop the run after a failure. Returns immediately and never raises."""
         self._cleanup.stop(run, cause)
+
+    def retraction(self, run: VerificationRun) -> Callable[[], None]:
+        """Returns a function that tells fraud detection of a later refusal. It does not keep the run's data alive."""
+        return partial(self._cleanup.retract, run.order_id, run.replicas.get(Service.FRAUD_DETECTION))
 
     def forget(self, run: VerificationRun, final_clock: VectorClock, services: Collection[Service]) -> None:
         """Tells all three services to discard the run. `services` have responded. Returns immediately, like `stop`."""

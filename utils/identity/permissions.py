@@ -43,7 +43,7 @@ _HOPS = ("/bookstore.v1.LinkService/Forward", "/bookstore.v1.LinkService/ServeFo
 TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     # Verification of an order.
     "bookstore.v1.TransactionVerificationService": {"VerifyTransaction": (ORCHESTRATOR,)},
-    "bookstore.v1.FraudDetectionService": {"DetectFraud": (ORCHESTRATOR,)},
+    "bookstore.v1.FraudDetectionService": {"DetectFraud": (ORCHESTRATOR,), "RetractOrder": (ORCHESTRATOR,)},
     "bookstore.v1.SuggestionsService": {"SuggestBooks": (ORCHESTRATOR,)},
     "bookstore.v1.VerificationPeer": {
         "Notify": _VERIFICATION_SERVICES,

@@ -39,6 +39,11 @@ class FraudDetectionServiceStub:
                 request_serializer=utils_dot_pb_dot_fraud__detection__pb2.DetectFraudRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_fraud__detection__pb2.DetectFraudResponse.FromString,
                 _registered_method=True)
+        self.RetractOrder = channel.unary_unary(
+                '/bookstore.v1.FraudDetectionService/RetractOrder',
+                request_serializer=utils_dot_pb_dot_fraud__detection__pb2.RetractOrderRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_fraud__detection__pb2.RetractOrderResponse.FromString,
+                _registered_method=True)
 
 
 class FraudDetectionServiceServicer:
@@ -51,6 +56,14 @@ class FraudDetectionServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def RetractOrder(self, request, context):
+        """Called by the orchestrator if it refuses an order that has passed verification. The order then no longer counts
+        against other customers at its address. Idempotent. Releases up to 1.4 do not serve it.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_FraudDetectionServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -58,6 +71,11 @@ def add_FraudDetectionServiceServicer_to_server(servicer, server):
                     servicer.DetectFraud,
                     request_deserializer=utils_dot_pb_dot_fraud__detection__pb2.DetectFraudRequest.FromString,
                     response_serializer=utils_dot_pb_dot_fraud__detection__pb2.DetectFraudResponse.SerializeToString,
+            ),
+            'RetractOrder': grpc.unary_unary_rpc_method_handler(
+                    servicer.RetractOrder,
+                    request_deserializer=utils_dot_pb_dot_fraud__detection__pb2.RetractOrderRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_fraud__detection__pb2.RetractOrderResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -87,6 +105,33 @@ class FraudDetectionService:
             '/bookstore.v1.FraudDetectionService/DetectFraud',
             utils_dot_pb_dot_fraud__detection__pb2.DetectFraudRequest.SerializeToString,
             utils_dot_pb_dot_fraud__detection__pb2.DetectFraudResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RetractOrder(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.FraudDetectionService/RetractOrder',
+            utils_dot_pb_dot_fraud__detection__pb2.RetractOrderRequest.SerializeToString,
+            utils_dot_pb_dot_fraud__detection__pb2.RetractOrderResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -159,6 +159,7 @@ class VerificationServices(Caller):
 
     def __init__(self, limits: RunLimits | None = None, ai: GenerativeAi | None = None) -> None:
         self._ai = ai
+        self.detector = Detector(FraudDetectionConfig(), Fingerprints("key"))
         self.verifications = {service: VerificationPeer(service, limits=limits) for service in SERVICES}
         self.servers = {service: RpcServer("127.0.0.1:0", node_id=service) for service in SERVICES}
         super().__init__({service: f"127.0.0.1:{server.port}" for service, server in self.servers.items()})
@@ -172,12 +173,11 @@ class VerificationServices(Caller):
             TransactionVerificationServicer(self.verifications[TRANSACTION_VERIFICATION], lambda: TODAY),
             self.servers[TRANSACTION_VERIFICATION],
         )
-        config = FraudDetectionConfig()
         fraud_detection_pb2_grpc.add_FraudDetectionServiceServicer_to_server(
             FraudDetectionServicer(
                 self.verifications[FRAUD_DETECTION],
-                config,
-                Detector(config, Fingerprints("key")),
+                FraudDetectionConfig(),
+                self.detector,
                 asyncio.get_running_loop().time,
                 self._ai,
             ),

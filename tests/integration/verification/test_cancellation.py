@@ -17,7 +17,7 @@ from orchestrator.clients import verification_cleanup
 from orchestrator.clients.verification import Service, VerificationRun
 from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.stages import PricedCheckout
-from orchestrator.verification import Verification
+from orchestrator.verification import Verdict, Verification
 from tests.integration.verification.checkouts import (
     EXPIRED,
     FINAL,
@@ -203,9 +203,27 @@ class EventDroppingClient:
     def __init__(self, client: VerificationClient, service: str) -> None:
         self._client = client
         self._service = service
-        self.call, self.stop = client.call, client.stop
+        self.call, self.stop, self.retraction = client.call, client.stop, client.retraction
 
     def forget(self, run: VerificationRun, final_clock: VectorClock, services: Collection[Service]) -> None:
         entries = final_clock.entries
         entries[self._service] -= 1
         self._client.forget(run, VectorClock(entries), services)
+
+
+@pytest.mark.parametrize("refusal", ["by verification", "afterwards", None])
+def test_only_accepted_orders_count_against_a_neighbour(opened: Callable[..., Shop], refusal: str | None) -> None:
+    shop = opened()
+
+    def verify(contact: str) -> Verdict:
+        # A published test card would not count.
+        card = {"number": "5100000000000008", "expirationDate": "12/99", "cvv": "123"}
+        return shop.verification.verify(order(user={"name": "Mari", "contact": contact}, creditCard=card), timeout_s=30)
+
+    for number in range(4):
+        verdict = verify(f"mari{number}@{'mailinator' if refusal == 'by verification' else 'example'}.com")
+        assert bool(verdict.reasons) == (refusal == "by verification")
+        if refusal == "afterwards":
+            verdict.retract()
+            eventually(lambda: not shop.services.detector._counted, "the order is retracted", TIMEOUT_S)
+    assert bool(verify("mari@example.com").review_reasons) == (refusal is None)

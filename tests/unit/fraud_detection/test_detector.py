@@ -103,6 +103,44 @@ def test_a_retry_does_not_change_a_contacts_place_in_a_burst() -> None:
     assert [ours.judge(order, 1.0).review for order in orders * 2] == [False, False, False, False, True] * 2
 
 
+def test_refused_orders_do_not_hold_a_residents_order() -> None:
+    ours = detector()
+    for number in range(20):
+        assert rejected(
+            ours.judge(facts(customer=Customer("Eve", f"eve{number}@mailinator.com"), instrument=None), 0.0)
+        )
+    assert not ours.judge(facts(instrument=None), 1.0).review
+
+
+def test_a_refused_order_does_not_hide_its_contacts_accepted_one() -> None:
+    ours = detector()
+    for number in range(4):
+        ours.judge(neighbour(number, instrument=None), 0.0, f"accepted {number}")
+        ours.judge(neighbour(number, instrument=None), 0.0, f"refused {number}")
+        ours.retract(f"refused {number}")
+        ours.retract(f"refused {number}")
+    assert ours.judge(facts(instrument=None), 1.0).review
+
+
+@pytest.mark.parametrize(
+    ("second_lines", "is_one_door"),
+    [
+        ([f"Flat {number}" for number in range(5)], False),
+        ([f"3º {letter}" for letter in "ABCDE"], False),
+        ([f"Postnummer 1234567{number}" for number in range(5)], False),
+        (["Flat 3B", "Apt. 3 b", "#3-B", "3b, Miller", "Jones, flat 3B"], True),
+        (["", "Miller", "Jones", "please ring", "-"], True),
+    ],
+)
+def test_numbers_and_single_letters_of_the_second_line_tell_doors_apart(
+    second_lines: list[str], is_one_door: bool
+) -> None:
+    ours = detector()
+    addresses = [Address("Lai 1", "Tartu", "", "51005", "EE", street2=line) for line in second_lines]
+    orders = [neighbour(number, instrument=None, billing_address=each) for number, each in enumerate(addresses)]
+    assert [ours.judge(order, 0.0).review for order in orders] == [False] * 4 + [is_one_door]
+
+
 def test_a_load_client_with_a_test_card_is_no_burst() -> None:
     ours = detector()
     orders = [replace(neighbour(number), instrument=CARD) for number in range(50)]

@@ -136,6 +136,9 @@ class FakeServices(VerificationClient):
             if (after_stop := self._scripts[service].after_stop) is not None:
                 call.set_result(after_stop)
 
+    def retraction(self, run: VerificationRun) -> Callable[[], None]:
+        return lambda: None
+
     def forget(self, run: VerificationRun, final_clock: VectorClock, services: Collection[Service]) -> None:
         self.forget_calls.append((final_clock, set(services)))
 

@@ -1,5 +1,6 @@
 """Tests the REST API of a shop with settings and real payment methods."""
 
+import dataclasses
 from collections.abc import Iterator
 from datetime import datetime
 from unittest import mock
@@ -327,6 +328,14 @@ def test_a_limit_on_unpaid_copies_says_what_to_do(shop: LiveShop, limit: str, qu
     response = shop.order(items=[{"name": "Book A", "quantity": quantity}])
     assert error(response) == (429, "too_many_unpaid")
     assert advice in response.get_json()["error"]["message"]
+
+
+def test_an_order_that_is_refused_after_verification_is_retracted(shop: LiveShop) -> None:
+    retract = mock.Mock()
+    shop.verifier.verdict = dataclasses.replace(shop.verifier.verdict, retract=retract)
+    shop.queue.before = fail_first(1, "enqueue", ResourceExhausted("too many", unpaid="per_contact"))
+    assert [shop.order().status_code < 400 for _ in range(2)] == [False, True]
+    retract.assert_called_once_with()
 
 
 @pytest.mark.parametrize(
