@@ -66,6 +66,8 @@ _COMPLETE_ENCODINGS: Final = ("UTF8", "SQL_ASCII")
 # This is one statement, so that it takes one round trip. pgvector's schema comes last, so no table is created in it.
 # The settings are not among the `options`, because PGDATESTYLE and PGTZ override those, and a pooler drops them.
 # The queue evicts orders that PostgreSQL has confirmed, so a commit must at least have reached the server's disk.
+# A cancel request stops only one statement of a pipeline, so the server must notice by itself that its client has gone.
+# Some other systems than Linux refuse that setting.
 _BEGIN_SESSION: Final = """
 SELECT
     extract(epoch FROM pg_postmaster_start_time())::text,
@@ -81,6 +83,8 @@ SELECT
     set_config('gin_fuzzy_search_limit', '0', false),
     set_config('standard_conforming_strings', 'on', false),
     (SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'),
+    (SELECT set_config(name, '1s', false) FROM pg_settings
+        WHERE name = 'client_connection_check_interval' AND version() LIKE '%linux%'),
     (
         SELECT set_config('search_path', current_setting('search_path') || ', ' || quote_ident(nspname), false)
         FROM pg_extension JOIN pg_namespace ON pg_namespace.oid = extnamespace

@@ -7,7 +7,8 @@
 | A read fails, or breaks its connection. | Only its own caller gets the error. |
 | A read is slow. | After STALL_S, the reads behind it are also sent on another connection, once one is spare. |
 | A caller times out or is cancelled. | The connection stays open. Work that has not begun is dropped. |
-| The server hangs. | Callers time out. The connection is closed after the work's timeout, but not before SILENCE_S. |
+| A slow read has lost its caller. | After STALL_S, it is cancelled and its connection is replaced. |
+| The server hangs. | Callers time out. Other work than reads keeps its connection for at least SILENCE_S. |
 | The server is down. | Callers get the cause. Each new call connects again, however long the outage lasts. |
 | The server has restarted. | Closed connections are replaced before they are used, so no call fails. |
 | Another server takes over. | The first connection to it closes those to the old one. |
@@ -239,7 +240,7 @@ class Pool:
 
         stall = asyncio.get_running_loop().call_later(STALL_S, hedge)
         try:
-            async with _operation(unanswered[0], sent_at):
+            async with _while_wanted(unanswered[0]), _operation(unanswered[0], sent_at):
                 return await anext(outcomes)
         finally:
             stall.cancel()
@@ -295,6 +296,24 @@ async def _operation(job: _Job, sent_at: float) -> AsyncIterator[None]:
                 yield
         finally:
             _raise_if_cancelled()
+
+
+@contextlib.asynccontextmanager
+async def _while_wanted(job: _ReadJob) -> AsyncIterator[None]:
+    """Raises TimeoutError once the read has run for STALL_S and nobody waits for it, so that it blocks no others."""
+    stalls_at = asyncio.get_running_loop().time() + STALL_S
+    is_running = True
+
+    def give_up(_: object) -> None:
+        if is_running and not limit.expired():
+            limit.reschedule(stalls_at)
+
+    async with asyncio.timeout(None) as limit:
+        job.result.add_done_callback(give_up)
+        try:
+            yield
+        finally:
+            is_running = False
 
 
 def _raise_if_cancelled() -> None:

@@ -147,7 +147,28 @@ async def test_a_pipeline_of_slow_reads_ends_when_its_callers_have_timed_out(
     assert started < 100
 
 
-async def test_a_cancelled_read_fails_no_other_read(pool: Pool, lock: Connection) -> None:
+async def test_stuck_reads_free_their_connections_and_the_server_when_their_callers_have_gone(
+    postgres: PostgresServer, pool_of_two: Pool, lock: Connection, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("utils.storage.postgres_pool.SILENCE_S", 10 * TIMEOUT_S)
+
+    async def is_waiting(reads: int) -> bool:
+        return postgres.sql("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted") == [reads]
+
+    # Each connection gets two reads, and the server starts the second when the first is cancelled.
+    stuck = start(pool_of_two, *[BLOCKED] * 4)
+    await eventually_async(partial(is_waiting, 2), "both connections are stuck")
+    quick = start(pool_of_two, *["SELECT 1"] * 12)
+    for read in stuck:
+        read.cancel()
+    assert await asyncio.gather(*quick) == [[(1,)]] * 12
+    await eventually_async(partial(is_waiting, 0), "the server has stopped every read", TIMEOUT_S)
+
+
+async def test_a_cancelled_read_fails_no_other_read(
+    pool: Pool, lock: Connection, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("utils.storage.postgres_pool.STALL_S", TIMEOUT_S)
     first, blocked, last = start(pool, SESSION, BLOCKED, SESSION)
     session = await first
     blocked.cancel()
@@ -171,8 +192,9 @@ async def test_a_read_is_prepared_once_and_again_after_other_work_deallocates_it
 
 
 async def test_callers_that_give_up_leave_the_connection_open_and_no_work_waiting(
-    postgres: PostgresServer, pool: Pool
+    postgres: PostgresServer, pool: Pool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr("utils.storage.postgres_pool.STALL_S", TIMEOUT_S)
     session = await pool.fetch(SESSION, None, TIMEOUT_S)
     postgres.pause()
     try:
