@@ -63,12 +63,11 @@ class Customer:
         assert order["status"] == "Order Approved", order
         return order
 
-    def declined(self, title: str) -> Json:
+    def declined(self) -> Json:
         """Tries the test card, and then a transfer, because PAYMENT_CARD_SUCCESS_RATE overrides the test cards."""
-        by_card = order_body((title, 1))
-        by_card["creditCard"]["number"] = _DECLINED_CARD
-        for body in (by_card, bank_transfer_body((title, 1))):
-            if (order := self.order(body))["status"] != "Order Approved":
+        for body_for in (_declined_card_body, bank_transfer_body):
+            # An approved order may have bought the last copy, so each try chooses its own book.
+            if (order := self.order(body_for((self.title(), 1))))["status"] != "Order Approved":
                 return order
         assert self.system is None, "the tests' own bank declines every transfer"
         pytest.skip("the bank approved the card that it should decline, as it may with PAYMENT_CARD_SUCCESS_RATE")
@@ -87,6 +86,12 @@ class Customer:
             return None
 
         return eventually(place, "an order comes with suggestions", pause_s_min=1)
+
+
+def _declined_card_body(item: tuple[str, int]) -> Json:
+    body = order_body(item)
+    body["creditCard"]["number"] = _DECLINED_CARD
+    return body
 
 
 def codes_of(order: Json) -> list[str]:

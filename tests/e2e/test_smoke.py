@@ -112,7 +112,7 @@ def test_the_history_of_an_approved_order_covers_every_service(customer: Custome
 
 
 def test_the_history_of_a_declined_order_shows_who_voted_to_abort(customer: Customer) -> None:
-    order_id = customer.declined(customer.title())["orderId"]
+    order_id = customer.declined()["orderId"]
     history = trace(customer.http, order_id)
     assert history["attempts"][-1]["votes"] == {"database": "commit", "payment": "abort"}
     assert [reason["code"] for reason in history["reasons"]] == ["payment_declined"]
