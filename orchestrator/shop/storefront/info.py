@@ -16,6 +16,10 @@ class TextNotFound(Problem, status=404, code="not_found"):
     """The shop has not written this text."""
 
 
+def no_such_page() -> Problem:
+    return TextNotFound(_("The shop has no page at this address."))
+
+
 def info_pages(site: Site) -> Blueprint:
     routes = site.blueprint("info")
 
@@ -26,7 +30,7 @@ def info_pages(site: Site) -> Blueprint:
             return site.page("info.html", name="delivery", text="")
         name = _NAMES_BY_PATH.get(path.removesuffix("/"))
         if not (text := name and getattr(site.shop.texts, name)):
-            raise TextNotFound(_("The shop has no page at this address."))
+            raise no_such_page()
         return site.page("info.html", name=name, text=text)
 
     return routes

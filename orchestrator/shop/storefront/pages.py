@@ -1,15 +1,16 @@
 """The home page and the other lists, each book's page, the sitemap and robots.txt."""
 
+import re
 from typing import Final
 
 from flask import Blueprint, Response, request
 
-from orchestrator.model.problems import BookNotFound
 from orchestrator.shop.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.shop.catalogue.discovery import Discovery
 from orchestrator.shop.catalogue.similar_books import SimilarBooks
 from orchestrator.shop.storefront import book_markup, list_markup
 from orchestrator.shop.storefront.book_lists import BookLists
+from orchestrator.shop.storefront.info import no_such_page
 from orchestrator.shop.storefront.list_address import ListAddress
 from orchestrator.shop.storefront.site import Site
 
@@ -43,11 +44,15 @@ def catalogue_pages(site: Site, catalogue: CatalogueCache, discovery: Discovery)
         _, total = catalogue.book_ids(0, 1)
         return for_crawlers("sitemap_index.xml", "application/xml", parts=max(1, -(-total // SITEMAP_PART)))
 
-    @routes.get("/sitemap-<int(min=1, max=9999):part>.xml")
-    def get_sitemap_part(part: int) -> Response:
+    # Match every name, because the web server forwards every name. A path without a route gets the API's JSON.
+    @routes.get("/sitemap-<name>.xml")
+    def get_sitemap_part(name: str) -> Response:
+        if not re.fullmatch("[1-9][0-9]{0,3}", name):
+            raise no_such_page()
+        part = int(name)
         book_ids, _ = catalogue.book_ids((part - 1) * SITEMAP_PART, SITEMAP_PART)
         if part > 1 and not book_ids:
-            raise BookNotFound("The sitemap has no such part.")
+            raise no_such_page()
         return for_crawlers("sitemap_part.xml", "application/xml", part=part, book_ids=book_ids)
 
     @routes.get("/robots.txt")
