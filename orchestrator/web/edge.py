@@ -131,6 +131,10 @@ class Edge:
         self._refused: Counter[str] = Counter()
         metrics.watch("http.server.active_requests", lambda: self._open)
 
+    def problem(self) -> str:
+        """See `RpcServer.report_problem`."""
+        return self._visitors.problem()
+
     async def drained(self) -> None:
         """Waits until all requests in flight have a response. Does not wait for streamed responses to finish."""
         await self._is_idle.wait()

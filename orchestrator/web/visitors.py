@@ -2,6 +2,9 @@
 
 While the name server is slow or down, the web servers' last known addresses count. The visitors of a web server that
 is not known yet share its limits. Each failed lookup logs a warning.
+
+The visitors of a proxy that is not in TRUSTED_PROXIES share its limits too. That is reported only for a proxy on this
+machine, because a stranger could otherwise have the owner told to trust the stranger's address.
 """
 
 import asyncio
@@ -20,6 +23,9 @@ log = get_logger()
 # A web server in a container gets a new address when it is replaced.
 _RESOLVE_INTERVAL_S: Final = 5.0
 _RESOLVE_WAIT_S: Final = 1.0
+_LOOPBACK: Final = TrustedProxies(("127.0.0.0/8", "::1"))
+# An unlisted proxy is reported for this long after its last request.
+_REPORT_S: Final = 3_600.0
 
 
 class Visitors:
@@ -35,6 +41,8 @@ class Visitors:
         self._proxies = TrustedProxies(trusted_proxies)
         self._resolved_at = -math.inf
         self._lookup: asyncio.Future[None] | None = None
+        self._unlisted_proxy = ""
+        self._report_until = -math.inf
 
     async def address(self, peer: str, headers: Sequence[tuple[bytes, bytes]]) -> str:
         """Anybody can reach the orchestrator's port, so X-Forwarded-For counts only from a web server or a proxy.
@@ -42,12 +50,31 @@ class Visitors:
         A web server vouches only for its own peer. A visitor who comes through a tunnel has the web server's address,
         and could otherwise claim any other.
         """
-        is_forwarded = any(name == b"x-forwarded-for" for name, _ in headers)
-        if not is_forwarded:
+        entries = sum(value.count(b",") + 1 for name, value in headers if name == b"x-forwarded-for")
+        if not entries:
             return peer
         has_token = launcher_token.is_in(headers, self._token)
         is_trusted = has_token or peer in self._proxies or await self._is_web_server(peer)
-        return self._proxies.client(peer, headers, trusts_peer=is_trusted)
+        client = self._proxies.client(peer, headers, trusts_peer=is_trusted)
+        # A trusted peer adds one entry of its own.
+        has_come_through_proxy = entries > 1 or not is_trusted
+        if has_come_through_proxy and client in _LOOPBACK and client not in self._proxies:
+            self._note_unlisted(client)
+        return client
+
+    def problem(self) -> str:
+        """See `RpcServer.report_problem`."""
+        if time.monotonic() >= self._report_until:
+            return ""
+        return (
+            f"gets requests through a proxy at {self._unlisted_proxy}, so all its visitors share one limit. "
+            "If the proxy is yours, add that address to TRUSTED_PROXIES."
+        )
+
+    def _note_unlisted(self, proxy: str) -> None:
+        if not self.problem():
+            log.warning("a proxy is not in TRUSTED_PROXIES, so its visitors share a limit", proxy=proxy)
+        self._unlisted_proxy, self._report_until = proxy, time.monotonic() + _REPORT_S
 
     async def _is_web_server(self, peer: str) -> bool:
         is_due = time.monotonic() - self._resolved_at >= _RESOLVE_INTERVAL_S

@@ -22,12 +22,15 @@ _Application = Callable[..., Awaitable[None]]
 _Send = Callable[[dict[str, Any]], Awaitable[None]]
 
 
-def with_problem_list(app: _Application, token: str = "") -> _Application:
-    """Wraps an ASGI application. An exception that escapes from it joins the list, and the server logs it."""
+def with_problem_list(app: _Application, token: str = "", problem: Callable[[], str] = str) -> _Application:
+    """Wraps an ASGI application. An exception that escapes from it joins the list, and the server logs it.
+
+    `problem` adds one more text, as in `RpcServer.report_problem`.
+    """
 
     async def serve(scope: dict[str, Any], receive: object, send: _Send) -> None:
         if scope["path"] == PATH and _may_read(scope, token):
-            await _send_list(send)
+            await _send_list(send, [*filter(None, [problem()]), *bugs.problems()])
             return
         try:
             await app(scope, receive, send)
@@ -45,6 +48,6 @@ def _may_read(scope: dict[str, Any], token: str) -> bool:
     return host in _LOOPBACK and b"x-forwarded-for" not in dict(scope["headers"])
 
 
-async def _send_list(send: _Send) -> None:
+async def _send_list(send: _Send, problems: list[str]) -> None:
     await send({"type": "http.response.start", "status": 200, "headers": [(b"content-type", b"application/json")]})
-    await send({"type": "http.response.body", "body": json.dumps(bugs.problems()).encode()})
+    await send({"type": "http.response.body", "body": json.dumps(problems).encode()})

@@ -24,3 +24,9 @@ async def test_an_exception_that_escapes_from_the_application_joins_the_list() -
     with pytest.raises(KeyError):
         await with_problem_list(mock.AsyncMock(side_effect=KeyError))({"path": "/"}, None, None)
     assert "KeyError" in bugs.problems()[0]
+
+
+async def test_the_list_has_the_applications_own_problem() -> None:
+    app = with_problem_list(Response(status_code=404), problem=lambda: "is misconfigured.")
+    async with httpx.AsyncClient(transport=httpx.ASGITransport(app, client=("127.0.0.1", 1))) as http:
+        assert "is misconfigured." in (await http.get(f"http://shop{PATH}")).json()

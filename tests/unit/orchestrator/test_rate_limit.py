@@ -4,6 +4,8 @@ import socket
 import threading
 from unittest import mock
 
+import pytest
+
 from orchestrator.web.rate_limit import RateLimit
 from orchestrator.web.visitors import Visitors
 
@@ -29,6 +31,31 @@ async def test_only_the_web_server_and_trusted_proxies_name_the_visitor() -> Non
         assert await visitors.address("127.0.0.1", forwarded("198.51.100.9, 192.0.2.1, 10.1.0.5")) == "192.0.2.1"
     assert await visitors.address("10.2.0.1", forwarded("192.0.2.1")) == "10.2.0.1"
     assert await visitors.address("127.0.0.1", forwarded("nonsense")) == "127.0.0.1"
+
+
+@pytest.mark.parametrize(
+    ("listed", "peer", "addresses", "is_reported"),
+    [
+        pytest.param([], "10.0.0.2", "192.0.2.1, 127.0.0.1", True, id="before the web server"),
+        pytest.param([], "127.0.0.1", "192.0.2.1", True, id="before the API"),
+        pytest.param(["127.0.0.1"], "10.0.0.2", "127.0.0.1, 127.0.0.1", False, id="listed"),
+        pytest.param([], "10.0.0.2", "127.0.0.1", False, id="a local visitor"),
+        pytest.param([], "10.0.0.2", "127.0.0.1, 192.0.2.1", False, id="a stranger's claim"),
+    ],
+)
+async def test_an_unlisted_proxy_on_this_machine_is_reported_for_an_hour(
+    listed: list[str], peer: str, addresses: str, is_reported: bool
+) -> None:
+    visitors = Visitors(["10.0.0.2"], listed)
+    with (
+        mock.patch("orchestrator.web.visitors.time") as clock,
+        mock.patch("orchestrator.web.visitors._RESOLVE_WAIT_S", None),
+    ):
+        clock.monotonic.return_value = 0
+        await visitors.address(peer, forwarded(addresses))
+        assert ("a proxy at 127.0.0.1" in visitors.problem()) == is_reported
+        clock.monotonic.return_value = 3_600
+        assert not visitors.problem()
 
 
 async def test_a_web_server_is_followed_to_its_new_address_and_kept_while_dns_fails() -> None:
