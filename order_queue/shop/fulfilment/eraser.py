@@ -9,6 +9,7 @@ from typing import Final
 from order_queue.shop.change_servicer import OrderChanger, RuleFailed
 from order_queue.shop.records.record_store import STORE_ERRORS
 from order_queue.shop.replica import RecordLost, Replica
+from shop_rules.changes.personal_data import EraseAll
 from utils.retries import repeat
 from utils.rpc.errors import FailedPrecondition, ServiceError
 
@@ -35,8 +36,12 @@ class Eraser:
     async def erase_old(self, after_days: float) -> None:
         archive = self._replica.configured_archive
         assert archive is not None
-        for order_id in await archive.erasable(after_days * _DAY_S, _ORDERS_MAX, self._machine.test_below):
+        erasure = self._changer.erasure()
+        # Orders whose codes cannot be erased yet would be listed again and again, in place of the others.
+        with_codes = isinstance(erasure, EraseAll)
+        due = await archive.erasable(after_days * _DAY_S, _ORDERS_MAX, self._machine.test_below, with_codes=with_codes)
+        for order_id in due:
             # A lost record and a failed rule have their own alarms, and must not hold up the erasure of other orders.
             # An order that has changed since it was written to PostgreSQL may need its data again.
             with contextlib.suppress(RecordLost, RuleFailed, FailedPrecondition):
-                await self._changer.change(order_id, self._changer.erasure())
+                await self._changer.change(order_id, erasure)

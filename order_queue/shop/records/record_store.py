@@ -106,7 +106,8 @@ SELECT order_id FROM order_records
 WHERE recorded_at < now() - make_interval(secs => %(age_s)s)
     AND coalesce(to_timestamp((sent->>'sent_at_ms')::bigint / 1000.0), recorded_at)
         < now() - make_interval(secs => %(age_s)s)
-    AND (customer_hash <> '' OR note IS NOT NULL OR withdrawals @? '$[*].statement' OR tags @> %(again)s::text[])
+    AND (customer_hash <> '' OR note IS NOT NULL OR withdrawals @? '$[*].statement' OR tags @> %(again)s::text[]
+        OR %(with_codes)s AND discount_code <> '')
     AND NOT {}
 ORDER BY recorded_at LIMIT %(count)s
 """).format(SQL(search.NEEDS_PERSONAL_DATA))
@@ -217,13 +218,14 @@ class RecordStore:
             incarnation=incarnation,
         )
 
-    async def erasable(self, age_s: float, count: int, test_below: int = 0) -> list[str]:
+    async def erasable(self, age_s: float, count: int, test_below: int = 0, *, with_codes: bool = False) -> list[str]:
         """Returns the ids of orders whose personal data is due for erasure.
 
-        These orders are more than `age_s` seconds old, and the shop no longer needs their personal data.
+        These orders are more than `age_s` seconds old, and the shop no longer needs their personal data. With
+        `with_codes`, they include erased orders that still have a discount code.
         """
         values = {"age_s": age_s, "count": count, "test_below": test_below, "again": [TO_ERASE_AGAIN]}
-        rows = await self._query(_ERASABLE, values)
+        rows = await self._query(_ERASABLE, values | {"with_codes": with_codes})
         return [row["order_id"] for row in rows]
 
     async def recorded_before(self, age_s: float) -> int:

@@ -6,13 +6,16 @@ from typing import Any
 import msgspec
 import psycopg
 import pytest
+from msgspec.structs import replace
 
+from order_queue.shop import log_format
 from order_queue.shop.commands import Bounds, Enqueue
 from order_queue.shop.fulfilment import fulfilment_servicer
 from order_queue.shop.fulfilment.eraser import Eraser
 from order_queue.shop.records.record_store import OrderFilter
 from order_queue.shop.released.rpcs import ReleasedFulfilmentServicer
 from order_queue.shop.replica import Replica
+from shop_rules.changes.personal_data import Erase, EraseAll
 from shop_rules.record.order_record import OrderRecord
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, FakeArchive, Harness
@@ -38,8 +41,9 @@ class Archive(FakeArchive):
         found = sorted(filter(wanted.includes, self.records.values()), key=lambda record: record.position)
         return found[:count]
 
-    async def erasable(self, age_s: float, count: int, test_below: int = 0) -> list[str]:
-        return [record.order_id for record in self.records.values() if not record.is_to_be_sent][:count]
+    async def erasable(self, age_s: float, count: int, test_below: int = 0, *, with_codes: bool = False) -> list[str]:
+        due = (it for it in self.records.values() if not it.is_to_be_sent)
+        return [it.order_id for it in due if not it.is_erased or (with_codes and it.order.discount_code)][:count]
 
 
 class Fulfilment(Harness):
@@ -241,6 +245,16 @@ async def test_the_eraser_erases_old_shipped_orders() -> None:
     queue.evict(1)
     await eraser.erase_old(after_days=30)
     assert queue.kept(1).erased_index
+
+
+async def test_the_eraser_erases_a_discount_code_that_an_earlier_erasure_left() -> None:
+    queue = Fulfilment()
+    with_code = replace(words.enqueue(1), order=replace(words.order(1), discount_code="ADA-40TH"))
+    queue.commit(with_code, words.complete(words.approved(1)), words.change(words.order_id(1), Erase()))
+    queue.consensus.apply(log_format.activation(EraseAll.since))
+    queue.evict(1)
+    await Eraser(Replica(*queue.shared, archive=queue.archive)).erase_old(after_days=30)
+    assert queue.kept(1).order.discount_code == ""
 
 
 async def test_only_the_owner_and_the_storefront_get_the_sealed_address() -> None:
