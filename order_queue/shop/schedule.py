@@ -24,6 +24,7 @@ _STALE_S: Final = 600.0
 class _Entry:
     due_at: float = 0.0
     failures: int = 0
+    is_leased: bool = False
 
 
 class Schedule(Generic[_Job]):
@@ -48,10 +49,15 @@ class Schedule(Generic[_Job]):
             first = heapq.nsmallest(count, jobs(), key=self._due_at)
             if (taken := [job for job in first if self._due_at(job) <= now]) or now >= deadline:
                 for job in taken:
-                    self._entries.setdefault(job, _Entry()).due_at = now + self._lease_s
+                    self._lease(job)
                 return taken
             wake_at = min([deadline, *(entry.due_at for entry in self._entries.values() if entry.due_at > now)])
             await self._wakeups.wait(self._topic, wake_at - now)
+
+    def renew(self, job: _Job) -> None:
+        """Extends a lease, which may be an earlier leader's. A renewal after the job has failed is ignored."""
+        if job not in self._entries or self._entries[job].is_leased:
+            self._lease(job)
 
     def pause(self, job: _Job, pause_s: float) -> None:
         """Schedules a job that must be repeated, although nothing went wrong."""
@@ -61,6 +67,7 @@ class Schedule(Generic[_Job]):
     def back_off(self, job: _Job) -> None:
         entry = self._entries.setdefault(job, _Entry())
         entry.failures += 1
+        entry.is_leased = False
         entry.due_at = loop_time() + self._backoff.delay_s(entry.failures)
         self._wakeups.wake(self._topic)
 
@@ -70,6 +77,10 @@ class Schedule(Generic[_Job]):
     def clear(self) -> None:
         self._entries.clear()
         self._wakeups.wake(self._topic)
+
+    def _lease(self, job: _Job) -> None:
+        entry = self._entries.setdefault(job, _Entry())
+        entry.due_at, entry.is_leased = loop_time() + self._lease_s, True
 
     def _due_at(self, job: _Job) -> float:
         return entry.due_at if (entry := self._entries.get(job)) else -math.inf

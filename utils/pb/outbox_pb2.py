@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from utils.pb import order_queue_pb2 as utils_dot_pb_dot_order__queue__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15utils/pb/outbox.proto\x12\x0c\x62ookstore.v1\x1a\x1autils/pb/order_queue.proto\"F\n\x0fPollMailRequest\x12\x11\n\tmax_mails\x18\x01 \x01(\r\x12\x0f\n\x07wait_ms\x18\x02 \x01(\r\x12\x0f\n\x07\x61\x63\x63ount\x18\x03 \x01(\t\"H\n\x0bWaitingMail\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\x12\x0e\n\x06number\x18\x02 \x01(\r\"<\n\x10PollMailResponse\x12(\n\x05mails\x18\x01 \x03(\x0b\x32\x19.bookstore.v1.WaitingMail\"3\n\x0bMailRefusal\x12\x0f\n\x07problem\x18\x01 \x01(\t\x12\x13\n\x0b\x62lames_shop\x18\x02 \x01(\x08\"p\n\x11ReportMailRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x0e\n\x06number\x18\x02 \x01(\r\x12\r\n\x05state\x18\x03 \x01(\t\x12*\n\x07refusal\x18\x04 \x01(\x0b\x32\x19.bookstore.v1.MailRefusal\"\x14\n\x12ReportMailResponse\"\xa2\x01\n\x13ReportMailerRequest\x12\x11\n\tmailer_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x63\x63ount\x18\x02 \x01(\t\x12\x12\n\nis_checked\x18\x03 \x01(\x08\x12\x0f\n\x07problem\x18\x04 \x01(\t\x12\x13\n\x0bwants_check\x18\x05 \x01(\x08\x12\x16\n\x0elogin_pause_ms\x18\x06 \x01(\r\x12\x15\n\rfailed_logins\x18\x07 \x01(\r\"R\n\x14ReportMailerResponse\x12\x11\n\tmay_check\x18\x01 \x01(\x08\x12\x16\n\x0elogin_pause_ms\x18\x02 \x01(\r\x12\x0f\n\x07problem\x18\x03 \x01(\t\"\'\n\x14GetMailStatusRequest\x12\x0f\n\x07wait_ms\x18\x01 \x01(\r\":\n\x15GetMailStatusResponse\x12\x0f\n\x07problem\x18\x01 \x01(\t\x12\x10\n\x08is_known\x18\x02 \x01(\x08\x32\xdc\x02\n\rOutboxService\x12I\n\x08PollMail\x12\x1d.bookstore.v1.PollMailRequest\x1a\x1e.bookstore.v1.PollMailResponse\x12O\n\nReportMail\x12\x1f.bookstore.v1.ReportMailRequest\x1a .bookstore.v1.ReportMailResponse\x12U\n\x0cReportMailer\x12!.bookstore.v1.ReportMailerRequest\x1a\".bookstore.v1.ReportMailerResponse\x12X\n\rGetMailStatus\x12\".bookstore.v1.GetMailStatusRequest\x1a#.bookstore.v1.GetMailStatusResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15utils/pb/outbox.proto\x12\x0c\x62ookstore.v1\x1a\x1autils/pb/order_queue.proto\"F\n\x0fPollMailRequest\x12\x11\n\tmax_mails\x18\x01 \x01(\r\x12\x0f\n\x07wait_ms\x18\x02 \x01(\r\x12\x0f\n\x07\x61\x63\x63ount\x18\x03 \x01(\t\"H\n\x0bWaitingMail\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\x12\x0e\n\x06number\x18\x02 \x01(\r\"<\n\x10PollMailResponse\x12(\n\x05mails\x18\x01 \x03(\x0b\x32\x19.bookstore.v1.WaitingMail\"3\n\x0bMailRefusal\x12\x0f\n\x07problem\x18\x01 \x01(\t\x12\x13\n\x0b\x62lames_shop\x18\x02 \x01(\x08\"p\n\x11ReportMailRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x0e\n\x06number\x18\x02 \x01(\r\x12\r\n\x05state\x18\x03 \x01(\t\x12*\n\x07refusal\x18\x04 \x01(\x0b\x32\x19.bookstore.v1.MailRefusal\"\x14\n\x12ReportMailResponse\"*\n\x06MailId\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x0e\n\x06number\x18\x02 \x01(\r\"\xc9\x01\n\x13ReportMailerRequest\x12\x11\n\tmailer_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x63\x63ount\x18\x02 \x01(\t\x12\x12\n\nis_checked\x18\x03 \x01(\x08\x12\x0f\n\x07problem\x18\x04 \x01(\t\x12\x13\n\x0bwants_check\x18\x05 \x01(\x08\x12\x16\n\x0elogin_pause_ms\x18\x06 \x01(\r\x12\x15\n\rfailed_logins\x18\x07 \x01(\r\x12%\n\x07sending\x18\x08 \x03(\x0b\x32\x14.bookstore.v1.MailId\"R\n\x14ReportMailerResponse\x12\x11\n\tmay_check\x18\x01 \x01(\x08\x12\x16\n\x0elogin_pause_ms\x18\x02 \x01(\r\x12\x0f\n\x07problem\x18\x03 \x01(\t\"\'\n\x14GetMailStatusRequest\x12\x0f\n\x07wait_ms\x18\x01 \x01(\r\":\n\x15GetMailStatusResponse\x12\x0f\n\x07problem\x18\x01 \x01(\t\x12\x10\n\x08is_known\x18\x02 \x01(\x08\x32\xdc\x02\n\rOutboxService\x12I\n\x08PollMail\x12\x1d.bookstore.v1.PollMailRequest\x1a\x1e.bookstore.v1.PollMailResponse\x12O\n\nReportMail\x12\x1f.bookstore.v1.ReportMailRequest\x1a .bookstore.v1.ReportMailResponse\x12U\n\x0cReportMailer\x12!.bookstore.v1.ReportMailerRequest\x1a\".bookstore.v1.ReportMailerResponse\x12X\n\rGetMailStatus\x12\".bookstore.v1.GetMailStatusRequest\x1a#.bookstore.v1.GetMailStatusResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -44,14 +44,16 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_REPORTMAILREQUEST']._serialized_end=440
   _globals['_REPORTMAILRESPONSE']._serialized_start=442
   _globals['_REPORTMAILRESPONSE']._serialized_end=462
-  _globals['_REPORTMAILERREQUEST']._serialized_start=465
-  _globals['_REPORTMAILERREQUEST']._serialized_end=627
-  _globals['_REPORTMAILERRESPONSE']._serialized_start=629
-  _globals['_REPORTMAILERRESPONSE']._serialized_end=711
-  _globals['_GETMAILSTATUSREQUEST']._serialized_start=713
-  _globals['_GETMAILSTATUSREQUEST']._serialized_end=752
-  _globals['_GETMAILSTATUSRESPONSE']._serialized_start=754
-  _globals['_GETMAILSTATUSRESPONSE']._serialized_end=812
-  _globals['_OUTBOXSERVICE']._serialized_start=815
-  _globals['_OUTBOXSERVICE']._serialized_end=1163
+  _globals['_MAILID']._serialized_start=464
+  _globals['_MAILID']._serialized_end=506
+  _globals['_REPORTMAILERREQUEST']._serialized_start=509
+  _globals['_REPORTMAILERREQUEST']._serialized_end=710
+  _globals['_REPORTMAILERRESPONSE']._serialized_start=712
+  _globals['_REPORTMAILERRESPONSE']._serialized_end=794
+  _globals['_GETMAILSTATUSREQUEST']._serialized_start=796
+  _globals['_GETMAILSTATUSREQUEST']._serialized_end=835
+  _globals['_GETMAILSTATUSRESPONSE']._serialized_start=837
+  _globals['_GETMAILSTATUSRESPONSE']._serialized_end=895
+  _globals['_OUTBOXSERVICE']._serialized_start=898
+  _globals['_OUTBOXSERVICE']._serialized_end=1246
 # @@protoc_insertion_point(module_scope)

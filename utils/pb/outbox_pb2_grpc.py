@@ -62,7 +62,7 @@ class OutboxServiceServicer:
     """
 
     def PollMail(self, request, context):
-        """Each recipient gets an order's messages in sequence. A message that is not reported within 60 s is handed out again.
+        """Each recipient gets an order's messages in sequence. A message is handed out again if its lease of 60 s expires.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

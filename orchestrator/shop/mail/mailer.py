@@ -48,8 +48,7 @@ class Mailer:
         self._settings = settings
         self._smtp = SmtpClient(composer.server)
         self._connections = asyncio.Semaphore(SENDERS)
-        # Acknowledgements use one connection at most. Behind many of them, a message from the outbox would outlast
-        # its lease, and be sent twice.
+        # Acknowledgements use one connection at most, so that many of them cannot hold up the outbox.
         self._acknowledging = asyncio.Lock()
         self._monitor = Monitor(outbox, self._smtp, self._sender_address)
 
@@ -85,7 +84,8 @@ class Mailer:
     async def _send_next(self) -> None:
         await self._monitor.is_usable.wait()
         for mail in await self._outbox.take():
-            await self._outbox.report(mail, *await self._attempt(mail))
+            with self._outbox.keeping_lease(mail):
+                await self._outbox.report(mail, *await self._attempt(mail))
 
     async def _attempt(self, mail: pb.WaitingMail) -> tuple[MailState, pb.MailRefusal | None]:
         def build(settings: ShopSettings) -> Message:

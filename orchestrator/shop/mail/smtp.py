@@ -14,8 +14,10 @@ from orchestrator.shop.mail.message import Message
 from orchestrator.shop.mail.replies import STATUS, Blame, blame, is_rate_limit, refuses_passwords
 from orchestrator.shop.mail.smtp_url import Security, SmtpServer
 
-# A whole attempt must end before the queue hands the message out again, which it does after 60 s.
+# The limit for connecting and logging in, and for each later command.
 SEND_TIMEOUT_S: Final = 45.0
+# A server that has the content may deliver it even if we give up, so RFC 5321 (4.5.3.2.6) asks for this much patience.
+ACCEPT_TIMEOUT_S: Final = 600.0
 # A server with fail2ban may ban the shop's address after three failed logins in ten minutes.
 LOGIN_PAUSE_S: Final = 310.0
 _QUIT_TIMEOUT_S: Final = 1.0
@@ -97,7 +99,7 @@ class SmtpClient:
                 await _start_message(smtp, message.sender, needs_utf8=not message.content.isascii())
                 failure = SendError
                 await smtp.rcpt(message.recipient, encoding="utf-8")
-                await smtp.data(message.content)
+                await smtp.data(message.content, timeout=ACCEPT_TIMEOUT_S)
         except (aiosmtplib.SMTPRecipientRefused, aiosmtplib.SMTPDataError) as error:
             raise _refusal(error) from None
         except (aiosmtplib.SMTPException, OSError) as error:
@@ -117,6 +119,7 @@ class SmtpClient:
             use_tls=server.security is Security.TLS,
             start_tls=None if server.security is Security.STARTTLS_IF_OFFERED else server.security is Security.STARTTLS,
             tls_context=self._tls,
+            timeout=SEND_TIMEOUT_S,
         )
         try:
             async with asyncio.timeout(SEND_TIMEOUT_S):
@@ -125,7 +128,7 @@ class SmtpClient:
                     await smtp.ehlo()
                 if server.username:
                     await self._log_in(smtp)
-                yield smtp
+            yield smtp
             # The server has accepted the message, whatever happens now.
             with suppress(aiosmtplib.SMTPException, OSError):
                 await smtp.quit(timeout=_QUIT_TIMEOUT_S)

@@ -83,6 +83,9 @@ class OutboxServicer(ShopServicer, outbox_pb2_grpc.OutboxServiceServicer):
 
     async def ReportMailer(self, request: pb.ReportMailerRequest, context: CallContext) -> pb.ReportMailerResponse:
         self._replica.leading_term()
+        for mail in request.sending:
+            if self._machine.work.is_next_mail(job := (mail.order_id, mail.number)):
+                self._schedule.renew(job)
         self._wakeups.wake(_STATUS)
         return self._status.note_mailer(request)
 

@@ -180,7 +180,7 @@ async def test_a_fault_after_the_content_keeps_the_message(fault: MailFault) -> 
 
 
 async def test_gives_up_on_a_server_that_hangs(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(smtp, "SEND_TIMEOUT_S", 0.1)
+    monkeypatch.setattr(smtp, "ACCEPT_TIMEOUT_S", 0.1)
     with MailServer() as server:
         server.fail_once(MailFault.HANG)
         with pytest.raises(SendError, match="did not respond in time"):

@@ -49,6 +49,7 @@ class Server:
         self.refusals: dict[str, tuple[int, str]] = {}
         self.failed_logins: list[float] = []
         self.recipients: list[str] = []
+        self.accepting_s = 0.0
 
     async def connect(self) -> None:
         await asyncio.sleep(self.greeting_s)
@@ -68,9 +69,12 @@ class Server:
 
     async def mail(self, *_: object, **__: object) -> None: ...
 
+    async def data(self, _content: bytes, timeout: float = 60) -> None:
+        await asyncio.wait_for(asyncio.sleep(self.accepting_s), timeout)
+
     def close(self) -> None: ...
 
-    data = quit = mail
+    quit = mail
 
 
 class Queue(Harness):
@@ -176,6 +180,25 @@ async def test_three_orchestrators_fail_at_most_two_logins_in_ten_minutes(
         assert await queue.problem_after(100) == ""
     assert len(server.failed_logins) == 2
     assert queue.states(1, 2, 3, 4) == {MailState.SENT}
+
+
+async def test_a_server_that_takes_minutes_to_accept_a_message_gets_it_once(server: Server) -> None:
+    queue, server.accepting_s = Queue(), 300
+    queue.sell(1)
+    async with running(*orchestrators(queue, 2)):
+        await asyncio.sleep(400)
+    assert (sorted(server.recipients), queue.states(1)) == (["1", OWNER], {MailState.SENT})
+
+
+async def test_the_message_of_an_orchestrator_that_stops_is_sent_by_another(server: Server) -> None:
+    queue, server.accepting_s = Queue(), 300
+    queue.sell(1)
+    async with running(*orchestrators(queue)):
+        await asyncio.sleep(100)
+    server.accepting_s = 0
+    async with running(*orchestrators(queue)):
+        await asyncio.sleep(70)
+    assert queue.states(1) == {MailState.SENT}
 
 
 async def test_a_revoked_password_that_two_orchestrators_try_concurrently_doubles_the_pause(server: Server) -> None:
