@@ -40,6 +40,7 @@ The command connects to the local shop, or to the order_queue nodes given by --n
 
 import argparse
 import functools
+import os
 import sys
 from dataclasses import dataclass
 from pathlib import Path
@@ -47,7 +48,7 @@ from pathlib import Path
 from bookstore.cli import orders_emails, orders_lists, orders_money, orders_shipping
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, is_remote, operator_of
 from bookstore.cli.orders_output import read_settings_or_warn, show_delivery, show_note, show_order, show_withdrawals
-from bookstore.launcher.system import ORCHESTRATOR, PORTS
+from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, PORTS
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
@@ -112,7 +113,8 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
         sys.exit("Give order numbers or a --packing-list: `orders list --sent` shows the shipped orders.")
     hint = _RETRY_HINTS.get(arguments.action, _REPEAT if "change" in arguments else "")
     try:
-        with Shop(queue_nodes=nodes, database_nodes=database, customers=_customers(data_directory, arguments)) as shop:
+        payment, customers = _payment_service(data_directory, arguments), _customers(data_directory, arguments)
+        with Shop(queue_nodes=nodes, database_nodes=database, payment_node=payment, customers=customers) as shop:
             _resolve_numbers(shop, arguments)
             _act(shop, data_directory / "packing", arguments)
         if arguments.action == "show":
@@ -124,6 +126,13 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     except KeyboardInterrupt:
         hint = " A requested refund continues in the background." if arguments.action == "refund" else hint
         sys.exit(f"Stopped.{hint}")
+
+
+def _payment_service(data_directory: Path, arguments: argparse.Namespace) -> str:
+    """Returns "" if its address is not known. Packing then warns that it cannot ask Stripe."""
+    if arguments.nodes or is_remote():
+        return os.environ.get("PAYMENT_SERVICE", "")
+    return ",".join(addressed_nodes(data_directory, arguments, PAYMENT))
 
 
 def _customers(data_directory: Path, arguments: argparse.Namespace) -> CustomerData | None:

@@ -38,8 +38,13 @@ def add_parsers(actions: Commands) -> None:
     add_change(actions, "close-withdrawal", summary, _close_withdrawal)
 
 
+def _warn(text: str) -> None:
+    print(f"Warning: {text}", file=sys.stderr)
+
+
 def _ship(shop: Shop, given: argparse.Namespace, operator: str) -> None:
-    record = packing.mark_shipped(shop, given.order_id, operator=operator, tracking_url=given.tracking.strip())
+    link = given.tracking.strip()
+    record = packing.mark_shipped(shop, given.order_id, operator=operator, tracking_url=link, warn=_warn)
     if tracking := record.tracking_url:
         tracking = f" {packing.tracking_label(tracking).capitalize()}: {tracking}"
     mark = "collected" if record.fulfilment is FulfilmentState.COLLECTED else "shipped"
@@ -50,7 +55,8 @@ def _ready(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     if given.undo:
         record = collection.mark_not_ready(shop, given.order_id, operator=operator)
     else:
-        record = collection.mark_ready(shop, given.order_id, operator=operator, packing_list=packing.new_packing_list())
+        name = packing.new_packing_list()
+        record = collection.mark_ready(shop, given.order_id, operator=operator, packing_list=name, warn=_warn)
     print(f"Order {record.number} is marked as {'not ' * given.undo}ready for collection.")
 
 
@@ -62,7 +68,9 @@ def _collected(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     before = orders.get_order(shop, given.order_id)
     tender = TENDERS.get(given.method)
     name = packing.new_packing_list()
-    record = collection.mark_collected(shop, given.order_id, operator=operator, packing_list=name, tender=tender)
+    record = collection.mark_collected(
+        shop, given.order_id, operator=operator, packing_list=name, tender=tender, warn=_warn
+    )
     taken_cents = due_cents(before) - due_cents(record)
     payment = f"A payment of {money(record, taken_cents)} is recorded." if taken_cents else "No payment was added."
     print(f"Order {record.number} is marked as collected. {payment}")

@@ -104,6 +104,10 @@ class Provider(Protocol):
         first unread event. Unavailable means that no event could be read.
         """
 
+    async def refunds_and_disputes(self, payment_id: str) -> list[Report]:
+        """Reports the current state of each. Raises NotFound. A provider without records reports none."""
+        return []
+
     async def ledger(self, after: str = "") -> LedgerPage:
         """Lists all payments, and all refunds that have not failed. A provider without records lists none."""
         return LedgerPage()

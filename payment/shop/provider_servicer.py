@@ -52,6 +52,12 @@ class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
                 response.entries.add(order_id=order_id, event=event_to_proto(event))
         return response
 
+    async def ReadPayment(self, request: pb.ReadPaymentRequest, context: CallContext) -> pb.ReadPaymentResponse:
+        if not request.payment_id:
+            raise InvalidArgument("payment_id is missing")
+        read = self._provider(PaymentMethod.STRIPE).refunds_and_disputes(request.payment_id)
+        return pb.ReadPaymentResponse(events=map(event_to_proto, await in_time(read, _deadline(context))))
+
     async def ListLedger(self, request: pb.ListLedgerRequest, context: CallContext) -> pb.ListLedgerResponse:
         if self._stripe is None:
             raise FailedPrecondition("STRIPE_SECRET_KEY is not set")

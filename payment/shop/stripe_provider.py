@@ -31,6 +31,7 @@ from payment.shop.stripe_objects import (
     Page,
     PaymentIntent,
     Session,
+    StripeDispute,
     StripeEvent,
     StripeRefund,
 )
@@ -39,7 +40,7 @@ from shop_rules.billing.bill_events import Expired, NotOpened, Obstacle, Opened,
 from shop_rules.record.bill import BillRefund, RefundState
 from utils.domain.money import CURRENCY_CODE
 from utils.observe.logging import get_logger
-from utils.rpc.errors import FailedPrecondition, Unavailable
+from utils.rpc.errors import FailedPrecondition, NotFound, Unavailable
 
 log = get_logger()
 
@@ -56,6 +57,7 @@ class StripeProvider(Provider):
         v1 = self._api.v1
         self._sessions, self._payments = v1.checkout.sessions, v1.payment_intents
         self._refunds, self._events = v1.refunds, v1.events
+        self._disputes = v1.disputes
         # A probe page has this currency if the caller names none.
         self._refused_currency = CURRENCY_CODE
 
@@ -189,6 +191,17 @@ class StripeProvider(Provider):
                 raise
             # The cursor has expired, or the key now belongs to another account.
             return await self._list_events(since_ms, "")
+
+    async def refunds_and_disputes(self, payment_id: str) -> list[Report]:
+        # The newest come first, so one page has any that the shop has not read yet.
+        try:
+            listing = self._refunds.list_async({"payment_intent": payment_id, "limit": PAGE_SIZE})
+            refunds = await self._api.call(listing, Page[StripeRefund])
+            disputed = self._disputes.list_async({"payment_intent": payment_id, "limit": PAGE_SIZE})
+            disputes = await self._api.call(disputed, Page[StripeDispute])
+        except UnknownId:
+            raise NotFound("Stripe does not know the payment, so it was made with another key") from None
+        return [*(it.report(it.our_id("refund_id")) for it in refunds.data), *(it.event() for it in disputes.data)]
 
     async def ledger(self, after: str = "") -> LedgerPage:
         lines, cursor = await ledger_page(self._api, after, PAGE_SIZE)

@@ -109,6 +109,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "bookstore.v1.ProviderService": {
         "PerformStep": (ORDER_EXECUTOR,),
         "ListProviderEvents": (ORDER_EXECUTOR, OPERATOR),
+        "ReadPayment": _OWNER,
         "ListLedger": (OPERATOR,),
         "CheckProvider": (ORCHESTRATOR, *_OWNER),
     },

@@ -388,6 +388,11 @@ class ProviderServiceStub:
                 request_serializer=utils_dot_pb_dot_billing__pb2.ListProviderEventsRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_billing__pb2.ListProviderEventsResponse.FromString,
                 _registered_method=True)
+        self.ReadPayment = channel.unary_unary(
+                '/bookstore.v1.ProviderService/ReadPayment',
+                request_serializer=utils_dot_pb_dot_billing__pb2.ReadPaymentRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_billing__pb2.ReadPaymentResponse.FromString,
+                _registered_method=True)
         self.CheckProvider = channel.unary_unary(
                 '/bookstore.v1.ProviderService/CheckProvider',
                 request_serializer=utils_dot_pb_dot_billing__pb2.CheckProviderRequest.SerializeToString,
@@ -415,6 +420,13 @@ class ProviderServiceServicer:
     def ListProviderEvents(self, request, context):
         """Lists what has happened without the shop's doing: late payments, failed refunds, dashboard refunds and disputes.
         The list is empty if no provider is configured. A page has the events that could be read before the call's deadline.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ReadPayment(self, request, context):
+        """Reads the refunds and disputes of one payment, from release 1.5 on. Fails with NOT_FOUND if the payment is unknown.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -448,6 +460,11 @@ def add_ProviderServiceServicer_to_server(servicer, server):
                     servicer.ListProviderEvents,
                     request_deserializer=utils_dot_pb_dot_billing__pb2.ListProviderEventsRequest.FromString,
                     response_serializer=utils_dot_pb_dot_billing__pb2.ListProviderEventsResponse.SerializeToString,
+            ),
+            'ReadPayment': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReadPayment,
+                    request_deserializer=utils_dot_pb_dot_billing__pb2.ReadPaymentRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_billing__pb2.ReadPaymentResponse.SerializeToString,
             ),
             'CheckProvider': grpc.unary_unary_rpc_method_handler(
                     servicer.CheckProvider,
@@ -516,6 +533,33 @@ class ProviderService:
             '/bookstore.v1.ProviderService/ListProviderEvents',
             utils_dot_pb_dot_billing__pb2.ListProviderEventsRequest.SerializeToString,
             utils_dot_pb_dot_billing__pb2.ListProviderEventsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReadPayment(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.ProviderService/ReadPayment',
+            utils_dot_pb_dot_billing__pb2.ReadPaymentRequest.SerializeToString,
+            utils_dot_pb_dot_billing__pb2.ReadPaymentResponse.FromString,
             options,
             channel_credentials,
             insecure,

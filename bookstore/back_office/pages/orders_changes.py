@@ -20,6 +20,7 @@ from bookstore.back_office.pages.orders import SLIPS_MAX, Order, blueprint, load
 from bookstore.back_office.pages.posted_refund import make_refund
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.fulfilment import collection, delivery, packing, parcels, privacy
+from bookstore.shop.fulfilment.payment_check import check_payments
 from bookstore.shop.sales import bills, emails, notes, refunds, withdrawals
 from shop_rules.accounts.ledger import entries_of
 from shop_rules.changes.money import KeepRest
@@ -177,8 +178,14 @@ def ship(order: Order) -> str:
     link = forms.text("tracking_url")
     if order.record.is_sent and not link:
         raise InvalidInputError("enter the tracking number or link", argument="tracking_url")
-    packing.mark_shipped(shop(), order.id, operator=operator(), tracking_url=link, packing_list=_new_packing_list())
+    packing.mark_shipped(
+        shop(), order.id, operator=operator(), tracking_url=link, packing_list=_new_packing_list(), warn=_warn
+    )
     return _packed(order, link)
+
+
+def _warn(text: str) -> None:
+    flash(text, "notice")
 
 
 def _new_packing_list() -> str:
@@ -207,7 +214,7 @@ def unship(order: Order) -> str:
 
 @_change("ready")
 def mark_ready(order: Order) -> str:
-    collection.mark_ready(shop(), order.id, operator=operator(), packing_list=_new_packing_list())
+    collection.mark_ready(shop(), order.id, operator=operator(), packing_list=_new_packing_list(), warn=_warn)
     return _packed(order)
 
 
@@ -220,7 +227,9 @@ def mark_not_ready(order: Order) -> str:
 @_change("collected")
 def mark_collected(order: Order) -> str:
     tender = _tender() if order.due_cents else None
-    collection.mark_collected(shop(), order.id, operator=operator(), packing_list=_new_packing_list(), tender=tender)
+    collection.mark_collected(
+        shop(), order.id, operator=operator(), packing_list=_new_packing_list(), tender=tender, warn=_warn
+    )
     payment = f", with a payment of {money(order.due_cents, order.currency)}" if tender else ""
     return f"Marked order {order.number} as collected{payment}."
 
@@ -237,7 +246,9 @@ def ship_many() -> ResponseReturnValue:
     order_ids = request.form.getlist("order")
     if not 0 < len(order_ids) <= SLIPS_MAX:
         raise InvalidInputError(f"choose from 1 to {SLIPS_MAX} orders")
-    unfillable = parcels.unfillable_orders(shop(), [load(order_id).record for order_id in order_ids])
+    records = [load(order_id).record for order_id in order_ids]
+    unfillable = parcels.unfillable_orders(shop(), records)
+    payments = check_payments(shop(), records, _warn)
     packing_list = _new_packing_list()
 
     marked = Counter[str]()
@@ -250,6 +261,7 @@ def ship_many() -> ResponseReturnValue:
             continue
         try:
             _check_packable(order, unfillable)
+            payments.require_standing(order.record)
             packing.mark_packed(shop(), order.record, operator=operator(), tracking_url=link, packing_list=packing_list)
         except ShopError as error:
             _show_error(order, error, field=f"tracking_url_{order.id}")

@@ -8,6 +8,7 @@ from typing import Final
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError
 from bookstore.shop.fulfilment import parcels
+from bookstore.shop.fulfilment.payment_check import Warn, require_standing
 from bookstore.shop.sales import bills
 from bookstore.shop.sales.order_facts import due_cents, is_counter_sale, money
 from bookstore.shop.sales.orders import get_order
@@ -21,12 +22,15 @@ from utils.domain.order import Tender
 _POSTED: Final = "it is not for collection"
 
 
-def mark_ready(shop: Shop, order_id: str, *, operator: str, packing_list: str) -> OrderRecord:
-    """Raises RefusedError if the order is not for collection, or cannot be packed."""
+def mark_ready(
+    shop: Shop, order_id: str, *, operator: str, packing_list: str, warn: Warn = lambda _: None
+) -> OrderRecord:
+    """Raises RefusedError if the order is not for collection, or cannot be packed. See `check_payments` for `warn`."""
     if (record := get_order(shop, order_id)).is_ready:
         return record
     if cause := parcels.why_no_slip(record) or _why_not_here(shop, record):
         raise _refused(record, "ready", cause)
+    require_standing(shop, record, warn)
     return set_ready(shop, order_id, operator=operator, packing_list=packing_list)
 
 
@@ -41,7 +45,13 @@ def mark_not_ready(shop: Shop, order_id: str, *, operator: str) -> OrderRecord:
 
 
 def mark_collected(
-    shop: Shop, order_id: str, *, operator: str, packing_list: str, tender: Tender | None = None
+    shop: Shop,
+    order_id: str,
+    *,
+    operator: str,
+    packing_list: str,
+    tender: Tender | None = None,
+    warn: Warn = lambda _: None,
 ) -> OrderRecord:
     """Records what is left to pay as a payment in `tender`, and hands the order over. It need not be ready.
 
@@ -51,6 +61,7 @@ def mark_collected(
         return record
     if cause := _why_not_payable(record) or _why_not_here(shop, record):
         raise _refused(record, "collected", cause)
+    require_standing(shop, record, warn)
     if due := due_cents(record):
         if tender is None:
             raise _refused(record, "collected", f"{money(record, due)} is still to pay", "tender")

@@ -20,6 +20,7 @@ import msgspec
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from bookstore.shop.fulfilment import collection, parcels
+from bookstore.shop.fulfilment.payment_check import Warn, check_payments, require_standing
 from bookstore.shop.fulfilment.slips import as_page
 from bookstore.shop.sales.order_facts import is_counter_sale, sandbox_warning
 from bookstore.shop.sales.orders import (
@@ -68,7 +69,7 @@ def pack(
     customers = shop.require_customers()
     time_zone = settings.time_zone if settings else ""
     with _open_packing_list(folder, time_zone) as (name, is_resumed):
-        notes = []
+        notes: list[str] = []
         if is_resumed:
             notes.append(f"Resumed the interrupted packing list {name}. Discard any earlier printout.")
         waiting = {record.order_id: record for record in orders_to_pack(shop)}
@@ -79,13 +80,15 @@ def pack(
         else:
             notes += _explain_skipped(shop, set(only) - waiting.keys(), blocked)
 
-        for order_id, record in waiting.items():
-            if only is not None and order_id not in only:
-                continue
+        chosen = {order_id: record for order_id, record in waiting.items() if only is None or order_id in only}
+        obstacles = check_payments(shop, chosen.values(), notes.append).obstacles
+        for order_id, record in chosen.items():
             if customers.delivery(record) is None:
                 notes.append(f"Order {record.number} was not packed: {parcels.WRONG_KEY}.")
             elif order_id in unfillable:
                 notes.append(f"Order {record.number} was not packed: {parcels.MISSING}.")
+            elif order_id in obstacles:
+                notes.append(f"Order {record.number} was not packed: {obstacles[order_id]}.")
             else:
                 notes += _pack_order(shop, record, operator=operator, packing_list=name)
 
@@ -151,17 +154,24 @@ def save_slips(
 
 
 def mark_shipped(
-    shop: Shop, order_id: str, *, operator: str, tracking_url: str = "", packing_list: str = ""
+    shop: Shop,
+    order_id: str,
+    *,
+    operator: str,
+    tracking_url: str = "",
+    packing_list: str = "",
+    warn: Warn = lambda _: None,
 ) -> OrderRecord:
     """Marks an order as shipped, on a packing list of its own unless one is named. Idempotent.
 
     `tracking_url` is a tracking link or a tracking number, and replaces that of an order that is already shipped.
     Without it, an order for collection is marked as collected. Raises RefusedError if the order cannot be shipped.
+    See `check_payments` for `warn`.
     """
     record = get_order(shop, order_id)
     name = packing_list or new_packing_list()
     if parcels.is_for_collection(shop, record) and not (tracking_url or record.is_sent):
-        return collection.mark_collected(shop, order_id, operator=operator, packing_list=name)
+        return collection.mark_collected(shop, order_id, operator=operator, packing_list=name, warn=warn)
     if record.fulfilment is FulfilmentState.HELD:
         raise RefusedError(f"order {record.number} cannot be shipped: it is {parcels.hold_of(record)}")
     if record.fulfilment is FulfilmentState.RETURNED:
@@ -173,13 +183,17 @@ def mark_shipped(
     if tracking_url and tracking_url == record.tracking_url:
         # If release 1.1 encrypted the link, the queue might take it for new, and email it again.
         return record
+    require_standing(shop, record, warn)
     return _mark_sent(shop, order_id, operator, name, tracking_url)
 
 
 def mark_packed(
     shop: Shop, record: OrderRecord, *, operator: str, packing_list: str, tracking_url: str = ""
 ) -> OrderRecord:
-    """Marks one order of a batch as shipped, or as ready for collection. Leave out the batch's `unfillable_orders`."""
+    """Marks one order of a batch as shipped, or as ready for collection.
+
+    The caller first checks the whole batch, with `unfillable_orders` and `check_payments`.
+    """
     if parcels.is_for_collection(shop, record):
         return collection.set_ready(shop, record.order_id, operator=operator, packing_list=packing_list)
     return _mark_sent(shop, record.order_id, operator, packing_list, tracking_url)

@@ -97,7 +97,7 @@ class LocalQueue:
         record = self.harness.machine.record(order.order_id)
         assert record is not None
         self._ids[number := order_number(record.position)] = order.order_id
-        if payment is PaymentMethod.STRIPE:
+        if payment is PaymentMethod.STRIPE and page:
             self.happens(number, events.Opened(page, "https://pay.example", 10**14))
         return number
 
