@@ -107,7 +107,7 @@ class _ShopSale:
             raise problems.CurrencyChanged(
                 f"The shop's prices are in {settings.currency}; nothing was ordered. Please reload them."
             )
-        priced = price_items(request.items, self.books)
+        priced = price_items(request.items, self.books, is_live=settings.is_live)
         check_currency(settings.currency, self.current_settings)
         amounts = charges_for(priced.items, request.option, request.country, settings)
         if amounts.total_cents > AMOUNT_CENTS_MAX:

@@ -11,6 +11,7 @@ from orchestrator.shop.index.catalogue import Entry
 from orchestrator.shop.schemas import field_invalid
 from shop_rules.catalogue.order_items import priced_item
 from shop_rules.settings.schema import ShopSettings
+from utils.db_client.keys import LAB_EDITION
 from utils.domain.lab_orders import is_lab_key
 from utils.domain.order import QUANTITY_MAX, TITLE_LENGTH_MAX, OrderItem, PricedItem
 
@@ -25,12 +26,14 @@ class PricedItems(msgspec.Struct, frozen=True):
     is_lab_book: bool = False
 
 
-def price_items(items: Sequence[RequestedItem], books: BookFinder) -> PricedItems:
+def price_items(items: Sequence[RequestedItem], books: BookFinder, *, is_live: bool = False) -> PricedItems:
     """Prices the items, and merges items that refer to the same book.
 
     Raises RequestInvalid, BookAmbiguous, ComponentUnavailable.
     """
     entries = books.find(items)
+    if is_live:
+        entries = [None if entry and _is_invented(entry) else entry for entry in entries]
     sold = {entry.key: entry for entry in entries if entry and not entry.removed}
     quantities: dict[str, int] = {}
     unknown: dict[str, None] = {}
@@ -61,6 +64,11 @@ def check_currency(currency: str, settings: Callable[[], ShopSettings]) -> None:
     """Call it after reading prices. Raises ComponentUnavailable if they may no longer be in `currency`."""
     if settings().currency != currency:
         raise ComponentUnavailable("The shop's prices are changing; nothing was ordered. Please try again.")
+
+
+def _is_invented(entry: Entry) -> bool:
+    """Whether the lab has left this book in the database. The owner can neither see nor remove such a book."""
+    return entry.key.startswith(LAB_EDITION) and not entry.details
 
 
 def _priced(entry: Entry, quantity: int, books: BookFinder) -> PricedItem:

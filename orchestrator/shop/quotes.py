@@ -16,7 +16,7 @@ def quote(body: Mapping[str, Any], books: BookFinder, current_settings: Callable
     """Returns the response body of POST /quote. Raises RequestInvalid, BookAmbiguous, ComponentUnavailable."""
     settings = current_settings()
     request = parse_quote(body, settings)
-    priced = price_items(request.items, books)
+    priced = price_items(request.items, books, is_live=settings.is_live)
     check_currency(settings.currency, current_settings)
     if priced.unknown_titles:
         raise RequestInvalid.about("/items", "book_unknown", "The basket has a book that we do not sell.")

@@ -470,3 +470,15 @@ def test_a_live_shop_does_not_say_which_fraud_rule_applied(shop: LiveShop, path:
     text = shop.order(path=path).text
     assert "We cannot accept this order online. Please contact the shop." in text
     assert [word for word in ("suspect fraud", "fraud_domain", "/user/contact", "riskScore") if word in text] == []
+
+
+def test_a_book_that_the_lab_has_left_behind_is_not_sold(shop: LiveShop) -> None:
+    invented, own = "Lab Edition 3fa9", "Lab Edition 2024"
+    shop.database.prices_cents[invented] = 1_500
+    shop.database.add(own, 500, 1, title=own)
+    shop.follower.refresh()
+    for title, status in ((invented, 400), (own, 200)):
+        items = [{"name": title, "quantity": 1}]
+        assert shop.client.post("/quote", json={"items": items, "country": "GB"}).status_code == status
+        shop.order(items=items)
+    assert [order.unknown_titles for order in shop.verifier.orders] == [(invented,), ()]
