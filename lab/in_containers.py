@@ -13,7 +13,7 @@ from lab import containers, session
 from lab.board import Board
 from lab.faults.fault import FaultKind
 from lab.faults.injector import Faults
-from lab.live_shop import CLOSED, serve_unless_live
+from lab.live_shop import CLOSED, serve_unless_live, until_test_mode
 from utils.cluster.topology import ORCHESTRATOR, PARTICIPANTS, PAYMENT, VERIFICATION_SERVICES, ProcessState
 from utils.config import from_environment, variable
 from utils.observe.logging import configure_logging
@@ -44,7 +44,6 @@ async def main(stopping: asyncio.Event) -> None:
     config = from_environment(Config)
     configure_logging("lab", "lab")
     _publish(config, "")
-    token = secrets.token_urlsafe(16)
     nodes = {cluster: getattr(config, cluster) for cluster in session.CLUSTERS}
     board = Board(Path(config.recording_file) if config.recording_file else None)
     board.put("commands", _commands(config))
@@ -66,6 +65,7 @@ async def main(stopping: asyncio.Event) -> None:
     faults = Faults({}, lambda: None, board.timeline, limits=_LIMITS)
 
     async def serve() -> None:
+        token = secrets.token_urlsafe(16)
         with socket.create_server((config.host, config.port)) as listening:
             link = f"http://localhost:{config.port}/{token}/"
             print(f"Watch the bookstore at work: {link}", flush=True)
@@ -73,14 +73,18 @@ async def main(stopping: asyncio.Event) -> None:
             await session.run(board, addresses, faults, listening, token, watches=[watch_services])
 
     async def run() -> None:
-        if await serve_unless_live(list(config.db_node.values()), serve):
+        database_nodes = list(config.db_node.values())
+        while await serve_unless_live(database_nodes, serve):
             print(CLOSED, flush=True)
             _publish(config, CLOSED)
-            # Stay idle, because the container would be restarted if the process exited.
-            await stopping.wait()
+            await until_test_mode(database_nodes)
 
-    async with background(run(), stopping.wait()) as tasks:
-        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    try:
+        async with background(run(), stopping.wait()) as tasks:
+            await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        # At the next start, the banner may read the file before the lab runs, and the shop's mode may have changed.
+        _publish(config, "")
 
 
 def _publish(config: Config, line: str) -> None:

@@ -36,6 +36,11 @@ async def serve_unless_live(database_nodes: Sequence[str], serve: Callable[[], C
         return bool(done.pop().result())
 
 
+async def until_test_mode(database_nodes: Sequence[str]) -> None:
+    async with contextlib.aclosing(DatabaseClient(database_nodes)) as database:
+        await _wait_for_mode(database, (False,))
+
+
 async def _wait_for_mode(database: DatabaseClient, awaited: Sequence[bool]) -> bool:
     """Polls whether the shop is live, until the result is one of `awaited`."""
     while True:

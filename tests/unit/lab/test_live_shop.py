@@ -2,12 +2,14 @@
 
 import asyncio
 from collections.abc import Mapping
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest import mock
 
 import pytest
 
-from lab import live_shop
+from lab import in_containers, live_shop
 from lab.server import Lab
 from shop_rules.settings import stored
 from shop_rules.settings.schema import ShopSettings, Stripe
@@ -69,3 +71,24 @@ async def test_the_lab_survives_a_database_outage_and_closes_when_the_shop_goes_
     database.entries = LIVE
     await running
     assert (links, lab.is_shop_live, listening.fileno()) == ([link, ""], True, -1)
+
+
+async def test_in_containers_the_banners_line_follows_the_shops_mode(
+    database: Database, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    line, stopping = tmp_path / "link", asyncio.Event()
+    config = in_containers.Config(0, "127.0.0.1", "shop:1", "payment:1", {}, {}, {}, "", str(line))
+    monkeypatch.setattr(in_containers, "from_environment", lambda _: config)
+    monkeypatch.setattr(in_containers, "configure_logging", mock.Mock())
+    monkeypatch.setattr(in_containers.session, "run", lambda *_, **__: asyncio.Event().wait())
+    monkeypatch.setattr(database, "aclose", mock.AsyncMock())
+    running = asyncio.create_task(in_containers.main(stopping))
+    await database.respond(LIVE)
+    assert line.read_text() == live_shop.CLOSED
+    await database.respond({})
+    await eventually_async(lambda: line.read_text().startswith("http://"), "the lab has a link")
+    await database.respond(LIVE)
+    await eventually_async(lambda: line.read_text() == live_shop.CLOSED, "the lab is off")
+    stopping.set()
+    await running
+    assert line.read_text() == ""
