@@ -11,7 +11,7 @@ from sse_starlette import EventSourceResponse
 from starlette.applications import Starlette
 from starlette.middleware import Middleware
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
+from starlette.responses import JSONResponse, PlainTextResponse, Response
 from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 from starlette.types import ASGIApp, Receive, Scope, Send
@@ -28,6 +28,10 @@ from utils.rpc.errors import ServiceError
 
 _BODY_BYTES_MAX: Final = 1_000
 _LOCAL_HOST: Final = re.compile(r"(localhost|127\.0\.0\.1|\[::1\])(:[0-9]+)?")
+_OLD_LINK: Final = (
+    "The lab gets a new link each time it starts. `make up` prints the current one. "
+    "With Compose, it is the last link in `docker compose logs lab`."
+)
 
 
 class SameSiteOnly:
@@ -142,10 +146,19 @@ def lab_app(token: str, views: Views) -> Starlette:
         ),
         Mount("/", StaticFiles(directory=PAGE, html=True, follow_symlink=True)),
     ]
+
+    async def not_found(request: Request, error: Exception) -> Response:
+        return PlainTextResponse("Not Found" if request.url.path.startswith(f"/{token}/") else _OLD_LINK, 404)
+
     return Starlette(
         routes=[Mount(f"/{token}", routes=routes)],
         middleware=[Middleware(SameSiteOnly), Middleware(PageHeaders, connect_to=lambda _: "'self'")],
-        exception_handlers={ValueError: _refuse, ServiceError: _unavailable, httpx2.HTTPError: _unavailable},
+        exception_handlers={
+            404: not_found,
+            ValueError: _refuse,
+            ServiceError: _unavailable,
+            httpx2.HTTPError: _unavailable,
+        },
     )
 
 

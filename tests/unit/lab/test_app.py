@@ -46,7 +46,8 @@ def test_a_listed_fault_is_passed_on(http: httpx.Client, lab: FakeLab) -> None:
 @pytest.mark.parametrize("path", ["/", "/faults", "/wrong/faults", "/secre/faults", "/wrong/events"])
 def test_without_the_token_nothing_happens(lab: FakeLab, path: str) -> None:
     url = f"http://127.0.0.1:{lab.port}{path}"
-    assert httpx.get(url, trust_env=False).status_code == 404
+    response = httpx.get(url, trust_env=False)
+    assert (response.status_code, "`docker compose logs lab`" in response.text) == (404, True)
     assert httpx.post(url, json=KILL, trust_env=False).status_code == 404
     assert lab.requests == []
 
