@@ -5,10 +5,13 @@ files=/data/17
 # PostgreSQL's own lock file relies on process ids, so it cannot detect a server in another container, and two servers
 # would destroy the data. The server inherits this lock. The Kubernetes manifest holds /data/lock, hence the other name.
 exec 9>>/data/server.lock
-if ! flock --nonblock 9; then
-    echo "Another PostgreSQL server is using this volume, so this one does not start. Run only one." >&2
+flock --nonblock --conflict-exit-code 100 9 || {
+    case $? in
+    100) echo "Another PostgreSQL server is using this volume, so this one does not start. Run only one." >&2 ;;
+    *) echo "PostgreSQL does not start, because its volume cannot be locked. The line above says why." >&2 ;;
+    esac
     exit 1
-fi
+}
 if [ ! -f "$files/PG_VERSION" ]; then
     rm -rf "$files.partial"
     initdb --pgdata="$files.partial" --username=bookstore --encoding=UTF8 --no-locale \

@@ -1,6 +1,7 @@
 """Every variant of the Compose project builds each image once, pulls none of ours, and passes the settings on."""
 
 import dataclasses
+import fcntl
 import os
 import subprocess
 import sys
@@ -101,3 +102,19 @@ def test_the_reloader_leaves_out_the_private_bytecode_of_make_up(tmp_path: Path)
     environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
     arguments = subprocess.check_output(command, cwd=tmp_path, env=environment, text=True).split()
     assert arguments[-5:] == [*folders, "--non-recursive"]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="the script needs the container's flock")
+@pytest.mark.parametrize(("has_locks", "cause"), [(True, "Another PostgreSQL server"), (False, "cannot be locked")])
+def test_postgresql_blames_a_second_server_only_if_one_holds_the_lock(
+    tmp_path: Path, has_locks: bool, cause: str
+) -> None:
+    script = (ROOT / "docker/postgres.sh").read_text().replace("/data/", f"{tmp_path}/")
+    if not has_locks:
+        (tmp_path / "flock").write_text("#!/bin/sh\necho 'flock: 9: No locks available' >&2\nexit 71\n")
+        (tmp_path / "flock").chmod(0o755)
+    environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    with (tmp_path / "server.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        result = subprocess.run(["sh", "-c", script], env=environment, capture_output=True, text=True, check=False)
+    assert (result.returncode, cause in result.stderr) == (1, True)
