@@ -188,6 +188,8 @@ class CheckoutFlow(OrderLookup):
         except _NOTHING_ORDERED:
             verdict.retract()
             raise
+        if record.state is OrderState.REJECTED:
+            verdict.retract()
         self._recent.record_acceptance()
         # The queue may respond only when the order is completed, so its state may already be final.
         fields = {"state": record.state, "amount_cents": priced.amount_cents, "clock": verdict.clock.counts}

@@ -335,7 +335,10 @@ def test_an_order_that_is_refused_after_verification_is_retracted(shop: LiveShop
     shop.verifier.verdict = dataclasses.replace(shop.verifier.verdict, retract=retract)
     shop.queue.before = fail_first(1, "enqueue", ResourceExhausted("too many", unpaid="per_contact"))
     assert [shop.order().status_code < 400 for _ in range(2)] == [False, True]
-    retract.assert_called_once_with()
+    assert retract.call_count == 1
+    shop.queue.on_wait = lambda record: shop.queue.execute(record.order_id, words.NO_STOCK)
+    sold_out = shop.order(items=[{"name": "Book A", "quantity": 1}])
+    assert (sold_out.get_json()["status"], retract.call_count) == ("Order Rejected", 2)
 
 
 @pytest.mark.parametrize(
