@@ -56,7 +56,8 @@ def check_payments(shop: Shop, records: Iterable[OrderRecord], warn: Warn) -> Pa
         shop.run(_ask_all, shop, check)
     if numbers := [record.number for record in check.unchecked.values()]:
         orders = f"order{'s' * (len(numbers) > 1)} {', '.join(numbers)}"
-        warn(f"Look for a new refund or dispute of {orders} in Stripe's dashboard. The shop could not: {check.cause}")
+        advice = f"Look for a new refund or dispute of {orders} in Stripe's dashboard. The shop could not check."
+        warn(f"{advice} {check.cause}")
     return check
 
 
