@@ -19,8 +19,10 @@ from bookstore.cli.nodes import Commands, add_described, addressed_nodes, error_
 from bookstore.launcher.system import PAYMENT
 from bookstore.shop.checks import health, replicas, witnesses
 from bookstore.shop.checks.audit import audit
+from bookstore.shop.checks.clusters import FormatCommand
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
+from utils.identity.permissions import DB_NODE
 from utils.witnesses import ACCEPTABLE
 
 _MISMATCH: Final = 1
@@ -62,7 +64,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     with Shop(queue_nodes=queue, database_nodes=database, payment_node=",".join(payment)) as shop:
         try:
             if arguments.accept_loss:
-                _accept_loss(shop, arguments.accept_loss)
+                _accept_loss(shop, arguments.accept_loss, warnings.command_for(data_directory))
                 return
             _exit_if_stopped(shop, data_directory)
             if arguments.accept_lost_orders:
@@ -91,9 +93,11 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
         sys.exit(_MISMATCH)
 
 
-def _accept_loss(shop: Shop, stores: list[str]) -> None:
+def _accept_loss(shop: Shop, stores: list[str], command: FormatCommand) -> None:
     if missing := witnesses.accept_loss(shop, stores):
         print(*missing, "The shop takes orders again. Run the audit, and then make a backup.", sep="\n")
+        if DB_NODE in stores:
+            print(shop.run(witnesses.mode_after_loss, shop.database, command))
     else:
         print("There is nothing to accept: no store reports a loss.")
 

@@ -34,7 +34,7 @@ SKIPPED_INDEXES: Final = 100_000
 _PAGE: Final = 100
 _MISSING: Final = {
     DB_NODE: "The database lacks its latest changes of books, prices, stock and settings, and the stock of the latest "
-    "orders was not deducted. Check the settings, import the books that are missing, and count the stock. "
+    "orders was not deducted. Import your settings again, then the missing books, and count the stock. "
     "If you cancel an earlier order, count its books again, because their copies may not return by themselves.",
     ORDER_EXECUTOR: "The executors' old decisions are lost. A completed order does not need them.",
     KEY: "The shop now has a new key. The addresses of earlier orders cannot be read unless DELIVERY_KEY encrypted "

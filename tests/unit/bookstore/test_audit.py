@@ -252,6 +252,15 @@ def test_the_owner_is_told_if_there_is_no_loss_to_accept(books: Books, command: 
     assert command(accept_loss=["order_queue"]) == (0, ["There is nothing to accept: no store reports a loss."])
 
 
+def test_the_owner_is_told_that_a_lost_database_leaves_test_mode(books: Books, command: Callable[..., Any]) -> None:
+    books.shop.cross_check.AcceptStoreLoss.return_value = AcceptStoreLossResponse(missing=["Something is lost."])
+    status, lines = command(accept_loss=["db_node"])
+    assert status == 0
+    assert lines[-1].startswith("Warning: The database has no settings, so the shop is in test mode, where anybody")
+    assert "settings import shop.toml --yes`" in lines[-1]
+    assert "test mode" not in str(command(accept_loss=["order_executor"]))
+
+
 def test_lost_records_are_a_mismatch(books: Books, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(health, "check_archive", lambda *_, **__: CheckArchiveResponse(missing=3))
     (mismatch,) = audit(books.shop).mismatches
