@@ -1,18 +1,25 @@
 """Waiting for peers at startup takes one line. A start that is stuck warns, and so does a peer that has worked."""
 
 import asyncio
+import contextlib
 from collections.abc import Iterator
+from pathlib import Path
 from unittest import mock
 
 import pytest
 from structlog.testing import capture_logs
 
 from order_executor import retry_policy
+from tests.support.identities import Identities
 from tests.support.startup import WAITING, Startup, messages
+from utils.observe import startup
 from utils.raft.core.ready import RaftRole, RoleChanged
 from utils.raft.io.role_log import RoleLog
 from utils.retries import Backoff, repeat
+from utils.rpc.channel import Channel
 from utils.rpc.errors import Internal, PermissionDenied, ServiceError, Unavailable
+from utils.rpc.server import RpcServer
+from utils.rpc.transport import CLEAR_TEXT
 
 DOWN = Unavailable("no leader")
 PRE_VOTE = RoleChanged(RaftRole.PRE_CANDIDATE, 1, None, "the election timeout elapsed")
@@ -71,6 +78,24 @@ async def test_an_error_from_a_peer_that_is_up_warns_immediately(warning: str, e
     with capture_logs() as logs:
         await LOOPS[warning](mock.AsyncMock(side_effect=[DOWN, DOWN, error]))
     assert messages(logs) == [WAITING, ("warning", warning)]
+
+
+@pytest.mark.parametrize("fault", ["another authority", "another name", "no TLS"])
+async def test_a_failed_tls_handshake_is_not_a_peer_that_has_yet_to_start(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, fault: str
+) -> None:
+    monkeypatch.setattr("utils.rpc.stream.CONNECT_WAIT_S", 30)
+    monkeypatch.setattr("utils.rpc.stream.SILENCE_S_MAX", 30)
+    ours, theirs = Identities(tmp_path / "ours"), Identities(tmp_path / "theirs")
+    served = {"another authority": theirs.of("db_node/peer"), "another name": ours.of("db_node/peer")}
+    server = RpcServer("127.0.0.1:0", node_id="peer", credentials=served.get(fault, CLEAR_TEXT))
+    await server.start()
+    name = "other" if fault == "another name" else "peer"
+    async with contextlib.aclosing(Channel(f"{name}@127.0.0.1:{server.port}", credentials=ours.of("lab/lab"))) as peer:
+        with pytest.raises(Unavailable) as raised:
+            await peer.call("/any/Method", b"", timeout_s=30)
+    await server.stop(grace_s=0)
+    assert not startup.is_waiting("call the peer", raised.value)
 
 
 async def test_the_step_of_an_order_always_warns() -> None:
