@@ -378,6 +378,14 @@ services:
     volumes: [lab:/data, lab_identity:/run/identity:ro, *recording]
     networks: [page, core, payments]
     ports: ["127.0.0.1:${LAB_PORT:-8082}:${LAB_PORT:-8082}"]
+    # Compose starts nothing more once a port is taken, and has no optional ports. So the lab starts last.
+    depends_on: [
+      frontend, back_office, backups, authority, postgres, payment-service,
+      transaction_verification, fraud_detection, suggestions,
+      order_queue_1, order_queue_2, order_queue_3,
+      order_executor_1, order_executor_2, order_executor_3,
+      db-node1, db-node2, db-node3,
+    ]
     healthcheck:
       <<: *healthcheck
       test: ["CMD", "timeout", "--signal=KILL", "8", "test", "-s", "/data/link"]

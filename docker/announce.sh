@@ -31,7 +31,8 @@ await_lab() {
         if lab_line; then return; fi
         sleep 1
     done
-    echo 'The lab does not respond yet. `docker compose logs lab` shows its link when it does.'
+    echo 'The lab does not respond yet. `docker compose logs lab` shows its link when it does.' \
+        'If its port is taken, set LAB_PORT in .env.'
 }
 
 failures=0

@@ -37,6 +37,16 @@ def images_built_for(name: str) -> set[str]:
     return images
 
 
+def started_before(name: str) -> set[str]:
+    dependencies = set(SERVICES[name].get("depends_on", ()))
+    return dependencies.union(*map(started_before, dependencies))
+
+
+def test_the_lab_starts_last_so_that_its_port_cannot_keep_the_shop_from_starting() -> None:
+    started = {name for name, service in read("docker-compose.yaml").items() if "profiles" not in service}
+    assert started - started_before("lab") == {"lab"}
+
+
 def test_each_image_is_built_by_one_service() -> None:
     builders = Counter(service["image"] for service in OURS.values() if "build" in service)
     assert builders == {service["image"]: 1 for service in OURS.values()}
