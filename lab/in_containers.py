@@ -23,7 +23,7 @@ from utils.tasks import background
 
 _PROBE_INTERVAL_S: Final = 2.0
 # The lab has no access to the container engine, so it cannot stop other containers.
-_LIMITS: Final = "In containers, you kill or pause a process by a command. Experiments and other faults need make up."
+LIMITS: Final = "In containers, you kill or pause a process by a command. Experiments and other faults need make up."
 
 
 @dataclass(frozen=True)
@@ -62,7 +62,7 @@ async def main(stopping: asyncio.Event) -> None:
                 await repeat("probe the services", probe, every_s=_PROBE_INTERVAL_S)
 
     addresses = session.Addresses(nodes, config.orchestrator, config.payment)
-    faults = Faults({}, lambda: None, board.timeline, limits=_LIMITS)
+    faults = Faults({}, lambda: None, board.timeline, limits=LIMITS)
 
     async def serve() -> None:
         token = secrets.token_urlsafe(16)

@@ -161,8 +161,7 @@ function render() {
   view.failure.hidden = !failure;
   view.steps.hidden = !steps[place];
   view.order.hidden = !isAtEnd || !order_id;
-  // A lab that may not inject faults can only explain its experiments.
-  view.ending.hidden = !(isAtEnd && state === "done") && !view.limits.textContent;
+  view.ending.hidden = !(isAtEnd && state === "done");
   if (!steps[place]) return;
   setText(view.step, steps[place].text);
   setText(view.count, `Step ${place + 1}${isRunning ? "" : ` of ${steps.length}`}`);

@@ -55,6 +55,7 @@ export function faultText(node, frame) {
 
 export function showLimits(value) {
   limits = value;
+  document.documentElement.toggleAttribute("data-limited", Boolean(limits));
   for (const part of document.querySelectorAll(".breaks")) part.hidden = Boolean(limits);
   for (const part of document.querySelectorAll(".limits")) setText(part, limits);
 }

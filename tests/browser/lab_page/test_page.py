@@ -3,7 +3,7 @@
 import pytest
 from playwright.sync_api import Page, expect
 
-from lab import containers
+from lab import containers, in_containers
 from lab.faults.fault import Fault, FaultKind, check
 from lab.faults.in_protocols import messages_of
 from tests.browser.lab_page.conftest import SCREENS, go_to, show_last
@@ -103,6 +103,19 @@ def test_in_containers_a_fault_gives_its_command_and_the_one_that_undoes_it(page
     page.locator("#db-node1").click()
     expect(dialog.get_by_role("code")).to_have_count(0)
     assert lab.requests == []
+
+
+@pytest.mark.parametrize("is_projected", [False, True])
+def test_in_containers_the_events_get_the_room_of_the_experiments(page: Page, lab: FakeLab, is_projected: bool) -> None:
+    lab.put({"limits": in_containers.LIMITS})
+    if is_projected:
+        page.get_by_role("button", name="Projector").click()
+    expect(page.locator("#experiments .limits")).to_be_visible()
+    save_screenshot(page, f"lab-in-containers-{is_projected}")
+    expect(page.locator("#experiment-list")).to_be_hidden()
+    heights = page.locator(".side > *").evaluate_all("(panels) => panels.map((panel) => panel.offsetHeight)")
+    experiments, events, details = heights
+    assert events > experiments + details
 
 
 def test_everything_works_by_keyboard_and_only_changes_are_drawn(page: Page, lab: FakeLab) -> None:
