@@ -14,7 +14,8 @@ from utils.pb.multiplex_pb2_grpc import MultiplexServiceStub
 from utils.rpc.transport import CONNECT_TIMEOUT_S, open_channel
 
 # Compose has no command for a partition, and `docker network connect` would not restore a service's name.
-_VERBS: Final = {FaultKind.DOWN: ("kill", "start"), FaultKind.PAUSE: ("pause", "unpause")}
+# `start` would fail once `docker system prune` has removed the container, or the setup jobs on which it depends.
+_VERBS: Final = {FaultKind.DOWN: ("kill", "up -d --no-deps --no-recreate"), FaultKind.PAUSE: ("pause", "unpause")}
 _RECONNECT_S: Final = 0.5
 
 

@@ -94,7 +94,8 @@ def test_in_containers_a_fault_gives_its_command_and_the_one_that_undoes_it(page
     dialog.get_by_role("button", name="Keep it down").click()
     assert violations(page, "#process") == []
     page.context.grant_permissions(["clipboard-read", "clipboard-write"])
-    for place, command in enumerate(["docker compose kill db-node2", "docker compose start db-node2"]):
+    commands = ["docker compose kill db-node2", "docker compose up -d --no-deps --no-recreate db-node2"]
+    for place, command in enumerate(commands):
         dialog.get_by_role("button", name="Copy").nth(place).click()
         expect(dialog).to_have_count(0)
         assert page.evaluate("navigator.clipboard.readText()") == command

@@ -33,7 +33,9 @@ async def test_each_process_on_the_page_has_commands_for_its_compose_service(var
     for name, faults in commands.items():
         assert SERVICES[name]["environment"]["NODE_ID"] == name
         assert faults == {
-            FaultKind.DOWN: containers.Commands(f"docker compose kill {name}", f"docker compose start {name}"),
+            FaultKind.DOWN: containers.Commands(
+                f"docker compose kill {name}", f"docker compose up -d --no-deps --no-recreate {name}"
+            ),
             FaultKind.PAUSE: containers.Commands(f"docker compose pause {name}", f"docker compose unpause {name}"),
         }
 
