@@ -50,8 +50,8 @@ class Shop:
             raise socket.gaierror("no such name")
         return [f"replica@{address}" for address in addresses]
 
-    def verify(self, timeout_s: float = 30) -> Verdict:
-        return self._verification.verify(order(), timeout_s=timeout_s)
+    def verify(self) -> Verdict:
+        return self._verification.verify(order(), timeout_s=30)
 
     def used(self, service: Service) -> str:
         """Returns the replica of the last run."""
@@ -104,10 +104,13 @@ def test_all_pairs_are_tried_while_the_replicas_cannot_reach_each_other(
     shop: Shop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(notifier, "Channel", lambda _: Channel("127.0.0.1:1"))
+    # Only the services' deadline is short, and it begins when the order arrives. The orchestrator's could pass before
+    # that, and its Stop would then make both replicas respond.
+    monkeypatch.setattr("orchestrator.clients.verification_client.DEADLINE_SHARE", 0.005)
     pairs = []
     for _ in range(4):
         with pytest.raises(ComponentUnavailable):
-            shop.verify(timeout_s=0.15)
+            shop.verify()
         pairs.append([shop.used(service) for service in REQUIRED])
     assert not set(pairs[0]) & set(pairs[1]), "the first retry replaces both replicas"
     assert len({tuple(pair) for pair in pairs}) == 4
