@@ -13,7 +13,7 @@ from lab import containers, session
 from lab.board import Board
 from lab.faults.fault import FaultKind
 from lab.faults.injector import Faults
-from lab.live_shop import CLOSED, serve_unless_live
+from lab.live_shop import CLOSED, serve_unless_live, until_test_mode
 from utils.cluster.topology import ORCHESTRATOR, PARTICIPANTS, PAYMENT, VERIFICATION_SERVICES, ProcessState
 from utils.config import from_environment, variable
 from utils.observe.logging import configure_logging
@@ -23,7 +23,7 @@ from utils.tasks import background
 
 _PROBE_INTERVAL_S: Final = 2.0
 # The lab has no access to the container engine, so it cannot stop other containers.
-_LIMITS: Final = "In containers, you kill or pause a process by a command. Experiments and other faults need make up."
+LIMITS: Final = "In containers, you kill or pause a process by a command. Experiments and other faults need make up."
 
 
 @dataclass(frozen=True)
@@ -44,7 +44,6 @@ async def main(stopping: asyncio.Event) -> None:
     config = from_environment(Config)
     configure_logging("lab", "lab")
     _publish(config, "")
-    token = secrets.token_urlsafe(16)
     nodes = {cluster: getattr(config, cluster) for cluster in session.CLUSTERS}
     board = Board(Path(config.recording_file) if config.recording_file else None)
     board.put("commands", _commands(config))
@@ -63,9 +62,10 @@ async def main(stopping: asyncio.Event) -> None:
                 await repeat("probe the services", probe, every_s=_PROBE_INTERVAL_S)
 
     addresses = session.Addresses(nodes, config.orchestrator, config.payment)
-    faults = Faults({}, lambda: None, board.timeline, limits=_LIMITS)
+    faults = Faults({}, lambda: None, board.timeline, limits=LIMITS)
 
     async def serve() -> None:
+        token = secrets.token_urlsafe(16)
         with socket.create_server((config.host, config.port)) as listening:
             link = f"http://localhost:{config.port}/{token}/"
             print(f"Watch the bookstore at work: {link}", flush=True)
@@ -73,14 +73,18 @@ async def main(stopping: asyncio.Event) -> None:
             await session.run(board, addresses, faults, listening, token, watches=[watch_services])
 
     async def run() -> None:
-        if await serve_unless_live(list(config.db_node.values()), serve):
+        database_nodes = list(config.db_node.values())
+        while await serve_unless_live(database_nodes, serve):
             print(CLOSED, flush=True)
             _publish(config, CLOSED)
-            # Stay idle, because the container would be restarted if the process exited.
-            await stopping.wait()
+            await until_test_mode(database_nodes)
 
-    async with background(run(), stopping.wait()) as tasks:
-        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    try:
+        async with background(run(), stopping.wait()) as tasks:
+            await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        # At the next start, the banner may read the file before the lab runs, and the shop's mode may have changed.
+        _publish(config, "")
 
 
 def _publish(config: Config, line: str) -> None:

@@ -1,6 +1,7 @@
 """Every variant of the Compose project builds each image once, pulls none of ours, and passes the settings on."""
 
 import dataclasses
+import fcntl
 import os
 import subprocess
 import sys
@@ -34,6 +35,16 @@ def images_built_for(name: str) -> set[str]:
     for dependency in service.get("depends_on", ()):
         images |= images_built_for(dependency)
     return images
+
+
+def started_before(name: str) -> set[str]:
+    dependencies = set(SERVICES[name].get("depends_on", ()))
+    return dependencies.union(*map(started_before, dependencies))
+
+
+def test_the_lab_starts_last_so_that_its_port_cannot_keep_the_shop_from_starting() -> None:
+    started = {name for name, service in read("docker-compose.yaml").items() if "profiles" not in service}
+    assert started - started_before("lab") == {"lab"}
 
 
 def test_each_image_is_built_by_one_service() -> None:
@@ -101,3 +112,19 @@ def test_the_reloader_leaves_out_the_private_bytecode_of_make_up(tmp_path: Path)
     environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
     arguments = subprocess.check_output(command, cwd=tmp_path, env=environment, text=True).split()
     assert arguments[-5:] == [*folders, "--non-recursive"]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="the script needs the container's flock")
+@pytest.mark.parametrize(("has_locks", "cause"), [(True, "Another PostgreSQL server"), (False, "cannot be locked")])
+def test_postgresql_blames_a_second_server_only_if_one_holds_the_lock(
+    tmp_path: Path, has_locks: bool, cause: str
+) -> None:
+    script = (ROOT / "docker/postgres.sh").read_text().replace("/data/", f"{tmp_path}/")
+    if not has_locks:
+        (tmp_path / "flock").write_text("#!/bin/sh\necho 'flock: 9: No locks available' >&2\nexit 71\n")
+        (tmp_path / "flock").chmod(0o755)
+    environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    with (tmp_path / "server.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        result = subprocess.run(["sh", "-c", script], env=environment, capture_output=True, text=True, check=False)
+    assert (result.returncode, cause in result.stderr) == (1, True)
