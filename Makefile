@@ -187,6 +187,9 @@ bench-telemetry: setup ## Shows what it costs to trace 1 % of the orders, or all
 bench-fraud: setup ## Prints precision and recall of fraud detection on a labelled set (SEED=n)
 	@$(PYTHON) -m benchmarks.fraud $(if $(SEED),--seed $(SEED))
 
+bench-starvation: setup ## Finds the smallest share of a core on which a shop sells, also for other commits (COMMIT="id ...", SHARES="% ...")
+	@$(PYTHON) -m benchmarks.starvation $(COMMIT) $(if $(SHARES),--shares $(SHARES))
+
 bench-raft: setup ## Compares commits/s of utils/raft, pysyncobj and etcd; FAILOVERS=n adds elections (SECONDS=n, RIVALS=pysyncobj,etcd)
 	@GRPC_VERBOSITY=ERROR $(PYTHON) -m benchmarks.raft $(if $(SECONDS),--seconds $(SECONDS)) $(if $(FAILOVERS),--failovers $(FAILOVERS)) $(if $(RIVALS),--rivals $(RIVALS))
 

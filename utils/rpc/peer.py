@@ -5,6 +5,7 @@
 | is slow, but answers pings | wait until their timeout | use the same stream |
 | has a slow link | wait while fragments arrive, and then until their timeout | use the same stream |
 | closes or refuses the connection | raise Unreachable | reconnect |
+| stays unreachable while nobody calls it | none | dial again, because an idle connection stops dialling |
 | takes over CONNECT_WAIT_S to connect | raise Unreachable | raise it immediately, while the handshake continues |
 | is silent for SILENCE_S_MAX | raise Unreachable | use a new connection |
 | has a new address, or this process has a new certificate | finish on the old connection | use a new connection |

@@ -19,6 +19,9 @@ MESSAGE_BYTES_MAX = 16 * 1024 * 1024
 CONNECT_TIMEOUT_S = 5.0
 # Despite its name, this option is the connect timeout.
 _CONNECT_TIMEOUT_MS = "grpc.min_reconnect_backoff_ms"
+# After a failed call, gRPC keeps dialling the same address, which another node may have taken. Closing the channel does
+# not stop that while an exception still refers to one of its calls. This timeout does. An open stream is never idle.
+_IDLE_TIMEOUT_MS = "grpc.client_idle_timeout_ms"
 
 _LIMITS = [
     ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
@@ -160,13 +163,17 @@ def credentials_from(config: TlsConfig) -> Credentials:
 def open_channel(address: str, credentials: Credentials | None = None, *, stretch: int = 1) -> grpc.aio.Channel:
     """Returns a gRPC channel to host:port, which connects when it is first used.
 
-    With an address of the form name@ip:port, the channel connects to the IP address and TLS verifies the name.
+    With an address of the form name@ip:port, the channel connects to the IP address and TLS verifies the name. That
+    address may become stale, so such a channel disconnects while it has no calls.
     A handshake may take `stretch` times CONNECT_TIMEOUT_S.
     """
     name, _, address = address.rpartition("@")
     credentials = credentials or _own
-    stretched = dict(CHANNEL_OPTIONS) | {_CONNECT_TIMEOUT_MS: int(stretch * CONNECT_TIMEOUT_S * 1_000)}
+    timeout_ms = int(stretch * CONNECT_TIMEOUT_S * 1_000)
+    stretched = dict(CHANNEL_OPTIONS) | {_CONNECT_TIMEOUT_MS: timeout_ms}
     options = [*stretched.items(), *PROXY_OPTIONS, *credentials.options]
+    if name:
+        options.append((_IDLE_TIMEOUT_MS, timeout_ms))
     tls = credentials.channel()
     if tls is None:
         if name:
