@@ -34,6 +34,8 @@ from utils.two_phase_commit.fenced_log import Epoch
 
 log = get_logger()
 
+_STRETCH_MAX = 64
+
 
 class BullyElection:
     """Implements order_executor.ports.Election."""
@@ -127,7 +129,9 @@ class BullyElection:
             self._after_step(self._core.tick())
             if leader_id is not None and self._core.leader_id is None:
                 self._given_up_on = leader_id
-        self._ticker.stretch(max(self._late_leaders.factor, starvation().factor))
+        # Each follower calls the leader on every tick, which costs it far more CPU time than Raft's heartbeats do.
+        starved = min(starvation().factor ** 2, _STRETCH_MAX)
+        self._ticker.stretch(max(self._late_leaders.factor, starved))
         self._ticker.wait(1)
 
     def _receive(self, message: Message, epoch: int) -> None:

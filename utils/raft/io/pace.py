@@ -4,7 +4,7 @@
 |---|---|
 | a peer that this node had given up on turns out to be alive | this node's timeouts grow |
 | this node gets too little CPU time | its election timeout grows |
-| a majority gets too little CPU time | the leader also sends fewer heartbeats, which frees time for orders |
+| a majority gets too little CPU time | the leader waits longer, and sends fewer heartbeats |
 | only the leader is slow | its followers keep their timeouts, and replace it |
 """
 
@@ -34,8 +34,11 @@ class Pace:
     @property
     def leader_factor(self) -> int:
         """A leader's ticks also space its heartbeats, so they stay well below those of enough followers."""
-        tolerated = statistics.median_high(self._followers.values() or [1])
-        return max(1, max(self._late_peers.factor, min(starvation().factor, tolerated)) // 2)
+        factors = self._followers.values() or [1]
+        tolerated = min(starvation().factor, statistics.median_high(factors))
+        # The quorum check waits for half of the followers, however fast this node is.
+        needed = statistics.median_low(factors)
+        return max(self._late_peers.factor, max(tolerated, needed) // 2)
 
     def gave_up(self, term: int) -> None:
         """Records that a timeout has made this node give up on its leader, its election or its followers."""

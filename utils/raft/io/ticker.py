@@ -40,6 +40,8 @@ class Ticker:
         election even though the leader's heartbeats are waiting to be read.
         """
         now = asyncio.get_running_loop().time()
+        # A busy node gets here before its overdue timer has fired, and then cancels that timer.
+        starvation().woke(self._due_at)
         # A timer may fire a little early.
         ticks = round((min(now, self._due_at) - self._counted_until) / self._interval_s)
         was_paused = now > self._due_at + self._interval_s
@@ -59,5 +61,4 @@ class Ticker:
 
     def _fire(self) -> None:
         self._timer = None
-        starvation().woke(self._due_at)
         self._wake()

@@ -46,6 +46,8 @@ MESSAGES_WAITING_MAX = 128
 # Reconnect if a peer is silent for this long. Waiting for a write error would take much longer, because writes to a
 # paused or partitioned peer keep succeeding. The limit grows if the peer keeps responding later (utils/stretch.py).
 _SILENCE_S_MAX = 1.5
+# A handshake with a peer that has lost its power ends only at its timeout, so starvation may not stretch that further.
+_CONNECT_S_MAX = 20.0
 # How long a new connection waits for DNS before it uses the peer's last known address.
 _LOOKUP_S_MAX = 0.1
 # Missing connections to members are opened at this interval. An open one carries no messages while it is idle.
@@ -299,7 +301,7 @@ class _PeerLink:
         await name.refreshed(_LOOKUP_S_MAX)
         connection = _Connection(name.target, self._credentials)
         try:
-            async with asyncio.timeout(CONNECT_TIMEOUT_S * starvation().factor):
+            async with asyncio.timeout(min(CONNECT_TIMEOUT_S * starvation().factor, _CONNECT_S_MAX)):
                 await connection.stream.write(self._empty_batch())
         except BaseException:
             await connection.close()

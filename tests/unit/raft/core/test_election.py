@@ -96,6 +96,16 @@ def test_a_candidate_that_hears_the_leader_of_its_term_follows_it_5_2() -> None:
     assert (bench.role(), bench.core.leader_id) == (RaftRole.FOLLOWER, "c")
 
 
+def test_a_candidate_waits_longer_after_each_failed_election() -> None:
+    bench = Bench()
+    timeouts = []
+    for _ in range(5):
+        bench.tick(bench.core.election_timer[1])
+        bench.receive("b", PreVoteResponse(bench.core.current_term + 1, granted=True))
+        timeouts.append(bench.core.election_timer[0])
+    assert timeouts == [factor * ELECTION_TICKS for factor in (1, 2, 4, 8, 8)]
+
+
 def test_each_election_draws_a_new_timeout_from_a_fixed_interval_5_2() -> None:
     bench = Bench()
     bench.timeouts_drawn.clear()

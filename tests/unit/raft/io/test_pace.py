@@ -29,7 +29,8 @@ async def test_a_timeout_was_a_mistake_if_the_peer_was_alive_in_that_term(later:
 
 
 @pytest.mark.parametrize(
-    ("own", "followers", "factor"), [(16, (1, 1), 1), (16, (1, 8), 4), (16, (1, 1, 1, 8), 1), (1, (16, 16), 1)]
+    ("own", "followers", "factor"),
+    [(16, (1, 1), 1), (16, (1, 8), 4), (16, (1, 1, 1, 8), 1), (1, (1, 16), 1), (1, (16, 16), 8)],
 )
 async def test_a_leader_slows_down_only_together_with_a_majority(
     own: int, followers: tuple[int, ...], factor: int

@@ -6,6 +6,7 @@ from collections.abc import Callable
 import pytest
 
 from utils.raft.io.ticker import Ticker
+from utils.stretch import starvation
 
 
 class Timer:
@@ -88,6 +89,14 @@ def test_only_the_planned_sleep_counts_if_the_process_was_paused(clock: Clock) -
     for now in (9.5, 20.0, 23.0):
         clock.go_to(now)
     assert node.woken == [(1.0, 1), (2.25, 1), (7.5, 1), (8.5, 1), (9.5, 1), (20.0, 3), (23.0, 3)]
+
+
+def test_a_busy_node_notices_that_it_is_starved_although_its_timer_never_fires(clock: Clock) -> None:
+    node = Node()
+    for now in (2.0, 4.0, 6.0):
+        clock.now = now
+        node.work()
+    assert starvation().factor == 2
 
 
 def test_a_node_that_has_stopped_is_not_woken(clock: Clock) -> None:
