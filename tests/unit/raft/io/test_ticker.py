@@ -93,7 +93,7 @@ def test_only_the_planned_sleep_counts_if_the_process_was_paused(clock: Clock) -
 
 def test_a_busy_node_notices_that_it_is_starved_although_its_timer_never_fires(clock: Clock) -> None:
     node = Node()
-    for now in (2.0, 4.0, 6.0):
+    for now in (3.0, 6.0, 9.0):
         clock.now = now
         node.work()
     assert starvation().factor == 2
