@@ -2,11 +2,13 @@
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Coroutine, Iterable, Iterator
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from typing import Any, Final
 
 from tests.faults.simulation import damage
+from tests.faults.system.world.bandwidth import LinkSpeed
+from tests.faults.system.world.cpu import Cpu, CpuQuota
 from tests.faults.system.world.host import Host
 from tests.faults.system.world.network import DNS, LinkFault
 from tests.faults.system.world.postgres import POSTGRES
@@ -108,6 +110,18 @@ def clock_stepped(host: Host) -> Iterator[None]:
     host.clock.offset_s += step_s
     yield
     host.clock.offset_s -= step_s
+
+
+@contextlib.contextmanager
+def starved(system: System, hosts: Sequence[Host], quota: CpuQuota) -> Iterator[None]:
+    """The hosts share a part of one core."""
+    system.events.add("CPU", "FAULT starved", hosts=hosts, quota=quota)
+    cpu = Cpu(system.loop, quota)
+    system.loop.cpus |= {host.name: cpu for host in hosts}
+    yield
+    for host in hosts:
+        system.loop.remove_cpu(host.name)
+    system.events.add("CPU", "END OF starved")
 
 
 def _held_down(host: Host) -> Iterator[None]:
@@ -217,6 +231,16 @@ def reset_connections(host: Host) -> None:
     if host.process:
         host.events.add(host.name, "FAULT reset_connections")
         host.network.reset_connections(host.process)
+
+
+@contextlib.contextmanager
+def slow_network(system: System, speed: LinkSpeed) -> Iterator[None]:
+    """Limits the link between each two hosts, in each direction."""
+    system.events.add("network", "FAULT slow_network", speed=speed)
+    system.network.speed = speed
+    yield
+    system.network.speed = None
+    system.events.add("network", "END OF slow_network")
 
 
 def link(system: System, source: Host, target: Host, kind: LinkFault) -> Fault:

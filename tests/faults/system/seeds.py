@@ -1,12 +1,13 @@
 """The random mode. A seed chooses the setup, a plot, its faults and every delay."""
 
 import asyncio
+import contextlib
 import random
 from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from tests.faults.system import aimed, faults, operations, resizing, thresholds
+from tests.faults.system import aimed, faults, operations, resizing, starvation, thresholds, transfers
 from tests.faults.system.guarantees import RECOVERY_S_MAX, check_guarantees, until_repaired
 from tests.faults.system.lasting import FAILOVER_S_MAX
 from tests.faults.system.run import Scenario
@@ -23,7 +24,7 @@ _CLOCK_SKEWS_S: Final = (0.0, 2.0, 86_400.0)
 
 
 def plan(seed: int) -> tuple[Scenario, Setup]:
-    """Thirteen consecutive seeds have every plot."""
+    """Any 52 consecutive seeds have every plot."""
     plot = _plot_of(seed)
     rng = random.Random(f"sizes {seed}")
     setup = usual_setup(seed)
@@ -33,6 +34,8 @@ def plan(seed: int) -> tuple[Scenario, Setup]:
         setup = replace(setup, payment_nodes=rng.choice(sizes))
     if plot is resizing.grow_and_shrink:
         setup = resizing.prepare(setup, rng)
+    if plot in _WITH_LARGE_DATA:
+        setup = thresholds.allow_large_data(setup)
     return partial(_play, plot), setup
 
 
@@ -40,6 +43,7 @@ def usual_setup(seed: int) -> Setup:
     """Returns a setup in which each cluster survives the loss of a node."""
     plot = _plot_of(seed)
     rng = random.Random(f"setup {seed}")
+    times_failovers = plot in _WITH_TIMED_FAILOVERS
     # One of the aimed faults needs Bully.
     bully = rng.random() < (0.5 if plot is _aimed_faults else 0.25)
     environment = {}
@@ -51,14 +55,14 @@ def usual_setup(seed: int) -> Setup:
         payment_nodes=rng.choice((1, 1, 3)),
         environment=environment,
         # The limit on a failover is for a local network.
-        latency_us=rng.choice((100, 500) if plot is _failovers else (100, 500, 3_000, 15_000)),
+        latency_us=rng.choice((100, 500) if times_failovers else (100, 500, 3_000, 15_000)),
         iteration_us=rng.choice((2, 20, 200)),
         clock_drift=rng.choice(_CLOCK_DRIFTS),
         clock_skew_s=rng.choice(_CLOCK_SKEWS_S),
     )
     # A refused customer pauses, which would count as a slow failover. So would a longer election timeout.
-    setup = thresholds.shrink(setup, seed, may_refuse=plot is not _failovers)
-    return thresholds.make_uneven(setup) if plot is not _failovers and rng.random() < 0.5 else setup
+    setup = thresholds.shrink(setup, seed, may_refuse=not times_failovers)
+    return thresholds.make_uneven(setup) if not times_failovers and rng.random() < 0.5 else setup
 
 
 def _plot_of(seed: int) -> Scenario:
@@ -74,6 +78,21 @@ async def _play(plot: Scenario, shop: Shop) -> None:
 
 async def _storm(shop: Shop) -> None:
     await Storm(shop).blow(_STORM_S)
+
+
+async def _slow_storm(shop: Shop) -> None:
+    """Faults interrupt large transfers on slow links, perhaps on a slow CPU too. Only the guarantees must hold."""
+    books = transfers.new_books(shop, transfers.BATCH_BYTES)
+    with contextlib.ExitStack() as conditions:
+        conditions.enter_context(faults.slow_network(shop, transfers.any_speed(shop)))
+        if shop.rng.random() < 0.5:
+            conditions.enter_context(faults.starved(shop, shop.nodes, starvation.any_quota(shop)))
+        importing = asyncio.create_task(transfers.store(shop, books))
+        await Storm(shop).blow(_STORM_S)
+    async with shop.within(RECOVERY_S_MAX, "an interrupted import completes"):
+        await importing
+    await until_repaired(shop)
+    await transfers.check_stored(shop, books)
 
 
 async def _aimed_faults(shop: Shop) -> None:
@@ -128,11 +147,19 @@ async def _failovers(shop: Shop) -> None:
         assert stall_s <= FAILOVER_S_MAX, f"no order completed for {stall_s:.1f} s while only one node was faulty"
 
 
-_PLOTS: Final[tuple[Scenario, ...]] = (
+_FAULT_PLOTS: Final[tuple[Scenario, ...]] = (
     *(_failovers, _membership_change, _lost_majority, _lost_cluster),
     *[_storm] * 4,
     *[_aimed_faults] * 2,
     *[resizing.grow_and_shrink] * 3,
 )
+_SLOW_PLOTS: Final[tuple[Scenario, ...]] = (
+    *[transfers.import_a_batch, transfers.catch_up, starvation.starve_all_hosts, _slow_storm] * 2,
+    *(transfers.catch_up, transfers.read_the_books, starvation.starve_one_host, starvation.starve_all_hosts),
+    _slow_storm,
+)
+_PLOTS: Final = _FAULT_PLOTS * 3 + _SLOW_PLOTS
+_WITH_TIMED_FAILOVERS: Final = (_failovers, starvation.starve_all_hosts, starvation.starve_one_host)
+_WITH_LARGE_DATA: Final = (transfers.import_a_batch, transfers.catch_up, transfers.read_the_books, _slow_storm)
 # These plots need clusters with a follower, or with a majority that survives one node.
-_SIZES_MIN: Final[dict[Scenario, int]] = {_failovers: 3, _membership_change: 3, _lost_majority: 2}
+_SIZES_MIN: Final[dict[Scenario, int]] = {_failovers: 3, _membership_change: 3, _lost_majority: 2, transfers.catch_up: 3}

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Final
 
-from tests.faults.system import aimed, resizing
+from tests.faults.system import aimed, resizing, starvation, transfers
 from tests.faults.system.world.events import Event
 from tests.faults.system.world.patches import FENCED
 
@@ -36,6 +36,10 @@ _OBSERVED: Final = {
     "a deposed Bully leader writes a decision": FENCED,
     "payment rebuilds its journal between the votes": "AIMS AT a lost vote",
     "a snapshot is taken in the middle of an order": "AIMS AT a busy snapshot",
+    "an import crosses a slow link": transfers.IMPORT,
+    "a node catches up on a slow link": transfers.CATCH_UP,
+    "a reader loads large pages on a slow link": transfers.READ,
+    "a starved shop sells": starvation.SELLS,
 }
 OF_MEMBERSHIP: Final = {
     "a cluster grows from one node": resizing.GROWS_FROM_ONE,

@@ -72,6 +72,13 @@ def shrink(setup: Setup, seed: int, *, may_refuse: bool) -> Setup:
     )
 
 
+def allow_large_data(setup: Setup) -> Setup:
+    """Restores the two limits with which megabytes would need thousands of round trips, or of snapshots."""
+    constants = {name: value for name, value in setup.constants.items() if not name.endswith("LOG_MEMORY_BYTES_MAX")}
+    raft_limits = {name: value for name, value in setup.raft_limits.items() if name != "bytes_per_chunk"}
+    return replace(setup, constants=constants, raft_limits=raft_limits)
+
+
 def make_uneven(setup: Setup) -> Setup:
     shrunk = {name: values for name, values in (VARIABLES | CAPACITIES).items() if name in setup.environment}
     uneven = {name: tuple(map(str, values)) for name, values in {**shrunk, **UNEVEN_VARIABLES}.items()}

@@ -169,7 +169,9 @@ class Call:
             raise asyncio.InvalidStateError("RPC already finished.")
         await self.wait_for_connection()
         assert self._remote is not None
-        self._remote.connection.client_end.send(self._remote.requests.put_nowait, self._serialize(message))
+        socket = self._remote.connection.client_end
+        await socket.write(self._remote.requests.put_nowait, self._serialize(message))
+        self._raise_if_failed()
         await asyncio.sleep(0)
 
     def __aiter__(self) -> AsyncIterator[Any]:
@@ -257,4 +259,4 @@ class _ServerCall:
         async with contextlib.aclosing(self._handler.stream_stream(self, self)) as responses:
             async for response in responses:
                 data = self._handler.response_serializer(response)
-                self.connection.server_end.send(self._call.responses.put_nowait, data)
+                await self.connection.server_end.write(self._call.responses.put_nowait, data)

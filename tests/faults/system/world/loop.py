@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from tests.faults.simulation.loop import _PROCESS, Handle, Process, ProcessEnded, SimulatedLoop, _work
+from tests.faults.system.world.cpu import Cpu
 from tests.faults.system.world.disk import Disk
 
 _CANCELLATIONS_MAX = 100
@@ -84,6 +85,8 @@ class SystemLoop(SimulatedLoop):
         self._hashes = random.Random(rng.random())
         self._iteration_us = iteration_us
         self._held: dict[Process, None] = {}
+        # The slow CPUs, by the names of their hosts. Callbacks take no time on any other host.
+        self.cpus: dict[str, Cpu] = {}
 
     def run(self, task: asyncio.Task[Any], limit_s: float) -> None:
         """Runs until the task is done. Raises a callback's exception, or `failure` as soon as it is set."""
@@ -102,6 +105,22 @@ class SystemLoop(SimulatedLoop):
     def call_in(self, process: Process, callback: Callable[..., Any], *args: Any) -> None:
         self.call_soon(callback, *args, context=process.context)
 
+    def resume(self, process: Process) -> None:
+        if cpu := self._cpu_of(process):
+            process.is_stopped = False
+            cpu.wake(process)
+        else:
+            super().resume(process)
+
+    def remove_cpu(self, name: str) -> None:
+        """The host has its usual speed again."""
+        del self.cpus[name]
+        for process in self._held:
+            if isinstance(process, HostProcess) and process.name == name and not process.is_stopped:
+                # The callbacks keep their order.
+                self._ready.extendleft(reversed(process.backlog))
+                process.backlog.clear()
+
     def unhandled_errors(self) -> list[Exception]:
         """Returns the exceptions of the tasks whose result nobody has looked at."""
         failed = [task for task in self._tasks if task._log_traceback]
@@ -114,7 +133,7 @@ class SystemLoop(SimulatedLoop):
     def cancel_all(self) -> None:
         """Ends every task, also in dead processes. Otherwise the garbage collector would, during some later test."""
         for process in self._held:
-            self.resume(process)
+            super().resume(process)
         for attempt in itertools.count():
             self._drain()
             self._tasks = [task for task in self._tasks if not task.done()]
@@ -159,12 +178,18 @@ class SystemLoop(SimulatedLoop):
 
     def _run(self, handle: Handle) -> None:
         process = handle.context.get(_PROCESS)
-        if process is None or (process.is_alive and not process.is_stopped):
+        cpu = self._cpu_of(process) if self.cpus else None
+        if process is None or (process.is_alive and not process.is_stopped and cpu is None):
             super()._run(handle)
-        else:
-            # `cancel_all` needs the callbacks of dead processes too.
-            process.backlog.append(handle)
-            self._held[process] = None
+            return
+        # `cancel_all` needs the callbacks of dead processes too.
+        process.backlog.append(handle)
+        self._held[process] = None
+        if cpu is not None:
+            cpu.wake(process)
+
+    def _cpu_of(self, process: Process | None) -> Cpu | None:
+        return self.cpus.get(process.name) if isinstance(process, HostProcess) else None
 
     def _drain(self) -> None:
         while self._ready:

@@ -6,8 +6,10 @@ import random
 import socket
 from collections import defaultdict, deque
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final
 
+from tests.faults.system.world.bandwidth import Link, LinkSpeed, SendBuffer
 from tests.faults.system.world.loop import HostProcess, SystemLoop, current_process
 from utils.rpc.transport import CONNECT_TIMEOUT_S
 
@@ -19,6 +21,8 @@ _RETRANSMISSION_US: Final = 200_000
 # TCP_USER_TIMEOUT: how long each side waits for the acknowledgement of its data.
 _CLIENT_TIMEOUT_US: Final = 2_000_000
 _SERVER_TIMEOUT_US: Final = 20_000_000
+# The headers of gRPC, HTTP/2, TCP and IP.
+_HEADER_BYTES: Final = 66
 # The name of the DNS server, as the far end of a link.
 DNS: Final = "DNS"
 
@@ -47,6 +51,9 @@ class Network:
         self.rng = rng
         self._latency_us = latency_us
         self.faults: defaultdict[tuple[str, str], list[LinkFault]] = defaultdict(list)
+        self.links: defaultdict[tuple[str, str], Link] = defaultdict(Link)
+        # The speed of each link between two hosts, or None if it is unlimited.
+        self.speed: LinkSpeed | None = None
         # The process that accepts connections on each host.
         self.listeners: dict[str, HostProcess] = {}
         self.powered_off: set[str] = set()
@@ -62,7 +69,12 @@ class Network:
 
     def delay_us(self, source: str, target: str) -> int:
         usual_us = 50 + int(self.rng.expovariate(1 / self._latency_us))
+        if self.speed is not None and target in self._ips:
+            usual_us += round(self.speed.delay_s * 1e6)
         return usual_us + (SLOW_LINK_US if LinkFault.SLOW in self.faults[source, target] else 0)
+
+    def bytes_written_to(self, target: str) -> int:
+        return sum(link.written_bytes for (_, far_end), link in self.links.items() if far_end == target)
 
     def is_reset(self, client: str, server: str) -> bool:
         """Decides whether the next message resets its connection."""
@@ -106,7 +118,7 @@ class Network:
         server = self.listeners.get(name)
         if server is None or LinkFault.DEAD in self.faults[client, name]:
             raise ConnectionRefusedError("Connection refused")
-        if server.is_stopped:
+        if server.is_stopped or name in self.loop.cpus:
             responded = asyncio.Event()
             self.loop.call_in(server, responded.set)
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
@@ -164,21 +176,40 @@ class Socket:
         self._owner = owner
         self._peer = peer
         self._timeout_us = timeout_us
+        self._buffer = SendBuffer(self._loop, self._network.links[owner.name, peer.name], lambda: self._network.speed)
         self._in_flight: deque[tuple[int, Callable[..., None], tuple[Any, ...]]] = deque()
         self.has_failed = False
         # Each is called with the reason.
         self.on_failure: list[Callable[[str], None]] = []
 
     def send(self, receive: Callable[..., None], *arguments: Any) -> None:
+        """Sends a control message, which waits behind the data but has no size."""
+        self._buffer.put(0, partial(self._depart, receive, arguments))
+
+    async def write(self, receive: Callable[[bytes], None], data: bytes) -> None:
+        """Returns when the last byte is in the send buffer. A cancelled write never arrives."""
+        left_bytes = len(data) + _HEADER_BYTES
+        while True:
+            size_bytes = await self._buffer.reserve(left_bytes)
+            if self.has_failed and left_bytes > size_bytes:
+                return
+            left_bytes -= size_bytes
+            if not left_bytes:
+                self._buffer.put(size_bytes, partial(self._depart, receive, (data,)))
+                return
+            self._buffer.put(size_bytes, lambda: None)
+
+    def fail(self, why: str) -> None:
+        self.has_failed = True
+        self._buffer.clear()
+        while self.on_failure:
+            self._loop.call_in(self._owner, self.on_failure.pop(), why)
+
+    def _depart(self, receive: Callable[..., None], arguments: tuple[Any, ...]) -> None:
         delay_us = self._network.delay_us(self._owner.name, self._peer.name)
         self._in_flight.append((self._loop.now_us + delay_us, receive, arguments))
         if len(self._in_flight) == 1:
             self._loop.schedule(delay_us, self._transmit)
-
-    def fail(self, why: str) -> None:
-        self.has_failed = True
-        while self.on_failure:
-            self._loop.call_in(self._owner, self.on_failure.pop(), why)
 
     def _transmit(self, waited_us: int = 0) -> None:
         if self.has_failed or self._owner.has_vanished:
