@@ -7,6 +7,7 @@ wrong suspicion costs at most one hop, and callers with different faults cannot 
 | a lasting fault | the calls | who is told |
 |---|---|---|
 | the link is dead, silent or slow | go through a relay until the link recovers | the log and `status` |
+| the link fails now and then | go through a relay each time | the log, and `status` from the second time |
 | the relay fails too | go through another relay | the log and `status` |
 | the callee is dead, or no relay reaches it | fail as they do without detours | `status` |
 | the callee or the whole machine is slow | stay direct, because no relay is faster | nobody |
@@ -16,6 +17,7 @@ A detour that begins during startup is logged only if it outlasts the grace peri
 """
 
 import asyncio
+import math
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
@@ -35,6 +37,8 @@ log = get_logger()
 
 # A link that is under suspicion or has a detour is compared with its relays at this interval.
 COMPARE_INTERVAL_S: Final = 1.0
+# A link is reported to the callee if it fails again this soon after a detour. A single failure may be chance.
+_RECURRENCE_S: Final = 15.0
 _PING_TIMEOUT_S: Final = 1.0
 _PING: Final = "/bookstore.v1.LinkService/Ping"
 _FORWARD: Final = "/bookstore.v1.LinkService/Forward"
@@ -89,6 +93,7 @@ class Route:
         self._origin = origin
         self._in_flight = 0
         self._logged_relay = ""
+        self._detoured_at = -math.inf
         self._health.on_late.append(self._suspect)
 
     async def call(self, method: str, request: bytes, timeout_s: float, calls: Calls) -> bytes:
@@ -114,6 +119,8 @@ class Route:
     async def _compare_until_direct(self) -> None:
         while self._health.is_comparing_routes:
             self._health.relay = await self._fastest_relay()
+            if self._health.relay:
+                self._detoured_at = asyncio.get_running_loop().time()
             self._log_route()
             await asyncio.sleep(COMPARE_INTERVAL_S)
             self._health.is_comparing_routes = bool(self._health.relay)
@@ -134,7 +141,8 @@ class Route:
         # The current relay has a head start too, so that calls do not alternate between equal ones.
         current = self._health.relay
         await asyncio.sleep(LATE_S if current in ("", relay) else 2 * LATE_S)
-        caller = self._origin.name if current else ""
+        has_failed_before = asyncio.get_running_loop().time() - self._detoured_at < _RECURRENCE_S
+        caller = self._origin.name if has_failed_before else ""
         return relay, await responds(self._callee, _PING_TIMEOUT_S, relay=relay, detoured_caller=caller)
 
     def _log_route(self) -> None:

@@ -22,7 +22,8 @@ from utils.rpc.stream import LATE_S
 # A link works if this many pings in a row each return within LATE_S. A single one may pass between two resets.
 _PINGS: Final = 4
 _SUSPECT_TIMEOUT_S: Final = 1.5
-_DETOUR_KEPT_S: Final = 3 * COMPARE_INTERVAL_S
+# A link that fails now and then stays reported between two of its detours.
+_DETOUR_KEPT_S: Final = 6 * COMPARE_INTERVAL_S
 _NAME_LENGTH_MAX: Final = 128
 
 

@@ -119,6 +119,16 @@ async def test_a_detour_at_startup_warns_only_if_it_lasts(
     assert messages(logged) == [WAITING, ("warning", "calls take a detour around a faulty link")]
 
 
+async def test_status_names_a_link_from_its_second_brief_failure(network: MemoryNetwork) -> None:
+    channel = connect(network, "orchestrator")
+    for expected in ([], ["The network from db1 to orchestrator"]):
+        network.delays["orchestrator", "db1"] = DEAD
+        await latency_after(0.5, channel)
+        network.delays.clear()
+        await latency_after(4, channel)
+        assert await status() == expected
+
+
 async def test_calls_leave_a_relay_that_fails(network: MemoryNetwork) -> None:
     channel = connect(network, "orchestrator")
     for relay in ("db2", "db3", "db2"):
