@@ -154,7 +154,7 @@ _FAULT_PLOTS: Final[tuple[Scenario, ...]] = (
     *[resizing.grow_and_shrink] * 3,
 )
 _SLOW_PLOTS: Final[tuple[Scenario, ...]] = (
-    *[transfers.import_a_batch, transfers.catch_up, starvation.starve_all_hosts, _slow_storm] * 2,
+    *(transfers.import_a_batch, transfers.catch_up, starvation.starve_all_hosts, _slow_storm) * 2,
     *(transfers.catch_up, transfers.read_the_books, starvation.starve_one_host, starvation.starve_all_hosts),
     _slow_storm,
 )
@@ -162,4 +162,9 @@ _PLOTS: Final = _FAULT_PLOTS * 3 + _SLOW_PLOTS
 _WITH_TIMED_FAILOVERS: Final = (_failovers, starvation.starve_all_hosts, starvation.starve_one_host)
 _WITH_LARGE_DATA: Final = (transfers.import_a_batch, transfers.catch_up, transfers.read_the_books, _slow_storm)
 # These plots need clusters with a follower, or with a majority that survives one node.
-_SIZES_MIN: Final[dict[Scenario, int]] = {_failovers: 3, _membership_change: 3, _lost_majority: 2, transfers.catch_up: 3}
+_SIZES_MIN: Final[dict[Scenario, int]] = {
+    _failovers: 3,
+    _membership_change: 3,
+    _lost_majority: 2,
+    transfers.catch_up: 3,
+}

@@ -5,10 +5,11 @@ import contextlib
 import random
 from collections.abc import Iterable
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from bookstore.cli import upgrade
-from tests.faults.system import aimed, faults, seeds
+from tests.faults.system import aimed, faults, seeds, thresholds, transfers
 from tests.faults.system.customers import Order
 from tests.faults.system.guarantees import RECOVERY_S_MAX, check_guarantees, until_repaired
 from tests.faults.system.lasting import Cell
@@ -23,10 +24,15 @@ from utils.retries import retry
 from utils.rpc.errors import ResourceExhausted, ServiceError
 
 _STEPS: Final = 5
+_IMPORT_BYTES: Final = 200_000
 
 
 def plan(seed: int, release: Release) -> tuple[Scenario, Setup]:
-    return _play, replace(seeds.usual_setup(seed), release=release)
+    """Every second seed also imports books, so that large messages travel between the releases."""
+    setup = replace(seeds.usual_setup(seed), release=release)
+    if seed % 2:
+        return partial(_play, imports=True), thresholds.allow_large_data(setup)
+    return partial(_play, imports=False), setup
 
 
 def half_upgraded(cell: Cell, release: Release) -> tuple[Scenario, Setup]:
@@ -64,7 +70,7 @@ async def erasable_order(shop: Shop) -> Order:
     return order
 
 
-async def _play(shop: Shop) -> None:
+async def _play(shop: Shop, *, imports: bool) -> None:
     """A node that meets a format which it cannot read exits, and that fails the run."""
     rng, earlier = shop.rng, shop.setup.release
     await until_repaired(shop)
@@ -74,6 +80,8 @@ async def _play(shop: Shop) -> None:
         await switch(shop, nodes, rng.choice((CURRENT, CURRENT, earlier)))
         with contextlib.suppress(ServiceError):
             await erase(shop, await erasable_order(shop))
+        if imports:
+            await _import_books(shop)
         fault = _crash if rng.random() < 0.6 else rng.choice(aimed.possible_in(shop))
         await fault(shop)
         await until_repaired(shop)
@@ -87,6 +95,13 @@ async def _play(shop: Shop) -> None:
         # A full queue refuses changes too.
         await retry(lambda: erase(shop, order), on=ResourceExhausted, within_s=RECOVERY_S_MAX)
     await check_guarantees(shop)
+
+
+async def _import_books(shop: Shop) -> None:
+    books = transfers.new_books(shop, _IMPORT_BYTES)
+    async with shop.within(RECOVERY_S_MAX, "an import completes"):
+        await transfers.store(shop, books)
+        await transfers.check_stored(shop, books)
 
 
 async def _crash(shop: Shop) -> None:
