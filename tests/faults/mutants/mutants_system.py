@@ -89,7 +89,7 @@ def trusts_an_unanswered_stream(patch: pytest.MonkeyPatch) -> None:
 
     def close_as_unconnected(self: Stream, *why: str) -> None:
         has_connected = self.has_connected
-        self.has_connected = self._has_response
+        self.has_connected = self._has_response.is_set()
         close(self, *why)
         self.has_connected = has_connected
 

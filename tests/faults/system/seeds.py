@@ -1,7 +1,6 @@
 """The random mode. A seed chooses the setup, a plot, its faults and every delay."""
 
 import asyncio
-import contextlib
 import random
 from dataclasses import replace
 from functools import partial
@@ -81,16 +80,17 @@ async def _storm(shop: Shop) -> None:
 
 
 async def _slow_storm(shop: Shop) -> None:
-    """Faults interrupt large transfers on slow links, perhaps on a slow CPU too. Only the guarantees must hold."""
+    """Faults interrupt large transfers on slow links, perhaps on a slow CPU too."""
     books = transfers.new_books(shop, transfers.BATCH_BYTES)
-    with contextlib.ExitStack() as conditions:
-        conditions.enter_context(faults.slow_network(shop, transfers.any_speed(shop)))
-        if shop.rng.random() < 0.5:
-            conditions.enter_context(faults.starved(shop, shop.nodes, starvation.any_quota(shop)))
+    starved = shop.rng.choice(([], shop.nodes))
+    with faults.slow_network(shop, transfers.any_speed(shop)):
         importing = asyncio.create_task(transfers.store(shop, books))
-        await Storm(shop).blow(_STORM_S)
-    async with shop.within(RECOVERY_S_MAX, "an interrupted import completes"):
-        await importing
+        with faults.starved(shop, starved, starvation.any_quota(shop)):
+            await Storm(shop).blow(_STORM_S)
+        async with shop.within(2 * RECOVERY_S_MAX, "an interrupted import completes, although the links stay slow"):
+            await importing
+            await transfers.until_replicated(shop)
+            await shop.customers.buy()
     await until_repaired(shop)
     await transfers.check_stored(shop, books)
 

@@ -4,6 +4,7 @@ Each must take at most twice its ideal time plus 2 s, and send at most 1.5 times
 """
 
 import asyncio
+import base64
 import contextlib
 from collections.abc import AsyncIterator, Mapping
 from typing import Final
@@ -53,7 +54,7 @@ async def import_a_batch(shop: Shop, speed: LinkSpeed | None = None) -> None:
     # The batch travels to the primary, and from there to all replicas concurrently.
     async with _within_limits(shop, IMPORT, speed, books, hops=min(2, len(shop.clusters[DATABASE]))):
         await store(shop, books)
-        await _until_replicated(shop)
+        await until_replicated(shop)
 
 
 async def catch_up(shop: Shop, speed: LinkSpeed | None = None) -> None:
@@ -67,23 +68,24 @@ async def catch_up(shop: Shop, speed: LinkSpeed | None = None) -> None:
         await _load(shop, books)
         await asyncio.sleep(shop.rng.uniform(1, 4))
     async with _within_limits(shop, CATCH_UP, speed, books):
-        await _until_replicated(shop)
+        await until_replicated(shop)
 
 
 async def read_the_books(shop: Shop, speed: LinkSpeed | None = None) -> None:
     speed = speed or any_speed(shop)
     books = new_books(shop, _CATALOGUE_BYTES)
     await _load(shop, books)
-    await _until_replicated(shop)
-    read = shop.rng.choice((_read_like_a_cache, _read_like_a_backup))
-    async with _within_limits(shop, READ, speed, books):
-        found = await shop.orchestrator.spawn(read(shop))
-    assert found == books, "the reader has other books than were stored"
+    await until_replicated(shop)
+    for read in (_read_like_a_cache, _read_like_a_backup):
+        async with _within_limits(shop, READ, speed, books):
+            found = await shop.orchestrator.spawn(read(shop))
+        assert found == books, "the reader has other books than were stored"
 
 
 def new_books(shop: Shop, size_bytes: int) -> Books:
     keys = [details_key(shop.rng.randbytes(8).hex()) for _ in range(size_bytes // _DESCRIPTION_BYTES)]
-    return {key: shop.rng.randbytes(_DESCRIPTION_BYTES // 2).hex() for key in keys}
+    # A snapshot is compressed, which saves only a quarter of such a text.
+    return {key: base64.b64encode(shop.rng.randbytes(_DESCRIPTION_BYTES * 3 // 4)).decode() for key in keys}
 
 
 async def store(shop: Shop, books: Books) -> None:
@@ -132,7 +134,7 @@ async def _load(shop: Shop, books: Books) -> None:
         await store(shop, {key: books[key] for key in keys[first : first + _BOOKS_PER_ENTRY]})
 
 
-async def _until_replicated(shop: Shop) -> None:
+async def until_replicated(shop: Shop) -> None:
     """Waits until all database nodes have the same number of keys."""
     while True:
         statuses = (await shop.database.node_statuses(timeout_s=_STATUS_TIMEOUT_S)).values()
