@@ -13,6 +13,7 @@ from tests.faults.system.world.network import Connection, Network
 _BACKOFF_S_MIN: Final = 0.05
 _BACKOFF_S_MAX: Final = 0.5
 _BACKOFF_FACTOR: Final = 1.6
+_CONNECT_TIMEOUT_MS: Final = 20_000
 
 
 class Grpc:
@@ -22,8 +23,9 @@ class Grpc:
         self.network = network
         self.servers: dict[HostProcess, Server] = {}
 
-    def insecure_channel(self, address: str, **_: Any) -> "Channel":
-        return Channel(self, address.rpartition(":")[0])
+    def insecure_channel(self, address: str, options: Sequence[tuple[str, Any]]) -> "Channel":
+        connect_timeout_s = dict(options).get("grpc.min_reconnect_backoff_ms", _CONNECT_TIMEOUT_MS) / 1_000
+        return Channel(self, address.rpartition(":")[0], connect_timeout_s)
 
     def server(self, **_: Any) -> "Server":
         server = Server(self.network)
@@ -61,8 +63,9 @@ class Server:
 class Channel:
     """Connects on first use. After a failed attempt, calls fail immediately until an attempt succeeds, as in gRPC."""
 
-    def __init__(self, library: Grpc, host: str) -> None:
+    def __init__(self, library: Grpc, host: str, connect_timeout_s: float) -> None:
         self._library = library
+        self._connect_timeout_s = connect_timeout_s
         self._host = host
         # A channel keeps the address that it has resolved, also while DNS is down.
         self._ip = ""
@@ -111,7 +114,7 @@ class Channel:
         while self._connection is None:
             try:
                 self._ip = self._ip or await network.resolve(self._host)
-                self._connection = await network.connect(self._ip)
+                self._connection = await network.connect(self._ip, self._connect_timeout_s)
             except OSError as error:
                 self._error = f"failed to connect to all addresses; last error: {error}"
                 self._fail_calls(self._error)

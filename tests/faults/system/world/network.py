@@ -104,7 +104,7 @@ class Network:
     async def getaddrinfo(self, host: str, port: int, **_: Any) -> list[tuple[Any, ...]]:
         return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", (await self.resolve(host), port))]
 
-    async def handshake(self, ip: str) -> HostProcess:
+    async def handshake(self, ip: str, timeout_s: float = CONNECT_TIMEOUT_S) -> HostProcess:
         """Returns the process that has accepted the connection and responded. Raises OSError."""
         client = current_process().name
         name = self._names[ip]
@@ -121,12 +121,12 @@ class Network:
         if server.is_stopped or name in self.loop.cpus:
             responded = asyncio.Event()
             self.loop.call_in(server, responded.set)
-            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+            async with asyncio.timeout(timeout_s):
                 await responded.wait()
         return server
 
-    async def connect(self, ip: str) -> "Connection":
-        connection = Connection(self, current_process(), await self.handshake(ip))
+    async def connect(self, ip: str, timeout_s: float = CONNECT_TIMEOUT_S) -> "Connection":
+        connection = Connection(self, current_process(), await self.handshake(ip, timeout_s))
         self._connections[connection.client].append(connection)
         self._connections[connection.server].append(connection)
         if self.listeners.get(connection.server.name) is not connection.server:
