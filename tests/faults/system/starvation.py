@@ -15,8 +15,8 @@ from tests.faults.system.world.cpu import CpuQuota
 _SHARES_PER_NODE: Final = (0.004, 0.004, 0.006, 0.01, 0.02)
 _SHARES_OF_ONE_HOST: Final = (0.005, 0.01, 0.03)
 _PERIODS_S: Final = (0.01, 0.1, 0.1, 0.5)
-_SALES: Final = 2
-_SALE_S_MAX: Final = 150.0
+_SALES: Final = 4
+_SALE_S_MAX: Final = 90.0
 _SAMPLES: Final = 5
 _SLOWDOWN_MAX: Final = 2.0
 SELLS: Final = "A STARVED SHOP SELLS"
@@ -44,13 +44,24 @@ async def _starve(shop: Shop, fault: faults.Fault, *, restarts: bool) -> None:
         if restarts:
             with faults.together(map(faults.dead, shop.nodes)):
                 pass
-        await asyncio.sleep(shop.rng.uniform(0, 10))
+        await asyncio.sleep(shop.rng.uniform(5, 20))
+        began_s = shop.now_s
         for _ in range(_SALES):
-            async with shop.within(_SALE_S_MAX, "a starved shop sells"):
-                await shop.customers.buy()
-        shop.events.add("simulator", SELLS)
+            await _until_next_sale(shop)
+        shop.events.add("simulator", SELLS, each_s=(shop.now_s - began_s) / _SALES)
     await asyncio.sleep(RECOVERY_S_MAX)
     await _check_usual_speed(shop, usual_s)
+
+
+async def _until_next_sale(shop: Shop) -> None:
+    """Any customer counts, because an overloaded queue lets larger orders overtake."""
+
+    def sales() -> int:
+        return sum(order.is_approved for order in shop.customers.orders)
+
+    before = sales()
+    shop.customers.add_visitor()
+    await shop.until(lambda: sales() > before, "a starved shop sells", _SALE_S_MAX)
 
 
 async def _check_usual_speed(shop: Shop, usual_s: float) -> None:
