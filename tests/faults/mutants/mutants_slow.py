@@ -7,6 +7,7 @@ import pytest
 from tests.faults.simulation.mutation import mutant
 from utils.raft.core.progress import Progress
 from utils.rpc.stream import Stream
+from utils.stretch import Stretch
 
 _SLOW = "tests/faults/system/test_slow_conditions.py::test_"
 
@@ -39,3 +40,15 @@ def times_out_while_fragments_arrive(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a reader asks for the same large page for ever."""
     never = property(lambda _: -math.inf, lambda *_: None)
     patch.setattr(Stream, "_fragment_arrived_at", never, raising=False)
+
+
+@mutant(killer=f"{_SLOW}a_starved_shop_sells_and_regains_its_speed")
+def timeouts_never_grow(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a starved shop spends its time on elections and handshakes, and sells nothing."""
+    patch.setattr(Stretch, "add_mistake", lambda _self: None)
+
+
+@mutant(killer=f"{_SLOW}a_starved_shop_sells_and_regains_its_speed")
+def timeouts_never_shrink(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: failovers stay slow after the CPU has returned."""
+    patch.setattr(Stretch, "_recent_mistakes", lambda self: self._mistakes)

@@ -16,6 +16,7 @@ LOGGED: Final = {
     "a participant asks about an attempt in doubt": "asked about attempts in doubt",
     "an order is refunded": "refunded",
     "calls take a detour": "calls take a detour around a faulty link",
+    "timeouts grow": "timeouts grow",
     "the queue refills PostgreSQL": "wrote order records that PostgreSQL lacked",
 }
 _OBSERVED: Final = {

@@ -207,6 +207,8 @@ def _observe_unlogged_states(system: System, patch: pytest.MonkeyPatch) -> None:
         return decode(snapshot)
 
     patch.setattr(DecisionLog, "record", observed_record)
+    # Only a process that has configured its log says that its timeouts grow.
+    patch.setattr("utils.stretch.uptime_s", lambda: 0.0)
     patch.setattr(FencedLog, "record", observed_record_fenced)
     patch.setattr(snapshot_format.CapturedState, "encode_paged", observed_encode)
     patch.setattr(snapshot_format, "decode", observed_decode)
