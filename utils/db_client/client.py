@@ -23,12 +23,15 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ServiceError, Unavailable
 from utils.rpc.transport import Credentials
 
-# A stale read tries the next node if the current node takes longer than this to return a response or a page.
+# A stale read tries the next node if the current node takes longer than this to return a response or a page. The limit
+# doubles whenever no node meets it, up to the caller's timeout, and halves again after a quick response.
 STALE_TRY_TIMEOUT_S = 1.0
 # A stale read also tries the next node if the data is older than this, because the current node may be partitioned.
 STALE_MS_ACCEPTED = 5_000
 WRITES_IN_FLIGHT_MAX = 64
 _PAGE = 1_000
+# On a slow link, sending such a write twice costs more than finding the primary first.
+_LARGE_WRITE_BYTES = 100_000
 # The request's `quantity` field is a uint32.
 _QUANTITY_MAX = 2**32 - 1
 
@@ -103,6 +106,8 @@ class DatabaseClient:
             raise TypeError(f"addresses must be a list, not a single string: [{addresses!r}]")
         self._primary_channel = ClusterChannel(addresses, credentials)
         self._primary = database_pb2_grpc.DatabaseServiceStub(self._primary_channel)
+        self._has_found_primary = False
+        self._stale_try_s = STALE_TRY_TIMEOUT_S
         self._channels = {address: Channel(address, credentials) for address in addresses}
         self._nodes = {
             address: database_pb2_grpc.DatabaseServiceStub(channel) for address, channel in self._channels.items()
@@ -132,7 +137,7 @@ class DatabaseClient:
     async def read_all(self, prefix: str, *, timeout_s: float) -> tuple[DatabaseEntry, ...]:
         """Returns every key that begins with `prefix`, sorted.
 
-        Each page is linearizable, but the scan is not atomic.
+        Each page is linearizable, but the scan is not atomic. `timeout_s` applies to each page.
         """
         return (await _scan(prefix, pb.CONSISTENCY_LINEARIZABLE, self._any_node, timeout_s)).entries
 
@@ -169,14 +174,14 @@ class DatabaseClient:
         request = pb.ReadRequest(key=key, consistency=pb.CONSISTENCY_STALE)
 
         async def ask(node: database_pb2_grpc.DatabaseServiceStub, timeout: float) -> StaleEntries:
-            response = await node.Read(request, timeout=min(timeout, STALE_TRY_TIMEOUT_S))
+            response = await node.Read(request, timeout=timeout)
             stale_ms = response.stale_ms if response.HasField("stale_ms") else None
             return StaleEntries((_entry(response.entry),), stale_ms)
 
         return await self._read_round_robin(ask, timeout_s)
 
     async def read_all_stale(self, prefix: str, *, timeout_s: float) -> StaleEntries:
-        """Returns every key that begins with `prefix`, sorted, from any one node."""
+        """Returns every key that begins with `prefix`, sorted, from any one node. `timeout_s` applies to each page."""
         return await self._read_round_robin(partial(_scan, prefix, pb.CONSISTENCY_STALE), timeout_s)
 
     async def read_page_stale(self, prefix: str, after_key: str, *, min_revision: int = 0, timeout_s: float) -> Page:
@@ -186,7 +191,7 @@ class DatabaseClient:
         )
 
         async def ask(node: database_pb2_grpc.DatabaseServiceStub, timeout: float) -> Page:
-            page = await node.ReadAll(request, timeout=min(timeout, STALE_TRY_TIMEOUT_S))
+            page = await node.ReadAll(request, timeout=timeout)
             return _page(page, page.revision if page.HasField("revision") else None)
 
         return await self._read_round_robin(ask, timeout_s)
@@ -196,7 +201,7 @@ class DatabaseClient:
         request = pb.ReadChangesRequest(prefixes=prefixes, after_revision=after_revision)
 
         async def ask(node: database_pb2_grpc.DatabaseServiceStub, timeout: float) -> Page:
-            page = await node.ReadChanges(request, timeout=min(timeout, STALE_TRY_TIMEOUT_S))
+            page = await node.ReadChanges(request, timeout=timeout)
             return _page(page, page.revision)
 
         return await self._read_round_robin(ask, timeout_s)
@@ -225,6 +230,10 @@ class DatabaseClient:
         """
         why = pb.Cause(**msgspec.structs.asdict(cause)) if cause else None
         request = pb.TransactRequest(operations=[_operation(operation) for operation in operations], cause=why)
+        if request.ByteSize() > _LARGE_WRITE_BYTES and not self._has_found_primary:
+            # A replica redirects a write only after it has received all of it. This one changes nothing.
+            check = pb.TransactRequest(operations=[pb.Operation(key=operations[0].key)])
+            await self._send_once(self._primary.Transact, check, timeout_s)
         await self._send_once(self._primary.Transact, request, timeout_s)
 
     async def decrement_stock(self, title: str, quantity: int, *, timeout_s: float) -> int:
@@ -245,7 +254,9 @@ class DatabaseClient:
             raise DeadlineExceeded(f"{WRITES_IN_FLIGHT_MAX} writes are in flight") from None
         try:
             request.request_id.CopyFrom(pb.RequestId(client_id=client_id, sequence=next(sequence)))
-            return await method(request, timeout=deadline - asyncio.get_running_loop().time())
+            response = await method(request, timeout=deadline - asyncio.get_running_loop().time())
+            self._has_found_primary = True
+            return response
         finally:
             self._ids.put_nowait((client_id, sequence))
 
@@ -253,25 +264,32 @@ class DatabaseClient:
         self, ask: Callable[[database_pb2_grpc.DatabaseServiceStub, float], Awaitable[_Stale]], timeout_s: float
     ) -> _Stale:
         """Returns the first response that is fresh enough, or else the freshest response. Raises if all nodes fail."""
-        deadline = asyncio.get_running_loop().time() + timeout_s
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + timeout_s
         # A node that is skipped for linearizable reads may still have data, so it comes last.
         channels = dict.fromkeys([*self._round_robin.next_nodes(), *self._channels.values()])
         responses: list[_Stale] = []
         error: ServiceError | None = None
+        has_timed_out = False
         for channel in channels:
-            remaining = deadline - asyncio.get_running_loop().time()
-            if remaining <= 0:
+            asked_at = loop.time()
+            if asked_at >= deadline:
                 break
             try:
-                response = await ask(self._nodes[channel.address], remaining)
+                response = await ask(self._nodes[channel.address], min(deadline - asked_at, self._stale_try_s))
             except (Unavailable, DeadlineExceeded) as failure:
                 error = failure
+                has_timed_out |= isinstance(failure, DeadlineExceeded)
                 continue
+            if loop.time() - asked_at < self._stale_try_s / 4:
+                self._stale_try_s = max(self._stale_try_s / 2, STALE_TRY_TIMEOUT_S)
             if _staleness_ms(response) <= STALE_MS_ACCEPTED:
                 return response
             responses.append(response)
         if responses:
             return min(responses, key=_staleness_ms)
+        if has_timed_out and self._stale_try_s < timeout_s:
+            self._stale_try_s *= 2
         raise error or DeadlineExceeded("no time was left to read")
 
 
@@ -279,16 +297,12 @@ async def _scan(
     prefix: str, consistency: pb.Consistency.ValueType, node: database_pb2_grpc.DatabaseServiceStub, timeout_s: float
 ) -> StaleEntries:
     """Returns all entries, and the highest staleness bound among the pages (None if one is unknown)."""
-    deadline = asyncio.get_running_loop().time() + timeout_s
     entries: list[DatabaseEntry] = []
     stale_ms: int | None = 0
     while True:
         after_key = entries[-1].key if entries else ""
         request = pb.ReadAllRequest(prefix=prefix, after_key=after_key, max_entries=_PAGE, consistency=consistency)
-        page_timeout_s = deadline - asyncio.get_running_loop().time()
-        if consistency == pb.CONSISTENCY_STALE:
-            page_timeout_s = min(page_timeout_s, STALE_TRY_TIMEOUT_S)
-        page = await node.ReadAll(request, timeout=page_timeout_s)
+        page = await node.ReadAll(request, timeout=timeout_s)
 
         entries += [_entry(entry) for entry in page.entries]
         if not page.HasField("stale_ms"):
