@@ -28,7 +28,7 @@ def test_a_lasting_fault_does_not_stop_the_shop_and_status_names_it(name: str) -
     simulate(CELLS[name].play, CELLS[name].setup)
 
 
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", [*range(5), 46, pytest.param(49, marks=pytest.mark.slow)])
 def test_the_guarantees_hold_in_each_plot(seed: int) -> None:
     simulate(*seeds.plan(seed), seed=seed)
 
