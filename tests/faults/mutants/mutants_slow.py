@@ -52,3 +52,9 @@ def timeouts_never_grow(patch: pytest.MonkeyPatch) -> None:
 def timeouts_never_shrink(patch: pytest.MonkeyPatch) -> None:
     """Mutant: failovers stay slow after the CPU has returned."""
     patch.setattr(Stretch, "_recent_mistakes", lambda self: self._mistakes)
+
+
+@mutant(killer=f"{_SLOW}five_starved_executors_keep_a_leader_under_bully")
+def stretches_bully_no_further_than_raft(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: the followers' pings use up a starved leader's CPU time, so they keep deposing it."""
+    patch.setattr("order_executor.bully.election._STRETCH_MAX", 16)

@@ -5,7 +5,7 @@ from functools import partial
 
 import pytest
 
-from tests.faults.system import faults, starvation, transfers
+from tests.faults.system import faults, seeds, starvation, transfers
 from tests.faults.system.guarantees import check_guarantees, until_repaired
 from tests.faults.system.run import Report, Scenario, simulate
 from tests.faults.system.shop import Shop
@@ -80,3 +80,8 @@ def test_large_pages_cross_a_slow_link() -> None:
 @pytest.mark.slow
 def test_a_starved_shop_sells_and_regains_its_speed() -> None:
     with_customers(partial(starvation.starve_all_hosts, quota=CpuQuota(share=0.04)))
+
+
+@pytest.mark.slow
+def test_five_starved_executors_keep_a_leader_under_bully() -> None:
+    simulate(*seeds.plan(509), seed=509)
