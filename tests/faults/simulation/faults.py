@@ -1,13 +1,15 @@
-"""Injects random faults: power failures, restarts, pauses, partitions, unreliable networks and failing disks."""
+"""Injects random faults: power failures, restarts, pauses, partitions, bad networks, slow CPUs and failing disks."""
 
 import enum
+import itertools
 from collections.abc import Callable, Sequence
 
 from tests.faults.simulation import damage
+from tests.faults.simulation.cpu import random_cpu
 from tests.faults.simulation.loop import AFTER_WORK, BEFORE_WORK
 from tests.faults.simulation.network import SimulatedNetwork
 from tests.faults.simulation.node import SimulatedNode, World
-from tests.faults.simulation.settings import random_settings
+from tests.faults.simulation.settings import BANDWIDTHS_BYTES_PER_S, random_settings
 from utils.raft.core.configuration import Configuration
 
 _LONGEST_BETWEEN_FAULTS_US = 1_500_000
@@ -93,6 +95,7 @@ class Faults:
         self._network.become_reliable()
         for node in self._nodes:
             node.sync_us_max = 1_000
+            node.set_cpu(None)
             self._empty_a_disk(node)
             node.files.cuts_at = node.files.fails_at = None
             self._revive(node)
@@ -150,7 +153,18 @@ class Faults:
         self._network.delay_us_max = int(self._level(1_000, 10_000, 50_000, 200_000))
         for node in self._nodes:
             node.sync_us_max = int(self._level(1_000, 20_000, 200_000))
+            is_slow = not self._is_calm and self._rng.random() < 0.1
+            node.set_cpu(random_cpu(self._rng, share=self._rng.choice((0.02, 0.1, 0.5))) if is_slow else None)
+        self._change_bandwidths()
         self._soon(_LONGEST_CONDITIONS_US, self._change_conditions)
+
+    def _change_bandwidths(self) -> None:
+        """Most of the time there is no limit, because a limited link does not reorder messages."""
+        if self._is_calm or self._rng.random() < 0.8:
+            self._network.remove_limits()
+            return
+        for sender, recipient in itertools.permutations(self._world.nodes, 2):
+            self._network.limit(sender, recipient, self._rng.choice(BANDWIDTHS_BYTES_PER_S))
 
     def _level(self, *from_best_to_worst: float) -> float:
         return self._rng.choice(from_best_to_worst[:2] if self._is_calm else from_best_to_worst)

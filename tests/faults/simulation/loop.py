@@ -1,8 +1,8 @@
 """A deterministic asyncio event loop in virtual time.
 
 Each callback belongs to the simulated process that scheduled it, or to the simulator. A killed process's callbacks are
-dropped, and a paused process's callbacks wait. Each process's clock may run fast or slow. Executor calls model disk
-I/O: each runs atomically after a delay.
+dropped, and a paused process's callbacks wait. Each process's clock may run fast or slow. Work takes no time, unless
+the process has a slow CPU. Executor calls model disk I/O: each runs atomically after a delay.
 """
 
 import asyncio
@@ -12,6 +12,8 @@ import itertools
 from collections import deque
 from collections.abc import Callable, Coroutine, Generator
 from typing import Any, NoReturn, cast
+
+from tests.faults.simulation.cpu import SlowCpu
 
 # These are the labels of the crash points before and after each storage call.
 BEFORE_WORK = "before persisting"
@@ -55,10 +57,18 @@ class Process:
         self.is_alive = True
         self.is_stopped = False
         self.backlog: list[Handle] = []
+        self.slow_cpu: SlowCpu | None = None
+        # True while the backlog waits for the slow CPU.
+        self.is_runnable = False
         # The virtual time at which each thread pool executor becomes idle. Each executor has one thread.
         self.executors_free_at: dict[Any, int] = {}
         self.context = contextvars.copy_context()
         self.context.run(_PROCESS.set, self)
+
+    @property
+    def is_slow(self) -> bool:
+        """Stays True until the backlog has run, so that no callback overtakes it when the CPU becomes fast again."""
+        return self.slow_cpu is not None or self.is_runnable
 
 
 class Handle:
@@ -205,6 +215,28 @@ class SimulatedLoop:
             if process.is_stopped:
                 process.backlog.append(handle)
                 return
+            if process.is_slow:
+                self._wait_for_cpu(process, handle)
+                return
+        self._call(handle)
+
+    def _wait_for_cpu(self, process: Process, handle: Handle) -> None:
+        process.backlog.append(handle)
+        if process.slow_cpu is not None and not process.is_runnable:
+            process.is_runnable = True
+            self.schedule(process.slow_cpu.delay_us(self.now_us), self._iterate, process)
+
+    def _iterate(self, process: Process) -> None:
+        """Runs one iteration of a slow process's event loop. The callbacks that it schedules wait for the next one."""
+        process.is_runnable = False
+        if process.is_stopped:
+            return
+        handles, process.backlog = process.backlog, []
+        for handle in handles:
+            if process.is_alive and not handle.is_cancelled:
+                self._call(handle)
+
+    def _call(self, handle: Handle) -> None:
         # ProcessEnded stops only the simulated process, not the simulation.
         try:
             handle.context.run(handle.callback, *handle.args)

@@ -72,6 +72,8 @@ class SimulatedMachine:
         self._database = DatabaseMachine()
         self._decisions = decisions.DecisionLog()
         self.digest = bytes(8)
+        # Makes the snapshots large.
+        self.padding_bytes = 0
 
     def apply(self, index: int, command: bytes) -> Applied:
         result = self._apply(index, decode(command))
@@ -86,7 +88,7 @@ class SimulatedMachine:
         A snapshot that mixes chunks from both nodes then fails the checksum.
         """
         state = self.state
-        body = state + self._rng.randbytes(self._rng.randint(0, _FILLER_BYTES_MAX))
+        body = state + self._rng.randbytes(self._rng.randint(0, _FILLER_BYTES_MAX)) + bytes(self.padding_bytes)
         return len(state).to_bytes(4, "little") + body + zlib.crc32(body).to_bytes(4, "little")
 
     def restore(self, snapshot: bytes) -> None:
@@ -145,6 +147,11 @@ class Commands:
                 self._last_for_database = self._for_database()
             command = Command(self._number, "database", encode_for_database(self._last_for_database))
         return self._number, _encoder.encode(command)
+
+    def of_size(self, size_bytes: int) -> tuple[int, bytes]:
+        """Like `next`, but the command has `size_bytes` of data."""
+        self._number += 1
+        return self._number, _encoder.encode(Command(self._number, "register", bytes(size_bytes)))
 
     def _for_queue(self) -> queue.Command:
         order_id = f"{self._rng.randrange(_ORDERS):032x}"

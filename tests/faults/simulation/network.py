@@ -1,4 +1,7 @@
-"""A simulated network that drops, duplicates, delays and reorders messages, with one-way and two-way partitions."""
+"""A simulated network that drops, duplicates, delays and reorders messages, with one-way and two-way partitions.
+
+Its links may have a limited bandwidth. They then keep the order of their messages, as a gRPC stream does.
+"""
 
 import random
 import zlib
@@ -6,6 +9,7 @@ from collections.abc import Callable, Collection, Sequence
 
 import msgspec
 
+from tests.faults.simulation.link import Link
 from tests.faults.simulation.loop import SimulatedLoop
 from utils.raft.core.messages import RaftMessage
 from utils.raft.io.addresses import Addresses
@@ -23,8 +27,10 @@ class SimulatedNetwork:
         self._disconnected: set[str] = set()
         # The messages held back on each clogged link.
         self._clogged: dict[tuple[str, str], list[RaftMessage]] = {}
+        self._limited: dict[tuple[str, str], Link] = {}
         self._is_reliable = False
         self.loss = self.duplication = 0.0
+        self.delay_us_min = 100
         self.delay_us_max = 1_000
         # A checksum of all arrivals, with their times and their order.
         self.trace = 0
@@ -32,17 +38,44 @@ class SimulatedNetwork:
     def send(self, message: RaftMessage) -> None:
         """Raises ValueError for a message that a real node would reject as invalid, which indicates a bug."""
         check_message(message)
+        ends = (message.sender, message.recipient)
+        if ends not in self._limited:
+            self._transmit(message)
+        elif ends not in self._broken_links:
+            self._limited[ends].put(message)
+
+    def limit(self, sender: str, recipient: str, bytes_per_s: int) -> None:
+        """Sets a link's bandwidth, also for the messages that wait on it."""
+        link = self._limited.setdefault((sender, recipient), Link(self._loop, bytes_per_s, self._transmit))
+        link.bytes_per_s = bytes_per_s
+
+    def remove_limits(self) -> None:
+        """Loses the messages that wait on a link, as a new connection does."""
+        for link in self._limited.values():
+            link.close()
+        self._limited.clear()
+
+    def bytes_sent(self, sender: str, recipient: str) -> int:
+        """Returns how many bytes a link has carried since it was limited."""
+        return self._limited[sender, recipient].bytes_sent
+
+    def _transmit(self, message: RaftMessage) -> None:
+        link = self._limited.get((message.sender, message.recipient))
         copies = 2 if self.duplication and self._rng.random() < self.duplication else 1
         for _ in range(copies):
             if self._rng.random() >= self.loss:
                 # A few messages are delayed for so long that an election can happen before they arrive.
                 late = 20 if self._rng.random() < 0.02 else 1
-                delay_us = int(self._rng.random() * self.delay_us_max * late) + 100
+                delay_us = int(self._rng.random() * self.delay_us_max * late) + self.delay_us_min
+                if link is not None:
+                    link.last_arrival_us = max(link.last_arrival_us, self._loop.now_us + delay_us)
+                    delay_us = link.last_arrival_us - self._loop.now_us
                 self._loop.schedule(delay_us, self._arrive if self._is_reliable else self._arrive_unreliably, message)
 
     def become_reliable(self) -> None:
         """Loses the messages on their way, because one that arrives seconds later would be a further fault."""
         self.heal()
+        self.remove_limits()
         self._is_reliable = True
         self.loss = self.duplication = 0.0
         self.delay_us_max = 1_000

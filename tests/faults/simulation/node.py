@@ -8,11 +8,13 @@ import errno
 import random
 from collections import Counter
 from collections.abc import Callable, Collection, Coroutine, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from tests.faults.simulation import commands
 from tests.faults.simulation.chain import HashChain
+from tests.faults.simulation.cpu import SlowCpu
 from tests.faults.simulation.damage import Damage, is_flip_refused
 from tests.faults.simulation.disk import SimulatedFiles
 from tests.faults.simulation.durable import Witness, WitnessedStorage
@@ -35,6 +37,7 @@ from utils.raft.errors import (
 )
 from utils.raft.io.log_file import StorageFullError
 from utils.raft.io.node import RaftNode
+from utils.raft.io.status import RaftStatus
 from utils.raft.io.storage import FileStorage
 from utils.rpc.errors import ServiceError
 
@@ -67,6 +70,27 @@ class World:
         """The nodes that count in no majority, although no restart and no repair of the network is due."""
         return {node.node_id for node in self.nodes.values() if node.is_dead or node.lacks_data}
 
+    @property
+    def ready_leaders(self) -> "list[SimulatedNode]":
+        """A deposed leader is among them until it notices."""
+        return [node for node in self.nodes.values() if node.raft is not None and node.raft.status.ready]
+
+    @property
+    def leader(self) -> "SimulatedNode":
+        leaders = self.ready_leaders
+        assert len(leaders) == 1, f"the cluster has {len(leaders)} leaders"
+        return leaders[0]
+
+    @property
+    def members(self) -> "list[SimulatedNode]":
+        """The members in the leader's configuration, except for dead machines."""
+        core = self.leader.core
+        assert core is not None
+        return [self.nodes[node_id] for node_id in core.configuration.members if not self.nodes[node_id].is_dead]
+
+    def run_for(self, duration_us: int) -> None:
+        self.loop.run_until(self.loop.now_us + duration_us)
+
 
 class SimulatedNode:
     """A node that is running, paused (as by SIGSTOP) or down."""
@@ -80,6 +104,7 @@ class SimulatedNode:
         self._was_damaged = False
         self.settings = Settings(world.recovery)
         self.sync_us_max = 1_000
+        self._slow_cpu: SlowCpu | None = None
         # A spare node may join later.
         self.is_spare = node_id not in world.node_ids
         # A dead machine never returns.
@@ -107,6 +132,11 @@ class SimulatedNode:
     @property
     def core(self) -> RaftCore | None:
         return self.raft._owner.core if self.raft is not None else None
+
+    @property
+    def status(self) -> RaftStatus:
+        assert self.raft is not None, f"{self.node_id} is down"
+        return self.raft.status
 
     @property
     def durable_logs(self) -> tuple[HashChain, ...]:
@@ -157,6 +187,7 @@ class SimulatedNode:
             ended=self._ended,
             join=self._join,
         )
+        self.process.slow_cpu = self._slow_cpu
         self.machine = SimulatedMachine(
             world.rng, lambda index, machine: world.invariants.applied(self.node_id, index, machine)
         )
@@ -235,6 +266,12 @@ class SimulatedNode:
             self.propose()
         self._world.loop.resume(self.process)
 
+    def set_cpu(self, slow_cpu: SlowCpu | None) -> None:
+        """With None, work takes no time. The CPU belongs to the machine, so a restart keeps it."""
+        self._slow_cpu = slow_cpu
+        if self.process is not None:
+            self.process.slow_cpu = slow_cpu
+
     def deliver(self, message: RaftMessage) -> None:
         process, raft = self.process, self.raft
         if process is None or raft is None:
@@ -243,6 +280,8 @@ class SimulatedNode:
         arguments = ([message], sender.address if sender else "")
         if process.is_stopped:
             process.backlog.append(Handle(raft.receive, arguments, process.context, 0.0))
+        elif process.is_slow:
+            self._world.loop.call_soon(raft.receive, *arguments, context=process.context)
         else:
             process.context.run(raft.receive, *arguments)
 
@@ -253,6 +292,11 @@ class SimulatedNode:
         number, command = self._world.commands.next()
         term = self.raft.status.term if self._world.rng.random() < 0.2 else None
         self._spawn(self._propose(self.raft, number, command, term))
+
+    def propose_of_size(self, size_bytes: int) -> None:
+        assert self.raft is not None
+        number, command = self._world.commands.of_size(size_bytes)
+        self._spawn(self._propose(self.raft, number, command, None))
 
     def propose_in_another_term(self) -> None:
         assert self.raft is not None
@@ -277,7 +321,10 @@ class SimulatedNode:
             world.invariants.membership.removals[node_id] += 1
         task = self._spawn(self._administer(command, call, outcome))
         if world.rng.random() < 0.1:
-            world.loop.schedule(world.rng.randint(1, _ABANDONED_WITHIN_US), task.cancel)
+            assert self.process is not None
+            # The cancellation waits its turn in the process, so that a slow one first begins the call.
+            cancel = partial(world.loop.call_soon, task.cancel, context=self.process.context)
+            world.loop.schedule(world.rng.randint(1, _ABANDONED_WITHIN_US), cancel)
         return outcome
 
     async def _propose(self, raft: RaftNode, number: int, command: bytes, term: int | None) -> None:

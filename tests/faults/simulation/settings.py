@@ -17,6 +17,9 @@ LIMITS = CoreLimits(
     busy_entries=1,
     busy_intervals=2,
 )
+# Sizes and bandwidths are 256 times smaller than real ones. These stand for 16 KiB, and for 2, 10 and 100 Mbit/s.
+FRAGMENT_BYTES = 64
+BANDWIDTHS_BYTES_PER_S = (1_000, 5_000, 50_000)
 
 
 @dataclasses.dataclass(frozen=True)

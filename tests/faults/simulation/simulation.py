@@ -1,7 +1,8 @@
 """Deterministic simulation of a Raft cluster in virtual time. The same seed always gives the same trace.
 
 The safety phase injects faults while clients propose and read. Then all faults are repaired. In the liveness phase, the
-nodes must elect a leader, commit new commands and converge to the same state.
+nodes must elect a leader, commit new commands and converge to the same state. In some runs, they must first do their work
+on slow links or slow CPUs.
 """
 
 import contextlib
@@ -22,6 +23,8 @@ from tests.faults.simulation.network import SimulatedNetwork
 from tests.faults.simulation.node import SimulatedNode, World
 from tests.faults.simulation.operators import VOTERS_MAX, Operators
 from tests.faults.simulation.settings import ELECTION_TIMEOUT_MS
+from tests.faults.simulation.slow_cpus import SlowCpus
+from tests.faults.simulation.slow_links import SlowLinks
 from utils.raft.core.messages import Doubt, RaftMessage
 from utils.raft.io import (
     applier as applier_module,
@@ -115,6 +118,9 @@ class Simulation:
         never_emptied = self.nodes[rng.choice(node_ids)]
         self._faults = Faults(self.world, self._network, self.disks, never_emptied)
         self._operators = Operators(self.world, never_emptied, pause_us_max=rng.choice(_OPERATOR_PAUSES_US_MAX))
+        # What stays slow after the faults. A cluster that may rightly stop would only wait out the longer bounds.
+        slow = (SlowLinks(self.world, self._network), SlowCpus(self.world))
+        self.lasting = None if self.disks is Disks.MAJORITY else rng.choice((*slow, None, None, None, None))
 
     def run(self) -> Report:
         """Runs the simulation, and raises SimulationFailed if the run fails."""
@@ -128,12 +134,14 @@ class Simulation:
                 if self.disks is not Disks.MAJORITY:
                     self._operators.begin()
                 self._keep_requesting()
-                self._run_for(SAFETY_PHASE_US)
+                self.world.run_for(SAFETY_PHASE_US)
                 while not (report := self._report()).counts and self._loop.now_us < SAFETY_PHASE_US_MAX:
-                    self._run_for(SAFETY_PHASE_US // 7)
+                    self.world.run_for(SAFETY_PHASE_US // 7)
                 self._is_healed = True
                 self._operators.end()
                 self._faults.end()
+                if self.lasting is not None:
+                    self._live_slowly(self.lasting)
                 if self._wait_for_recoveries() or self._accept_data_loss():
                     self._live()
         # Every failure must report the seed, whether an invariant was violated or the core crashed.
@@ -155,29 +163,38 @@ class Simulation:
             crash_points=dict(sum((node.files.cuts for node in self.nodes.values()), start=Counter())),
         )
 
-    def _wait_for_recoveries(self) -> bool:
+    def _live_slowly(self, lasting: SlowLinks | SlowCpus) -> None:
+        """The usual clients would overload the cluster, so the checks send their own requests."""
+        self._is_quiet = True
+        lasting.begin()
+        self._wait_for_recoveries(lasting.recovery_us)
+        lasting.check()
+        lasting.end()
+        self._is_quiet = False
+        self._keep_requesting()
+
+    def _wait_for_recoveries(self, extra_us: int = 0) -> bool:
         """Returns False if a majority has lost its data, and the cluster has therefore stopped."""
-        end_us = self._loop.now_us + _JOINING_US_MAX
+        end_us = self._loop.now_us + _JOINING_US_MAX + extra_us
         while not self._has_recovered():
             if self._loop.now_us > end_us:
                 if self._end == "unaided" and self._operators.unblock_promoted_learner():
                     self._end = "by a removal"
-                    return self._wait_for_recoveries()
+                    return self._wait_for_recoveries(extra_us)
                 doubts = {node.node_id: node.witness.hard_state.doubt for node in self.nodes.values() if node.raft}
                 lost = [node for node in self._initial_nodes() if node.core and node.core.doubt >= Doubt.EMPTY]
                 may_stop = self.disks is Disks.MAJORITY and self._end == "unaided"
                 assert may_stop, f"the cluster has not recovered: {doubts}"
                 assert 2 * len(lost) >= len(self.world.node_ids), f"the cluster stops without a cause: {doubts}"
                 return False
-            self._run_for(LIVENESS_PHASE_US // 10)
+            self.world.run_for(LIVENESS_PHASE_US // 10)
         return True
 
     def _has_recovered(self) -> bool:
-        leaders = [node for node in self.nodes.values() if node.raft is not None and node.raft.status.ready]
-        if len(leaders) != 1 or self.invariants.membership.removals.total():
+        if len(self.world.ready_leaders) != 1 or self.invariants.membership.removals.total():
             return False
         is_any_joining = any(node.is_joining for node in self.nodes.values())
-        return not is_any_joining and all(node.core is not None and not node.core.doubt for node in self._members())
+        return not is_any_joining and all(node.core is not None and not node.core.doubt for node in self.world.members)
 
     def _accept_data_loss(self) -> bool:
         """Acts as the operator. Returns False if the best log lacks a committed entry, which is then lost for good."""
@@ -203,16 +220,16 @@ class Simulation:
         """Checks liveness under load: new commands must commit, and every member must catch up."""
         outcomes = self.invariants.outcomes
         before = outcomes["result"], outcomes["read"], outcomes["follower read"]
-        self._run_for(LIVENESS_PHASE_US // 2)
+        self.world.run_for(LIVENESS_PHASE_US // 2)
         half_time_index = self.invariants.committed_index
-        self._run_for(LIVENESS_PHASE_US // 2)
+        self.world.run_for(LIVENESS_PHASE_US // 2)
         assert outcomes["result"] > before[0], "no command was committed after the faults ended"
         assert outcomes["read"] > before[1], "no read succeeded after the faults ended"
-        has_followers = len(self._members()) > 1
+        has_followers = len(self.world.members) > 1
         assert outcomes["follower read"] > before[2] or not has_followers, (
             "no follower served a read after the faults ended"
         )
-        for node in self._members():
+        for node in self.world.members:
             assert node.raft is not None
             applied = node.raft.status.last_applied
             assert applied >= half_time_index, f"{node.node_id} applied {applied} of {half_time_index} entries"
@@ -221,26 +238,16 @@ class Simulation:
 
     def _transfer_leadership(self) -> None:
         """Checks that, without faults, a leadership transfer completes within an election timeout."""
-        leader = self._leader()
+        leader = self.world.leader
         assert leader.core is not None
         voters = leader.core.configuration.voters
-        candidates = [node for node in self._members() if node.node_id in voters and node is not leader]
+        candidates = [node for node in self.world.members if node.node_id in voters and node is not leader]
         if not candidates:
             return
         target = self._rng.choice(candidates)
         leader.transfer_leadership(target.node_id)
-        self._run_for(ELECTION_TIMEOUT_MS * 1_000)
+        self.world.run_for(ELECTION_TIMEOUT_MS * 1_000)
         assert target.leads, f"{target.node_id} is not the leader after a transfer to it"
-
-    def _leader(self) -> SimulatedNode:
-        [leader] = [node for node in self.nodes.values() if node.raft is not None and node.raft.status.ready]
-        return leader
-
-    def _members(self) -> list[SimulatedNode]:
-        """Returns the members in the leader's configuration, except for dead machines."""
-        core = self._leader().core
-        assert core is not None
-        return [self.nodes[node_id] for node_id in core.configuration.members if not self.nodes[node_id].is_dead]
 
     def _converge(self) -> None:
         """Stops the clients, and checks that all members converge to the same state."""
@@ -248,12 +255,12 @@ class Simulation:
         # The leader may still promote each node and store its new address, one change at a time.
         for _ in range(2 * VOTERS_MAX):
             index = self.invariants.committed_index
-            self._run_for(LIVENESS_PHASE_US // 4)
+            self.world.run_for(LIVENESS_PHASE_US // 4)
             if self.invariants.committed_index == index:
                 break
         else:
             raise AssertionError("the log keeps growing without clients")
-        for node in self._members():
+        for node in self.world.members:
             assert node.raft is not None
             assert node.machine is not None
             applied = node.raft.status.last_applied
@@ -298,9 +305,6 @@ class Simulation:
 
     def _deliver(self, message: RaftMessage) -> None:
         self.nodes[message.recipient].deliver(message)
-
-    def _run_for(self, duration_us: int) -> None:
-        self._loop.run_until(self._loop.now_us + duration_us)
 
 
 @contextlib.contextmanager
