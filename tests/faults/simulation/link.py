@@ -6,7 +6,8 @@ from collections.abc import Callable
 from tests.faults.simulation.loop import SimulatedLoop
 from tests.faults.simulation.settings import FRAGMENT_BYTES
 from utils.raft.core.messages import AppendEntriesRequest, InstallSnapshotRequest, RaftMessage
-from utils.raft.io.transport import MESSAGES_WAITING_MAX
+from utils.raft.io import heartbeats
+from utils.raft.io.transport import MESSAGES_WAITING_MAX, _is_flow_controlled
 
 # Everything in a message but its commands or snapshot data. It is scaled down like all sizes.
 _HEADER_BYTES = 1
@@ -26,7 +27,7 @@ class Link:
         self._queue: deque[RaftMessage] = deque()
 
     def put(self, message: RaftMessage) -> None:
-        if len(self._queue) < MESSAGES_WAITING_MAX:
+        if len(self._queue) < MESSAGES_WAITING_MAX or _is_flow_controlled(message):
             self._queue.append(message)
             if len(self._queue) == 1:
                 self._begin_fragment(_size_of(message))
@@ -44,6 +45,8 @@ class Link:
             return
         self.bytes_sent += size
         if bytes_left:
+            if heartbeat := heartbeats.heartbeat_of(self._queue[0]):
+                self._sent(heartbeat)
             self._begin_fragment(bytes_left)
             return
         self._sent(self._queue.popleft())

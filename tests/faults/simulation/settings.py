@@ -20,6 +20,8 @@ LIMITS = CoreLimits(
 # Sizes and bandwidths are 256 times smaller than real ones. These stand for 16 KiB, and for 2, 10 and 100 Mbit/s.
 FRAGMENT_BYTES = 64
 BANDWIDTHS_BYTES_PER_S = (1_000, 5_000, 50_000)
+# The most log that a leader keeps for a slow follower. A few seconds of commands exceed it.
+BYTES_KEPT = 8_000
 
 
 @dataclasses.dataclass(frozen=True)
@@ -41,6 +43,7 @@ def random_settings(rng: random.Random, recovery: str) -> Settings:
         messages_in_flight=rng.choice((1, 3, 3)),
         committed_per_ready=rng.choice((1, 10, 10)),
         bytes_per_chunk=rng.choice((300, 700, 100_000)),
+        bytes_kept=BYTES_KEPT,
     )
     return Settings(
         recovery=recovery,

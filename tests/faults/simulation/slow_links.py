@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from tests.faults.simulation import commands
 from tests.faults.simulation.network import SimulatedNetwork
 from tests.faults.simulation.node import SimulatedNode, World
-from tests.faults.simulation.settings import BANDWIDTHS_BYTES_PER_S
+from tests.faults.simulation.settings import BANDWIDTHS_BYTES_PER_S, BYTES_KEPT
 from utils.raft.core.messages import LogEntry
 
 # A transfer may take twice its ideal time plus two seconds, and send one and a half times its bytes.
@@ -20,7 +20,6 @@ _TRANSFER_BYTES_MAX = 32_000
 # A backlog is written in batches. Each of their entries needs a message of its own.
 _BATCH_ENTRIES = 4
 _ENTRY_BYTES = 500
-_BYTES_KEPT = 8_000
 
 _STEP_US = 50_000
 _BETWEEN_REQUESTS_US = 500_000
@@ -142,7 +141,7 @@ class SlowLinks:
         self._network.limit(leader.node_id, follower.node_id, min(BANDWIDTHS_BYTES_PER_S))
         batch_bytes = _BATCH_ENTRIES * _ENTRY_BYTES
         # Every compaction keeps a tenth of the log that makes a snapshot due.
-        allowed_bytes = _BYTES_KEPT + world.snapshot_log_bytes // 10 + batch_bytes
+        allowed_bytes = BYTES_KEPT + world.snapshot_log_bytes // 10 + batch_bytes
         for _ in range(2 * allowed_bytes // batch_bytes):
             self._write_batch(compacts=True)
             log_bytes = _size_of(_entries_after(leader, 0))
