@@ -17,8 +17,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from tests.faults.simulation import campaign, mutation
-from tests.faults.simulation.mutants import MUTANTS
-from tests.faults.simulation.mutants_operations import FOUND_BY_RANDOM_RUNS
+from tests.faults.simulation.mutants import FOUND_BY_RANDOM_RUNS, MUTANTS
 from tests.faults.simulation.scripts import SCRIPTS, run_script
 from tests.faults.simulation.simulation import Simulation
 from tests.support.environment import isolate

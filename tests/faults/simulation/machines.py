@@ -128,30 +128,37 @@ class Commands:
 
     def __init__(self, rng: random.Random) -> None:
         self._rng = rng
-        self._number = 0
+        # The number and the total size of the commands so far. No log is larger.
+        self.count = 0
+        self.total_bytes = 0
         self._last_for_database: database.Command | None = None
 
     def next(self) -> tuple[int, bytes]:
         """Returns the number of a new command, and the command."""
-        self._number += 1
+        self.count += 1
         kind = self._rng.random()
         if kind < 0.4:
-            command = Command(self._number, "register", b"." * self._rng.choice((0, 0, 10, 300)))
+            command = Command(self.count, "register", b"." * self._rng.choice((0, 0, 10, 300)))
         elif kind < 0.6:
-            command = Command(self._number, "queue", log_format.encode(self._for_queue()))
+            command = Command(self.count, "queue", log_format.encode(self._for_queue()))
         elif kind < 0.7:
-            command = Command(self._number, "decisions", decisions.encode(self._for_decisions()))
+            command = Command(self.count, "decisions", decisions.encode(self._for_decisions()))
         else:
             # Sometimes a client retries its last request, with the same request id.
             if self._last_for_database is None or self._rng.random() < 0.9:
                 self._last_for_database = self._for_database()
-            command = Command(self._number, "database", encode_for_database(self._last_for_database))
-        return self._number, _encoder.encode(command)
+            command = Command(self.count, "database", encode_for_database(self._last_for_database))
+        return self._encoded(command)
 
     def of_size(self, size_bytes: int) -> tuple[int, bytes]:
         """Like `next`, but the command has `size_bytes` of data."""
-        self._number += 1
-        return self._number, _encoder.encode(Command(self._number, "register", bytes(size_bytes)))
+        self.count += 1
+        return self._encoded(Command(self.count, "register", bytes(size_bytes)))
+
+    def _encoded(self, command: Command) -> tuple[int, bytes]:
+        data = _encoder.encode(command)
+        self.total_bytes += len(data)
+        return command.number, data
 
     def _for_queue(self) -> queue.Command:
         order_id = f"{self._rng.randrange(_ORDERS):032x}"
@@ -174,7 +181,7 @@ class Commands:
             return queue.CompleteOrders(
                 (OrderResult(order_id, self._rng.randint(1, 5), approved=True, confirmation_code="C"),)
             )
-        return queue.MarkRecorded(self._number)
+        return queue.MarkRecorded(self.count)
 
     def _for_decisions(self) -> list[decisions.Command]:
         """Returns a random command for the decision log. An order's queue position equals its id."""
@@ -192,7 +199,7 @@ class Commands:
 
     def _for_database(self) -> database.Command:
         title = self._rng.choice(_TITLES)
-        request = RequestId(f"client {self._rng.randrange(3)}", self._number)
+        request = RequestId(f"client {self._rng.randrange(3)}", self.count)
         attempt = Attempt(f"{self._rng.randrange(_ORDERS):032x}", self._rng.randint(1, 3), self._rng.randint(1, 2))
         kind = self._rng.random()
         if kind < 0.3:
@@ -201,6 +208,6 @@ class Commands:
         if kind < 0.5:
             return database.DecrementStock(title, self._rng.randint(1, 3), request)
         if kind < 0.75:
-            copies = database.OrderedCopies(attempt, self._number, {title: self._rng.randint(1, 5)})
+            copies = database.OrderedCopies(attempt, self.count, {title: self._rng.randint(1, 5)})
             return database.Prepare((copies,), 0)
         return Decide((Decision(attempt, commit=self._rng.random() < 0.5),))

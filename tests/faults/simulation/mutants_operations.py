@@ -72,12 +72,3 @@ def checks_a_removal_before_it_waits(patch: pytest.MonkeyPatch) -> None:
 def trusts_its_configuration_without_a_majority(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a deposed leader reports that a voter is removed, and the operator deletes that voter's disk."""
     patch.setattr(Owner, "read", lambda *_, **__: asyncio.sleep(0))
-
-
-# The random runs must find these mutants too, which shows that they create the conditions for them.
-FOUND_BY_RANDOM_RUNS = (
-    leads_before_its_term_is_durable,
-    joins_without_doubt,
-    counts_on_peers_that_have_not_responded,
-    checks_a_removal_before_it_waits,
-)

@@ -21,7 +21,7 @@ LIMITS = CoreLimits(
 FRAGMENT_BYTES = 64
 BANDWIDTHS_BYTES_PER_S = (1_000, 5_000, 50_000)
 # The most log that a leader keeps for a slow follower. A few seconds of commands exceed it.
-BYTES_KEPT = 8_000
+BYTES_KEPT = 12_000
 
 
 @dataclasses.dataclass(frozen=True)

@@ -6,8 +6,8 @@ from tests.faults.simulation.node import World
 # With the smallest share, one iteration of a node's event loop takes longer than its usual election timeout.
 _SHARES = (0.002, 0.01, 0.06)
 # The bounds are counted in iterations of the slowest node.
-_ITERATIONS_TO_RECOVER = 1_000
-_ITERATIONS_PER_ENTRY = 20
+_ITERATIONS_TO_RECOVER = 500
+_ITERATIONS_PER_ENTRY = 10
 _COMMANDS = 10
 
 
@@ -27,10 +27,8 @@ class SlowCpus:
 
     @property
     def recovery_us(self) -> int:
-        """The time to elect a leader, and to copy any node's log, even with one entry for each round trip."""
-        logs = [node.core._state.log for node in self._cpus if node.core is not None]
-        entries = max((log.last_index - log.base.index for log in logs), default=0)
-        return (_ITERATIONS_TO_RECOVER + entries * _ITERATIONS_PER_ENTRY) * self._iteration_us
+        """The time to elect a leader, and to copy the longest possible log, even with one entry for each round trip."""
+        return (_ITERATIONS_TO_RECOVER + self._world.commands.count * _ITERATIONS_PER_ENTRY) * self._iteration_us
 
     def check(self) -> None:
         """Checks that some leader lasts long enough to commit several commands, one after another."""

@@ -1,9 +1,10 @@
 """Checks a cluster whose links stay slow after all other faults have ended."""
 
+import contextlib
 import itertools
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
-from tests.faults.simulation import commands
+from tests.faults.simulation.commands import snapshot
 from tests.faults.simulation.network import SimulatedNetwork
 from tests.faults.simulation.node import SimulatedNode, World
 from tests.faults.simulation.settings import BANDWIDTHS_BYTES_PER_S, BYTES_KEPT
@@ -20,9 +21,12 @@ _TRANSFER_BYTES_MAX = 32_000
 # A backlog is written in batches. Each of their entries needs a message of its own.
 _BATCH_ENTRIES = 4
 _ENTRY_BYTES = 500
+_BATCH_BYTES = _BATCH_ENTRIES * _ENTRY_BYTES
+_BATCHES_AFTER_SNAPSHOT = 2
 
 _STEP_US = 50_000
-_BETWEEN_REQUESTS_US = 500_000
+# Clients write so little during a transfer that the leader keeps its log for the follower.
+_REQUESTS_MAX = 20
 # A leader promotes a learner, or stores a new address, once in each of its election timeouts.
 _SETTLED_AFTER_US = 1_500_000
 
@@ -33,6 +37,7 @@ class SlowLinks:
         self._network = network
         self._bytes_per_s = world.rng.choice(BANDWIDTHS_BYTES_PER_S)
         self._latency_us = world.rng.choice((1_000, 50_000))
+        self._transfer_bytes = min(self._bytes_per_s * world.rng.randint(2, 5), _TRANSFER_BYTES_MAX)
 
     def begin(self) -> None:
         self._network.delay_us_min = self._latency_us
@@ -45,15 +50,10 @@ class SlowLinks:
 
     @property
     def recovery_us(self) -> int:
-        """The time to copy any node's state and log, even with one entry for each round trip."""
-        running = [node for node in self._world.nodes.values() if node.core is not None]
-        longest_us = 0
-        for node in running:
-            assert node.machine is not None
-            entries = _entries_after(node, 0)
-            size = len(node.machine.snapshot()) + _size_of(entries)
-            longest_us = max(longest_us, self._ideal_us(node, size) + len(entries) * 2 * self._latency_us)
-        return _TIME_FACTOR * longest_us + _GRACE_US
+        """The time to copy the longest possible log, even with one entry for each round trip."""
+        commands = self._world.commands
+        ideal_us = commands.total_bytes * 1_000_000 // self._bytes_per_s + commands.count * 2 * self._latency_us
+        return _TIME_FACTOR * ideal_us
 
     def check(self) -> None:
         self._settle()
@@ -61,7 +61,10 @@ class SlowLinks:
             self._check_large_entry()
         if followers := self._dispensable_followers():
             follower = self._world.rng.choice(followers)
-            self._check_transfer(follower)
+            check_catching_up = self._world.rng.choice(
+                (self._check_backlog, self._check_snapshot, self._check_snapshot)
+            )
+            check_catching_up(follower)
             self._check_stalled(follower)
 
     def _settle(self) -> None:
@@ -86,49 +89,61 @@ class SlowLinks:
         leader = self._world.leader
         followers = [node for node in self._world.members if node is not leader]
         leader.propose_of_size(_LARGE_ENTRY_BYTES)
-        self._check_delivery("a large entry", followers, leader.status.last_log_index + 1, _LARGE_ENTRY_BYTES)
+        self._world.run_for(0)
+        self._check_delivery("a large entry", followers)
 
-    def _check_transfer(self, follower: SimulatedNode) -> None:
-        """Lets a follower fall behind, so that it needs entries or a snapshot for some seconds."""
-        world, leader = self._world, self._world.leader
+    def _check_backlog(self, follower: SimulatedNode) -> None:
+        """Checks a follower that catches up from the log, or from a snapshot if the leader happens to compact."""
+        with self._falling_behind(follower):
+            for _ in range(self._transfer_bytes // _BATCH_BYTES):
+                self._write_batch()
+        self._check_delivery("a backlog", [follower])
+
+    def _check_snapshot(self, follower: SimulatedNode) -> None:
+        """Checks a follower that needs a large snapshot and the entries after it, while the leader keeps compacting."""
+        leader = self._world.leader
         assert leader.machine is not None
-        size = min(self._bytes_per_s * world.rng.randint(2, 5), _TRANSFER_BYTES_MAX)
-        self.end()
-        self._network.separate([follower.node_id], world.nodes.keys() - {follower.node_id})
-        if world.rng.random() < 0.7:
-            leader.machine.padding_bytes = size
-            while _base_index(leader) <= follower.status.last_log_index:
-                self._write_batch(compacts=True)
-        else:
-            for _ in range(size // (_BATCH_ENTRIES * _ENTRY_BYTES)):
-                self._write_batch(compacts=False)
-        self._network.heal()
-        self.begin()
-        needed_bytes = _size_of(_entries_after(leader, follower.status.last_log_index))
-        needs_snapshot = _base_index(leader) > follower.status.last_log_index
-        if needs_snapshot:
-            needed_bytes += len(leader.machine.snapshot())
-        self._check_delivery(
-            "a snapshot" if needs_snapshot else "a backlog", [follower], leader.status.last_log_index, needed_bytes
-        )
+        leader.machine.padding_bytes = self._transfer_bytes
+        with self._falling_behind(follower):
+            while not _needs_snapshot(follower, leader):
+                self._write_batch()
+                self._compact()
+            for _ in range(_BATCHES_AFTER_SNAPSHOT):
+                self._write_batch()
+        self._check_delivery("a snapshot", [follower], compacts=True)
         leader.machine.padding_bytes = 0
 
-    def _check_delivery(self, what: str, followers: Sequence[SimulatedNode], index: int, needed_bytes: int) -> None:
-        """Checks the time and the bytes until the followers have applied `index`, while clients read and write."""
+    @contextlib.contextmanager
+    def _falling_behind(self, follower: SimulatedNode) -> Iterator[None]:
+        """Isolates the follower. The other links are fast meanwhile, which saves the simulator's time."""
+        self.end()
+        self._network.separate([follower.node_id], self._world.nodes.keys() - {follower.node_id})
+        yield
+        self._network.heal()
+        self.begin()
+
+    def _check_delivery(self, what: str, followers: Sequence[SimulatedNode], *, compacts: bool = False) -> None:
+        """Checks the time and the bytes until the followers have caught up, while clients read and write."""
         world, leader = self._world, self._world.leader
-        began_us = world.loop.now_us
-        bytes_before = {node: self._network.bytes_sent(leader.node_id, node.node_id) for node in followers}
-        allowed_us = _TIME_FACTOR * self._ideal_us(leader, needed_bytes) + _GRACE_US
+        index = leader.status.last_log_index
+        needed_bytes = max(_missing_bytes(node, leader) for node in followers)
         transfer = f"{what} of {needed_bytes} bytes at {self._bytes_per_s} bytes/s"
+        allowed_us = _TIME_FACTOR * self._ideal_us(leader, needed_bytes) + _GRACE_US
+        sent_before = {node: self._network.bytes_sent(leader.node_id, node.node_id) for node in followers}
+        proposed_before = world.commands.total_bytes
+        steps_between_requests = allowed_us // _STEP_US // _REQUESTS_MAX
+        steps = 0
         while any(node.status.last_applied < index for node in followers):
+            assert steps * _STEP_US < allowed_us, f"{transfer} takes more than {allowed_us / 1e6:.1f} s"
             self._step(leader, during=transfer)
-            elapsed_us = world.loop.now_us - began_us
-            assert elapsed_us <= allowed_us, f"{transfer} takes more than {allowed_us / 1e6:.1f} s"
-            if elapsed_us % _BETWEEN_REQUESTS_US == 0:
+            steps += 1
+            if steps % steps_between_requests == 0:
                 leader.read()
                 leader.propose_of_size(0)
-        needed_bytes += _size_of(_entries_after(leader, index))
-        for node, before in bytes_before.items():
+                if compacts:
+                    leader.administer(snapshot, "")
+        needed_bytes += world.commands.total_bytes - proposed_before
+        for node, before in sent_before.items():
             sent_bytes = self._network.bytes_sent(leader.node_id, node.node_id) - before
             assert sent_bytes <= _BYTES_FACTOR * needed_bytes, f"{sent_bytes} bytes were sent for {transfer}"
         world.happened[f"slow links: {what}"] += 1
@@ -136,27 +151,28 @@ class SlowLinks:
     def _check_stalled(self, follower: SimulatedNode) -> None:
         """Checks that the leader's log stays bounded while it grows much faster than one follower can copy it."""
         world, leader = self._world, self._world.leader
-        assert leader.machine is not None
         self.end()
         self._network.limit(leader.node_id, follower.node_id, min(BANDWIDTHS_BYTES_PER_S))
-        batch_bytes = _BATCH_ENTRIES * _ENTRY_BYTES
         # Every compaction keeps a tenth of the log that makes a snapshot due.
-        allowed_bytes = BYTES_KEPT + world.snapshot_log_bytes // 10 + batch_bytes
-        for _ in range(2 * allowed_bytes // batch_bytes):
-            self._write_batch(compacts=True)
+        allowed_bytes = BYTES_KEPT + world.snapshot_log_bytes // 10 + _BATCH_BYTES
+        for _ in range(2 * allowed_bytes // _BATCH_BYTES):
+            self._write_batch()
+            self._compact()
             log_bytes = _size_of(_entries_after(leader, 0))
             assert log_bytes <= allowed_bytes, f"the leader keeps {log_bytes} bytes of log for {follower.node_id}"
         world.happened["slow links: a stalled follower"] += 1
 
-    def _write_batch(self, *, compacts: bool) -> None:
+    def _write_batch(self) -> None:
         leader = self._world.leader
         index = leader.status.last_log_index + _BATCH_ENTRIES
         for _ in range(_BATCH_ENTRIES):
             leader.propose_of_size(_ENTRY_BYTES)
         self._wait(leader, "a batch", until=lambda: leader.status.last_applied >= index)
-        if compacts:
-            outcome = leader.administer(commands.snapshot, "")
-            self._wait(leader, "a compaction", until=lambda: bool(outcome))
+
+    def _compact(self) -> None:
+        leader = self._world.leader
+        outcome = leader.administer(snapshot, "")
+        self._wait(leader, "a compaction", until=lambda: bool(outcome))
 
     def _wait(self, leader: SimulatedNode, what: str, *, until: Callable[[], bool]) -> None:
         end_us = self._world.loop.now_us + _GRACE_US
@@ -193,6 +209,14 @@ def _size_of(entries: Sequence[LogEntry]) -> int:
     return sum(len(entry.data) for entry in entries)
 
 
-def _base_index(node: SimulatedNode) -> int:
-    assert node.core is not None
-    return node.core._state.log.base.index
+def _needs_snapshot(follower: SimulatedNode, leader: SimulatedNode) -> bool:
+    assert leader.core is not None
+    return follower.status.last_log_index < leader.core._state.log.base.index
+
+
+def _missing_bytes(follower: SimulatedNode, leader: SimulatedNode) -> int:
+    if not _needs_snapshot(follower, leader):
+        return _size_of(_entries_after(leader, follower.status.last_log_index))
+    assert leader.raft is not None
+    # The leader may send an older snapshot, as long as its log continues from that one.
+    return len(leader.raft._storage.read_snapshot().data) + _size_of(_entries_after(leader, 0))

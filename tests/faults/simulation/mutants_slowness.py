@@ -1,0 +1,55 @@
+"""Mutants that do harm only on a slow link or a slow CPU. See mutation.py."""
+
+import pytest
+
+from tests.faults.simulation.mutation import mutant
+from utils.raft.core.progress import Progress, ProgressState
+from utils.raft.core.replication import Replication
+from utils.raft.io import heartbeats, transport
+
+_SENDER = "tests/unit/raft/core/test_snapshot_sender.py::test_"
+
+
+@mutant(killer=f"{_SENDER}chunks_on_their_way_are_not_repeated")
+def repeats_chunks_with_each_heartbeat(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: copies of a chunk fill a slow link, so a snapshot hardly advances."""
+    make_heartbeat_due = Replication.make_heartbeat_due
+
+    def impatient(replication: Replication) -> None:
+        make_heartbeat_due(replication)
+        for progress in replication._peers.values():
+            progress.repeat_chunks()
+
+    patch.setattr(Replication, "make_heartbeat_due", impatient)
+
+
+@mutant(killer=f"{_SENDER}chunks_are_pipelined_up_to_the_limit")
+def sends_one_chunk_at_a_time(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: each chunk costs a round trip, so a snapshot uses little of a long link's bandwidth."""
+    wants_chunk = Progress.wants_chunk
+    patch.setattr(Progress, "wants_chunk", lambda progress, size, _: wants_chunk(progress, size, 1))
+
+
+@mutant(killer=f"{_SENDER}chunks_are_pipelined_up_to_the_limit")
+def sends_fragments_without_heartbeats(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: heartbeats wait behind a large entry, so its leader is deposed before it commits."""
+    for module in (heartbeats, transport):
+        patch.setattr(module, "heartbeat_of", lambda _: None)
+
+
+@mutant(killer=f"{_SENDER}compaction_also_waits_while_that_follower_receives_the_later_entries")
+def compacts_as_soon_as_the_snapshot_is_installed(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a slow follower that has just installed a snapshot needs the next one."""
+    accepted = Progress.accepted
+
+    def forgetful(progress: Progress, match_index: int, base_index: int) -> None:
+        accepted(progress, match_index, base_index)
+        progress.is_restoring = progress.state is ProgressState.SNAPSHOT
+
+    patch.setattr(Progress, "accepted", forgetful)
+
+
+@mutant(killer=f"{_SENDER}a_leader_keeps_only_a_limited_log_for_a_follower_and_reports_it_until_it_has_caught_up")
+def keeps_any_log_for_a_stalled_follower(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: one stalled follower exhausts its leader's memory."""
+    patch.setattr(Replication, "_memory_bytes", lambda *_: 0)
