@@ -293,8 +293,8 @@ def takes_chunks_in_any_order(patch: pytest.MonkeyPatch) -> None:
 def takes_a_sent_snapshot_for_an_installed_one(patch: pytest.MonkeyPatch) -> None:
     """Mutant: the leader counts a snapshot's entries as replicated before the follower has installed the snapshot."""
 
-    def sent_chunk(progress: Progress, size_bytes: int) -> None:
-        original(progress, size_bytes)
+    def sent_chunk(progress: Progress) -> None:
+        original(progress)
         progress.match_index = max(progress.match_index, progress.snapshot_index)
 
     original = Progress.sent_chunk
@@ -315,7 +315,7 @@ def keeps_the_log_that_a_snapshot_made_obsolete(patch: pytest.MonkeyPatch) -> No
 @mutant(killer=f"{_ACCIDENTS}a_lost_snapshot_chunk_is_resent_7")
 def never_repeats_a_lost_chunk(patch: pytest.MonkeyPatch) -> None:
     """Mutant: after one lost chunk, a follower never receives the rest of its snapshot."""
-    patch.setattr(Progress, "answered_probe", lambda *_: None)
+    patch.setattr(Progress, "repeat_chunk", lambda _: None)
 
 
 @mutant(killer=f"{_COMPACTION}a_compacted_log_continues_from_its_base_7")

@@ -18,7 +18,7 @@ def repeats_chunks_with_each_heartbeat(patch: pytest.MonkeyPatch) -> None:
     def impatient(replication: Replication) -> None:
         make_heartbeat_due(replication)
         for progress in replication._peers.values():
-            progress.repeat_chunks()
+            progress.repeat_chunk()
 
     patch.setattr(Replication, "make_heartbeat_due", impatient)
 
@@ -27,7 +27,7 @@ def repeats_chunks_with_each_heartbeat(patch: pytest.MonkeyPatch) -> None:
 def sends_one_chunk_at_a_time(patch: pytest.MonkeyPatch) -> None:
     """Mutant: each chunk costs a round trip, so a snapshot uses little of a long link's bandwidth."""
     wants_chunk = Progress.wants_chunk
-    patch.setattr(Progress, "wants_chunk", lambda progress, size, _: wants_chunk(progress, size, 1))
+    patch.setattr(Progress, "wants_chunk", lambda it: wants_chunk(it) and it.next_offset == it.snapshot_offset)
 
 
 @mutant(killer=f"{_SENDER}chunks_are_pipelined_up_to_the_limit")

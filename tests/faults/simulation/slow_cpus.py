@@ -1,7 +1,7 @@
 """Checks a cluster whose nodes stay starved of CPU time after all other faults have ended."""
 
 from tests.faults.simulation.cpu import random_cpu
-from tests.faults.simulation.node import World
+from tests.faults.simulation.node import SimulatedNode, World
 
 # With the smallest share, one iteration of a node's event loop takes longer than its usual election timeout.
 _SHARES = (0.002, 0.01, 0.06)
@@ -9,6 +9,9 @@ _SHARES = (0.002, 0.01, 0.06)
 _ITERATIONS_TO_RECOVER = 500
 _ITERATIONS_PER_ENTRY = 10
 _COMMANDS = 10
+# The usual timeouts must return within this time, by each node's own clock.
+_SPEED_RETURNS_US = 30_000_000
+_STEP_US = 50_000
 
 
 class SlowCpus:
@@ -31,6 +34,11 @@ class SlowCpus:
         return (_ITERATIONS_TO_RECOVER + self._world.commands.count * _ITERATIONS_PER_ENTRY) * self._iteration_us
 
     def check(self) -> None:
+        self._check_commits()
+        self.end()
+        self._check_failover()
+
+    def _check_commits(self) -> None:
         """Checks that some leader lasts long enough to commit several commands, one after another."""
         world = self._world
         end_us = world.loop.now_us + self.recovery_us
@@ -44,3 +52,29 @@ class SlowCpus:
             if world.invariants.elections != elections:
                 elections, commands_before = world.invariants.elections, world.invariants.commands_committed
         world.happened["slow CPUs: a lasting leader"] += 1
+
+    def _check_failover(self) -> None:
+        """Checks that the followers give up on a silent leader within their configured timeouts again."""
+        world = self._world
+        voters = [world.nodes[node_id] for node_id in world.invariants.membership.committed.voters]
+        living = [node for node in voters if not node.is_dead]
+        if len(living) == 1:
+            return
+        world.run_for(max(_true_us(node, _SPEED_RETURNS_US) for node in living))
+        leader = world.leader
+        followers = [node for node in living if node is not leader]
+        leader.stop()
+        began_us = world.loop.now_us
+        while waiting := [node for node in followers if node.status.leader_id == leader.node_id]:
+            for node in waiting:
+                allowed_us = _true_us(node, 2_000 * node.settings.election_timeout_ms) + _STEP_US
+                assert world.loop.now_us - began_us <= allowed_us, f"{node.node_id} still has a long election timeout"
+            world.run_for(_STEP_US)
+        leader.resume()
+        world.happened["slow CPUs: a failover afterwards"] += 1
+
+
+def _true_us(node: SimulatedNode, duration_us: int) -> int:
+    """Converts a duration by the node's clock into virtual time."""
+    assert node.process is not None
+    return round(duration_us / node.process.clock_rate)
