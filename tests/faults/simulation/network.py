@@ -30,7 +30,8 @@ class SimulatedNetwork:
         self._limited: dict[tuple[str, str], Link] = {}
         self._is_reliable = False
         self.loss = self.duplication = 0.0
-        self.delay_us_min = 100
+        # Every message takes this long, in addition to its random delay.
+        self.latency_us = 0
         self.delay_us_max = 1_000
         # A checksum of all arrivals, with their times and their order.
         self.trace = 0
@@ -66,7 +67,7 @@ class SimulatedNetwork:
             if self._rng.random() >= self.loss:
                 # A few messages are delayed for so long that an election can happen before they arrive.
                 late = 20 if self._rng.random() < 0.02 else 1
-                delay_us = int(self._rng.random() * self.delay_us_max * late) + self.delay_us_min
+                delay_us = int(self._rng.random() * self.delay_us_max * late) + 100 + self.latency_us
                 if link is not None:
                     link.last_arrival_us = max(link.last_arrival_us, self._loop.now_us + delay_us)
                     delay_us = link.last_arrival_us - self._loop.now_us

@@ -40,13 +40,13 @@ class SlowLinks:
         self._transfer_bytes = min(self._bytes_per_s * world.rng.randint(2, 5), _TRANSFER_BYTES_MAX)
 
     def begin(self) -> None:
-        self._network.delay_us_min = self._latency_us
+        self._network.latency_us = self._latency_us
         for sender, recipient in itertools.permutations(self._world.nodes, 2):
             self._network.limit(sender, recipient, self._bytes_per_s)
 
     def end(self) -> None:
         self._network.remove_limits()
-        self._network.delay_us_min = 100
+        self._network.latency_us = 0
 
     @property
     def recovery_us(self) -> int:

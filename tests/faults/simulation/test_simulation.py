@@ -35,6 +35,7 @@ def _missed(reports: list[Report]) -> list[str]:
     events = ("snapshots installed", "transfers", "damages refused", "failed syncs", "lost disks", "dead machines")
     events += ("remove: done", "remove: unknown", "remove: abandoned", "join: done")
     events += ("returns empty, recovery off", "returns empty, recovery on")
+    events += ("slow links: a snapshot", "slow links: a stalled follower", "slow CPUs: a failover afterwards")
     events += tuple(f"damage: {kind.__name__}" for kind in DAMAGES)
     outcomes = ("result", "read", "follower read", "dropped", "unknown", "refused")
     missed = [event for event in events if not any(report.happened.get(event) for report in reports)]
