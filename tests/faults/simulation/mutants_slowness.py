@@ -3,9 +3,11 @@
 import pytest
 
 from tests.faults.simulation.mutation import mutant
+from utils import stretch
 from utils.raft.core.progress import Progress, ProgressState
 from utils.raft.core.replication import Replication
 from utils.raft.io import heartbeats, transport
+from utils.raft.io.pace import Pace
 
 _SENDER = "tests/unit/raft/core/test_snapshot_sender.py::test_"
 
@@ -53,3 +55,33 @@ def compacts_as_soon_as_the_snapshot_is_installed(patch: pytest.MonkeyPatch) -> 
 def keeps_any_log_for_a_stalled_follower(patch: pytest.MonkeyPatch) -> None:
     """Mutant: one stalled follower exhausts its leader's memory."""
     patch.setattr(Replication, "_memory_bytes", lambda *_: 0)
+
+
+@mutant(killer="")
+def never_stretches_a_timeout(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: on starved machines, every leader times out before it has committed much."""
+    patch.setattr(stretch.Stretch, "add_mistake", lambda _: None)
+
+
+@mutant(killer="")
+def ignores_late_peers(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a fast leader keeps stepping down, because its starved followers respond late."""
+    patch.setattr(Pace, "gave_up", lambda *_: None)
+
+
+@mutant(killer="")
+def ignores_its_starvation(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: x."""
+    patch.setattr(stretch.Starvation, "woke", lambda *_: None)
+
+
+@mutant(killer="")
+def stale(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: x."""
+    patch.setattr(Progress, "_stale_probe_id", property(lambda _: 0, lambda *_: None), raising=False)
+
+
+@mutant(killer="")
+def never_shrinks_a_timeout(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: long after the CPU has returned, a failover is still slow."""
+    patch.setattr(stretch.Stretch, "_recent_mistakes", lambda it: it._mistakes)

@@ -1,8 +1,8 @@
 """Deterministic simulation of a Raft cluster in virtual time. The same seed always gives the same trace.
 
 The safety phase injects faults while clients propose and read. Then all faults are repaired. In the liveness phase, the
-nodes must elect a leader, commit new commands and converge to the same state. In some runs, they must first do their work
-on slow links or slow CPUs.
+nodes must elect a leader, commit new commands and converge to the same state. In some runs, they must first do their
+work on slow links or slow CPUs.
 """
 
 import contextlib

@@ -29,6 +29,7 @@ _STEP_US = 50_000
 _REQUESTS_MAX = 20
 # A leader promotes a learner, or stores a new address, once in each of its election timeouts.
 _SETTLED_AFTER_US = 1_500_000
+_COMPACTED_WITHIN_US = 30_000_000
 
 
 class SlowLinks:
@@ -61,10 +62,10 @@ class SlowLinks:
             self._check_large_entry()
         if followers := self._dispensable_followers():
             follower = self._world.rng.choice(followers)
-            check_catching_up = self._world.rng.choice(
-                (self._check_backlog, self._check_snapshot, self._check_snapshot)
-            )
-            check_catching_up(follower)
+            if self._world.rng.random() < 0.3:
+                self._check_backlog(follower)
+            else:
+                self._check_snapshot(follower)
             self._check_stalled(follower)
 
     def _settle(self) -> None:
@@ -89,6 +90,7 @@ class SlowLinks:
         leader = self._world.leader
         followers = [node for node in self._world.members if node is not leader]
         leader.propose_of_size(_LARGE_ENTRY_BYTES)
+        # The leader appends the entry in its next round.
         self._world.run_for(0)
         self._check_delivery("a large entry", followers)
 
@@ -104,8 +106,10 @@ class SlowLinks:
         leader = self._world.leader
         assert leader.machine is not None
         leader.machine.padding_bytes = self._transfer_bytes
+        end_us = self._world.loop.now_us + _COMPACTED_WITHIN_US
         with self._falling_behind(follower):
             while not _needs_snapshot(follower, leader):
+                assert self._world.loop.now_us < end_us, "the leader keeps its log for an isolated follower"
                 self._write_batch()
                 self._compact()
             for _ in range(_BATCHES_AFTER_SNAPSHOT):
