@@ -3,13 +3,15 @@
 import pytest
 
 from tests.faults.simulation.mutation import mutant
-from utils import stretch
 from utils.raft.core.progress import Progress, ProgressState
 from utils.raft.core.replication import Replication
 from utils.raft.io import heartbeats, transport
 from utils.raft.io.pace import Pace
+from utils.stretch import Stretch
 
 _SENDER = "tests/unit/raft/core/test_snapshot_sender.py::test_"
+_IO = "tests/unit/raft/io/test_"
+_STRETCH = "tests/unit/test_stretch.py::test_"
 
 
 @mutant(killer=f"{_SENDER}chunks_on_their_way_are_not_repeated")
@@ -32,7 +34,7 @@ def sends_one_chunk_at_a_time(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Progress, "wants_chunk", lambda it: wants_chunk(it) and it.next_offset == it.snapshot_offset)
 
 
-@mutant(killer=f"{_SENDER}chunks_are_pipelined_up_to_the_limit")
+@mutant(killer=f"{_IO}transport.py::test_each_fragment_of_a_large_message_brings_a_heartbeat")
 def sends_fragments_without_heartbeats(patch: pytest.MonkeyPatch) -> None:
     """Mutant: heartbeats wait behind a large entry, so its leader is deposed before it commits."""
     for module in (heartbeats, transport):
@@ -57,31 +59,19 @@ def keeps_any_log_for_a_stalled_follower(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Replication, "_memory_bytes", lambda *_: 0)
 
 
-@mutant(killer="")
+@mutant(killer=f"{_STRETCH}repeated_mistakes_double_a_timeout_which_returns_to_normal_within_30_s")
 def never_stretches_a_timeout(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: on starved machines, every leader times out before it has committed much."""
-    patch.setattr(stretch.Stretch, "add_mistake", lambda _: None)
+    """Mutant: on starved machines, no leader lasts."""
+    patch.setattr(Stretch, "add_mistake", lambda _: None)
 
 
-@mutant(killer="")
-def ignores_late_peers(patch: pytest.MonkeyPatch) -> None:
+@mutant(killer=f"{_IO}pace.py::test_a_timeout_was_a_mistake_if_the_peer_was_alive_in_that_term")
+def learns_nothing_from_late_peers(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a fast leader keeps stepping down, because its starved followers respond late."""
     patch.setattr(Pace, "gave_up", lambda *_: None)
 
 
-@mutant(killer="")
-def ignores_its_starvation(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: x."""
-    patch.setattr(stretch.Starvation, "woke", lambda *_: None)
-
-
-@mutant(killer="")
-def stale(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: x."""
-    patch.setattr(Progress, "_stale_probe_id", property(lambda _: 0, lambda *_: None), raising=False)
-
-
-@mutant(killer="")
+@mutant(killer=f"{_STRETCH}repeated_mistakes_double_a_timeout_which_returns_to_normal_within_30_s")
 def never_shrinks_a_timeout(patch: pytest.MonkeyPatch) -> None:
     """Mutant: long after the CPU has returned, a failover is still slow."""
-    patch.setattr(stretch.Stretch, "_recent_mistakes", lambda it: it._mistakes)
+    patch.setattr(Stretch, "_recent_mistakes", lambda stretch: stretch._mistakes)
