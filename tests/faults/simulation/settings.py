@@ -40,7 +40,8 @@ def random_settings(rng: random.Random, recovery: str) -> Settings:
     limits = dataclasses.replace(
         LIMITS,
         entries_per_message=rng.choice((1, 8, 8, 64)),
-        messages_in_flight=rng.choice((1, 3, 3, 16)),
+        # The real limit is rare, because a network that reorders messages makes a leader repeat its whole window often.
+        messages_in_flight=16 if rng.random() < 0.1 else rng.choice((1, 3, 3)),
         committed_per_ready=rng.choice((1, 10, 10)),
         bytes_per_chunk=rng.choice((300, 700, 100_000)),
         bytes_kept=BYTES_KEPT,

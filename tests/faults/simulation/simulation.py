@@ -40,6 +40,8 @@ SAFETY_PHASE_US_MAX = 15_000_000
 LIVENESS_PHASE_US = 3_000_000
 _JOINING_US_MAX = 10_000_000
 _LONGEST_BETWEEN_REQUESTS_US = 50_000
+# A run with slow links or slow CPUs in its liveness phase costs three times as much as another.
+_LASTING_SLOWNESS_CHANCE = 0.16
 _OPERATOR_PAUSES_US_MAX = (300_000, 1_000_000, 5_000_000)
 # Entries and bytes. With the last pair the log stays whole, so a node that joins replays every old configuration.
 _SNAPSHOT_THRESHOLDS = ((10, 100_000), (30, 100_000), (100, 2_000), (1_000, 100_000))
@@ -119,8 +121,9 @@ class Simulation:
         self._faults = Faults(self.world, self._network, self.disks, never_emptied)
         self._operators = Operators(self.world, never_emptied, pause_us_max=rng.choice(_OPERATOR_PAUSES_US_MAX))
         # What stays slow after the faults. A cluster that may rightly stop would only wait out the longer bounds.
-        slow = (SlowLinks(self.world, self._network), SlowCpus(self.world))
-        self.lasting = None if self.disks is Disks.MAJORITY else rng.choice((*slow, None, None, None, None))
+        self.lasting: SlowLinks | SlowCpus | None = None
+        if self.disks is not Disks.MAJORITY and rng.random() < _LASTING_SLOWNESS_CHANCE:
+            self.lasting = SlowLinks(self.world, self._network) if rng.random() < 0.5 else SlowCpus(self.world)
 
     def run(self) -> Report:
         """Runs the simulation, and raises SimulationFailed if the run fails."""
