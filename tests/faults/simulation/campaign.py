@@ -45,6 +45,7 @@ class Findings:
         self.simulated_s += outcome.simulated_s
         self.totals.update(commands=outcome.commands_committed, elections=outcome.elections)
         self.totals.update(outcome.happened)
+        self.totals.update(outcome.slow_checks)
         self.totals.update([f"end: {outcome.end}"])
         self.totals.update(f"voters: {before} to {after}" for before, after in itertools.pairwise(outcome.voters))
         self.totals.update({f"outcome: {name}": count for name, count in outcome.outcomes.items()})

@@ -64,7 +64,7 @@ class SimulationFailed(AssertionError):
 
 @dataclasses.dataclass(frozen=True)
 class Report:
-    """Statistics of a run. All except the last three cover only the safety phase."""
+    """Statistics of a run. All except the last four cover only the safety phase."""
 
     seed: int
     # The number of voters at the start, and after each committed change of that number.
@@ -78,6 +78,8 @@ class Report:
     simulated_s: float = 0.0
     # How the cluster got over its faults.
     end: str = ""
+    # What was checked on slow links or slow CPUs.
+    slow_checks: tuple[str, ...] = ()
 
     @property
     def counts(self) -> bool:
@@ -151,7 +153,11 @@ class Simulation:
         except Exception as error:
             raise SimulationFailed(self._seed, self._loop.now_us, error) from error
         return dataclasses.replace(
-            report, trace=self._network.trace, simulated_s=self._loop.now_us / 1e6, end=self._end
+            report,
+            trace=self._network.trace,
+            simulated_s=self._loop.now_us / 1e6,
+            end=self._end,
+            slow_checks=tuple(self.lasting.checked) if self.lasting is not None else (),
         )
 
     def _report(self) -> Report:

@@ -17,6 +17,8 @@ _STEP_US = 50_000
 class SlowCpus:
     def __init__(self, world: World) -> None:
         self._world = world
+        # The checks that have run. A lone voter has no failover.
+        self.checked: list[str] = []
         self._cpus = {node: random_cpu(world.rng, world.rng.choice(_SHARES)) for node in world.nodes.values()}
         self._iteration_us = max(cpu.iteration_us for cpu in self._cpus.values())
 
@@ -51,7 +53,7 @@ class SlowCpus:
             world.run_for(2 * self._iteration_us)
             if world.invariants.elections != elections:
                 elections, commands_before = world.invariants.elections, world.invariants.commands_committed
-        world.happened["slow CPUs: a lasting leader"] += 1
+        self.checked.append("slow CPUs: a lasting leader")
 
     def _check_failover(self) -> None:
         """Checks that the followers give up on a silent leader within their configured timeouts again."""
@@ -71,7 +73,7 @@ class SlowCpus:
                 assert world.loop.now_us - began_us <= allowed_us, f"{node.node_id} still has a long election timeout"
             world.run_for(_STEP_US)
         leader.resume()
-        world.happened["slow CPUs: a failover afterwards"] += 1
+        self.checked.append("slow CPUs: a failover afterwards")
 
 
 def _true_us(node: SimulatedNode, duration_us: int) -> int:

@@ -36,6 +36,8 @@ class SlowLinks:
     def __init__(self, world: World, network: SimulatedNetwork) -> None:
         self._world = world
         self._network = network
+        # The checks that have run. A small cluster cannot have them all.
+        self.checked: list[str] = []
         self._bytes_per_s = world.rng.choice(BANDWIDTHS_BYTES_PER_S)
         self._latency_us = world.rng.choice((1_000, 50_000))
         self._transfer_bytes = min(self._bytes_per_s * world.rng.randint(2, 5), _TRANSFER_BYTES_MAX)
@@ -150,7 +152,7 @@ class SlowLinks:
         for node, before in sent_before.items():
             sent_bytes = self._network.bytes_sent(leader.node_id, node.node_id) - before
             assert sent_bytes <= _BYTES_FACTOR * needed_bytes, f"{sent_bytes} bytes were sent for {transfer}"
-        world.happened[f"slow links: {what}"] += 1
+        self.checked.append(f"slow links: {what}")
 
     def _check_stalled(self, follower: SimulatedNode) -> None:
         """Checks that the leader's log stays bounded while it grows much faster than one follower can copy it."""
@@ -164,7 +166,7 @@ class SlowLinks:
             self._compact()
             log_bytes = _size_of(_entries_after(leader, 0))
             assert log_bytes <= allowed_bytes, f"the leader keeps {log_bytes} bytes of log for {follower.node_id}"
-        world.happened["slow links: a stalled follower"] += 1
+        self.checked.append("slow links: a stalled follower")
 
     def _write_batch(self) -> None:
         leader = self._world.leader

@@ -35,11 +35,12 @@ def _missed(reports: list[Report]) -> list[str]:
     events = ("snapshots installed", "transfers", "damages refused", "failed syncs", "lost disks", "dead machines")
     events += ("remove: done", "remove: unknown", "remove: abandoned", "join: done")
     events += ("returns empty, recovery off", "returns empty, recovery on")
-    events += ("slow links: a snapshot", "slow links: a stalled follower", "slow CPUs: a failover afterwards")
     events += tuple(f"damage: {kind.__name__}" for kind in DAMAGES)
     outcomes = ("result", "read", "follower read", "dropped", "unknown", "refused")
     missed = [event for event in events if not any(report.happened.get(event) for report in reports)]
     missed += [f"outcome {outcome}" for outcome in outcomes if not any(r.outcomes.get(outcome) for r in reports)]
+    checks = ("slow links: a snapshot", "slow links: a stalled follower", "slow CPUs: a failover afterwards")
+    missed += [check for check in checks if not any(check in report.slow_checks for report in reports)]
     steps = {step for report in reports for step in itertools.pairwise(report.voters)}
     missed += [f"{old} to {new} voters" for old, new in ((1, 2), (4, 5), (2, 1)) if (old, new) not in steps]
     points = [point for point in CRASH_POINTS if not any(report.crash_points.get(point) for report in reports)]
