@@ -10,7 +10,8 @@ from utils.raft.io.pace import Pace
 from utils.stretch import Stretch
 
 _SENDER = "tests/unit/raft/core/test_snapshot_sender.py::test_"
-_IO = "tests/unit/raft/io/test_"
+_LINK = "tests/faults/simulation/test_link.py::test_"
+_PACE = "tests/unit/raft/io/test_pace.py::test_"
 _STRETCH = "tests/unit/test_stretch.py::test_"
 
 
@@ -34,7 +35,7 @@ def sends_one_chunk_at_a_time(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Progress, "wants_chunk", lambda it: wants_chunk(it) and it.next_offset == it.snapshot_offset)
 
 
-@mutant(killer=f"{_IO}transport.py::test_each_fragment_of_a_large_message_brings_a_heartbeat")
+@mutant(killer=f"{_LINK}a_leader_keeps_its_term_while_a_large_entry_takes_many_election_timeouts")
 def sends_fragments_without_heartbeats(patch: pytest.MonkeyPatch) -> None:
     """Mutant: heartbeats wait behind a large entry, so its leader is deposed before it commits."""
     for module in (heartbeats, transport):
@@ -62,10 +63,10 @@ def keeps_any_log_for_a_stalled_follower(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_STRETCH}repeated_mistakes_double_a_timeout_which_returns_to_normal_within_30_s")
 def never_stretches_a_timeout(patch: pytest.MonkeyPatch) -> None:
     """Mutant: on starved machines, no leader lasts."""
-    patch.setattr(Stretch, "add_mistake", lambda _: None)
+    patch.setattr(Stretch, "add_mistake", lambda *_: None)
 
 
-@mutant(killer=f"{_IO}pace.py::test_a_timeout_was_a_mistake_if_the_peer_was_alive_in_that_term")
+@mutant(killer=f"{_PACE}a_timeout_was_a_mistake_if_the_peer_was_alive_in_that_term")
 def learns_nothing_from_late_peers(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a fast leader keeps stepping down, because its starved followers respond late."""
     patch.setattr(Pace, "gave_up", lambda *_: None)
@@ -74,4 +75,4 @@ def learns_nothing_from_late_peers(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_STRETCH}repeated_mistakes_double_a_timeout_which_returns_to_normal_within_30_s")
 def never_shrinks_a_timeout(patch: pytest.MonkeyPatch) -> None:
     """Mutant: long after the CPU has returned, a failover is still slow."""
-    patch.setattr(Stretch, "_recent_mistakes", lambda stretch: stretch._mistakes)
+    patch.setattr(Stretch, "_recent_mistakes", lambda stretch, *_: stretch._mistakes)
