@@ -1,5 +1,6 @@
 """Tests the REST API of a shop with settings and real payment methods."""
 
+import dataclasses
 from collections.abc import Iterator
 from datetime import datetime
 from unittest import mock
@@ -329,6 +330,17 @@ def test_a_limit_on_unpaid_copies_says_what_to_do(shop: LiveShop, limit: str, qu
     assert advice in response.get_json()["error"]["message"]
 
 
+def test_an_order_that_is_refused_after_verification_is_retracted(shop: LiveShop) -> None:
+    retract = mock.Mock()
+    shop.verifier.verdict = dataclasses.replace(shop.verifier.verdict, retract=retract)
+    shop.queue.before = fail_first(1, "enqueue", ResourceExhausted("too many", unpaid="per_contact"))
+    assert [shop.order().status_code < 400 for _ in range(2)] == [False, True]
+    assert retract.call_count == 1
+    shop.queue.on_wait = lambda record: shop.queue.execute(record.order_id, words.NO_STOCK)
+    sold_out = shop.order(items=[{"name": "Book A", "quantity": 1}])
+    assert (sold_out.get_json()["status"], retract.call_count) == ("Order Rejected", 2)
+
+
 @pytest.mark.parametrize(
     ("later", "refusal"),
     [
@@ -461,3 +473,15 @@ def test_a_live_shop_does_not_say_which_fraud_rule_applied(shop: LiveShop, path:
     text = shop.order(path=path).text
     assert "We cannot accept this order online. Please contact the shop." in text
     assert [word for word in ("suspect fraud", "fraud_domain", "/user/contact", "riskScore") if word in text] == []
+
+
+def test_a_book_that_the_lab_has_left_behind_is_not_sold(shop: LiveShop) -> None:
+    invented, own = "Lab Edition 3fa9", "Lab Edition 2024"
+    shop.database.prices_cents[invented] = 1_500
+    shop.database.add(own, 500, 1, title=own)
+    shop.follower.refresh()
+    for title, status in ((invented, 400), (own, 200)):
+        items = [{"name": title, "quantity": 1}]
+        assert shop.client.post("/quote", json={"items": items, "country": "GB"}).status_code == status
+        shop.order(items=items)
+    assert [order.unknown_titles for order in shop.verifier.orders] == [(invented,), ()]
