@@ -20,8 +20,6 @@ class Link:
         """Calls `sent` with each message, and with each fragment's heartbeat, when its last byte has left."""
         self.bytes_per_s = bytes_per_s
         self.bytes_sent = 0
-        # The virtual time at which the latest message arrives. No later one may overtake it.
-        self.last_arrival_us = 0
         self._loop = loop
         self._sent = sent
         self._queue: deque[RaftMessage] = deque()

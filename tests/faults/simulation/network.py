@@ -1,6 +1,7 @@
 """A simulated network that drops, duplicates, delays and reorders messages, with one-way and two-way partitions.
 
-Its links may have a limited bandwidth. They then keep the order of their messages, as a gRPC stream does.
+Its links may have a limited bandwidth. Such a link, like a repaired one, keeps the order of its messages, as a gRPC
+stream does.
 """
 
 import random
@@ -28,6 +29,8 @@ class SimulatedNetwork:
         # The messages held back on each clogged link.
         self._clogged: dict[tuple[str, str], list[RaftMessage]] = {}
         self._limited: dict[tuple[str, str], Link] = {}
+        # The time at which the latest message on each ordered link arrives. No later one may overtake it.
+        self._last_arrival_us: dict[tuple[str, str], int] = {}
         self._is_reliable = False
         self.loss = self.duplication = 0.0
         # Every message takes this long, in addition to its random delay.
@@ -61,22 +64,23 @@ class SimulatedNetwork:
         return self._limited[sender, recipient].bytes_sent
 
     def _transmit(self, message: RaftMessage) -> None:
-        link = self._limited.get((message.sender, message.recipient))
+        ends = (message.sender, message.recipient)
         copies = 2 if self.duplication and self._rng.random() < self.duplication else 1
         for _ in range(copies):
             if self._rng.random() >= self.loss:
                 # A few messages are delayed for so long that an election can happen before they arrive.
                 late = 20 if self._rng.random() < 0.02 else 1
                 delay_us = int(self._rng.random() * self.delay_us_max * late) + 100 + self.latency_us
-                if link is not None:
-                    link.last_arrival_us = max(link.last_arrival_us, self._loop.now_us + delay_us)
-                    delay_us = link.last_arrival_us - self._loop.now_us
+                if self._is_reliable or ends in self._limited:
+                    delay_us = max(delay_us, self._last_arrival_us.get(ends, 0) - self._loop.now_us)
+                    self._last_arrival_us[ends] = self._loop.now_us + delay_us
                 self._loop.schedule(delay_us, self._arrive if self._is_reliable else self._arrive_unreliably, message)
 
     def become_reliable(self) -> None:
         """Loses the messages on their way, because one that arrives seconds later would be a further fault."""
         self.heal()
         self.remove_limits()
+        self._last_arrival_us.clear()
         self._is_reliable = True
         self.loss = self.duplication = 0.0
         self.delay_us_max = 1_000

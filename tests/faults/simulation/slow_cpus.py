@@ -58,13 +58,11 @@ class SlowCpus:
     def _check_failover(self) -> None:
         """Checks that the followers give up on a silent leader within their configured timeouts again."""
         world = self._world
-        voters = [world.nodes[node_id] for node_id in world.invariants.membership.committed.voters]
-        living = [node for node in voters if not node.is_dead]
-        if len(living) == 1:
+        world.run_for(max(_true_us(node, _SPEED_RETURNS_US) for node in self._cpus if node.is_awake))
+        leader, voters = world.leader, world.invariants.membership.committed.voters
+        followers = [node for node in world.members if node.node_id in voters and node is not leader]
+        if not followers:
             return
-        world.run_for(max(_true_us(node, _SPEED_RETURNS_US) for node in living))
-        leader = world.leader
-        followers = [node for node in living if node is not leader]
         leader.stop()
         began_us = world.loop.now_us
         while waiting := [node for node in followers if node.status.leader_id == leader.node_id]:
