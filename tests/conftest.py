@@ -11,10 +11,10 @@ import pytest
 from hypothesis import settings
 
 from bookstore.testing.running import RunningSystem
-from tests.e2e.customer import Customer
-from tests.e2e.shop_http import shop_http
 from tests.support import cheap_apps, grpc_servers
-from tests.support.shop import WITHOUT_MODEL
+from tests.support.shop import FIXED_PAYMENT_OUTCOMES, WITHOUT_MODEL
+from tests.support.whole_shop.customer import Customer
+from tests.support.whole_shop.shop_http import shop_http
 from utils.imports import no_garbage_collection
 from utils.observe import bugs
 from utils.portability import allow_open_files
@@ -24,10 +24,6 @@ if TYPE_CHECKING:
 
 # Some tests open more connections than macOS's default limit of 256 open files.
 allow_open_files(4_096)
-
-# Makes the simulated payment gateway deterministic: it authorises every card and declines every bank transfer.
-FIXED_PAYMENT_OUTCOMES = {"PAYMENT_CARD_SUCCESS_RATE": "1", "PAYMENT_BANK_SUCCESS_RATE": "0"}
-
 
 # Hypothesis deadlines are off because they would measure the machine, not the code. Every run tries the same examples.
 # `pytest --hypothesis-profile=random` tries new examples.

@@ -10,8 +10,8 @@ from typing import Final
 from PIL import Image
 from playwright.sync_api import Page
 
-from tests.browser.lab.saved import opened, steps_of
 from tests.support.chromium import CHROMIUM, launched_chromium
+from tests.support.lab.saved import opened, steps_of
 
 BYTES_MAX: Final = 1_500_000
 # A step's last picture stays long enough to read its sentence.

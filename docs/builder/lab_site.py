@@ -13,9 +13,9 @@ from playwright.sync_api import Browser, Page, expect
 from bookstore.testing.running import RunningSystem
 from lab.experiments import NEEDS, SCENARIOS
 from lab.player import PAGE
-from tests.browser.lab.saved import save
 from tests.support.chromium import CHROMIUM, launched_chromium, new_page
 from tests.support.environment import isolate
+from tests.support.lab.saved import save
 from tests.support.waiting import eventually
 
 # A busy machine can make an experiment start again several times.

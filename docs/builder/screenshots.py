@@ -15,12 +15,12 @@ from PIL import Image
 from playwright.sync_api import Browser, FilePayload, Page, ViewportSize, expect
 
 from bookstore.testing.running import RunningSystem
-from tests.browser.shop.bookseller import Bookseller
-from tests.browser.shop.visit import number_on_order_page, open_shop, order, shown_total
+from tests.support.back_office.bookseller import Bookseller
 from tests.support.chromium import follow, launched_chromium
 from tests.support.command import output_of
 from tests.support.environment import isolate
 from tests.support.fake_stripe import FakeStripe
+from tests.support.frontend.visit import number_on_order_page, open_shop, order, shown_total
 from tests.support.mail_server import MailServer
 from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually

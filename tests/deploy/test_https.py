@@ -30,9 +30,9 @@ from frontend.proxy import Proxy
 from frontend.server import PAGE, page_app
 from orchestrator.web.edge import Edge
 from tests.support.needs import needs, skip_without
+from tests.support.orchestrator.raw_requests import echo
 from tests.support.platforms import needs_loopback_aliases
 from tests.support.waiting import eventually
-from tests.unit.orchestrator.raw_requests import echo
 from utils.api.web_page import security_headers
 from utils.identity.authority import Authorities
 from utils.identity.distribution import CertificateOwner, distribute

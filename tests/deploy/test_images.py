@@ -7,7 +7,7 @@ import pytest
 
 from deploy import sbom
 from deploy.caddy import VERSION
-from tests.deploy.compose.compose import BUILD_TIMEOUT_S, ROOT, Compose, docker, docker_is_there
+from tests.support.compose import BUILD_TIMEOUT_S, ROOT, Compose, docker, docker_is_there
 from tests.support.needs import skip_without
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.slow, pytest.mark.timeout(4_800)]

@@ -21,7 +21,7 @@ from bookstore.launcher.system import free_ports
 from bookstore.testing.shop_client import order_body
 from deploy.compose_file import ROOT
 from shop_rules.catalogue import sample_books
-from tests.deploy.compose.compose import Compose, docker
+from tests.support.compose import Compose, docker
 from tests.support.needs import skip_without
 from tests.support.waiting import eventually
 

@@ -9,8 +9,8 @@ import pytest
 from bookstore.shop.sales import accounts, exports, ledger_export, orders, refunds, reports
 from bookstore.shop.settings import read_settings
 from shop_rules.record.bill import BillState
-from tests.e2e.live_shop import LiveShop, account, paid_order, shop, stripe  # noqa: F401
 from tests.support.fake_stripe import FakeStripe
+from tests.support.whole_shop.live_shop import LiveShop, account, paid_order, shop, stripe  # noqa: F401
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow]
 

@@ -25,9 +25,9 @@ from bookstore.testing.shop_client import order_body, set_stock
 from db_node import stock_history
 from db_node.database_machine import DatabaseMachine
 from order_queue.shop.machine import ShopMachine
-from tests.e2e.shop_http import shop_http
 from tests.support.postgres import running_postgres
 from tests.support.waiting import eventually
+from tests.support.whole_shop.shop_http import shop_http
 from utils.cluster.engines import UNFINISHED_RESTORE, claim
 from utils.cluster.topology import NODE_PREFIXES
 from utils.config import ConfigError

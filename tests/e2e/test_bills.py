@@ -23,10 +23,10 @@ from bookstore.shop.sales import bills, orders, refunds
 from bookstore.testing.shop_client import order_body
 from shop_rules.record.bill import REVIEW, BillState
 from shop_rules.record.order_number import order_number
-from tests.e2e.live_shop import LiveShop, account, paid_order, shop, stripe
 from tests.support.fake_stripe import FakeStripe, NotPayable
 from tests.support.shop import executor_leader, leader
 from tests.support.waiting import eventually
+from tests.support.whole_shop.live_shop import LiveShop, account, paid_order, shop, stripe
 from utils.domain.order import Address
 from utils.domain.personal import SEALED_PREFIX
 

@@ -8,7 +8,7 @@ import pytest
 
 from bookstore.launcher.certificates import call_as
 from bookstore.testing.shop_client import order_body
-from tests.faults.chaos.processes import Processes
+from tests.support.chaos.processes import Processes
 from tests.support.command import bookstore
 from tests.support.shop import SLOW_HEARTBEATS, WITHOUT_MODEL, leader
 from tests.support.waiting import eventually

@@ -11,10 +11,10 @@ import pytest
 
 from bookstore.launcher.system import BULLY_EXECUTORS, PAYMENT, nodes_of
 from bookstore.testing.running import RunningSystem
-from tests.e2e.customers_log import CustomersLog
-from tests.e2e.shop_http import shop_http
 from tests.support.shop import executor_leader
 from tests.support.waiting import eventually
+from tests.support.whole_shop.customers_log import CustomersLog
+from tests.support.whole_shop.shop_http import shop_http
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 

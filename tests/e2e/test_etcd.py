@@ -11,12 +11,12 @@ import pytest
 
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body, runtime
-from tests.e2e.customers_log import CustomersLog
 from tests.e2e.etcd_members import running_members
-from tests.e2e.shop_http import shop_http
 from tests.support.etcd import EtcdMembers, needs_etcd
 from tests.support.shop import executor_leader
 from tests.support.waiting import eventually
+from tests.support.whole_shop.customers_log import CustomersLog
+from tests.support.whole_shop.shop_http import shop_http
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_etcd]
 

@@ -17,9 +17,9 @@ from tests.e2e.event_history import (
     trace,
     transaction,
 )
-from tests.e2e.shop_http import exported
 from tests.support.shop import leader
 from tests.support.waiting import eventually
+from tests.support.whole_shop.shop_http import exported
 
 pytestmark = pytest.mark.system
 

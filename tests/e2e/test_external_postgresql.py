@@ -12,12 +12,11 @@ import pytest
 from bookstore.launcher.system import HOST
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
-from tests.conftest import FIXED_PAYMENT_OUTCOMES
 from tests.support.command import bookstore
 from tests.support.etcd import etcd_members, needs_etcd
 from tests.support.patroni import needs_patroni, running_patroni
 from tests.support.postgres import running_postgres
-from tests.support.shop import WITHOUT_MODEL
+from tests.support.shop import FIXED_PAYMENT_OUTCOMES, WITHOUT_MODEL
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.system, pytest.mark.not_in_ci]

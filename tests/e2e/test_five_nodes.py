@@ -7,9 +7,9 @@ import pytest
 
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import CLUSTERS
-from tests.e2e.customers_log import CustomersLog
-from tests.e2e.shop_http import shop_http
 from tests.support.shop import kept_down, leader
+from tests.support.whole_shop.customers_log import CustomersLog
+from tests.support.whole_shop.shop_http import shop_http
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 

@@ -15,9 +15,9 @@ from bookstore.launcher.certificates import call_as
 from bookstore.launcher.system import BACK_OFFICE, ORCHESTRATOR, PAGE, POSTGRES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body, runtime
-from tests.e2e.shop_http import shop_http
 from tests.support.identities import Identities
 from tests.support.shop import captures, stock
+from tests.support.whole_shop.shop_http import shop_http
 from utils.identity.permissions import SERVICES, TABLE, may_call
 from utils.identity.spiffe import Identity
 from utils.pb import raft_pb2, raft_pb2_grpc

@@ -18,7 +18,7 @@ import pytest
 
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body, set_stock
-from tests.faults.chaos.processes import Processes
+from tests.support.chaos.processes import Processes
 from tests.support.command import bookstore
 from tests.support.needs import skip_without
 from tests.support.shop import SLOW_HEARTBEATS, WITHOUT_MODEL, captures, stock

@@ -13,10 +13,10 @@ import pytest
 from bookstore.launcher.system import PORTS, ports_in_use
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import CLUSTERS, order_body
-from tests.e2e.customers_log import CustomersLog
-from tests.e2e.shop_http import checked, shop_http
 from tests.support.shop import kept_down, leader, raft_status
 from tests.support.waiting import eventually
+from tests.support.whole_shop.customers_log import CustomersLog
+from tests.support.whole_shop.shop_http import checked, shop_http
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 

@@ -30,7 +30,7 @@ from tests.e2e.busy_shop import (
     run,
     start_movements,
 )
-from tests.integration.payment.payment_process import PaymentProcess
+from tests.support.payment.payment_process import PaymentProcess
 from tests.support.shop import leader
 from tests.support.waiting import eventually
 from utils.cluster.topology import NODE_PREFIXES, PAYMENT

@@ -35,12 +35,12 @@ from tests.e2e.busy_shop import (
     start_movements,
 )
 from tests.e2e.etcd_members import running_members
-from tests.e2e.live_shop import LiveShop, paid_order
 from tests.support.etcd import needs_etcd
 from tests.support.fake_stripe import FakeStripe
 from tests.support.shop import captures, leader
 from tests.support.speed import PATIENCE
 from tests.support.waiting import eventually
+from tests.support.whole_shop.live_shop import LiveShop, paid_order
 from utils.cluster.topology import NODE_PREFIXES
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow]

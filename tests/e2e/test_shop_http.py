@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from tests.e2e.shop_http import assert_each_happened_before_the_next, assert_every_event_is_counted
 from tests.support.shiviz import LoggedEvent
+from tests.support.whole_shop.shop_http import assert_each_happened_before_the_next, assert_every_event_is_counted
 from utils.clocks.vector_clock import VectorClock
 from utils.verification.events import CAUSAL_ORDER, CLOCK_OF, OWNER, Event
 

@@ -15,9 +15,6 @@ import pytest
 from bookstore.shop.sales import orders
 from shop_rules.catalogue import load_catalogue
 from shop_rules.record.bill import BillState
-from tests.e2e.live_shop import LiveShop, live_shop
-from tests.integration.suggestions.examples import direction
-from tests.integration.suggestions.service_process import store_vectors
 from tests.support.command import output_of
 from tests.support.fake_generative_ai import FakeGenerativeAi, like_a_model
 from tests.support.fake_stripe import FakeStripe
@@ -25,7 +22,10 @@ from tests.support.mail_server import MailServer
 from tests.support.model import model_files
 from tests.support.postgres import distant, running_postgres
 from tests.support.shop import ONE_NODE
+from tests.support.suggestions.examples import direction
+from tests.support.suggestions.service_process import store_vectors
 from tests.support.waiting import eventually
+from tests.support.whole_shop.live_shop import LiveShop, live_shop
 from utils.rpc.blocking import BlockingRuntime
 
 pytestmark = pytest.mark.system

@@ -5,7 +5,6 @@ from typing import Any
 import pytest
 
 from bookstore.testing.shop_client import expiration, order_body
-from tests.e2e.customer import Customer, Json, codes_of
 from tests.e2e.event_history import (
     FIRST_STEPS,
     HOSTS,
@@ -15,8 +14,9 @@ from tests.e2e.event_history import (
     trace,
     transaction,
 )
-from tests.e2e.shop_http import exported
 from tests.support.waiting import eventually
+from tests.support.whole_shop.customer import Customer, Json, codes_of
+from tests.support.whole_shop.shop_http import exported
 
 pytestmark = pytest.mark.system
 

@@ -12,8 +12,8 @@ from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import DB_NODES, ORCHESTRATOR, POSTGRES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import RPC_TIMEOUT_S, order_body, runtime, with_channel
-from tests.e2e.customer import Customer
 from tests.support.waiting import eventually
+from tests.support.whole_shop.customer import Customer
 from utils.pb.introspection_pb2 import GetCountersRequest
 from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
 from utils.rpc.channel import Channel

@@ -15,10 +15,9 @@ from bookstore.launcher.postgres_installed import installations
 from bookstore.launcher.system import HOST
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
-from tests.conftest import FIXED_PAYMENT_OUTCOMES
 from tests.support.command import bookstore, output_of
 from tests.support.postgres import programs_or_skip
-from tests.support.shop import WITHOUT_MODEL
+from tests.support.shop import FIXED_PAYMENT_OUTCOMES, WITHOUT_MODEL
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.system, pytest.mark.not_in_ci]

@@ -21,19 +21,18 @@ from bookstore.launcher.system import PAYMENT, POSTGRES, QUEUE_NODES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import expiration, order_body, runtime, set_stock
 from shop_rules.catalogue import load_catalogue
-from tests.conftest import FIXED_PAYMENT_OUTCOMES
-from tests.e2e.customer import Customer, codes_of
-from tests.e2e.customers_log import CustomersLog
-from tests.e2e.secrets.marks import card, report, search_all
-from tests.e2e.secrets.shopper import CVV
-from tests.e2e.secrets.tables import tables_of
-from tests.e2e.shop_http import shop_http
 from tests.promises import leader_kills
 from tests.promises.leader_kills import APPROVED, REJECTED, LeaderKills, paused
 from tests.support.impatient import impatient_orchestrator
 from tests.support.needs import skip_without
-from tests.support.shop import WITHOUT_MODEL, bank_transfer_body, captures, leader, stock
+from tests.support.secrets.marks import card, report, search_all
+from tests.support.secrets.shopper import CVV
+from tests.support.secrets.tables import tables_of
+from tests.support.shop import FIXED_PAYMENT_OUTCOMES, WITHOUT_MODEL, bank_transfer_body, captures, leader, stock
 from tests.support.waiting import eventually
+from tests.support.whole_shop.customer import Customer, codes_of
+from tests.support.whole_shop.customers_log import CustomersLog
+from tests.support.whole_shop.shop_http import shop_http
 from utils.pb import raft_pb2
 from utils.pb.raft_pb2_grpc import RaftAdminServiceStub
 from utils.rpc.channel import Channel

@@ -31,6 +31,8 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.verification.events import SUGGESTIONS
 
+# Makes the simulated payment gateway deterministic: it authorises every card and declines every bank transfer.
+FIXED_PAYMENT_OUTCOMES = {"PAYMENT_CARD_SUCCESS_RATE": "1", "PAYMENT_BANK_SUCCESS_RATE": "0"}
 # Leaves a bookstore with full-text search only. The sample books' vectors would take half of a new shop's CPU time.
 WITHOUT_MODEL = {"EMBEDDER_DIR": os.devnull}
 # For a story in which no node fails. It saves six processes.

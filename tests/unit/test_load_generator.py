@@ -16,7 +16,7 @@ from db_node.values import Operation
 from shop_rules.catalogue.details import BookDetails, encode
 from shop_rules.settings import stored
 from shop_rules.settings.schema import ShopSettings, Stripe
-from tests.unit.bookstore.local_database import LocalDatabase, local_shop
+from tests.support.bookstore.local_database import LocalDatabase, local_shop
 
 LIVE = stored.encode(ShopSettings(stripe=Stripe()))
 

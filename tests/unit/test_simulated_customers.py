@@ -13,8 +13,8 @@ from benchmarks.load import buy
 from lab.customers import Customers
 from lab.timeline import Timeline
 from orchestrator.shop.schemas import parse_checkout
+from tests.support.orchestrator.shop import LiveShop
 from tests.support.waiting import eventually_async
-from tests.unit.orchestrator.shop import LiveShop
 
 
 class Approving(BaseHTTPRequestHandler):

@@ -7,7 +7,7 @@ from unittest import mock
 import pytest
 import structlog
 
-from tests.unit.order_executor.virtual_time import VirtualTimeLoop
+from tests.support.virtual_time import VirtualTimeLoop
 from utils.retries import Backoff, repeat, retry
 from utils.tasks import Service, Tasks, background
 

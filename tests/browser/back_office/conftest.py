@@ -1,3 +1,3 @@
-from tests.unit.back_office.conftest import executors, office
+from tests.support.back_office.fixtures import executors, office
 
 __all__ = ["executors", "office"]

@@ -6,11 +6,11 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from shop_rules.record.order_number import order_number
+from tests.support.back_office.local_office import LocalOffice
+from tests.support.back_office.selling import scan, sell
+from tests.support.back_office.stocking import HOBBIT, add
+from tests.support.bookstore.local_executors import LocalExecutors
 from tests.support.chromium import TIMEOUT_MS, needs_chromium
-from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.back_office.selling import scan, sell
-from tests.unit.bookstore.local_executors import LocalExecutors
-from tests.unit.bookstore.stocking import HOBBIT, add
 from utils.db_client.keys import stock_key
 
 pytestmark = needs_chromium

@@ -3,9 +3,9 @@
 import pytest
 from playwright.sync_api import Browser, FilePayload, expect
 
+from tests.support.back_office.book_pages import kelp, png, store_covers
+from tests.support.back_office.local_office import LocalOffice
 from tests.support.chromium import TIMEOUT_MS, needs_chromium
-from tests.unit.back_office.book_pages import kelp, png, store_covers
-from tests.unit.back_office.local_office import LocalOffice
 
 pytestmark = needs_chromium
 

@@ -4,9 +4,9 @@ import pytest
 from msgspec.structs import replace
 from playwright.sync_api import Browser, expect
 
+from tests.support.back_office.local_office import LocalOffice
+from tests.support.bookstore.local_queue import ADA
 from tests.support.chromium import TIMEOUT_MS, needs_chromium
-from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.bookstore.local_queue import ADA
 from utils.domain.order import Customer, PricedItem
 
 pytestmark = needs_chromium

@@ -2,11 +2,11 @@
 
 from playwright.sync_api import Browser, ViewportSize
 
+from tests.support.back_office.local_office import LocalOffice
+from tests.support.back_office.selling import sell
+from tests.support.back_office.stocking import HOBBIT, add
+from tests.support.bookstore.local_executors import LocalExecutors
 from tests.support.chromium import TIMEOUT_MS, needs_chromium, save_screenshot
-from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.back_office.selling import sell
-from tests.unit.bookstore.local_executors import LocalExecutors
-from tests.unit.bookstore.stocking import HOBBIT, add
 
 pytestmark = needs_chromium
 

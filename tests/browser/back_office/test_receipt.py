@@ -4,9 +4,9 @@ import re
 
 from playwright.sync_api import Browser
 
+from tests.support.back_office.documents import sale
+from tests.support.back_office.local_office import LocalOffice
 from tests.support.chromium import needs_chromium
-from tests.unit.back_office.documents import sale
-from tests.unit.back_office.local_office import LocalOffice
 from utils.domain.order import PricedItem
 
 pytestmark = needs_chromium

@@ -8,11 +8,11 @@ from selenium.webdriver.common.keys import Keys
 
 from bookstore.testing.running import RunningSystem
 from tests.browser.engines.phone import Phone
-from tests.e2e.live_shop import SETTINGS
 from tests.support.command import output_of
 from tests.support.fake_stripe import FakeStripe
 from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually
+from tests.support.whole_shop.live_shop import SETTINGS
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(600)]
 

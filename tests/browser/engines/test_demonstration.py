@@ -5,10 +5,10 @@ from selenium.webdriver import Keys
 
 from tests.browser.engines.phone import Phone
 from tests.browser.lab_page.conftest import trace
-from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
-from tests.unit.frontend.serving import served
-from tests.unit.lab import scenes
-from tests.unit.lab.conftest import FakeLab, lab
+from tests.support.frontend.fake_orchestrator import FakeOrchestrator
+from tests.support.frontend.serving import served
+from tests.support.lab import scenes
+from tests.support.lab.fake_lab import FakeLab, lab
 
 __all__ = ["lab", "trace"]
 

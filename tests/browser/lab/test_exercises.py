@@ -14,11 +14,11 @@ from assignments.marking.mistakes import MISTAKES
 from assignments.marking.watchdog import mark_in_child
 from bookstore.launcher.system import QUEUE_NODES
 from bookstore.testing.running import RunningSystem
-from tests.browser.lab.saved import opened, save, steps_of
 from tests.faults.model.rules import Rule
 from tests.faults.model.saving import save_counterexample
 from tests.faults.model.scenarios import explore_without, world_without
 from tests.support.chromium import needs_chromium, new_page, save_screenshot
+from tests.support.lab.saved import opened, save, steps_of
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.slow, needs_chromium]
 

@@ -13,11 +13,11 @@ from playwright.sync_api import Browser, Page, expect
 from bookstore.testing.running import RunningSystem
 from lab.experiments import SCENARIOS
 from tests.browser.lab.diagram import check_paths
-from tests.browser.lab.invariants import check_frames
-from tests.browser.lab.logs import Logs
-from tests.browser.lab.saved import frames_of, opened, picture_of, save, steps_of
-from tests.browser.lab.sentences import check_sentences
 from tests.support.chromium import needs_chromium, new_page, save_screenshot, violations
+from tests.support.lab.invariants import check_frames
+from tests.support.lab.logs import Logs
+from tests.support.lab.saved import frames_of, opened, picture_of, save, steps_of
+from tests.support.lab.sentences import check_sentences
 from tests.support.waiting import eventually
 from utils.cluster.topology import NODE_PREFIXES
 

@@ -8,10 +8,10 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from bookstore.testing.running import RunningSystem
-from tests.browser.lab.saved import opened, save
-from tests.e2e.secrets.marks import report, search
-from tests.e2e.secrets.shopper import Shopper
 from tests.support.chromium import needs_chromium, new_page, save_screenshot
+from tests.support.lab.saved import opened, save
+from tests.support.secrets.marks import report, search
+from tests.support.secrets.shopper import Shopper
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_chromium]

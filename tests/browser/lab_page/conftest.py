@@ -1,4 +1,4 @@
-"""Opens the lab's page in a real browser, with the sample data of scenes.py."""
+"""Opens the lab's page in a real browser, with the sample data of tests/support/lab/scenes.py."""
 
 from collections.abc import Iterable, Iterator
 from typing import Any
@@ -7,9 +7,9 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from tests.support.chromium import new_page
-from tests.unit.lab import scenes
-from tests.unit.lab.conftest import FakeLab, lab
-from tests.unit.lab.scenes import NEW, OLD
+from tests.support.lab import scenes
+from tests.support.lab.fake_lab import FakeLab, lab
+from tests.support.lab.scenes import NEW, OLD
 from utils.observe.recording import Event
 
 __all__ = ["lab"]

@@ -9,9 +9,9 @@ from playwright.sync_api import Page, expect
 from order_executor.order_clock import COUNTS_PER_EPOCH
 from tests.browser.lab_page.conftest import show_last
 from tests.support.chromium import needs_chromium, violations
-from tests.unit.lab import scenes
-from tests.unit.lab.conftest import CLUSTERS, FakeLab
-from tests.unit.lab.scenes import NEW, OLD, VOTER
+from tests.support.lab import scenes
+from tests.support.lab.fake_lab import CLUSTERS, FakeLab
+from tests.support.lab.scenes import NEW, OLD, VOTER
 from utils.observe.recording import Event
 
 pytestmark = [pytest.mark.slow, needs_chromium]

@@ -9,7 +9,7 @@ from tests.browser.lab.diagram import check_paths
 from tests.browser.lab_page import order_scenes
 from tests.browser.lab_page.order_scenes import ORDER_ID, Scene
 from tests.support.chromium import needs_chromium, new_page, save_screenshot, violations
-from tests.unit.lab.conftest import FakeLab
+from tests.support.lab.fake_lab import FakeLab
 
 pytestmark = needs_chromium
 

@@ -8,10 +8,10 @@ from lab.faults.fault import Fault, FaultKind, check
 from lab.faults.in_protocols import messages_of
 from tests.browser.lab_page.conftest import SCREENS, go_to, show_last
 from tests.support.chromium import needs_chromium, save_screenshot, violations
+from tests.support.lab import scenes
+from tests.support.lab.fake_lab import CLUSTERS, FakeLab
+from tests.support.lab.scenes import NEW, OLD, VOTER
 from tests.support.waiting import eventually
-from tests.unit.lab import scenes
-from tests.unit.lab.conftest import CLUSTERS, FakeLab
-from tests.unit.lab.scenes import NEW, OLD, VOTER
 from utils.cluster.topology import ProcessState, cluster_of
 from utils.observe.recording import NodeState
 

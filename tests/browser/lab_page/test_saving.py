@@ -7,11 +7,11 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from docs.builder.lab_site import link_to_index
-from tests.browser.lab.saved import frames_of, opened, picture_of, save
 from tests.browser.lab_page.conftest import show_last
 from tests.support.chromium import needs_chromium
-from tests.unit.lab import scenes
-from tests.unit.lab.conftest import FakeLab
+from tests.support.lab import scenes
+from tests.support.lab.fake_lab import FakeLab
+from tests.support.lab.saved import frames_of, opened, picture_of, save
 
 pytestmark = [pytest.mark.slow, needs_chromium]
 

@@ -8,8 +8,8 @@ import pytest
 from playwright.sync_api import Browser, Page
 
 from bookstore.testing.running import RunningSystem
-from tests.browser.shop.visit import defects_of, open_shop
 from tests.support.fake_stripe import FakeStripe
+from tests.support.frontend.visit import defects_of, open_shop
 from tests.support.mail_server import MailServer
 
 _T = TypeVar("_T")

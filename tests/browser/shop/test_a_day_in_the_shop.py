@@ -16,10 +16,10 @@ from PIL import Image
 from playwright.sync_api import Browser, FilePayload, expect
 
 from bookstore.testing.running import RunningSystem
-from tests.browser.shop.bookseller import MARKUP, PHONE, Bookseller, marked
-from tests.browser.shop.visit import number_on_order_page, open_shop, order
+from tests.support.back_office.bookseller import MARKUP, PHONE, Bookseller, marked
 from tests.support.chromium import TIMEOUT_MS, follow, needs_chromium
 from tests.support.fake_stripe import FakeStripe
+from tests.support.frontend.visit import number_on_order_page, open_shop, order
 from tests.support.mail_server import MailServer
 from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually

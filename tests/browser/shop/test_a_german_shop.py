@@ -22,11 +22,11 @@ from playwright.sync_api import Browser, FilePayload, Page, expect
 
 from bookstore.testing.running import RunningSystem
 from shop_rules.record.order_number import order_number
-from tests.browser.shop.bookseller import DESKTOP, PHONE, Bookseller
-from tests.browser.shop.visit import defects_of, number_on_order_page
+from tests.support.back_office.bookseller import DESKTOP, PHONE, Bookseller
 from tests.support.chromium import TIMEOUT_MS, hook, needs_chromium, new_page, press, save_screenshot, violations
 from tests.support.command import output_of
 from tests.support.fake_stripe import FakeStripe
+from tests.support.frontend.visit import defects_of, number_on_order_page
 from tests.support.mail_server import MailServer, ReceivedMail
 from tests.support.pseudo_locale import untranslated
 from tests.support.shop import ONE_NODE, WITHOUT_MODEL

@@ -14,8 +14,8 @@ from playwright.sync_api import Browser, Page, Route, expect
 from bookstore.launcher.system import ORCHESTRATOR, PAGE, PAYMENT
 from bookstore.testing.running import RunningSystem
 from tests.browser.shop.customer import Customer
-from tests.browser.shop.visit import Posted, expect_approved, order, order_through_one_port
 from tests.support.chromium import LOW_CPU_OPTIONS, hook, launched_chromium, needs_chromium, new_page, press
+from tests.support.frontend.visit import Posted, expect_approved, order, order_through_one_port
 from tests.support.shop import captures
 from tests.support.waiting import eventually
 

@@ -14,10 +14,10 @@ from playwright.sync_api import Browser, expect
 
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.testing.running import RunningSystem
-from tests.browser.shop.visit import defects_of, number_on_order_page, open_shop, order
 from tests.support.chromium import TIMEOUT_MS, follow, needs_chromium
 from tests.support.command import output_of
 from tests.support.fake_stripe import FakeStripe
+from tests.support.frontend.visit import defects_of, number_on_order_page, open_shop, order
 from tests.support.mail_server import MailServer
 from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually

@@ -7,8 +7,8 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from bookstore.testing.running import RunningSystem
-from tests.browser.shop.visit import expect_approved, expect_rejected, open_shop, order, shown_total
 from tests.support.chromium import needs_chromium, save_screenshot, violations
+from tests.support.frontend.visit import expect_approved, expect_rejected, open_shop, order, shown_total
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_chromium]
 

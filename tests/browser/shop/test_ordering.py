@@ -8,7 +8,8 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from bookstore.testing.running import RunningSystem
-from tests.browser.shop.visit import (
+from tests.support.chromium import hook, needs_chromium
+from tests.support.frontend.visit import (
     expect_approved,
     expect_rejected,
     open_shop,
@@ -17,7 +18,6 @@ from tests.browser.shop.visit import (
     shown_total,
     wait_for_scripts,
 )
-from tests.support.chromium import hook, needs_chromium
 from tests.support.shop import captures, stock
 
 pytestmark = [pytest.mark.system, needs_chromium]

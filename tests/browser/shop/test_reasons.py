@@ -4,8 +4,8 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from bookstore.testing.running import RunningSystem
-from tests.browser.shop.visit import expect_rejected, open_shop, order
 from tests.support.chromium import hook, needs_chromium, press
+from tests.support.frontend.visit import expect_rejected, open_shop, order
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_chromium]
 

@@ -13,11 +13,11 @@ from starlette.staticfiles import StaticFiles
 
 from bookstore.launcher.ports import reserve_ports
 from frontend import server
-from tests.browser.shop.visit import defects_of
 from tests.browser.storefront.visit import load
 from tests.support.chromium import SharedContext, hook
-from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
-from tests.unit.frontend.serving import served
+from tests.support.frontend.fake_orchestrator import FakeOrchestrator
+from tests.support.frontend.serving import served
+from tests.support.frontend.visit import defects_of
 
 # The context and its cache last as long as their browser.
 _context_of = functools.lru_cache(maxsize=1)(SharedContext)

@@ -14,7 +14,7 @@ from shop_rules.record.bill import Bill, Closing
 from shop_rules.record.order_record import OrderRecord, OrderState, Ready
 from shop_rules.settings.schema import DeliveryOption, OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
 from tests.support.chromium import fake_page, follow, hook, press
-from tests.unit.frontend.fake_orchestrator import ORDER_ID, ORDER_PATH, FakeOrchestrator
+from tests.support.frontend.fake_orchestrator import ORDER_ID, ORDER_PATH, FakeOrchestrator
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
 
 SETTINGS = ShopSettings(

@@ -24,7 +24,7 @@ from tests.browser.storefront.live_shop import (
     order_and_open_basket,
 )
 from tests.support.chromium import hook, needs_chromium, press
-from tests.unit.frontend.fake_orchestrator import ORDER_ID, ORDER_PATH, FakeOrchestrator, refusal
+from tests.support.frontend.fake_orchestrator import ORDER_ID, ORDER_PATH, FakeOrchestrator, refusal
 
 pytestmark = needs_chromium
 

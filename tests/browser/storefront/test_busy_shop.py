@@ -4,7 +4,7 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from tests.support.chromium import hook, needs_chromium, press
-from tests.unit.frontend.fake_orchestrator import APPROVED, FakeOrchestrator, refusal
+from tests.support.frontend.fake_orchestrator import APPROVED, FakeOrchestrator, refusal
 
 pytestmark = needs_chromium
 

@@ -4,7 +4,7 @@ from playwright.sync_api import Page, expect
 
 from fraud_detection.domains import domain_of, is_suspicious
 from tests.support.chromium import hook, needs_chromium, press
-from tests.unit.frontend.fake_orchestrator import FakeOrchestrator, refusal
+from tests.support.frontend.fake_orchestrator import FakeOrchestrator, refusal
 from transaction_verification.payment_rules import card_instrument
 from utils.domain.order import BRAND_TEST_APPROVED, BRAND_TEST_DECLINED, PaymentCard
 

@@ -8,7 +8,7 @@ from playwright.sync_api import Browser, Locator, Page, expect
 from tests.browser.storefront.live_shop import SETTINGS
 from tests.browser.storefront.visit import load
 from tests.support.chromium import hook, needs_chromium, new_page, violations
-from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
+from tests.support.frontend.fake_orchestrator import FakeOrchestrator
 
 pytestmark = needs_chromium
 

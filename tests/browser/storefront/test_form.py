@@ -8,8 +8,8 @@ from playwright.sync_api import Page, expect
 
 from shop_rules.settings.schema import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe
 from tests.support.chromium import hook, needs_chromium, press, violations
+from tests.support.frontend.fake_orchestrator import FakeOrchestrator
 from tests.support.pseudo_locale import pseudo_locale, untranslated
-from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 from utils.i18n.countries import CODES
 
 pytestmark = needs_chromium

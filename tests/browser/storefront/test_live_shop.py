@@ -21,8 +21,8 @@ from tests.browser.storefront.live_shop import (
     order_and_open_basket,
 )
 from tests.support.chromium import hook, needs_chromium, press, violations
+from tests.support.frontend.fake_orchestrator import FakeOrchestrator, refusal, rejected
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
-from tests.unit.frontend.fake_orchestrator import FakeOrchestrator, refusal, rejected
 from utils.domain.order import PaymentMethod
 
 pytestmark = needs_chromium

@@ -4,7 +4,7 @@ import pytest
 from playwright.sync_api import Browser, expect
 
 from tests.support.chromium import needs_chromium, new_page, violations
-from tests.unit.orchestrator.customer_area import Customer
+from tests.support.orchestrator.customer_area import Customer
 
 pytestmark = needs_chromium
 

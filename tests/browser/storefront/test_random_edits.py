@@ -15,9 +15,9 @@ from shop_rules.catalogue import CatalogueBook
 from shop_rules.settings.schema import DeliveryOption, Tax
 from tests.browser.storefront.live_shop import SETTINGS, add
 from tests.support.chromium import hook, needs_chromium, press
-from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
-from tests.unit.orchestrator.customer_area import Customer
-from tests.unit.orchestrator.fakes import SEALER
+from tests.support.frontend.fake_orchestrator import FakeOrchestrator
+from tests.support.orchestrator.customer_area import Customer
+from tests.support.orchestrator.fakes import SEALER
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address
 

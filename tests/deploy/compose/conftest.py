@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.deploy.compose.compose import ROOT, Compose, docker_is_there
+from tests.support.compose import ROOT, Compose, docker_is_there
 from tests.support.needs import skip_without
 
 _HERE = Path(__file__).parent

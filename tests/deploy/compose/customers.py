@@ -13,7 +13,7 @@ from typing import Any
 import httpx
 
 from bookstore.testing.shop_client import order_body
-from tests.deploy.compose.compose import ORCHESTRATOR_URL, ROOT
+from tests.support.compose import ORCHESTRATOR_URL, ROOT
 
 CLIENTS = 8
 THINK_S = 0.2

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 
 from bookstore.testing.shop_client import CLUSTERS
-from tests.deploy.compose.compose import Compose
-from tests.deploy.compose.machines import Containers
-from tests.faults.chaos.run import Plan, new_seed, play
-from tests.faults.chaos.schedule import LEADER, Fault, Kind, Target, schedule
+from tests.support.chaos.containers import Containers
+from tests.support.chaos.run import Plan, new_seed, play
+from tests.support.chaos.schedule import LEADER, Fault, Kind, Target, schedule
+from tests.support.compose import Compose
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from benchmarks.drive import TITLES
-from tests.deploy.compose.compose import BUILD_TIMEOUT_S, ORCHESTRATOR_URL, ROOT, Compose, docker, docker_logs, is_ready
 from tests.deploy.compose.customers import CLIENTS, DB_NODES, PLENTY, bookstore, checkout, customers, stock
+from tests.support.compose import BUILD_TIMEOUT_S, ORCHESTRATOR_URL, ROOT, Compose, docker, docker_logs, is_ready
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from tests.deploy.compose.compose import Compose, docker
 from tests.deploy.compose.containment_rules import AUTHORITY, RULES, _writable
+from tests.support.compose import Compose, docker
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 

@@ -7,8 +7,8 @@ import httpx
 import pytest
 
 from bookstore.testing.shop_client import order_body
-from tests.deploy.compose.compose import ORCHESTRATOR_URL, Compose
 from tests.deploy.compose.customers import DB_NODES, PLENTY, bookstore, checkout
+from tests.support.compose import ORCHESTRATOR_URL, Compose
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 

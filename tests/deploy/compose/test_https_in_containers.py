@@ -14,12 +14,12 @@ import pytest
 
 from bookstore.launcher.ports import reserve_ports
 from deploy.caddy import VERSION
-from tests.browser.shop.visit import defects_of, expect_approved, open_shop, order
-from tests.deploy.compose.compose import Compose, docker, is_ready
 from tests.deploy.compose.containment_rules import RULES
 from tests.deploy.compose.customers import DB_NODES, bookstore
 from tests.deploy.compose.owner import set_first_password
 from tests.support.chromium import launched_chromium, needs_chromium, new_page
+from tests.support.compose import Compose, docker, is_ready
+from tests.support.frontend.visit import defects_of, expect_approved, open_shop, order
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]

@@ -7,8 +7,8 @@ import pytest
 from cryptography import x509
 
 from bookstore.testing.shop_client import runtime
-from tests.deploy.compose.compose import Compose, docker
 from tests.deploy.compose.customers import CLIENTS, bookstore, customers
+from tests.support.compose import Compose, docker
 from tests.support.waiting import eventually
 from utils.rpc.channel import Channel
 from utils.rpc.errors import Unavailable

@@ -8,7 +8,7 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.deploy.compose.compose import READY_TIMEOUT_S, Compose
+from tests.support.compose import READY_TIMEOUT_S, Compose
 from tests.support.waiting import eventually
 from utils.cluster.topology import NODE_PREFIXES, PAYMENT, VERIFICATION_SERVICES, nodes_of
 

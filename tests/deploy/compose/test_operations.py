@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from bookstore.testing.shop_client import CLUSTERS
-from tests.deploy.compose.compose import READY_TIMEOUT_S, Compose, docker
 from tests.deploy.compose.customers import CLIENTS, PLENTY, bookstore, checkout, customers, stock
+from tests.support.compose import READY_TIMEOUT_S, Compose, docker
 from tests.support.waiting import eventually
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel

@@ -11,7 +11,9 @@ from playwright.sync_api import Browser, expect
 
 from frontend.server import PAGE, talks_to
 from orchestrator.shop.storefront.order_forms import BURST
-from tests.browser.shop.visit import (
+from tests.support.chromium import hook, needs_chromium, save_screenshot
+from tests.support.compose import Compose, docker
+from tests.support.frontend.visit import (
     defects_of,
     expect_approved,
     expect_rejected,
@@ -19,8 +21,6 @@ from tests.browser.shop.visit import (
     order,
     order_through_one_port,
 )
-from tests.deploy.compose.compose import Compose, docker
-from tests.support.chromium import hook, needs_chromium, save_screenshot
 from tests.support.plain_socket import answered
 from tests.support.waiting import eventually
 from utils.api.web_page import security_headers

@@ -6,12 +6,12 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.deploy.compose.compose import ORCHESTRATOR_URL, Compose, docker
 from tests.deploy.compose.customers import DB_NODES, bookstore
-from tests.deploy.compose.machines import Containers
-from tests.e2e.secrets.marks import Mark, report, search
-from tests.e2e.secrets.shopper import Shopper
-from tests.e2e.secrets.tables import tables_of
+from tests.support.chaos.containers import Containers
+from tests.support.compose import ORCHESTRATOR_URL, Compose, docker
+from tests.support.secrets.marks import Mark, report, search
+from tests.support.secrets.shopper import Shopper
+from tests.support.secrets.tables import tables_of
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 

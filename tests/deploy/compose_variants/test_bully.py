@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from bookstore.testing.shop_client import runtime
-from tests.deploy.compose.compose import ROOT, Compose, docker_is_there
 from tests.deploy.compose.customers import checkout
+from tests.support.compose import ROOT, Compose, docker_is_there
 from tests.support.needs import skip_without
 from tests.support.waiting import eventually
 from utils.pb import order_executor_pb2, order_executor_pb2_grpc

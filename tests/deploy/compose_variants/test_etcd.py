@@ -5,8 +5,8 @@ from collections.abc import Iterator
 import httpx
 import pytest
 
-from tests.deploy.compose.compose import ORCHESTRATOR_URL, Compose, docker_is_there, is_ready
 from tests.deploy.compose.customers import CLIENTS, PLENTY, checkout, customers, stock
+from tests.support.compose import ORCHESTRATOR_URL, Compose, docker_is_there, is_ready
 from tests.support.needs import skip_without
 from tests.support.waiting import eventually
 

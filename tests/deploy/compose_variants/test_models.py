@@ -14,16 +14,9 @@ import pytest
 from orchestrator.clients.verification import SUGGESTIONS_MAX
 from shop_rules.catalogue import load_catalogue
 from suggestions.recommender import CANDIDATES
-from tests.deploy.compose.compose import (
-    ORCHESTRATOR_URL,
-    READY_TIMEOUT_S,
-    Compose,
-    docker,
-    docker_is_there,
-    docker_logs,
-)
 from tests.deploy.compose.customers import DB_NODES, bookstore, checkout
 from tests.support import fake_generative_ai
+from tests.support.compose import ORCHESTRATOR_URL, READY_TIMEOUT_S, Compose, docker, docker_is_there, docker_logs
 from tests.support.needs import skip_without
 from tests.support.waiting import eventually
 

@@ -15,13 +15,13 @@ from bookstore.shop.checks import health
 from bookstore.shop.connection import Shop
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body, set_stock
-from tests.deploy.compose.compose import READY_TIMEOUT_S, Compose, docker_is_there
 from tests.deploy.compose.customers import CLIENTS, bookstore, customers, stock
 from tests.deploy.compose.owner import set_first_password
-from tests.e2e.shop_http import shop_http
 from tests.support.chromium import launched_chromium, needs_chromium, new_page
+from tests.support.compose import READY_TIMEOUT_S, Compose, docker_is_there
 from tests.support.needs import skip_without
 from tests.support.waiting import eventually
+from tests.support.whole_shop.shop_http import shop_http
 from utils.pb.billing_pb2 import SetLiveRequest
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]

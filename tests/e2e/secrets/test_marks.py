@@ -8,8 +8,8 @@ from urllib.parse import quote
 import msgspec
 import pytest
 
-from tests.e2e.secrets.marks import Mark, ShortMark, card, search, search_all
-from tests.e2e.secrets.shopper import CVV, EXPIRY
+from tests.support.secrets.marks import Mark, ShortMark, card, search, search_all
+from tests.support.secrets.shopper import CVV, EXPIRY
 
 NUMBER = "4539578763621486"
 CARD = card("a card", NUMBER)

@@ -20,13 +20,13 @@ from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import ORCHESTRATOR, POSTGRES, VERIFICATION_SERVICES
 from bookstore.testing.running import RunningSystem
 from orchestrator.web.edge import BODY_BYTES_MAX
-from tests.e2e.secrets.marks import Mark, ShortMark, card, report, search, search_all
-from tests.e2e.secrets.shopper import ADDRESS, CVV, EXPIRY, TIMEOUT_S, USER, Order, Shopper
-from tests.e2e.secrets.tables import tables_of
 from tests.support.command import output_of
 from tests.support.fake_generative_ai import FakeGenerativeAi, says
 from tests.support.impatient import impatient_orchestrator
 from tests.support.otlp import OtlpReceiver
+from tests.support.secrets.marks import Mark, ShortMark, card, report, search, search_all
+from tests.support.secrets.shopper import ADDRESS, CVV, EXPIRY, TIMEOUT_S, USER, Order, Shopper
+from tests.support.secrets.tables import tables_of
 from tests.support.shop import SLOW_HEARTBEATS
 from tests.support.waiting import eventually
 from utils import portability

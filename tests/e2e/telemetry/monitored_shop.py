@@ -17,9 +17,9 @@ from bookstore.launcher.ports import reserve_ports
 from bookstore.launcher.system import HOST, PAYMENT, PORTS, POSTGRES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import database_of, order_body, runtime, with_channel
-from tests.conftest import FIXED_PAYMENT_OUTCOMES
 from tests.e2e.telemetry.prometheus import INTERVAL_S, Prometheus, running_prometheus
 from tests.support.otlp import OtlpReceiver
+from tests.support.shop import FIXED_PAYMENT_OUTCOMES
 from tests.support.waiting import eventually
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import price_key, stock_key

@@ -12,11 +12,10 @@ import pytest
 
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body, runtime
-from tests.conftest import FIXED_PAYMENT_OUTCOMES
-from tests.e2e.shop_http import shop_http
 from tests.support.etcd import WAIT_S_MAX, EtcdMembers, needs_etcd
-from tests.support.shop import executor_leader
+from tests.support.shop import FIXED_PAYMENT_OUTCOMES, executor_leader
 from tests.support.waiting import eventually
+from tests.support.whole_shop.shop_http import shop_http
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_etcd]
 

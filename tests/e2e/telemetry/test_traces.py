@@ -15,11 +15,10 @@ from bookstore.launcher.certificates import call_as
 from bookstore.launcher.system import PAYMENT, PORTS, POSTGRES, QUEUE_NODES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body, runtime
-from tests.conftest import FIXED_PAYMENT_OUTCOMES
-from tests.e2e.shop_http import shop_http
 from tests.support.otlp import OtlpReceiver, Span
-from tests.support.shop import bank_transfer_body, leader
+from tests.support.shop import FIXED_PAYMENT_OUTCOMES, bank_transfer_body, leader
 from tests.support.waiting import eventually
+from tests.support.whole_shop.shop_http import shop_http
 from utils.pb import refund_pb2, refund_pb2_grpc
 from utils.rpc.cluster import ClusterChannel
 from utils.verification.events import CAUSAL_ORDER

@@ -15,14 +15,15 @@ from functools import partial
 from pathlib import Path
 
 from bookstore.launcher.backups import default_folder
-from tests.deploy.compose.compose import Compose
-from tests.deploy.compose.machines import Containers
-from tests.faults.chaos.live import run as live
-from tests.faults.chaos.machines import Machines
-from tests.faults.chaos.processes import Processes
-from tests.faults.chaos.run import FIXED_PAYMENT_OUTCOMES, GAP_S_MAX, Plan, new_seed, run
-from tests.faults.chaos.schedule import DEPENDENCIES, PROVIDERS
+from tests.support.chaos.containers import Containers
+from tests.support.chaos.live import run as live
+from tests.support.chaos.machines import Machines
+from tests.support.chaos.processes import Processes
+from tests.support.chaos.run import GAP_S_MAX, Plan, new_seed, run
+from tests.support.chaos.schedule import DEPENDENCIES, PROVIDERS
+from tests.support.compose import Compose
 from tests.support.environment import isolate
+from tests.support.shop import FIXED_PAYMENT_OUTCOMES
 from utils import portability
 
 OUTAGE_S = 300.0

@@ -6,12 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.faults.chaos.cuts import CUTS
-from tests.faults.chaos.live import run as live
-from tests.faults.chaos.machines import possible_faults
-from tests.faults.chaos.processes import Processes
-from tests.faults.chaos.run import FIXED_PAYMENT_OUTCOMES, Plan, new_seed, run
-from tests.faults.chaos.schedule import Kind, schedule
+from tests.support.chaos.cuts import CUTS
+from tests.support.chaos.live import run as live
+from tests.support.chaos.machines import possible_faults
+from tests.support.chaos.processes import Processes
+from tests.support.chaos.run import Plan, new_seed, run
+from tests.support.chaos.schedule import Kind, schedule
+from tests.support.shop import FIXED_PAYMENT_OUTCOMES
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from tests.faults.chaos.checker import Rule, check
-from tests.faults.chaos.evidence import Capture, Evidence, HandOut, Record, StockLevel
-from tests.faults.chaos.history import (
+from tests.support.chaos.checker import Rule, check
+from tests.support.chaos.evidence import Capture, Evidence, HandOut, Record, StockLevel
+from tests.support.chaos.history import (
     APPROVED,
     PENDING,
     REJECTED,

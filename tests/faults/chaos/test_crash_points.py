@@ -10,9 +10,10 @@ import pytest
 from bookstore.launcher.system import PAYMENT
 from bookstore.testing.shop_client import CLUSTERS
 from lab.faults.in_process import POINTS, points_of
-from tests.faults.chaos.processes import Processes
-from tests.faults.chaos.run import FIXED_PAYMENT_OUTCOMES, Plan, new_seed, play
-from tests.faults.chaos.schedule import Fault, Kind, Target
+from tests.support.chaos.processes import Processes
+from tests.support.chaos.run import Plan, new_seed, play
+from tests.support.chaos.schedule import Fault, Kind, Target
+from tests.support.shop import FIXED_PAYMENT_OUTCOMES
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(900)]
 

@@ -5,8 +5,8 @@ Each gap is attributed to the fault that caused it.
 
 import pytest
 
-from tests.faults.chaos.gaps import gaps, longest_by_phase
-from tests.faults.chaos.history import APPROVED, PENDING, Disturbance, Exchange, History, Route
+from tests.support.chaos.gaps import gaps, longest_by_phase
+from tests.support.chaos.history import APPROVED, PENDING, Disturbance, Exchange, History, Route
 
 
 def accepted(key: str, at_s: float) -> Exchange:

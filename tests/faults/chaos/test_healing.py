@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from tests.faults.chaos import healing, memory
-from tests.faults.chaos.checker import Violation
-from tests.faults.chaos.healing import Healing
-from tests.faults.chaos.history import APPROVED, REJECTED, Exchange, PaymentMethod, Purchase, Recorder, Route
-from tests.faults.chaos.live.providers import EmailFlows
+from tests.support.chaos import healing, memory
+from tests.support.chaos.checker import Violation
+from tests.support.chaos.healing import Healing
+from tests.support.chaos.history import APPROVED, REJECTED, Exchange, PaymentMethod, Purchase, Recorder, Route
+from tests.support.chaos.live.providers import EmailFlows
 from tests.support.waiting import eventually
 
 MIB = 2**20

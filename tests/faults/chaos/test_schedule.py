@@ -10,8 +10,8 @@ from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, PORTS, POSTGRES, VE
 from bookstore.testing.shop_client import CLUSTERS
 from lab.faults.in_process import POINTS
 from tests.faults.chaos.__main__ import parse
-from tests.faults.chaos.cuts import CUTS, EVERYBODY, blocked_links
-from tests.faults.chaos.schedule import (
+from tests.support.chaos.cuts import CUTS, EVERYBODY, blocked_links
+from tests.support.chaos.schedule import (
     DEPENDENCIES,
     DISK_FAULTS,
     LEADER,

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from tests.faults.chaos.checker import Rule, Violation
-from tests.faults.chaos.gaps import Gap
-from tests.faults.chaos.verdict import HANDED_OUT_MIN, ORDERS_MIN, REQUIRED_RESPONSES, Verdict
+from tests.support.chaos.checker import Rule, Violation
+from tests.support.chaos.gaps import Gap
+from tests.support.chaos.verdict import HANDED_OUT_MIN, ORDERS_MIN, REQUIRED_RESPONSES, Verdict
 
 GOOD = Verdict(
     orders=ORDERS_MIN,

@@ -25,8 +25,8 @@ from order_queue.shop.machine import ShopMachine
 from payment.simulated_gateway import SimulatedGateway
 from shop_rules.changes.money import FinishRefund, RefundAll
 from shop_rules.record.order_record import OrderRecord
-from tests.support.payment import PaymentCore
-from tests.unit.order_queue import words
+from tests.support.order_queue import words
+from tests.support.payment.resource_manager import PaymentCore
 from utils.clocks.history import EventHistory
 from utils.db_client.keys import stock_key
 from utils.domain.order import QueuedOrder

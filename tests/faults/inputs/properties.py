@@ -17,7 +17,7 @@ from shop_rules.billing.bill_steps import StepKind
 from shop_rules.convert import order_record_from_proto
 from tests.faults.inputs.random_requests import ORDER_IDS, TITLES, RandomRequests
 from tests.faults.inputs.services import Node, Services
-from tests.unit.order_executor.virtual_time import VirtualTimeLoop
+from tests.support.virtual_time import VirtualTimeLoop
 from utils.db_client.keys import stock_key
 from utils.identity.permissions import DB_NODE
 from utils.pb import database_pb2, order_queue_pb2, story_pb2, witness_pb2

@@ -35,8 +35,8 @@ from payment.replicated_payments import ReplicatedPayments
 from payment.servicer import PaymentServicer
 from payment.shop.provider_servicer import ProviderServicer
 from payment.simulated_gateway import SimulatedGateway
-from tests.support.order_queue import NO_BOUNDS, TEXTS, Context
-from tests.unit.db_node.fake_consensus import FakeConsensus
+from tests.support.fake_consensus import FakeConsensus
+from tests.support.order_queue.in_memory import NO_BOUNDS, TEXTS, Context
 from utils.clocks.history import DATABASE, PAYMENT
 from utils.cluster.digest_service import digest_of
 from utils.pb.archive_pb2_grpc import ArchiveServiceStub

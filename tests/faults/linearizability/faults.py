@@ -9,8 +9,8 @@ from functools import partial
 
 from tests.faults.linearizability.clients import CALL_TIMEOUT_S
 from tests.faults.linearizability.history import History
-from tests.faults.linearizability.processes import ReplicatedProcesses
 from tests.faults.linearizability.report import Report
+from tests.support.replicated_processes import ReplicatedProcesses
 
 # A fault lasts longer than any election timeout, so a connected majority has time to elect a new leader.
 _FAULT_S = 1.2

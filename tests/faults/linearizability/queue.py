@@ -10,11 +10,11 @@ from tests.faults.linearizability.checker import check
 from tests.faults.linearizability.clients import CALL_TIMEOUT_S, Recorder
 from tests.faults.linearizability.faults import inflict
 from tests.faults.linearizability.models import Complete, Dequeue, Enqueue, GetOrder, QueueModel
-from tests.faults.linearizability.processes import ReplicatedProcesses, running
 from tests.faults.linearizability.report import Report
-from tests.integration.order_queue.queue_cluster import poll_request, queue_settings
-from tests.unit.order_queue.harness import approved, enqueue_request
-from tests.unit.order_queue.words import number_of, order_id
+from tests.support.order_queue.harness import approved, enqueue_request
+from tests.support.order_queue.queue_cluster import poll_request, queue_settings
+from tests.support.order_queue.words import number_of, order_id
+from tests.support.replicated_processes import ReplicatedProcesses, running
 from utils.pb import order_queue_pb2 as pb
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.rpc.cluster import ClusterChannel

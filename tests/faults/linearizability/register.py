@@ -10,8 +10,8 @@ from tests.faults.linearizability.checker import check
 from tests.faults.linearizability.clients import CALL_TIMEOUT_S, Recorder
 from tests.faults.linearizability.faults import inflict
 from tests.faults.linearizability.models import CompareAndSet, Read, RegisterModel, Write, without_unread_values
-from tests.faults.linearizability.processes import ReplicatedProcesses, running
 from tests.faults.linearizability.report import Report
+from tests.support.replicated_processes import ReplicatedProcesses, running
 from utils.db_client.round_robin import RoundRobinChannel
 from utils.pb import database_pb2 as pb
 from utils.pb.database_pb2_grpc import DatabaseServiceStub

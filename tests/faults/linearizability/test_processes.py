@@ -10,8 +10,8 @@ from tests.faults.linearizability import queue, register
 from tests.faults.linearizability.checker import check
 from tests.faults.linearizability.history import History
 from tests.faults.linearizability.models import Read, RegisterModel, Write
-from tests.faults.linearizability.processes import WAIT_S_MAX
 from tests.faults.linearizability.report import Report
+from tests.support.replicated_processes import WAIT_S_MAX
 from tests.support.waiting import eventually_async
 from utils.pb import database_pb2 as pb
 from utils.rpc.cluster import ClusterChannel

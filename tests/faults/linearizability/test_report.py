@@ -9,8 +9,8 @@ import pytest
 from tests.faults.linearizability import faults
 from tests.faults.linearizability.history import History
 from tests.faults.linearizability.models import Read
-from tests.faults.linearizability.processes import ReplicatedProcesses
 from tests.faults.linearizability.report import Report
+from tests.support.replicated_processes import ReplicatedProcesses
 from utils.pb.raft_pb2 import GetRaftStatusResponse
 
 

@@ -10,11 +10,11 @@ import argparse
 import sys
 import time
 
-from tests.faults.chaos.run import new_seed
 from tests.faults.machines import programs
 from tests.faults.machines.cluster import KEYS, STATE
 from tests.faults.machines.run import run
 from tests.faults.machines.shop import build_images
+from tests.support.chaos.run import new_seed
 from tests.support.environment import isolate
 
 

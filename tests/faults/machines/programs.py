@@ -10,7 +10,7 @@ from pathlib import Path
 import rattler
 
 from bookstore.launcher.postgres_programs import CHANNEL
-from tests.deploy.compose.compose import ROOT
+from tests.support.compose import ROOT
 from tests.support.waiting import eventually
 
 NODE_FILES = Path(__file__).with_name("node")

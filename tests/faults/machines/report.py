@@ -8,11 +8,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from tests.faults.chaos.checker import LOSSES, Violation
-from tests.faults.chaos.history import APPROVED, OUTCOMES, History
-from tests.faults.chaos.live.journal import Deed
-from tests.faults.chaos.verdict import VIOLATIONS_SHOWN_MAX
 from tests.faults.machines import host_load
+from tests.support.chaos.checker import LOSSES, Violation
+from tests.support.chaos.history import APPROVED, OUTCOMES, History
+from tests.support.chaos.live.journal import Deed
+from tests.support.chaos.verdict import VIOLATIONS_SHOWN_MAX
 
 GAP_S_MAX = 10.0
 # A run is conclusive only if bills and refunds have flowed, too.
@@ -36,7 +36,7 @@ class Gap(NamedTuple):
 def gaps(history: History, from_s: float, until_s: float) -> list[Gap]:
     """Returns the gaps that overlap the period.
 
-    Unlike tests.faults.chaos.gaps, this also counts the time in which no order was accepted.
+    Unlike tests.support.chaos.gaps, this also counts the time in which no order was accepted.
     """
     opened_at_s = min(exchange.sent_at_s for exchange in history.exchanges)
     approved_at_s = _completed_at_s(history, APPROVED).values()

@@ -6,22 +6,22 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 
-from tests.faults.chaos.actor import Actor
-from tests.faults.chaos.checker import END_S_MAX, Violation, check_orders
-from tests.faults.chaos.healing import Healing
-from tests.faults.chaos.history import Disturbance, Recorder
-from tests.faults.chaos.inventory import Inventory
-from tests.faults.chaos.live import run as live
-from tests.faults.chaos.live.journal import Deeds
-from tests.faults.chaos.live.owner import Desk, Owner
-from tests.faults.chaos.live.providers import Providers
-from tests.faults.chaos.observer import Observer
-from tests.faults.chaos.run import FINISH_S
-from tests.faults.chaos.shop_client import ShopClient
 from tests.faults.machines import host_load, visitors
 from tests.faults.machines.cluster import DOMAIN, HOST_ADDRESS, STATE, WORKERS, Cluster
 from tests.faults.machines.report import REQUIRED, MachineRule, Report, longest_gap_s
 from tests.faults.machines.shop import FORWARDS, RELEASE, Shop
+from tests.support.chaos.actor import Actor
+from tests.support.chaos.checker import END_S_MAX, Violation, check_orders
+from tests.support.chaos.healing import Healing
+from tests.support.chaos.history import Disturbance, Recorder
+from tests.support.chaos.inventory import Inventory
+from tests.support.chaos.live import run as live
+from tests.support.chaos.live.journal import Deeds
+from tests.support.chaos.live.owner import Desk, Owner
+from tests.support.chaos.live.providers import Providers
+from tests.support.chaos.observer import Observer
+from tests.support.chaos.run import FINISH_S
+from tests.support.chaos.shop_client import ShopClient
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
 from tests.support.waiting import eventually
@@ -59,7 +59,7 @@ def run(seed: int, say: Callable[[str], None], before_removal: Callable[[], None
 
 
 class _Run:
-    """Has the attributes of tests.faults.chaos.run.Stage that customers and the final settlement use."""
+    """Has the attributes of tests.support.chaos.run.Stage that customers and the final settlement use."""
 
     def __init__(self, seed: int, cluster: Cluster, shop: Shop, observer: Observer, say: Callable[[str], None]) -> None:
         self._seed, self._cluster, self._shop, self._observer, self.say = seed, cluster, shop, observer, say

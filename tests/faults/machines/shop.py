@@ -13,9 +13,9 @@ from typing import Any
 import yaml
 
 from bookstore.launcher.system import DB_NODES, PAYMENT, QUEUE_NODES
-from tests.deploy.compose.compose import BUILD_TIMEOUT_S, ROOT, Compose
 from tests.faults.machines.cluster import CONTROL_ADDRESS, KEYS, POD_LOGS, STATE, Cluster, is_ready
 from tests.faults.machines.programs import CACHE, run, unpack_images
+from tests.support.compose import BUILD_TIMEOUT_S, ROOT, Compose
 from tests.support.released import released_code
 from tests.support.waiting import eventually
 from utils.identity.files import CERTIFICATE, TlsFiles

@@ -1,11 +1,11 @@
 import json
 from collections import Counter
 
-from tests.faults.chaos.checker import Rule, Violation
-from tests.faults.chaos.history import APPROVED, REJECTED, Disturbance, Exchange, History, Route
-from tests.faults.chaos.live.journal import Deed
 from tests.faults.machines.host_load import Sample
 from tests.faults.machines.report import Report
+from tests.support.chaos.checker import Rule, Violation
+from tests.support.chaos.history import APPROVED, REJECTED, Disturbance, Exchange, History, Route
+from tests.support.chaos.live.journal import Deed
 
 
 def order(key, sent_at_s, answered_at_s, status=APPROVED):

@@ -7,10 +7,10 @@ import ssl
 
 import httpx
 
-from tests.faults.chaos.history import Purchase
-from tests.faults.chaos.live.customer import Customer
-from tests.faults.chaos.live.owner import Owner
 from tests.faults.machines.cluster import CONTROL_ADDRESS, DOMAIN, KEYS
+from tests.support.chaos.history import Purchase
+from tests.support.chaos.live.customer import Customer
+from tests.support.chaos.live.owner import Owner
 
 # The storefront gives up on a request after this time, and sends it again (frontend/page/js/shop.js).
 PAGE_TIMEOUT_S = 15.0

@@ -32,7 +32,7 @@ from shop_rules.record.bill import OWED, Bill, RefundState
 from shop_rules.record.disputes import Case, Details, Disputed, DisputeState, DisputeStatus
 from shop_rules.record.entries import EntryKind, standing
 from shop_rules.record.order_record import OrderRecord, OrderState
-from tests.support.order_queue import NO_BOUNDS
+from tests.support.order_queue.in_memory import NO_BOUNDS
 from utils.domain.order import (
     BillTerms,
     PaymentInstrument,

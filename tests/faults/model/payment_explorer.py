@@ -25,7 +25,7 @@ from tests.faults.model.payment_nodes import (
     Replication,
     Request,
 )
-from tests.unit.two_phase_commit_participant.builders import attempt
+from tests.support.two_phase_commit.builders import attempt
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import DecisionLog, RecordDecision, resolve
 from utils.two_phase_commit.messages import Attempt, Decision, ResolutionKind, VoteKind

@@ -15,7 +15,7 @@ from payment.payment_machine import COMMAND, PaymentMachine
 from payment.replicated_payments import ReplicatedPayments
 from payment.servicer import PaymentServicer
 from payment.simulated_gateway import SimulatedGateway
-from tests.unit.two_phase_commit_participant.builders import compensation, order_id, transaction
+from tests.support.two_phase_commit.builders import compensation, order_id, transaction
 from utils.pb.payment_pb2 import GetPaymentRequest, GetPaymentResponse
 from utils.raft.errors import OutcomeUnknownError
 from utils.rpc.dispatch import CallContext

@@ -31,7 +31,7 @@ from tests.faults.model.messages import (
 )
 from tests.faults.model.participant import Resource, code_of
 from tests.faults.model.parts import Parts
-from tests.support.payment import PaymentCore
+from tests.support.payment.resource_manager import PaymentCore
 from utils.db_client.keys import stock_key
 from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem, Reason
 from utils.two_phase_commit.actions import Action, OrderDecision, SendDecision, SendPrepare, TryAgain

@@ -3,7 +3,7 @@
 import pytest
 from hypothesis import given, settings
 
-from tests.unit.bookstore.order_lives import follow_an_order, lives, methods, upgrades
+from tests.support.bookstore.order_lives import follow_an_order, lives, methods, upgrades
 from utils.domain.order import PaymentMethod
 
 

@@ -10,7 +10,7 @@ from tests.faults.simulation.damage import DAMAGES
 from tests.faults.simulation.faults import CRASH_POINTS
 from tests.faults.simulation.settings import ELECTION_TIMEOUT_MS
 from tests.faults.simulation.simulation import Report, Simulation, SimulationFailed
-from tests.unit.raft.scenarios.stage import Stage
+from tests.faults.simulation.stage import Stage
 
 FIRST_SEED = 100
 SEEDS_THAT_COUNT = 25

@@ -9,8 +9,8 @@ import signal
 import sys
 from datetime import UTC, datetime
 
-from tests.deploy.compose.compose import ROOT, Compose
 from tests.faults.soak.run import say, soak
+from tests.support.compose import ROOT, Compose
 from tests.support.environment import isolate
 
 

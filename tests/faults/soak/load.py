@@ -15,7 +15,7 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from benchmarks.drive import CUSTOMERS, FINAL_STATUSES, TITLES
-from tests.deploy.compose.compose import ORCHESTRATOR_URL
+from tests.support.compose import ORCHESTRATOR_URL
 from utils.api.sample_order import order_body
 
 CLIENTS: Final = 32

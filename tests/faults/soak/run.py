@@ -16,10 +16,10 @@ from bookstore.shop import storage
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from bookstore.testing.shop_client import CLUSTERS
-from tests.deploy.compose.compose import READY_TIMEOUT_S, SETTINGS, Compose, docker
 from tests.faults.soak.load import Load
 from tests.faults.soak.usage import Meter
 from tests.faults.soak.verdict import Verdict, listed
+from tests.support.compose import READY_TIMEOUT_S, SETTINGS, Compose, docker
 from utils.cluster.node_status import NodeStatus, ask_each, ask_status
 from utils.db_client.client import Operation
 from utils.db_client.keys import stock_key

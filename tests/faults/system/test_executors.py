@@ -13,7 +13,7 @@ from tests.faults.system.lasting import FAILOVER_S_MAX
 from tests.faults.system.run import simulate
 from tests.faults.system.shop import Shop
 from tests.faults.system.world.system import DATABASE, EXECUTORS, PAYMENT, QUEUE, Setup
-from tests.integration.order_executor.crash_points import ROWS, CrashPoint, Trap, install
+from tests.support.order_executor.crash_points import ROWS, CrashPoint, Trap, install
 from utils.clocks import history
 from utils.domain.order import BRAND_TEST_DECLINED
 

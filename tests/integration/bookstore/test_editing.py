@@ -21,8 +21,8 @@ from bookstore.launcher.state import lock
 from bookstore.launcher.supervisor import Supervisor
 from bookstore.launcher.system import POSTGRES, ProcessSpec
 from tests.integration.bookstore.fake_prober import WAIT_S, FakeProber
+from tests.support.bookstore.runners import unstarted
 from tests.support.command import bookstore
-from tests.unit.bookstore.runners import unstarted
 from utils.observe import tracebacks
 from utils.source import ROOT
 from utils.tasks import background

@@ -16,7 +16,7 @@ from tests.integration.db_node.database_cluster import (
     read_at,
 )
 from tests.support.etcd import ENGINES
-from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit, transaction
+from tests.support.two_phase_commit.builders import abort, attempt, commit, transaction
 from utils.db_client.client import DatabaseClient
 from utils.pb import database_pb2 as pb
 from utils.pb.database_pb2_grpc import DatabaseServiceStub

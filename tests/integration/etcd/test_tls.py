@@ -11,9 +11,9 @@ import pytest
 
 from bookstore.launcher.ports import reserve_ports
 from order_queue.config import QueueConfig
+from tests.support.db_node.node_environment import NODE
 from tests.support.etcd import needs_etcd
 from tests.support.identities import Identities
-from tests.unit.engines.environment import NODE
 from utils.config import from_environment
 from utils.etcd.client import TRY_TIMEOUT_S, EtcdClient
 from utils.etcd.errors import EtcdUnavailableError

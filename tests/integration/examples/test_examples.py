@@ -16,7 +16,7 @@ from examples.counter import Counter
 from examples.counter_client import increment, read
 from examples.loyalty import SCHEMA, Points
 from tests.integration.raft.commands import cluster_command
-from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit, transaction
+from tests.support.two_phase_commit.builders import abort, attempt, commit, transaction
 from utils.rpc.cluster import ClusterChannel
 from utils.two_phase_commit.io.journal import Journal
 from utils.two_phase_commit.io.participant_service import ParticipantClient

@@ -5,8 +5,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.integration.formats.written import GOLDEN, written, written_rows
 from tests.support.environment import isolate
+from tests.support.formats.written import GOLDEN, written, written_rows
 from tests.support.postgres import PostgresServer
 
 

@@ -16,9 +16,9 @@ from db_node import database_machine
 from order_queue.shop import machine as queue_machine
 from order_queue.shop.completed import record_pages
 from payment import payment_machine
-from tests.integration.formats import samples
-from tests.integration.formats.released_log import ReleasedLog
-from tests.integration.formats.written import COMMANDS, GOLDEN, MACHINES, read
+from tests.support.formats import samples
+from tests.support.formats.released_log import ReleasedLog
+from tests.support.formats.written import COMMANDS, GOLDEN, MACHINES, read
 from tests.support.released import released_code
 from utils.cluster.digest_service import ObservedMachine, digest_of
 from utils.raft.state_machine import capture

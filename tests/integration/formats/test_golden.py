@@ -16,9 +16,9 @@ from payment.simulated_gateway import SimulatedGateway
 from shop_rules import changes
 from shop_rules.catalogue.details import VERSION, decode
 from shop_rules.record.order_record import OrderRecord
-from tests.integration.formats import samples
-from tests.integration.formats.written import CLUSTER_ID, COMMANDS, GOLDEN, MACHINES, NODE_ID, applied, read, written
-from tests.support.payment import PaymentCore
+from tests.support.formats import samples
+from tests.support.formats.written import CLUSTER_ID, COMMANDS, GOLDEN, MACHINES, NODE_ID, applied, read, written
+from tests.support.payment.resource_manager import PaymentCore
 from utils.db_client.keys import DETAILS_PREFIX
 from utils.etcd.layout import CommandBatch, Layout, View
 from utils.pb import etcd_pb2 as pb

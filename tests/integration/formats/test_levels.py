@@ -30,7 +30,7 @@ from shop_rules import changes
 from shop_rules.billing.bill_terms import EDITION
 from shop_rules.catalogue import details
 from shop_rules.settings.schema import SETTINGS_VERSION
-from tests.integration.formats.written import STEPS
+from tests.support.formats.written import STEPS
 from utils.cluster.upgrades import require_active
 from utils.etcd import layout
 from utils.pb.upgrade_pb2 import GetActiveLevelResponse

@@ -9,8 +9,8 @@ import pytest
 
 from payment.journal_format import SCHEMA
 from payment.payment_machine import COMMAND, SNAPSHOT, Change, PaymentMachine
-from tests.integration.formats.samples import PAYMENT_COMMANDS
-from tests.integration.formats.written import GOLDEN, payment_machine, read
+from tests.support.formats.samples import PAYMENT_COMMANDS
+from tests.support.formats.written import GOLDEN, payment_machine, read
 from utils.storage.formats import FormatTooNewError
 
 

@@ -13,7 +13,7 @@ from order_queue.witnesses.marks_store import MarksStore
 from suggestions import book_writer
 from suggestions.book_writer import BookWriter
 from suggestions.postgres import StoreUnavailableError
-from tests.integration.formats.written import GOLDEN, STEPS, completed_orders, written_rows
+from tests.support.formats.written import GOLDEN, STEPS, completed_orders, written_rows
 from tests.support.postgres import PostgresServer
 from utils.storage.schema import migrate
 

@@ -13,8 +13,8 @@ import pytest
 from bookstore.launcher.ports import reserve_ports
 from db_node.database_machine import COMMAND
 from payment.journal_format import SCHEMA
-from tests.integration.formats.samples import DATABASE_COMMANDS
 from tests.support.etcd import etcd_members, needs_etcd
+from tests.support.formats.samples import DATABASE_COMMANDS
 from utils.etcd.client import EtcdClient
 from utils.etcd.layout import Layout
 from utils.pb import etcd_pb2 as pb

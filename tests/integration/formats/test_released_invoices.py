@@ -19,8 +19,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from tests.support.invoices import printer, specimens
 from tests.support.released import released_code
-from tests.unit.invoices import printer, specimens
 from utils.i18n import countries
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.timeout(900)]

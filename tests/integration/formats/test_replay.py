@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from order_queue.shop.machine import ShopMachine
-from tests.integration.formats.released_log import ReleasedLog
+from tests.support.formats.released_log import ReleasedLog
 from tests.support.released import released_code
 
 _REPLAY = """

@@ -27,10 +27,10 @@ from orchestrator.routes import WAIT_S_MAX
 from orchestrator.shop.responses import problem_response
 from orchestrator.web.admission import WAIT_S
 from orchestrator.web.edge import BODY_BYTES_MAX, PROBLEM, Edge
+from tests.support.frontend.serving import served
 from tests.support.needs import needs, skip_without
 from tests.support.plain_socket import answered
 from tests.support.waiting import TIMEOUT_S, eventually
-from tests.unit.frontend.serving import served
 from utils.config import from_environment
 
 NGINX_CONF = (ROOT / "frontend/nginx.conf").read_text()

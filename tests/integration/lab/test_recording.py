@@ -10,8 +10,8 @@ import pytest
 from bookstore.launcher.system import recording_file
 from bookstore.testing.running import RunningSystem
 from lab.pairing import Event
-from tests.e2e.secrets.marks import Mark, report, search
-from tests.e2e.secrets.shopper import Shopper
+from tests.support.secrets.marks import Mark, report, search
+from tests.support.secrets.shopper import Shopper
 from tests.support.waiting import TIMEOUT_S, eventually
 from utils.cluster.topology import NODE_PREFIXES, nodes_of
 from utils.verification.events import CAUSAL_ORDER

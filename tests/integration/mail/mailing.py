@@ -10,11 +10,11 @@ from orchestrator.shop.mail import start_mailer
 from shop_rules.convert import order_record_from_proto
 from shop_rules.record.order_record import OrderState
 from shop_rules.settings.schema import ShopSettings
-from tests.integration.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, LocalQueue
+from tests.support.mail.examples import DELIVERY, SEALER, SHOP, order_of
+from tests.support.order_queue.harness import approved
+from tests.support.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, LocalQueue
+from tests.support.order_queue.words import fingerprint, order_id
 from tests.support.waiting import eventually_async
-from tests.unit.mail.examples import DELIVERY, SEALER, SHOP, order_of
-from tests.unit.order_queue.harness import approved
-from tests.unit.order_queue.words import fingerprint, order_id
 from utils.domain.order import Customer, PaymentMethod
 from utils.pb import order_queue_pb2 as pb
 from utils.rpc.blocking import BlockingRuntime

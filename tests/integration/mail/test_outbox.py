@@ -10,11 +10,11 @@ from structlog.testing import LogCapture
 from orchestrator.shop.mail import mailer, monitor, smtp
 from orchestrator.shop.mail.message import message_id
 from tests.integration.mail.mailing import mailing, outbox_becomes, sell
-from tests.integration.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, LocalQueue, local_queue
+from tests.support.mail.examples import SHOP
 from tests.support.mail_server import MailFault, MailServer
+from tests.support.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, LocalQueue, local_queue
+from tests.support.order_queue.words import order_id
 from tests.support.waiting import eventually_async
-from tests.unit.mail.examples import SHOP
-from tests.unit.order_queue.words import order_id
 from utils.pb import outbox_pb2
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
 from utils.retries import Backoff

@@ -11,9 +11,9 @@ from orchestrator.shop.mail.smtp import RecipientRefusedError, SendError, SmtpCl
 from orchestrator.shop.mail.smtp_url import parse_smtp_url
 from shop_rules.record.mail import MailKind
 from tests.integration.mail.postfix import RECIPIENT, Postfix, running_postfix
+from tests.support.mail.examples import SHOP, mail_about, record_of
 from tests.support.needs import needs
 from tests.support.waiting import eventually
-from tests.unit.mail.examples import SHOP, mail_about, record_of
 from utils.domain.order import PaymentMethod
 
 pytestmark = [

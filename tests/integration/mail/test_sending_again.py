@@ -11,9 +11,9 @@ from bookstore.shop.fulfilment import delivery
 from bookstore.shop.sales import emails
 from orchestrator.shop.mail.message import message_id
 from tests.integration.mail.mailing import mailing, outbox_becomes, sell
-from tests.integration.order_queue.queue_cluster import NODE_IDS, local_queue
 from tests.support.mail_server import MailServer
-from tests.unit.order_queue.words import order_id
+from tests.support.order_queue.queue_cluster import NODE_IDS, local_queue
+from tests.support.order_queue.words import order_id
 
 
 def repair(addresses: list[str]) -> None:

@@ -17,10 +17,10 @@ from shop_rules.record.bill import RefundState
 from shop_rules.record.mail import MailKind
 from shop_rules.settings.schema import ShopSettings, Texts
 from tests.support.logos import logo
+from tests.support.mail.examples import DELIVERY, SHOP, mail_about, mail_at, record_of
+from tests.support.mail.histories import IN_FULL, ONE_EMMA, PAID, PREPAYMENT, STATEMENT, STRIPE, Order, reported
 from tests.support.mail_server import ReceivedMail
 from tests.support.needs import needs
-from tests.unit.mail.examples import DELIVERY, SHOP, mail_about, mail_at, record_of
-from tests.unit.mail.histories import IN_FULL, ONE_EMMA, PAID, PREPAYMENT, STATEMENT, STRIPE, Order, reported
 from utils.domain.order import Customer
 
 pytestmark = [

@@ -9,7 +9,7 @@ from typing import Any
 from shop_rules.catalogue import load_catalogue
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.settings import stored
-from tests.support.order_queue import MemoryQueue
+from tests.support.order_queue.in_memory import MemoryQueue
 from utils.db_client.keys import (
     DETAILS_CHANGED,
     DETAILS_PREFIX,

@@ -10,8 +10,8 @@ import pytest
 
 from orchestrator.web.edge import BODY_BYTES_MAX, DISCARDED_BYTES_MAX
 from tests.integration.orchestrator.conftest import Orchestrator
-from tests.unit.orchestrator.fakes import body
-from tests.unit.orchestrator.raw_requests import NOT_A_BODY
+from tests.support.orchestrator.fakes import body
+from tests.support.orchestrator.raw_requests import NOT_A_BODY
 
 
 def post(content: bytes | object, *headers: str, path: str = "/checkout") -> bytes:

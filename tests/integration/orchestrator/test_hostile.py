@@ -17,7 +17,7 @@ from hypothesis import HealthCheck, given, settings, strategies as st
 
 from tests.integration.orchestrator.cluster import Cluster
 from tests.integration.orchestrator.conftest import Orchestrator, running_orchestrator
-from tests.unit.orchestrator.fakes import body
+from tests.support.orchestrator.fakes import body
 
 # For a long fuzzing run: HOSTILE_EXAMPLES=20000 pytest tests/integration/orchestrator/test_hostile.py
 EXAMPLES = int(os.environ.get("HOSTILE_EXAMPLES", "100"))

@@ -13,8 +13,8 @@ import pytest
 
 from tests.integration.orchestrator.cluster import Cluster, Held, outcome
 from tests.integration.orchestrator.conftest import Orchestrator, running_orchestrator
+from tests.support.orchestrator.fakes import body
 from tests.support.platforms import needs_linux, needs_loopback_aliases
-from tests.unit.orchestrator.fakes import body
 from utils.pb import fraud_detection_pb2 as fraud, order_queue_pb2 as queue
 
 STALLED = 64

@@ -12,7 +12,7 @@ import httpx
 
 from tests.integration.orchestrator.cluster import Cluster, Held, outcome, unavailable
 from tests.integration.orchestrator.conftest import ROOT, Orchestrator, environment
-from tests.unit.orchestrator.fakes import CARD_NUMBER, CVV, body
+from tests.support.orchestrator.fakes import CARD_NUMBER, CVV, body
 from utils.pb import (
     fraud_detection_pb2 as fraud,
     order_queue_pb2 as queue,

@@ -15,8 +15,8 @@ from orchestrator.model.problems import OrderUnconfirmed, QueueFull
 from orchestrator.shop.checkout import ShopCheckout
 from shop_rules.record.order_record import OrderRecord, OrderState
 from tests.integration.orchestrator.cluster import Cluster, Held, Hook, unavailable
+from tests.support.orchestrator.fakes import SEALER, FakePrices, FakeVerifier, body
 from tests.support.waiting import TIMEOUT_S
-from tests.unit.orchestrator.fakes import SEALER, FakePrices, FakeVerifier, body
 from utils.pb.order_queue_pb2 import EnqueueRequest
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.errors import NotLeader, ResourceExhausted

@@ -12,9 +12,9 @@ from orchestrator.config import OrchestratorConfig
 from orchestrator.deadline import ShutdownDeadline
 from tests.integration.orchestrator.cluster import Cluster, unavailable
 from tests.integration.orchestrator.conftest import START_S_MAX, environment
+from tests.support.orchestrator.api import check_response
+from tests.support.orchestrator.fakes import body
 from tests.support.waiting import eventually
-from tests.unit.orchestrator.api import check_response
-from tests.unit.orchestrator.fakes import body
 from utils.config import ConfigError, from_environment
 from utils.pb import raft_pb2
 from utils.rpc.transport import listen

@@ -8,8 +8,8 @@ from typing import Any
 from bookstore.launcher.ports import reserve_ports
 from db_node.database_machine import DatabaseMachine
 from db_node.decision_servicer import DecisionLogServicer
-from tests.unit.db_node.fake_consensus import FakeConsensus
-from tests.unit.order_executor.world import ParticipantDouble, World
+from tests.support.fake_consensus import FakeConsensus
+from tests.support.order_executor.world import ParticipantDouble, World
 from utils.pb import two_phase_commit_pb2
 from utils.pb.decision_log_pb2_grpc import add_DecisionLogServiceServicer_to_server
 from utils.pb.two_phase_commit_pb2_grpc import (

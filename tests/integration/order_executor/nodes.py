@@ -6,8 +6,8 @@ from collections.abc import AsyncIterator
 
 from order_executor.config import ExecutorConfig
 from order_executor.node import ExecutorNode
-from tests.integration.order_executor.crash_points import Trap, install
 from tests.integration.order_executor.neighbours import addresses
+from tests.support.order_executor.crash_points import Trap, install
 from tests.support.waiting import eventually_async
 from utils.config import from_environment
 from utils.pb import order_executor_pb2

@@ -21,9 +21,9 @@ from tests.integration.order_executor.elections import (
     elections,
     member_configs,
 )
+from tests.support.db_node.decision_primary import Primary
+from tests.support.two_phase_commit.decisions import commit, reject
 from tests.support.waiting import eventually_async
-from tests.unit.db_node.decision_primary import Primary
-from tests.unit.two_phase_commit_decision_log.decisions import commit, reject
 from utils.observe import metrics
 from utils.pb import decision_log_pb2 as pb
 from utils.pb.decision_log_pb2_grpc import add_DecisionLogServiceServicer_to_server

@@ -11,7 +11,7 @@ import pytest
 
 from bookstore.launcher.ports import reserve_ports
 from tests.integration.order_executor.neighbours import neighbours
-from tests.unit.order_executor.world import World, order_id, queued_order
+from tests.support.order_executor.world import World, order_id, queued_order
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import Internal, ServiceError
 from utils.two_phase_commit.io.participant_service import ParticipantClient

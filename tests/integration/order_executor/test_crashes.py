@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.order_executor.crash_points import ROWS, CrashPoint, Trap
 from tests.integration.order_executor.neighbours import addresses, executor_environments, neighbours, resolve_in_doubt
 from tests.integration.order_executor.nodes import executors, leader
 from tests.support.etcd import endpoints_for, needs_etcd
+from tests.support.order_executor.crash_points import ROWS, CrashPoint, Trap
+from tests.support.order_executor.world import World, order_id, queued_order
 from tests.support.waiting import eventually_async
-from tests.unit.order_executor.world import World, order_id, queued_order
 
 ORDERS = 8
 

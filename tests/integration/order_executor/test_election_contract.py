@@ -10,8 +10,8 @@ import pytest
 from order_executor.ports import Election
 from tests.integration.order_executor.elections import ElectionCluster, Member, elections
 from tests.support.etcd import ENGINES
+from tests.support.two_phase_commit.decisions import commit, reject
 from tests.support.waiting import eventually_async
-from tests.unit.two_phase_commit_decision_log.decisions import commit, reject
 from utils.rpc.errors import NotLeader, ServiceError
 from utils.two_phase_commit.decision_log import PublishFinished, RecordDecision, RecordFinished
 

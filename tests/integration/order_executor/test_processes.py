@@ -7,8 +7,8 @@ import pytest
 from tests.integration.order_executor.neighbours import executor_environments, neighbours
 from tests.integration.order_executor.nodes import channel_to, status_of, statuses_when_a_leader_is_known
 from tests.integration.order_executor.processes import executor_processes
+from tests.support.order_executor.world import World, order_id, queued_order
 from tests.support.waiting import eventually_async
-from tests.unit.order_executor.world import World, order_id, queued_order
 from utils.pb import two_phase_commit_pb2
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
 from utils.rpc.errors import InvalidArgument, NotLeader

@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from order_executor.queue_client import OrderQueueClient
-from tests.integration.order_queue.queue_cluster import TIMEOUT_S, QueueProcesses, queue_processes
+from tests.support.order_executor.setup import Setup
+from tests.support.order_executor.world import World
+from tests.support.order_queue.queue_cluster import TIMEOUT_S, QueueProcesses, queue_processes
+from tests.support.order_queue.words import order_id
 from tests.support.waiting import eventually_async
-from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import World
-from tests.unit.order_queue.words import order_id
 from utils.pb import order_queue_pb2 as pb
 from utils.rpc.cluster import ClusterChannel
 from utils.two_phase_commit.messages import Attempt, Transaction

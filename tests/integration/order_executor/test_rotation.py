@@ -12,8 +12,8 @@ from order_executor.node import ExecutorNode
 from tests.integration.order_executor.neighbours import addresses, executor_environments, neighbours, resolve_in_doubt
 from tests.integration.order_executor.nodes import executors, leader
 from tests.integration.raft.commands import cluster_command
+from tests.support.order_executor.world import World, order_id, queued_order
 from tests.support.waiting import eventually_async
-from tests.unit.order_executor.world import World, order_id, queued_order
 from utils.config import from_environment
 
 ORDERS = 30

@@ -6,9 +6,9 @@ from order_queue.shop.backup.archive_servicer import ArchiveServicer
 from order_queue.shop.records.archive_keeper import ArchiveKeeper
 from order_queue.shop.records.archive_store import ArchiveStore
 from order_queue.shop.replica import Replica
+from tests.support.order_queue import words
+from tests.support.order_queue.harness import Context, Harness
 from tests.support.postgres import PostgresServer
-from tests.unit.order_queue import words
-from tests.unit.order_queue.harness import Context, Harness
 from utils.pb.archive_pb2 import (
     AcceptLossRequest,
     CheckArchiveRequest,

@@ -15,10 +15,10 @@ from order_queue.shop.records.archive_store import ArchiveStore
 from order_queue.shop.records.recorder import OrderRecorder
 from order_queue.shop.replica import Replica
 from tests.integration.order_queue.archiving_queue import Queue
+from tests.support.order_queue import words
+from tests.support.order_queue.harness import started
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
-from tests.unit.order_queue import words
-from tests.unit.order_queue.harness import started
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, Unavailable
 
 

@@ -19,9 +19,9 @@ from order_queue.shop.replica import Replica
 from shop_rules.billing import bill_events as events
 from shop_rules.changes.fulfilment import Ship
 from shop_rules.orders.order_filter import OrderFilter
-from tests.support.order_queue import Context, MemoryQueue
+from tests.support.order_queue import words
+from tests.support.order_queue.in_memory import Context, MemoryQueue
 from tests.support.postgres import PostgresServer
-from tests.unit.order_queue import words
 from utils.domain.order import PaymentMethod, PricedItem
 from utils.pb import fulfilment_pb2 as pb
 from utils.rpc.errors import Unavailable

@@ -13,9 +13,9 @@ from order_queue.config import QueueConfig
 from order_queue.servicer import OrderQueueServicer
 from order_queue.shop.commands import encode
 from order_queue.wakeups import WORK
-from tests.unit.db_node.fake_consensus import FakeConsensus
-from tests.unit.order_queue import words
-from tests.unit.order_queue.harness import WAIT_MS, Context
+from tests.support.fake_consensus import FakeConsensus
+from tests.support.order_queue import words
+from tests.support.order_queue.harness import WAIT_MS, Context
 from utils.pb import order_queue_pb2 as pb
 from utils.raft.state_machine import StateMachine
 

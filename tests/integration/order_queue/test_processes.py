@@ -5,11 +5,11 @@ from pathlib import Path
 
 import psycopg
 
-from tests.integration.order_queue.queue_cluster import WAIT_MS, queue_processes
+from tests.support.order_queue.harness import approved
+from tests.support.order_queue.queue_cluster import WAIT_MS, queue_processes
+from tests.support.order_queue.words import number_of
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
-from tests.unit.order_queue.harness import approved
-from tests.unit.order_queue.words import number_of
 from utils.pb import order_queue_pb2 as pb
 
 

@@ -18,10 +18,10 @@ from shop_rules.changes.fulfilment import Ship
 from shop_rules.changes.money import FinishRefund
 from shop_rules.changes.personal_data import Erase
 from tests.integration.order_queue.archiving_queue import Queue
+from tests.support.order_queue import words
+from tests.support.order_queue.words import BOUNDS, order_id
 from tests.support.postgres import Standby, running_postgres, running_standby
 from tests.support.waiting import eventually_async
-from tests.unit.order_queue import words
-from tests.unit.order_queue.words import BOUNDS, order_id
 
 
 @pytest.fixture

@@ -20,8 +20,8 @@ from shop_rules.changes.fulfilment import Ship, Unship
 from shop_rules.changes.money import FinishRefund, RefundAll
 from shop_rules.changes.personal_data import Erase, EraseAll
 from shop_rules.record.order_record import OrderRecord
+from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer, distant
-from tests.unit.order_queue import words
 from utils.clocks.history import unpack
 from utils.domain.order import PaymentMethod
 

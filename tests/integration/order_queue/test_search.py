@@ -39,11 +39,11 @@ from shop_rules.record.entries import EntryKind, EntrySum
 from shop_rules.record.mail import MailState
 from shop_rules.record.order_number import order_number
 from shop_rules.settings.schema import ShopSettings
+from tests.support.bookstore.local_queue import ADA, KEY, LAB_BOOK, NOW_MS, LocalQueue
+from tests.support.order_queue import words
+from tests.support.order_queue.harness import Context
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually
-from tests.unit.bookstore.local_queue import ADA, KEY, LAB_BOOK, NOW_MS, LocalQueue
-from tests.unit.order_queue import words
-from tests.unit.order_queue.harness import Context
 from utils.domain.order import BillTerms, Customer, PricedItem, Reason, Seller
 from utils.pb import fulfilment_pb2 as pb
 

@@ -7,8 +7,8 @@ import pytest
 
 from bookstore.shop.checks import advice
 from shop_rules.record.order_number import order_number
-from tests.integration.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, local_queue
-from tests.unit.order_queue.harness import enqueue_request
+from tests.support.order_queue.harness import enqueue_request
+from tests.support.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, local_queue
 
 
 async def test_the_oldest_order_is_reported_after_minutes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

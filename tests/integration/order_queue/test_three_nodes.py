@@ -14,19 +14,12 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from order_queue.node import QueueNode
 from order_queue.wakeups import WORK, completion_of
-from tests.integration.order_queue.queue_cluster import (
-    NODE_IDS,
-    TIMEOUT_S,
-    WAIT_MS,
-    LocalQueue,
-    local_queue,
-    poll_request,
-)
 from tests.support.etcd import ENGINES
+from tests.support.order_queue.harness import approved, rejected, rejection_request
+from tests.support.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, WAIT_MS, LocalQueue, local_queue, poll_request
+from tests.support.order_queue.words import order_id
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
-from tests.unit.order_queue.harness import approved, rejected, rejection_request
-from tests.unit.order_queue.words import order_id
 from utils.pb import order_queue_pb2 as pb
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.pb.refund_pb2 import CompleteRefundRequest, RequestRefundRequest

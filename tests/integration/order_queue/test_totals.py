@@ -10,10 +10,10 @@ from order_queue.shop.records import totals
 from order_queue.shop.records.record_store import RecordStore
 from order_queue.shop.records.totals import CountingMachine, Outcome
 from order_queue.wakeups import Wakeups
+from tests.support.fake_consensus import FakeConsensus
+from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
-from tests.unit.db_node.fake_consensus import FakeConsensus
-from tests.unit.order_queue import words
 
 
 async def test_each_order_counts_once_wherever_it_is_stored(

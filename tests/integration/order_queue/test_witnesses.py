@@ -24,10 +24,10 @@ from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.servicer import SKIPPED_INDEXES, CrossCheckServicer
 from order_queue.witnesses.stand_in_marks import StandInMarks
 from shop_rules.record.order_number import order_number
-from tests.support.order_queue import Context, MemoryQueue
+from tests.support.fake_consensus import FakeConsensus
+from tests.support.order_queue import words
+from tests.support.order_queue.in_memory import Context, MemoryQueue
 from tests.support.postgres import PostgresServer
-from tests.unit.db_node.fake_consensus import FakeConsensus
-from tests.unit.order_queue import words
 from utils.domain.order import PaymentMethod
 from utils.identity.spiffe import Identity
 from utils.pb import witness_pb2 as pb

@@ -7,13 +7,8 @@ from uuid import UUID
 
 import pytest
 
-from tests.integration.payment.payment_process import (
-    TIMEOUT_S,
-    PaymentProcess,
-    executor_double,
-    payment_process,
-)
-from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit, compensation, order_id, transaction
+from tests.support.payment.payment_process import TIMEOUT_S, PaymentProcess, executor_double, payment_process
+from tests.support.two_phase_commit.builders import abort, attempt, commit, compensation, order_id, transaction
 from utils.domain.order import BRAND_TEST_APPROVED, BRAND_TEST_DECLINED, PaymentInstrument, PaymentMethod
 from utils.pb import payment_pb2 as pb
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound

@@ -17,10 +17,10 @@ from bookstore.shop.checks.audit_sources import Journal, read_journal
 from bookstore.shop.connection import Shop
 from payment.payments import PaymentState
 from payment.simulated_gateway import SimulatedGateway
-from tests.integration.payment.payment_process import ExecutorDouble, PaymentProcess, executor_double
-from tests.support.payment import PaymentCore
+from tests.support.payment.payment_process import ExecutorDouble, PaymentProcess, executor_double
+from tests.support.payment.resource_manager import PaymentCore
+from tests.support.two_phase_commit.builders import attempt, commit, compensation, order_id, transaction
 from tests.support.waiting import TIMEOUT_S, eventually_async
-from tests.unit.two_phase_commit_participant.builders import attempt, commit, compensation, order_id, transaction
 from utils.cluster.node_status import ask_status
 from utils.pb import backup_pb2, billing_pb2, payment_pb2, two_phase_commit_pb2 as pb
 from utils.pb.backup_pb2_grpc import BackupServiceStub

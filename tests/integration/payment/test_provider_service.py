@@ -19,10 +19,10 @@ from shop_rules.billing.bill_steps import Step, StepKind
 from shop_rules.convert import event_from_proto, order_record_to_proto
 from shop_rules.record.bill import Bill, BillRefund, RefundState
 from shop_rules.record.order_record import OrderRecord, OrderState
-from tests.integration.payment.payment_process import payment_process
 from tests.support.fake_stripe import FakeStripe
-from tests.support.order_queue import Context
-from tests.unit.two_phase_commit_participant.builders import attempt, commit, order_id, transaction
+from tests.support.order_queue.in_memory import Context
+from tests.support.payment.payment_process import payment_process
+from tests.support.two_phase_commit.builders import attempt, commit, order_id, transaction
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
 from utils.pb import billing_pb2 as pb
 from utils.rpc.convert import payment_method_to_proto

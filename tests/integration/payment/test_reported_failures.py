@@ -24,10 +24,10 @@ from shop_rules.record.bill import Bill, BillState, RefundState
 from shop_rules.settings.schema import ShopSettings
 from tests.integration.payment.stripe_account import provider, stripe
 from tests.support.fake_stripe import FakeStripe, Fault
-from tests.support.order_queue import stub_of
+from tests.support.order_queue import words
+from tests.support.order_queue.billing import FIRST, Peer, Queue
+from tests.support.order_queue.in_memory import stub_of
 from tests.support.waiting import eventually_async
-from tests.unit.order_queue import words
-from tests.unit.order_queue.billing import FIRST, Peer, Queue
 from utils.clocks.history import DATABASE
 
 __all__ = ["provider", "stripe"]

@@ -13,7 +13,7 @@ from payment.shop.stripe_health import Forbidden, StripeHealth
 from payment.shop.stripe_provider import StripeProvider
 from shop_rules.billing.bill_events import NotOpened, Opened
 from tests.integration.payment.stripe_account import DAY_S, new_order, provider, stripe
-from tests.support.order_queue import Context
+from tests.support.order_queue.in_memory import Context
 from tests.support.socks_proxy import all_proxy, socks_proxy
 from utils.config import ConfigError
 from utils.domain.order import PaymentMethod

@@ -8,9 +8,9 @@ from unittest import mock
 import pytest
 
 from bookstore.backup import archive, create, tables, turn
+from tests.support.payment.local_payment import Stub
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
-from tests.unit.payment.local_payment import Stub
 from utils.cluster.backup_service import BackupServicer, Capture
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.pb import backup_pb2 as pb

@@ -12,8 +12,8 @@ from bookstore.backup import tables
 from order_queue.shop.commands import encode
 from order_queue.shop.records.record_store import RecordStore
 from shop_rules.record.order_record import OrderRecord, Sent
+from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer
-from tests.unit.order_queue import words
 from utils.storage.postgres import connect
 
 UNUSUAL = {

@@ -4,8 +4,8 @@ import asyncio
 import signal
 from pathlib import Path
 
-from tests.integration.order_queue.queue_cluster import TIMEOUT_S, QueueProcesses, queue_processes
 from tests.integration.raft.target import heartbeat_from, running_target
+from tests.support.order_queue.queue_cluster import TIMEOUT_S, QueueProcesses, queue_processes
 from tests.support.waiting import eventually_async
 from utils.raft.core.ready import RaftRole
 

@@ -17,11 +17,11 @@ import psutil
 import pytest
 
 from bookstore.launcher.ports import reserve_ports
-from tests.integration.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, queue_settings
 from tests.support.identities import Identities
+from tests.support.order_queue.harness import enqueue_request
+from tests.support.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, queue_settings
 from tests.support.released import NEW_CODE, OLD_COMMIT, released_code
 from tests.support.waiting import eventually_async
-from tests.unit.order_queue.harness import enqueue_request
 from utils.pb import order_queue_pb2, raft_pb2
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.pb.raft_pb2_grpc import RaftAdminServiceStub, RaftServiceStub

@@ -12,9 +12,9 @@ from google.rpc import status_pb2
 from grpc_health.v1 import health_pb2
 from structlog.testing import capture_logs
 
-from tests.integration.rpc.payment_double import PaymentDouble
-from tests.integration.rpc.serving import Get, serve, stub_of
 from tests.support.relay import Relay, notice_silence_quickly
+from tests.support.rpc.payment_double import PaymentDouble
+from tests.support.rpc.serving import Get, serve, stub_of
 from tests.support.waiting import eventually_async
 from utils.rpc import errors
 from utils.rpc.channel import Channel

@@ -5,8 +5,8 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from tests.integration.rpc.payment_double import PaymentDouble
-from tests.integration.rpc.serving import Get, serve, stub_of
+from tests.support.rpc.payment_double import PaymentDouble
+from tests.support.rpc.serving import Get, serve, stub_of
 from utils.rpc import errors
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.server import RpcServer

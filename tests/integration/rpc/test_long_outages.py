@@ -11,9 +11,9 @@ from typing import Any
 import psutil
 import pytest
 
-from tests.integration.rpc.payment_double import PaymentDouble
-from tests.integration.rpc.serving import Get, serve, stub_of
 from tests.support.relay import Relay
+from tests.support.rpc.payment_double import PaymentDouble
+from tests.support.rpc.serving import Get, serve, stub_of
 from utils.rpc import errors
 from utils.rpc.channel import Channel
 from utils.rpc.transport import SERVER_OPTIONS, open_channel

@@ -11,9 +11,9 @@ import pytest
 from google.rpc import status_pb2
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
-from tests.integration.rpc.payment_double import PaymentDouble
 from tests.support.identities import Identities
 from tests.support.platforms import needs_loopback_aliases
+from tests.support.rpc.payment_double import PaymentDouble
 from tests.support.waiting import eventually_async
 from utils.config import ConfigError
 from utils.identity.config import TlsConfig

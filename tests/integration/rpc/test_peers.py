@@ -8,10 +8,10 @@ from unittest import mock
 
 import pytest
 
-from tests.integration.rpc.payment_double import PaymentDouble
-from tests.integration.rpc.serving import Get, serve, stub_of
 from tests.support.identities import Identities
 from tests.support.relay import Relay, notice_silence_quickly
+from tests.support.rpc.payment_double import PaymentDouble
+from tests.support.rpc.serving import Get, serve, stub_of
 from tests.support.waiting import eventually_async
 from utils.rpc import errors, names
 from utils.rpc.channel import Channel

@@ -9,8 +9,8 @@ from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from grpc_reflection.v1alpha.reflection_pb2 import ServerReflectionRequest, ServerReflectionResponse
 from grpc_reflection.v1alpha.reflection_pb2_grpc import ServerReflectionStub
 
-from tests.integration.rpc.payment_double import PaymentDouble
 from tests.support.identities import Identities
+from tests.support.rpc.payment_double import PaymentDouble
 from utils.pb import payment_pb2_grpc
 from utils.rpc.server import RpcServer
 from utils.rpc.transport import Credentials, open_channel

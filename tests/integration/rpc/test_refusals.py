@@ -11,9 +11,9 @@ import pytest
 import structlog
 
 from bookstore.shop.checks import replicas
-from tests.integration.rpc.payment_double import PaymentDouble
-from tests.integration.rpc.serving import Get, serve, stub_of
 from tests.support.identities import Identities
+from tests.support.rpc.payment_double import PaymentDouble
+from tests.support.rpc.serving import Get, serve, stub_of
 from utils.identity.spiffe import Identity
 from utils.observe.counters import counters
 from utils.pb.raft_pb2 import MessageBatch

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.rpc.payment_double import PaymentDouble
-from tests.integration.rpc.serving import serve
 from tests.support.identities import Identities
 from tests.support.relay import Relay, notice_silence_quickly
+from tests.support.rpc.payment_double import PaymentDouble
+from tests.support.rpc.serving import serve
 from tests.support.waiting import eventually_async
 from utils.pb import payment_pb2, payment_pb2_grpc
 from utils.rpc import errors, names, peer, replicas

@@ -15,8 +15,8 @@ from suggestions.book_store import BookStore
 from suggestions.book_writer import BookWriter
 from suggestions.listings import listing_of
 from suggestions.postgres import StoreUnavailableError
-from tests.integration.suggestions.examples import BOOKS, VECTORS, A, B, C, D, direction, save, seed, titles_near
 from tests.support.postgres import PostgresServer
+from tests.support.suggestions.examples import BOOKS, VECTORS, A, B, C, D, direction, save, seed, titles_near
 from tests.support.waiting import eventually_async
 
 

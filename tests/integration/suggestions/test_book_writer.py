@@ -14,8 +14,8 @@ from suggestions.book_store import BookStore
 from suggestions.book_writer import STEPS, BookWriter
 from suggestions.encoder import MODEL, MULTILINGUAL
 from suggestions.postgres import StoreUnavailableError
-from tests.integration.suggestions.examples import BOOKS, VECTORS, A, B, C, D, save, seed, titles_near
 from tests.support.postgres import PostgresServer
+from tests.support.suggestions.examples import BOOKS, VECTORS, A, B, C, D, save, seed, titles_near
 
 # The previous release writes only these columns. It does not set `key`, and its oldest rows have NULL in `words`.
 PREVIOUS_UPSERT = """

@@ -10,10 +10,10 @@ from shop_rules.catalogue.details import BookDetails, encode, own_book_id
 from suggestions.book_rows import text_of
 from suggestions.encoder import DIMENSIONS
 from tests.integration.db_node.database_cluster import database_processes
-from tests.integration.suggestions.examples import ADA, completed, write
-from tests.integration.suggestions.service_process import NOT_SERVING, SERVING, Service, running, store_vectors
 from tests.support.model import encoder
 from tests.support.postgres import PostgresServer
+from tests.support.suggestions.examples import ADA, completed, write
+from tests.support.suggestions.service_process import NOT_SERVING, SERVING, Service, running, store_vectors
 from tests.support.waiting import eventually_async
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import details_key, stock_key

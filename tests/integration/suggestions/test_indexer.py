@@ -25,8 +25,8 @@ from suggestions.indexer import Indexer
 from suggestions.vectoriser import Vectoriser
 from suggestions.vectors import VectorWorker
 from tests.support.postgres import PostgresServer, running_standby
+from tests.support.suggestions.fake_database import FakeDatabase
 from tests.support.waiting import eventually_async
-from tests.unit.suggestions.fake_database import FakeDatabase
 
 SAMPLES = load_catalogue()[:2]
 A, B = SAMPLES

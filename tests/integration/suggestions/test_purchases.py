@@ -9,11 +9,11 @@ from shop_rules.record.bill import Bill
 from shop_rules.record.order_record import OrderRecord, OrderState
 from suggestions import book_store as module
 from suggestions.book_store import BookStore
-from tests.integration.suggestions.examples import ADA, BOB, completed, write
-from tests.integration.suggestions.service_process import NOT_SERVING, running
+from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer
+from tests.support.suggestions.examples import ADA, BOB, completed, write
+from tests.support.suggestions.service_process import NOT_SERVING, running
 from tests.support.waiting import eventually_async
-from tests.unit.order_queue import words
 from utils.domain.order import PricedItem
 
 

@@ -8,9 +8,9 @@ import pytest
 from suggestions.book_store import BookStore
 from suggestions.cover_store import COMPONENT, STEPS
 from suggestions.encoder import DIMENSIONS
-from tests.integration.suggestions.examples import ADA, completed, write
-from tests.integration.suggestions.service_process import store_vectors
 from tests.support.postgres import DistantPostgres, PostgresServer, distant
+from tests.support.suggestions.examples import ADA, completed, write
+from tests.support.suggestions.service_process import store_vectors
 from utils.storage.postgres import connect
 from utils.storage.schema import migrate
 

@@ -19,9 +19,9 @@ from shop_rules.catalogue import load_catalogue
 from suggestions.book_rows import text_of
 from suggestions.encoder import DIMENSIONS
 from suggestions.ranking import SUBJECT_BONUS
-from tests.integration.suggestions.service_process import NOT_SERVING, SERVING, running, store_vectors
 from tests.support.model import encoder
 from tests.support.postgres import PostgresServer
+from tests.support.suggestions.service_process import NOT_SERVING, SERVING, running, store_vectors
 from tests.support.waiting import eventually_async
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc, verification_pb2
 from utils.rpc.errors import InvalidArgument

@@ -13,8 +13,6 @@ from typing import Any
 import pytest
 from structlog.testing import CapturingLogger
 
-from tests.faults.mutants.mutants_clocks import merge_does_nothing, tick_does_nothing
-from tests.faults.simulation.mutation import Mutant
 from tests.integration.verification.checkouts import FINAL, FRAUD_EVENTS_SEEN, assert_passed
 from tests.integration.verification.services import Forward, History, VerificationServices, running_services
 from tests.support.waiting import eventually_async
@@ -181,8 +179,8 @@ async def test_a_missing_prerequisite_raises_unavailable_instead_of_rejecting(
 
 
 @pytest.mark.parametrize(
-    ("mutant", "happened", "blocked"),
-    [(merge_does_nothing, "AB", "C waits for D"), (tick_does_nothing, "A", "B waits for A")],
+    ("broken_method", "happened", "blocked"),
+    [("merge", "AB", "C waits for D"), ("tick", "A", "B waits for A")],
     ids=["merge", "tick"],
 )
 async def test_no_order_passes_with_a_broken_clock(
@@ -190,11 +188,11 @@ async def test_no_order_passes_with_a_broken_clock(
     history: History,
     monkeypatch: pytest.MonkeyPatch,
     *,
-    mutant: Mutant,
+    broken_method: str,
     happened: str,
     blocked: str,
 ) -> None:
-    mutant.apply(monkeypatch)
+    monkeypatch.setattr(VectorClock, broken_method, lambda self, _argument: self)
     errors = await services.all_three(services.start_message(deadline_s=0.4))
     assert "".join(history.events) == happened
     assert [str(error).partition(",")[0] for error in errors] == [

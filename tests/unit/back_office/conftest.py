@@ -1,20 +1,3 @@
-from collections.abc import Iterator
-from pathlib import Path
+from tests.support.back_office.fixtures import executors, office
 
-import pytest
-
-from tests.unit.back_office.local_office import LocalOffice, local_office
-from tests.unit.bookstore.local_executors import LocalExecutors
-
-
-@pytest.fixture
-def office(tmp_path: Path) -> Iterator[LocalOffice]:
-    """A back office in which the owner is logged in."""
-    with local_office(tmp_path) as office:
-        office.log_in()
-        yield office
-
-
-@pytest.fixture
-def executors(office: LocalOffice) -> LocalExecutors:
-    return LocalExecutors(office.queue, office.database)
+__all__ = ["executors", "office"]

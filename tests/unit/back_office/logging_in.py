@@ -1,6 +1,6 @@
 """Sets a password and logs in, as a browser does."""
 
-from tests.unit.back_office.local_office import LocalOffice, Page
+from tests.support.back_office.local_office import LocalOffice, Page
 
 PASSWORD = "correct horse battery"
 ACTIVITY = "/office/activity/"

@@ -5,9 +5,9 @@ from typing import Any
 
 from shop_rules.changes.customer import Withdraw
 from shop_rules.record.withdrawal import Statement, statement_owner
-from tests.unit.back_office.local_office import LocalOffice, Page
-from tests.unit.bookstore.local_queue import KEY, NOW_MS
-from tests.unit.order_queue import words
+from tests.support.back_office.local_office import LocalOffice, Page
+from tests.support.bookstore.local_queue import KEY, NOW_MS
+from tests.support.order_queue import words
 from utils.storage.sealing import Sealer
 
 STALE = "This order has changed since you opened the page, so nothing was done."

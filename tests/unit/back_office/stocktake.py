@@ -1,6 +1,6 @@
 """Orders and counts the copies of a book."""
 
-from tests.unit.back_office.local_office import LocalOffice, Page
+from tests.support.back_office.local_office import LocalOffice, Page
 from utils.domain.order import PricedItem
 
 KELP = (PricedItem("Kelp", 1, 2_500),)

@@ -7,8 +7,8 @@ import pytest
 
 from bookstore.shop.books import browsing, catalogue
 from bookstore.shop.errors import UnavailableError
-from tests.unit.back_office.book_pages import kelp, png, store_covers, stored
-from tests.unit.back_office.local_office import LocalOffice
+from tests.support.back_office.book_pages import kelp, png, store_covers, stored
+from tests.support.back_office.local_office import LocalOffice
 
 
 @pytest.fixture(autouse=True)

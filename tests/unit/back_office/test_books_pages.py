@@ -7,10 +7,10 @@ import pytest
 
 from bookstore.back_office.pages import books
 from bookstore.shop.books import catalogue
-from tests.unit.back_office.book_pages import kelp, png, store_covers, stored
-from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.bookstore.local_database import import_text, lose_response
-from tests.unit.bookstore.stocking import HOBBIT
+from tests.support.back_office.book_pages import kelp, png, store_covers, stored
+from tests.support.back_office.local_office import LocalOffice
+from tests.support.back_office.stocking import HOBBIT
+from tests.support.bookstore.local_database import import_text, lose_response
 
 MARKUP = '"><script>alert(1)</script>'
 

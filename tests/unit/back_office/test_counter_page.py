@@ -6,10 +6,10 @@ import re
 import pytest
 
 from bookstore.shop.books import catalogue
-from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.back_office.selling import copies, scan
-from tests.unit.bookstore.local_database import lose_response
-from tests.unit.bookstore.stocking import HOBBIT, add, after
+from tests.support.back_office.local_office import LocalOffice
+from tests.support.back_office.selling import copies, scan
+from tests.support.back_office.stocking import HOBBIT, add, after
+from tests.support.bookstore.local_database import lose_response
 
 
 def test_a_scan_writes_off_or_receives_and_leaves_the_form_ready_for_the_next(office: LocalOffice) -> None:

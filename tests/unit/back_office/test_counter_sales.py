@@ -18,12 +18,12 @@ from shop_rules.catalogue.details import own_book_id
 from shop_rules.record.bill import DisputeState, RefundState
 from shop_rules.record.order_number import order_number
 from shop_rules.settings.schema import ShopSettings
-from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.back_office.selling import LIVE, copies, scan, sell, website_sells_first
+from tests.support.back_office.local_office import LocalOffice
+from tests.support.back_office.selling import LIVE, copies, scan, sell, website_sells_first
+from tests.support.back_office.stocking import HOBBIT, add
+from tests.support.bookstore.local_database import lose_response
+from tests.support.bookstore.local_executors import LocalExecutors
 from tests.unit.bookstore.example_settings import store
-from tests.unit.bookstore.local_database import lose_response
-from tests.unit.bookstore.local_executors import LocalExecutors
-from tests.unit.bookstore.stocking import HOBBIT, add
 from utils.domain.order import ITEMS_MAX, PricedItem, Tender
 from utils.rpc.errors import Unavailable
 

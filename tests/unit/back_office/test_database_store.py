@@ -14,9 +14,9 @@ from bookstore.back_office.database_store import DatabaseStore
 from bookstore.back_office.rings import Ring
 from bookstore.backup.restore import restored_database
 from bookstore.shop.errors import UnavailableError
-from tests.unit.back_office.local_office import LocalOffice, local_office
+from tests.support.back_office.local_office import LocalOffice, local_office
+from tests.support.bookstore.local_database import lose_response, run
 from tests.unit.back_office.logging_in import is_logged_in, log_in, new_browser, open_link, set_password
-from tests.unit.bookstore.local_database import lose_response, run
 from utils.db_client.keys import OFFICE_PREFIX
 from utils.raft.errors import NotLeaderError
 

@@ -14,10 +14,10 @@ from shop_rules.changes.fulfilment import Pack, Ship
 from shop_rules.changes.money import ReportOnBill
 from shop_rules.record.bill import RefundState
 from shop_rules.record.disputes import Case, DisputeState
-from tests.unit.back_office.documents import NEW, lines
-from tests.unit.back_office.local_office import LocalOffice
+from tests.support.back_office.documents import NEW, lines
+from tests.support.back_office.local_office import LocalOffice
+from tests.support.bookstore.local_queue import NOW_MS
 from tests.unit.back_office.order_pages import opened
-from tests.unit.bookstore.local_queue import NOW_MS
 
 
 def everything_about(office: LocalOffice, number: str) -> tuple[str, str]:

@@ -13,10 +13,10 @@ from openpyxl import Workbook
 from bookstore.back_office.pages import imports
 from bookstore.shop import storage
 from bookstore.shop.books import catalogue
+from tests.support.back_office.local_office import LocalOffice, Page
+from tests.support.back_office.stocking import add, hold, latest, stop_queue
+from tests.support.bookstore.local_database import lose_response, no_fault
 from tests.support.speed import PATIENCE
-from tests.unit.back_office.local_office import LocalOffice, Page
-from tests.unit.bookstore.local_database import lose_response, no_fault
-from tests.unit.bookstore.stocking import add, hold, latest, stop_queue
 
 TIMEOUT_S = 30 * PATIENCE
 LIST = "Title,Price,Copies\nKelp,5,1\nDulse,6,2\n"

@@ -11,10 +11,10 @@ from bookstore.shop.sales import invoices
 from bookstore.shop.settings import apply_settings, preview_settings
 from shop_rules.billing import bill_events as events
 from shop_rules.settings.schema import ShopSettings
-from tests.unit.back_office.documents import PERIOD, TERMS, erase, issued, reverse, sale, sheets, show
-from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.bookstore.local_queue import ADA, NOW_MS
-from tests.unit.order_queue import words
+from tests.support.back_office.documents import PERIOD, TERMS, erase, issued, reverse, sale, sheets, show
+from tests.support.back_office.local_office import LocalOffice
+from tests.support.bookstore.local_queue import ADA, NOW_MS
+from tests.support.order_queue import words
 from utils.domain.amounts import AmountLine
 from utils.domain.order import Customer, PricedItem, Tender
 

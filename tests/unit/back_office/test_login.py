@@ -11,7 +11,7 @@ from argon2 import PasswordHasher, profiles
 from bookstore.back_office import login
 from bookstore.back_office.store import FILE_NAME, LINK_LIFETIME_S, SESSION_LIFETIME_S, Store
 from bookstore.cli import back_office as cli, hints
-from tests.unit.back_office.local_office import LocalOffice, Page, local_office
+from tests.support.back_office.local_office import LocalOffice, Page, local_office
 from tests.unit.back_office.logging_in import (
     ACTIVITY,
     PASSWORD,

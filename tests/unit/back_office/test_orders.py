@@ -14,11 +14,11 @@ from bookstore.shop.errors import UnavailableError
 from shop_rules.billing import bill_events as events
 from shop_rules.catalogue.details import BookDetails, encode
 from shop_rules.settings.schema import ShopSettings
-from tests.unit.back_office.local_office import LocalOffice
+from tests.support.back_office.local_office import LocalOffice
+from tests.support.bookstore.local_queue import ADA, LAB_BOOK, NOW_MS
+from tests.support.order_queue import words
+from tests.support.order_queue.harness import FakeArchive, Harness
 from tests.unit.back_office.order_pages import listed
-from tests.unit.bookstore.local_queue import ADA, LAB_BOOK, NOW_MS
-from tests.unit.order_queue import words
-from tests.unit.order_queue.harness import FakeArchive, Harness
 from utils.db_client.keys import details_key
 from utils.domain.amounts import AmountLine, Amounts
 from utils.domain.order import Address, Customer, PricedItem, Reason

@@ -5,7 +5,7 @@ import pytest
 from order_queue.shop import commands
 from shop_rules.billing import bill_events as events
 from shop_rules.record.bill import BillState, DisputeState, RefundState
-from tests.unit.back_office.local_office import LocalOffice
+from tests.support.back_office.local_office import LocalOffice
 from tests.unit.back_office.order_pages import STALE, confirm, opened, press
 from utils.domain.order import PricedItem, Reason
 

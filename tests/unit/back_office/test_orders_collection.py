@@ -11,11 +11,11 @@ from bookstore.shop.fulfilment import packing
 from shop_rules.orders.copies import taken_copies
 from shop_rules.record.entries import standing
 from shop_rules.record.mail import MailKind
+from tests.support.back_office.local_office import LocalOffice
+from tests.support.back_office.stocking import add
+from tests.support.bookstore.local_queue import ADA
 from tests.unit.back_office import stocktake
-from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.order_pages import listed, opened, press
-from tests.unit.bookstore.local_queue import ADA
-from tests.unit.bookstore.stocking import add
 from utils.domain.order import BillTerms, Reason, Tender
 
 COLLECTS = replace(ADA, shipping_method="Pick-up", collect=True)

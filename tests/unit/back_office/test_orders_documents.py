@@ -13,10 +13,10 @@ from shop_rules.billing.bill_terms import EDITION, terms_for
 from shop_rules.record.bill import DisputeState
 from shop_rules.record.disputes import Case
 from shop_rules.settings.schema import Prepayment, ShopSettings, Tax
-from tests.unit.back_office.documents import NEW, TERMS, issued, lines
-from tests.unit.back_office.local_office import LocalOffice, Page
+from tests.support.back_office.documents import NEW, TERMS, issued, lines
+from tests.support.back_office.local_office import LocalOffice, Page
+from tests.support.bookstore.local_queue import ADA, NOW_MS
 from tests.unit.back_office.order_pages import confirm, opened, press, withdraw
-from tests.unit.bookstore.local_queue import ADA, NOW_MS
 from tests.unit.bookstore.order_output import exported
 from utils.domain.order import IN_SHOP, PricedItem, Tender
 

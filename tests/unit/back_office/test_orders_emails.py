@@ -4,10 +4,10 @@ from msgspec.structs import replace
 
 from shop_rules.changes.outbox import FinishMail
 from shop_rules.record.mail import MailState
-from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.bookstore.local_queue import ADA, LocalQueue
+from tests.support.back_office.local_office import LocalOffice
+from tests.support.bookstore.local_queue import ADA, LocalQueue
+from tests.support.order_queue import words
 from tests.unit.bookstore.order_output import listed
-from tests.unit.order_queue import words
 from utils.domain.order import Customer
 
 TYPO = replace(ADA, customer=Customer("Ada", "ada@exmaple.com"))

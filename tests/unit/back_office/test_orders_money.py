@@ -7,10 +7,10 @@ import pytest
 from shop_rules.billing import bill_events as events
 from shop_rules.billing.bookings import Payment
 from shop_rules.record.mail import MailKind
-from tests.unit.back_office.local_office import LocalOffice, Page
+from tests.support.back_office.local_office import LocalOffice, Page
+from tests.support.bookstore.local_queue import NOW_MS
+from tests.support.order_queue import words
 from tests.unit.back_office.order_pages import STALE, opened, press
-from tests.unit.bookstore.local_queue import NOW_MS
-from tests.unit.order_queue import words
 from utils.domain.order import BillTerms, Seller, Tender
 
 INVOICED = BillTerms(due_at_ms=10**14, seller=Seller("1 High St"))

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.customers import CustomerData
-from tests.unit.back_office.local_office import LocalOffice
+from tests.support.back_office.local_office import LocalOffice
 from tests.unit.back_office.order_pages import opened, press
 
 NOTE = "Her brother collects it.\n</textarea><b>Ring first.</b>"

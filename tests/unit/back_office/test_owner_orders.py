@@ -10,11 +10,11 @@ from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableEr
 from bookstore.shop.sales import owner_orders
 from shop_rules.accounts.ledger import country_of, entries_of, is_simulated
 from shop_rules.record.order_record import OrderRecord
-from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.back_office.selling import LIVE
+from tests.support.back_office.local_office import LocalOffice
+from tests.support.back_office.selling import LIVE
+from tests.support.back_office.stocking import add
+from tests.support.bookstore.local_executors import LocalExecutors
 from tests.unit.bookstore.example_settings import store
-from tests.unit.bookstore.local_executors import LocalExecutors
-from tests.unit.bookstore.stocking import add
 from utils.domain.order import Tender
 from utils.pb.witness_pb2 import Finding, Verdict
 

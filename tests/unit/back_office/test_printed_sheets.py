@@ -12,11 +12,11 @@ from bookstore.shop.fulfilment import packing
 from bookstore.shop.settings import apply_settings, preview_settings, read_settings
 from shop_rules.billing import bill_events as events
 from shop_rules.settings.schema import ShopSettings
+from tests.support.back_office.documents import PERIOD, SELLER, TERMS, erase, issued, reverse, sale, sheets, show
+from tests.support.back_office.local_office import LocalOffice
+from tests.support.bookstore.local_queue import ADA, NOW_MS
 from tests.support.logos import logo
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
-from tests.unit.back_office.documents import PERIOD, SELLER, TERMS, erase, issued, reverse, sale, sheets, show
-from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.bookstore.local_queue import ADA, NOW_MS
 from utils.domain.order import PricedItem, Tender
 
 GERMAN = replace(TERMS, seller=replace(SELLER, locale="de-DE", language="de"))

@@ -6,7 +6,7 @@ from bookstore.shop.books import catalogue
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.sales import refunds
 from shop_rules.record.bill import BillState
-from tests.unit.back_office.local_office import LocalOffice
+from tests.support.back_office.local_office import LocalOffice
 from utils.domain.order import PricedItem
 
 ITEMS = (

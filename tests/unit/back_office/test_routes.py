@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.back_office.local_office import LocalOffice, Page, local_office
+from tests.support.back_office.local_office import LocalOffice, Page, local_office
 
 PUBLIC = {"root", "static", "login.index", "login.log_in", "login.password", "login.set_password", "login.log_out"}
 SAFE = {"GET", "HEAD", "OPTIONS"}

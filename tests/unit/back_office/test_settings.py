@@ -17,9 +17,9 @@ from shop_rules.changes.outbox import FinishMail
 from shop_rules.record.mail import MailState
 from shop_rules.settings import stored
 from shop_rules.settings.schema import DeliveryOption, Notice, OnCollection, Pause, Publisher, ShopSettings, Stripe, Tax
-from tests.unit.back_office.local_office import LocalOffice, Page
+from tests.support.back_office.local_office import LocalOffice, Page
+from tests.support.order_queue import words
 from tests.unit.bookstore.example_settings import SHOP, WORDMARK, file_of
-from tests.unit.order_queue import words
 from utils.rpc.errors import Unavailable
 
 NOT_YET_LIVE = replace(SHOP, stripe=None, prepayment=None, on_collection=None)

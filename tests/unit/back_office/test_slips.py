@@ -6,10 +6,10 @@ import pytest
 from msgspec.structs import replace
 
 from shop_rules.settings.schema import ShopSettings
-from tests.unit.back_office.local_office import LocalOffice
+from tests.support.back_office.local_office import LocalOffice
+from tests.support.back_office.stocking import HOBBIT, add
+from tests.support.bookstore.local_queue import ADA
 from tests.unit.bookstore.example_settings import store
-from tests.unit.bookstore.local_queue import ADA
-from tests.unit.bookstore.stocking import HOBBIT, add
 from utils.i18n.translation import _, use_locale
 
 

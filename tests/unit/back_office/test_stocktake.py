@@ -15,13 +15,13 @@ from bookstore.shop.sales import bills, refunds
 from db_node.database_machine import Restock
 from shop_rules.billing import bill_events as events
 from shop_rules.settings.schema import ShopSettings
-from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.back_office.selling import copies as available, scan, sell
+from tests.support.back_office.local_office import LocalOffice
+from tests.support.back_office.selling import copies as available, scan, sell
+from tests.support.back_office.stocking import HOBBIT, add
+from tests.support.bookstore.local_database import lose_response
+from tests.support.order_queue import words
 from tests.unit.back_office.stocktake import KELP, count, order
 from tests.unit.bookstore.example_settings import store
-from tests.unit.bookstore.local_database import lose_response
-from tests.unit.bookstore.stocking import HOBBIT, add
-from tests.unit.order_queue import words
 from utils.db_client.client import Operation
 from utils.domain.order import BillTerms
 from utils.rpc.errors import Unavailable

@@ -8,11 +8,11 @@ from msgspec.structs import replace
 from shop_rules.accounts.ledger import country_of, is_simulated
 from shop_rules.record.mail import MailKind
 from shop_rules.settings.schema import DeliveryOption, Pause, ShopSettings
-from tests.unit.back_office.local_office import LocalOffice, Page
-from tests.unit.back_office.selling import LIVE, website_sells_first
+from tests.support.back_office.local_office import LocalOffice, Page
+from tests.support.back_office.selling import LIVE, website_sells_first
+from tests.support.back_office.stocking import HOBBIT, add
+from tests.support.bookstore.local_executors import LocalExecutors
 from tests.unit.bookstore.example_settings import store
-from tests.unit.bookstore.local_executors import LocalExecutors
-from tests.unit.bookstore.stocking import HOBBIT, add
 
 ADA = {"name": "Ada", "contact": "ada@example.com"}
 ADDRESS = {"street": "1 Main St", "city": "Austin", "zip": "78701", "country": "USA"}

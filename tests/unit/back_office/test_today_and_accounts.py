@@ -21,9 +21,9 @@ from shop_rules.billing import bill_events as events
 from shop_rules.changes.fulfilment import Pack
 from shop_rules.record.bill import RefundState
 from shop_rules.settings.schema import OnCollection, ShopSettings
-from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.bookstore.local_queue import ADA, NOW_MS
-from tests.unit.order_queue import words
+from tests.support.back_office.local_office import LocalOffice
+from tests.support.bookstore.local_queue import ADA, NOW_MS
+from tests.support.order_queue import words
 from utils.domain.order import IN_SHOP, BillTerms, PricedItem, Reason
 from utils.rpc.errors import Unavailable
 from utils.storage.postgres_stand_in import StandIn

@@ -13,7 +13,7 @@ import pytest
 from bookstore.backup.cut import download
 from payment.journal_format import open_journal
 from payment.payments import Charge, Payments
-from tests.unit.payment.local_payment import GATEWAY, Stub
+from tests.support.payment.local_payment import GATEWAY, Stub
 from utils.cluster.backup_service import BackupServicer
 from utils.pb import backup_pb2 as pb
 from utils.rpc.errors import FailedPrecondition

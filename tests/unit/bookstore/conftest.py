@@ -3,7 +3,7 @@ from collections.abc import Iterator
 import pytest
 
 from bookstore.shop.connection import Shop
-from tests.unit.bookstore.local_database import LocalDatabase, local_shop
+from tests.support.bookstore.local_database import LocalDatabase, local_shop
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from structlog.testing import capture_logs
 from bookstore.cli import ledger as cli
 from bookstore.shop import connection
 from bookstore.shop.errors import UnavailableError
-from tests.unit.bookstore.local_queue import LocalQueue
+from tests.support.bookstore.local_queue import LocalQueue
 from utils.domain.order import BillTerms, Seller
 
 DAY_MS = 86_400_000

@@ -34,11 +34,11 @@ from shop_rules.billing.bill_rules import new_bill
 from shop_rules.changes.fulfilment import Ship
 from shop_rules.changes.money import FinishRefund
 from shop_rules.record.bill import RefundState
+from tests.support.bookstore.local_database import LocalDatabase
 from tests.support.fake_stripe import FakeStripe
-from tests.unit.bookstore.local_database import LocalDatabase
-from tests.unit.order_queue import words
-from tests.unit.order_queue.harness import Harness
-from tests.unit.payment.local_payment import LocalPayment, Stub
+from tests.support.order_queue import words
+from tests.support.order_queue.harness import Harness
+from tests.support.payment.local_payment import LocalPayment, Stub
 from utils.domain.order import BillTerms, PaymentMethod, PricedItem, QueuedOrder, Seller, Tender
 from utils.pb.archive_pb2 import CheckArchiveResponse
 from utils.pb.witness_pb2 import AcceptStoreLossResponse, Finding, Verdict

@@ -13,9 +13,9 @@ from shop_rules.changes.outbox import FinishMail
 from shop_rules.record.bill import BillState, RefundState
 from shop_rules.record.mail import MailState
 from shop_rules.settings.schema import ShopSettings
-from tests.unit.bookstore.local_queue import ADA, LAB_BOOK, LocalQueue
+from tests.support.bookstore.local_queue import ADA, LAB_BOOK, LocalQueue
+from tests.support.order_queue import words
 from tests.unit.bookstore.order_output import exported, listed
-from tests.unit.order_queue import words
 from utils.domain.order import Address, BillTerms, PricedItem
 
 DISPUTE = events.Noticed("dp_1", "The customer disputes the payment.")

@@ -9,8 +9,8 @@ from bookstore.shop.books import browsing, catalogue, catalogue_cache, stock
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, UnavailableError
 from shop_rules.catalogue import load_catalogue
-from tests.unit.bookstore.local_database import Fault, LocalDatabase, import_text, lose_request, lose_response, run
-from tests.unit.bookstore.stocking import HOBBIT, add
+from tests.support.back_office.stocking import HOBBIT, add
+from tests.support.bookstore.local_database import Fault, LocalDatabase, import_text, lose_request, lose_response, run
 from utils.db_client.client import Page
 from utils.db_client.keys import DETAILS_PREFIX, stock_key
 from utils.rpc.errors import Unavailable

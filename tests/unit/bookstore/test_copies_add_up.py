@@ -15,7 +15,14 @@ from bookstore.shop import storage
 from bookstore.shop.book_lists.rows import BookRow, BookRows
 from bookstore.shop.books import catalogue, imports
 from bookstore.shop.errors import RefusedError, UnavailableError
-from tests.unit.bookstore.local_database import Fault, LocalDatabase, local_shop, lose_request, lose_response, no_fault
+from tests.support.bookstore.local_database import (
+    Fault,
+    LocalDatabase,
+    local_shop,
+    lose_request,
+    lose_response,
+    no_fault,
+)
 from utils.two_phase_commit.messages import Attempt
 
 SKUS = ("new", "good", "poor")

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.customer_matching import mentions
-from tests.unit.bookstore.local_queue import ADA, LocalQueue
+from tests.support.bookstore.local_queue import ADA, LocalQueue
 from tests.unit.bookstore.order_output import listed
 from utils.domain.delivery import Delivery
 from utils.domain.order import Customer

@@ -15,9 +15,9 @@ from order_queue.shop.fulfilment import fulfilment_servicer
 from order_queue.shop.machine import ShopMachine
 from shop_rules.billing.bookings import Payment
 from shop_rules.record.entries import Entry
-from tests.unit.bookstore.local_queue import LocalQueue
+from tests.support.bookstore.local_queue import LocalQueue
+from tests.support.order_queue import words
 from tests.unit.bookstore.order_output import DAY_MS, TERMS, ledger
-from tests.unit.order_queue import words
 from utils.pb.archive_pb2 import CheckArchiveResponse
 
 NOW_MS = int(datetime(2026, 3, 17, 12, tzinfo=UTC).timestamp() * 1_000)

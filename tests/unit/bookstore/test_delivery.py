@@ -16,7 +16,7 @@ from bookstore.shop.fulfilment.packing import mark_shipped
 from bookstore.shop.fulfilment.privacy import erase_customer, erase_order
 from bookstore.shop.sales.orders import get_order
 from shop_rules.settings.schema import DeliveryOption, ShopSettings, Tax
-from tests.unit.bookstore.local_queue import ADA, KEY, LocalQueue
+from tests.support.bookstore.local_queue import ADA, KEY, LocalQueue
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address
 

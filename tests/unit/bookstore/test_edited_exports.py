@@ -7,7 +7,7 @@ import pytest
 from bookstore.shop.books import catalogue, imports, totals
 from bookstore.shop.books.exports import export_books
 from bookstore.shop.connection import Shop
-from tests.unit.bookstore.local_database import LocalDatabase, import_text, preview
+from tests.support.bookstore.local_database import LocalDatabase, import_text, preview
 
 
 def export(shop: Shop, suffix: str = ".csv") -> bytes:

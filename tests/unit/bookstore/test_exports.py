@@ -20,9 +20,9 @@ from shop_rules.billing import bill_events as events, bookings
 from shop_rules.changes.money import RecordBooking
 from shop_rules.record.bill import Bill, RefundState
 from shop_rules.settings.schema import ShopSettings
-from tests.unit.bookstore.local_queue import NOW_MS, LocalQueue
+from tests.support.bookstore.local_queue import NOW_MS, LocalQueue
+from tests.support.order_queue import words
 from tests.unit.bookstore.order_output import DAY_MS, TERMS, exported, ledger
-from tests.unit.order_queue import words
 from utils.domain.order import Tender
 
 MARCH = ("--from", "2030-03-01", "--to", "2030-03-31")

@@ -14,7 +14,7 @@ from bookstore.shop.books import catalogue, imports
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
 from shop_rules.catalogue import load_catalogue
-from tests.unit.bookstore.local_database import (
+from tests.support.bookstore.local_database import (
     Fault,
     LocalDatabase,
     import_text,

@@ -11,7 +11,7 @@ import pytest
 
 from bookstore.launcher import lifecycle, state, supervisor
 from bookstore.launcher.backups import LocalBackups
-from tests.unit.bookstore.runners import unstarted
+from tests.support.bookstore.runners import unstarted
 from utils.config import ConfigError
 
 

@@ -10,10 +10,10 @@ from msgspec.structs import replace
 
 from order_queue.shop import change_servicer, commands, log_format
 from shop_rules.billing import bill_events as events
-from tests.unit.bookstore.money_model import START_MS, Accountant, deeds
-from tests.unit.bookstore.order_lives import OPENED, billed, follow_an_order, lives, methods, upgrades
-from tests.unit.bookstore.shelf_model import Bookshop, Order, Return, Stage, Trouble, baskets, picks
-from tests.unit.order_queue import words
+from tests.support.bookstore.money_model import START_MS, Accountant, deeds
+from tests.support.bookstore.order_lives import OPENED, billed, follow_an_order, lives, methods, upgrades
+from tests.support.bookstore.shelf_model import Bookshop, Order, Return, Stage, Trouble, baskets, picks
+from tests.support.order_queue import words
 from utils.domain.order import PaymentMethod, QueuedOrder, Tender
 
 

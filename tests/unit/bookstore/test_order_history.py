@@ -1,7 +1,7 @@
 """Tests how an order's event history is rendered as sentences."""
 
 from bookstore.shop.sales.order_history import describe
-from tests.unit.lab.scenes import trace
+from tests.support.lab.scenes import trace
 
 
 def test_attempts_that_were_abandoned_share_one_sentence() -> None:

@@ -13,8 +13,8 @@ from shop_rules.convert import order_record_from_proto, order_record_to_proto
 from shop_rules.orders.timeline import ITEMS_MAX, with_item
 from shop_rules.record.mail import MailState
 from shop_rules.record.order_record import OrderRecord
-from tests.integration.formats.released_log import ReleasedLog
-from tests.unit.order_queue import words
+from tests.support.formats.released_log import ReleasedLog
+from tests.support.order_queue import words
 from utils.domain.order import PaymentMethod
 from utils.domain.personal import Personal
 

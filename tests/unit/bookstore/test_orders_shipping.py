@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.bookstore import local_queue
-from tests.unit.bookstore.local_queue import NOW_MS, LocalQueue
+from tests.support.bookstore import local_queue
+from tests.support.bookstore.local_queue import NOW_MS, LocalQueue
 from utils.domain.order import Reason
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from bookstore.cli import orders
 from bookstore.launcher.system import HOST, ORCHESTRATOR, PORTS
-from tests.unit.lab.scenes import trace
+from tests.support.lab.scenes import trace
 
 UNKNOWN = "abc"
 LIVE = "live"

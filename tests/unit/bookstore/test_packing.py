@@ -28,8 +28,8 @@ from orchestrator.identity import Identities
 from shop_rules.changes.fulfilment import Ship
 from shop_rules.changes.money import RefundAll
 from shop_rules.record.order_record import OrderRecord, OrderState
-from tests.support.order_queue import MemoryQueue, name_of
-from tests.unit.order_queue import words
+from tests.support.order_queue import words
+from tests.support.order_queue.in_memory import MemoryQueue, name_of
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address, Customer, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
 from utils.pb import fulfilment_pb2 as pb

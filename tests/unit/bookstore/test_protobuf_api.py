@@ -9,7 +9,7 @@ import pytest
 from bookstore.shop import bills, connection, orders, packing, parcels, privacy, refunds, slips
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
-from tests.unit.bookstore.local_queue import ADA, ITEMS, KEY, LocalQueue
+from tests.support.bookstore.local_queue import ADA, ITEMS, KEY, LocalQueue
 from utils.pb.order_queue_pb2 import GetOrderRequest, OrderRecord, QueuedOrder
 
 

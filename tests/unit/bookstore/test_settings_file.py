@@ -20,7 +20,7 @@ from shop_rules.settings.schema import (
     Texts,
     settings_in,
 )
-from tests.integration.formats.samples import SHOP_SETTINGS_BY_VERSION
+from tests.support.formats.samples import SHOP_SETTINGS_BY_VERSION
 from tests.unit.bookstore.example_settings import EXAMPLE, EXAMPLE_FILE, SAMPLE, read
 from utils.domain.order import UnpaidLimits
 

@@ -20,10 +20,10 @@ from db_node.database_machine import WriteAll
 from db_node.remembered_requests import RequestId
 from shop_rules.settings import stored
 from shop_rules.settings.schema import Pause, ShopSettings, Stripe, Tax, Texts
-from tests.support.order_queue import MemoryQueue
+from tests.support.back_office.stocking import after
+from tests.support.bookstore.local_database import LocalDatabase, lose_response, preview, run
+from tests.support.order_queue.in_memory import MemoryQueue
 from tests.unit.bookstore.example_settings import EXAMPLE_FILE, WORDMARK, store
-from tests.unit.bookstore.local_database import LocalDatabase, lose_response, preview, run
-from tests.unit.bookstore.stocking import after
 from utils.pb.billing_pb2_grpc import BillServiceStub
 from utils.rpc.errors import Unavailable
 

@@ -11,7 +11,7 @@ from hypothesis.stateful import (
 
 from bookstore.shop.books import stock
 from db_node.keyspace import Keyspace
-from tests.unit.bookstore.shelf_model import CALM, Bookshop
+from tests.support.bookstore.shelf_model import CALM, Bookshop
 from utils.db_client.keys import stock_key
 from utils.pb import fulfilment_pb2
 from utils.pb.fulfilment_pb2 import CommittedCopies

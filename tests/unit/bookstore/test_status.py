@@ -13,7 +13,7 @@ from bookstore.launcher import environment, state
 from bookstore.launcher.ports import reserve_ports
 from bookstore.launcher.system import ORCHESTRATOR, PAGE
 from bookstore.shop.checks.advice import Advice
-from tests.unit.frontend.serving import served
+from tests.support.frontend.serving import served
 from utils.observe import bugs
 from utils.rpc.errors import Unavailable
 from utils.rpc.server import RpcServer

@@ -9,8 +9,8 @@ from bookstore.shop.books import catalogue, stock
 from bookstore.shop.connection import Shop
 from bookstore.shop.shop_book import ShopBook
 from bookstore.shop.storage import ConflictError
-from tests.unit.bookstore.local_database import LocalDatabase
-from tests.unit.bookstore.stocking import add
+from tests.support.back_office.stocking import add
+from tests.support.bookstore.local_database import LocalDatabase
 from utils.db_client.keys import stock_key
 from utils.rpc.errors import FailedPrecondition
 

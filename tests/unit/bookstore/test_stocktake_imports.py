@@ -16,9 +16,9 @@ from bookstore.shop.books.levels import Level
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotConfiguredError, RefusedError, UnavailableError
 from bookstore.shop.fulfilment import packing
-from tests.unit.back_office.local_office import LocalOffice, local_office
-from tests.unit.bookstore.local_database import import_text, lose_request, no_fault, preview, run, type_in_terminal
-from tests.unit.bookstore.stocking import hold, latest, stop_queue
+from tests.support.back_office.local_office import LocalOffice, local_office
+from tests.support.back_office.stocking import hold, latest, stop_queue
+from tests.support.bookstore.local_database import import_text, lose_request, no_fault, preview, run, type_in_terminal
 
 SHOPIFY = "Handle,Title,Option1 Value,Location,Available (not editable),On hand (current),On hand (new)\n"
 

@@ -9,7 +9,7 @@ import pytest
 
 from bookstore.shop.sales import exports
 from order_queue.shop.fulfilment import fulfilment_servicer
-from tests.unit.bookstore.local_queue import LocalQueue
+from tests.support.bookstore.local_queue import LocalQueue
 from utils.rpc.errors import Unavailable
 
 

@@ -16,7 +16,7 @@ from bookstore.launcher import lifecycle, runner, state, system
 from bookstore.launcher.lifecycle import CannotStart
 from bookstore.launcher.runner import Runner
 from bookstore.launcher.system import ORCHESTRATOR, PAGE, PORTS
-from tests.unit.bookstore.runners import unstarted
+from tests.support.bookstore.runners import unstarted
 
 
 async def reports_until(event: asyncio.Event, bookstore: Runner) -> None:

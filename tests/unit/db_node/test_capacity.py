@@ -7,7 +7,7 @@ import pytest
 from db_node.database_machine import DatabaseMachine
 from db_node.servicer import DatabaseServicer
 from db_node.values import Operation
-from tests.unit.db_node.primary import Context, Primary
+from tests.support.db_node.primary import Context, Primary
 from utils.domain.movements import Cause
 from utils.pb import database_pb2 as pb
 from utils.rpc.errors import ResourceExhausted

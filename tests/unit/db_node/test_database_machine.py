@@ -6,8 +6,8 @@ from db_node import keyspace, remembered_requests
 from db_node.database_machine import DecrementStock, Prepare, RaiseEpoch, Restock, Seed, WriteAll
 from db_node.remembered_requests import RequestId
 from db_node.values import Refusal, RefusalReason, StockLeft, Written
-from tests.unit.db_node.words import Database
-from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit
+from tests.support.db_node.words import Database
+from tests.support.two_phase_commit.builders import abort, attempt, commit
 from utils.two_phase_commit.messages import VoteKind
 
 

@@ -3,8 +3,8 @@
 from hypothesis import given, strategies as st
 
 from db_node.database_machine import DatabaseMachine
-from tests.unit.db_node.words import Database
-from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit
+from tests.support.db_node.words import Database
+from tests.support.two_phase_commit.builders import abort, attempt, commit
 from utils.two_phase_commit.messages import Attempt, VoteKind
 
 attempts = st.builds(attempt, st.integers(1, 2), epoch=st.integers(1, 2), order=st.integers(1, 4))

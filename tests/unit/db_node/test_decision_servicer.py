@@ -6,10 +6,10 @@ import pytest
 
 from db_node import decision_servicer
 from db_node.decision_servicer import COMMANDS_MAX
-from tests.unit.db_node.decision_primary import Primary
-from tests.unit.db_node.primary import Context
-from tests.unit.two_phase_commit_decision_log.decisions import commit, reject
-from tests.unit.two_phase_commit_participant.builders import abort, attempt
+from tests.support.db_node.decision_primary import Primary
+from tests.support.db_node.primary import Context
+from tests.support.two_phase_commit.builders import abort, attempt
+from tests.support.two_phase_commit.decisions import commit, reject
 from utils.pb import decision_log_pb2 as pb
 from utils.raft.errors import OutcomeUnknownError
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotLeader, Unavailable

@@ -8,8 +8,8 @@ import pytest
 
 from db_node.freshness import Freshness
 from db_node.servicer import DatabaseServicer
-from tests.unit.db_node.fake_consensus import FakeConsensus
-from tests.unit.db_node.words import Database
+from tests.support.db_node.words import Database
+from tests.support.fake_consensus import FakeConsensus
 from utils.pb.database_pb2_grpc import add_DatabaseServiceServicer_to_server
 from utils.raft.errors import OutcomeUnknownError
 from utils.rpc.server import RpcServer

@@ -3,9 +3,9 @@
 import pytest
 
 from db_node.json_values import IDENTITY_KEY
-from tests.unit.db_node.primary import Context, Primary
-from tests.unit.db_node.words import Database
-from tests.unit.two_phase_commit_participant.builders import attempt
+from tests.support.db_node.primary import Context, Primary
+from tests.support.db_node.words import Database
+from tests.support.two_phase_commit.builders import attempt
 from utils.domain.shop_identity import Identity
 from utils.pb import database_pb2 as pb
 from utils.rpc.errors import InvalidArgument

@@ -1,8 +1,8 @@
 import pytest
 from structlog.testing import CapturingLogger
 
-from tests.unit.db_node.primary import Primary
-from tests.unit.two_phase_commit_participant.builders import attempt, commit, compensation, transaction
+from tests.support.db_node.primary import Primary
+from tests.support.two_phase_commit.builders import attempt, commit, compensation, transaction
 from utils.pb import two_phase_commit_pb2 as pb
 from utils.two_phase_commit import convert
 from utils.two_phase_commit.io import participant_service

@@ -2,8 +2,8 @@
 
 from db_node.measures import BOOKS_SHOWN, lowest_stock, reserved
 from shop_rules.catalogue.details import BookDetails, encode
-from tests.unit.db_node.words import Database
-from tests.unit.two_phase_commit_participant.builders import attempt
+from tests.support.db_node.words import Database
+from tests.support.two_phase_commit.builders import attempt
 
 
 def test_the_lowest_stock_has_current_titles_and_no_removed_or_lab_books() -> None:

@@ -8,7 +8,7 @@ from db_node import stock_history
 from db_node.database_machine import DatabaseMachine, Restock, Transact, encode
 from db_node.remembered_requests import RequestId
 from db_node.values import Operation, RefusalReason
-from tests.unit.bookstore.local_database import LocalDatabase
+from tests.support.bookstore.local_database import LocalDatabase
 from utils.db_client import client as client_module
 from utils.domain.movements import Cause, Movement, MovementKind, StockHistory
 

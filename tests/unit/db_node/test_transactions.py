@@ -9,9 +9,9 @@ from db_node.database_machine import DatabaseMachine, Transact, Write, encode
 from db_node.keyspace import COPIES_MAX
 from db_node.remembered_requests import RequestId
 from db_node.values import Operation, RefusalReason, Stored
-from tests.unit.db_node.primary import Context, Primary
-from tests.unit.db_node.words import Database
-from tests.unit.two_phase_commit_participant.builders import attempt
+from tests.support.db_node.primary import Context, Primary
+from tests.support.db_node.words import Database
+from tests.support.two_phase_commit.builders import attempt
 from utils.pb import database_pb2 as pb
 from utils.rpc.errors import InvalidArgument, ResourceExhausted
 

@@ -9,9 +9,9 @@ from db_node import change_history, servicer
 from db_node.database_machine import Command, Decide, OrderedCopies, Prepare, Transact, encode
 from db_node.remembered_requests import RequestId
 from db_node.values import Operation
+from tests.support.db_node.primary import Primary
+from tests.support.two_phase_commit.builders import attempt
 from tests.unit.db_client.fake_node import serving
-from tests.unit.db_node.primary import Primary
-from tests.unit.two_phase_commit_participant.builders import attempt
 from utils.db_client.client import DatabaseClient
 from utils.db_client.watch import Watcher
 from utils.rpc.errors import Unavailable, Unimplemented

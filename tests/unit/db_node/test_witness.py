@@ -6,7 +6,7 @@ import pytest
 
 from db_node.json_values import IDENTITY_KEY
 from db_node.witness import DatabaseWitness
-from tests.unit.db_node.primary import Context, Primary
+from tests.support.db_node.primary import Context, Primary
 from utils.pb.witness_pb2 import GetMarksRequest, SettleRequest
 from utils.rpc.errors import FailedPrecondition, NotLeader
 

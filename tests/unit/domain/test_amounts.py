@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from tests.unit.order_queue import words
+from tests.support.order_queue import words
 from utils.domain.amounts import AmountLine, Amounts
 from utils.domain.money import format_cents
 

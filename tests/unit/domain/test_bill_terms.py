@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from shop_rules.billing.bill_terms import payee_of, terms_for
 from shop_rules.settings.schema import Prepayment, ShopSettings
-from tests.unit.order_queue import words
+from tests.support.order_queue import words
 from utils.domain.order import Payee, PaymentMethod, QueuedOrder
 from utils.i18n.translation import LANGUAGES
 from utils.rpc.convert import queued_order_from_proto, queued_order_to_proto

@@ -11,8 +11,8 @@ from shop_rules.changes.fulfilment import Ship, Unship
 from shop_rules.changes.money import FinishRefund
 from shop_rules.changes.personal_data import Erase
 from shop_rules.orders.copies import changing_copies, committed_copies, ordered_copies, taken_copies
-from tests.unit.bookstore.local_queue import NOW_MS, LocalQueue
-from tests.unit.order_queue import words
+from tests.support.bookstore.local_queue import NOW_MS, LocalQueue
+from tests.support.order_queue import words
 from utils.domain.order import PricedItem
 
 ALL, ONE_EMMA, REST = {"Emma": 2, "1984": 1}, {"Emma": 1}, {"Emma": 1, "1984": 1}

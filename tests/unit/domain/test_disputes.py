@@ -19,7 +19,7 @@ from shop_rules.record.disputes import Case, Details, Disputed, DisputeState, Di
 from shop_rules.record.entries import EntryKind, balance_cents, standing
 from shop_rules.record.order_record import OrderRecord, OrderState, Ready
 from shop_rules.record.order_states import Transition
-from tests.unit.order_queue import words
+from tests.support.order_queue import words
 
 OPEN, LOST, WON = DisputeState
 INQUIRY = Disputed("du_1", OPEN, 10_000, Case.INQUIRY)

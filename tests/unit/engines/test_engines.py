@@ -7,7 +7,7 @@ import pytest
 from db_node.config import DatabaseConfig
 from order_executor.config import ExecutorConfig
 from order_queue.config import QueueConfig
-from tests.unit.engines.environment import NODE
+from tests.support.db_node.node_environment import NODE
 from tests.unit.order_executor.environment import ENVIRONMENT as EXECUTOR
 from utils.cluster.engines import claim
 from utils.config import ConfigError, from_environment

@@ -3,7 +3,7 @@
 import asyncio
 from unittest import mock
 
-from tests.unit.db_node.fake_consensus import FakeConsensus
+from tests.support.fake_consensus import FakeConsensus
 from utils.cluster.leadership import whenever_leading
 from utils.tasks import background
 

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
-from tests.unit.frontend.serving import served
+from tests.support.frontend.fake_orchestrator import FakeOrchestrator
+from tests.support.frontend.serving import served
 
 
 @pytest.fixture

@@ -17,11 +17,11 @@ import pytest
 from frontend import server as module
 from frontend.proxy import FORM_BYTES_MAX
 from frontend.server import PAGE, PageServer, talks_to
+from tests.support.frontend.fake_orchestrator import FakeOrchestrator
+from tests.support.frontend.serving import served
 from tests.support.plain_socket import answered
 from tests.support.platforms import needs_ipv6
 from tests.support.waiting import TIMEOUT_S, eventually
-from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
-from tests.unit.frontend.serving import served
 from utils.api.web_page import security_headers
 
 NGINX = Path(module.__file__).with_name("nginx.conf")

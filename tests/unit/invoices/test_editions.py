@@ -16,9 +16,9 @@ import pytest
 from shop_rules.billing.bill_terms import EDITION
 from shop_rules.invoices import old_countries
 from shop_rules.invoices.document import document_of
-from tests.unit.bookstore.local_queue import ADA
-from tests.unit.invoices.printer import Specimen, printed
-from tests.unit.invoices.specimens import DUBLIN, TOPICS, sale, wording
+from tests.support.bookstore.local_queue import ADA
+from tests.support.invoices.printer import Specimen, printed
+from tests.support.invoices.specimens import DUBLIN, TOPICS, sale, wording
 from utils.i18n import countries
 from utils.i18n.translation import catalogue
 

@@ -9,7 +9,7 @@ import pytest
 from shop_rules.invoices.document import document_of
 from shop_rules.invoices.rendering import render_documents
 from shop_rules.record.order_record import OrderRecord
-from tests.unit.bookstore.local_queue import ADA
+from tests.support.bookstore.local_queue import ADA
 
 
 class Sample(msgspec.Struct):

@@ -3,8 +3,8 @@
 import pytest
 
 from order_queue.shop import log_format
-from tests.support.order_queue import MemoryQueue
-from tests.unit.bookstore.order_lives import billed
+from tests.support.bookstore.order_lives import billed
+from tests.support.order_queue.in_memory import MemoryQueue
 from utils.domain.order import PaymentMethod
 from utils.pb.order_queue_pb2 import EnqueueRequest
 from utils.rpc.convert import queued_order_to_proto

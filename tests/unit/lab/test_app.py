@@ -7,8 +7,8 @@ import httpx
 import pytest
 
 from lab.faults.fault import Fault, FaultKind
+from tests.support.lab.fake_lab import FakeLab
 from tests.support.waiting import eventually
-from tests.unit.lab.conftest import FakeLab
 
 KILL = {"kind": "kill", "process": "order_queue_1", "duration_s": 3}
 

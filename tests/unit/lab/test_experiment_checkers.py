@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from tests.browser.lab.invariants import Event, Node, check_frames
-from tests.browser.lab.logs import ROLE, Logs
-from tests.browser.lab.sentences import check_sentences
+from tests.support.lab.invariants import Event, Node, check_frames
+from tests.support.lab.logs import ROLE, Logs
+from tests.support.lab.sentences import check_sentences
 
 ONE, TWO, THREE = "order_queue_1", "order_queue_2", "order_queue_3"
 GRANT = {"kind": "sent", "message": "RequestVoteResponse", "peer": ONE, "fields": {"term": 2, "granted": True}}

@@ -14,8 +14,8 @@ from lab.scenarios import commit, run as run_module
 from lab.scenarios.elections import tell_election
 from lab.scenarios.events import happened
 from lab.scenarios.run import Run
-from tests.unit.lab import scenes
-from tests.unit.lab.conftest import CLUSTERS
+from tests.support.lab import scenes
+from tests.support.lab.fake_lab import CLUSTERS
 
 
 class Lab:

@@ -8,9 +8,9 @@ from orchestrator.shop.mail.smtp_url import parse_smtp_url
 from shop_rules.billing.bill_events import Opened
 from shop_rules.record.mail import MailKind
 from shop_rules.record.withdrawal import Statement
+from tests.support.mail.examples import DELIVERY, LINKS, SEALER, SHOP
+from tests.support.mail.histories import COLLECTION, ID, IN_FULL, STATEMENT, Order, expect
 from tests.support.mail_server import ReceivedMail
-from tests.unit.mail.examples import DELIVERY, LINKS, SEALER, SHOP
-from tests.unit.mail.histories import COLLECTION, ID, IN_FULL, STATEMENT, Order, expect
 from utils.domain.order import Customer
 
 COMPOSER = Composer(parse_smtp_url("smtp://localhost"), SEALER)

@@ -6,8 +6,8 @@ from orchestrator.shop.mail.message import SkippedError
 from shop_rules.billing import bill_events as events
 from shop_rules.billing.bookings import Booking, Payment, Reversal, Settlement
 from shop_rules.record.mail import MailKind
-from tests.unit.mail.examples import DAY_MS, DELIVERY, LINKS
-from tests.unit.mail.histories import COLLECTION, ID, IN_FULL, Order, expect
+from tests.support.mail.examples import DAY_MS, DELIVERY, LINKS
+from tests.support.mail.histories import COLLECTION, ID, IN_FULL, Order, expect
 from utils.domain.order import Payee, Tender
 
 

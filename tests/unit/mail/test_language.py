@@ -13,10 +13,8 @@ from shop_rules.record.bill import RefundState
 from shop_rules.record.mail import Mail, MailKind, MailState
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.settings.schema import Prepayment, Texts
-from tests.support.mail_server import ReceivedMail
-from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
-from tests.unit.mail.examples import DAY_MS, DELIVERY, SHOP, mail_about, record_of
-from tests.unit.mail.histories import (
+from tests.support.mail.examples import DAY_MS, DELIVERY, SHOP, mail_about, record_of
+from tests.support.mail.histories import (
     CARD,
     IN_FULL,
     ONE_EMMA,
@@ -29,6 +27,8 @@ from tests.unit.mail.histories import (
     expect,
     reported,
 )
+from tests.support.mail_server import ReceivedMail
+from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
 from utils.domain.order import Tender
 
 COLLECTION = replace(DELIVERY, collect=True, shipping_method="")

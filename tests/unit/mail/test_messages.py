@@ -13,8 +13,8 @@ from shop_rules.record.order_record import OrderRecord
 from shop_rules.sealed_texts import seal_texts
 from shop_rules.settings.schema import ShopSettings, Texts
 from tests.support.logos import logo
-from tests.unit.mail.examples import DELIVERY, LINKS, ORDER_ID, SEALER, SHOP, mail_about, record_of
-from tests.unit.mail.histories import (
+from tests.support.mail.examples import DELIVERY, LINKS, ORDER_ID, SEALER, SHOP, mail_about, record_of
+from tests.support.mail.histories import (
     CARD,
     COLLECTION,
     ONE_EMMA,

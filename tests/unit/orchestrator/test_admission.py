@@ -13,9 +13,9 @@ import pytest
 from orchestrator.web import admission, canned
 from orchestrator.web.admission import Admission
 from orchestrator.web.edge import Edge
-from tests.unit.orchestrator.fakes import body, fail_first
-from tests.unit.orchestrator.raw_requests import Request
-from tests.unit.orchestrator.shop import PAGE, Shop
+from tests.support.orchestrator.fakes import body, fail_first
+from tests.support.orchestrator.raw_requests import Request
+from tests.support.orchestrator.shop import PAGE, Shop
 from utils.rpc.errors import ResourceExhausted
 
 NEVER_S = 3_600

@@ -9,11 +9,11 @@ import pytest
 from orchestrator.model.readiness import Component
 from shop_rules.catalogue.details import own_book_id
 from shop_rules.changes.fulfilment import Ship
-from tests.support.order_queue import NO_BOUNDS
-from tests.unit.orchestrator.api import FILE, check_response
-from tests.unit.orchestrator.fakes import UNAVAILABLE, body, fail_first
-from tests.unit.orchestrator.shop import FRAUD, LINKS, PAGE, Shop
-from tests.unit.order_queue import words
+from tests.support.orchestrator.api import FILE, check_response
+from tests.support.orchestrator.fakes import UNAVAILABLE, body, fail_first
+from tests.support.orchestrator.shop import FRAUD, LINKS, PAGE, Shop
+from tests.support.order_queue import words
+from tests.support.order_queue.in_memory import NO_BOUNDS
 from utils.domain.order import Reason
 from utils.rpc.errors import Internal, ResourceExhausted
 

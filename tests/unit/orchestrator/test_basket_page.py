@@ -15,8 +15,8 @@ from orchestrator.shop.storefront.pages import catalogue_pages
 from orchestrator.shop.storefront.site import Site
 from shop_rules.catalogue import CatalogueBook
 from shop_rules.settings.schema import DEMONSTRATION, DeliveryOption, Notice, Publisher, ShopSettings, Stripe, Tax
+from tests.support.frontend.fake_catalogue import FakeCatalogue
 from tests.support.logos import logo
-from tests.unit.frontend.fake_catalogue import FakeCatalogue
 from utils.i18n.countries import CODES
 
 LIVE = ShopSettings(

@@ -13,8 +13,8 @@ from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
 from orchestrator.shop.pricing import PricedItems, price_items
 from shop_rules.catalogue import CatalogueBook, load_catalogue
 from shop_rules.catalogue.details import own_book_id
+from tests.support.orchestrator.fakes import UNAVAILABLE, FakeDatabase
 from tests.support.waiting import TIMEOUT_S, eventually
-from tests.unit.orchestrator.fakes import UNAVAILABLE, FakeDatabase
 from utils.db_client.watch import Changes
 from utils.domain.order import QUANTITY_MAX, OrderItem, PricedItem
 

@@ -9,7 +9,7 @@ from orchestrator.model.problems import NotOffered
 from orchestrator.shop.schemas import parse_checkout
 from shop_rules.settings.charges import charges_for
 from shop_rules.settings.schema import DeliveryOption, OnCollection, Prepayment, ShopSettings, Tax
-from tests.unit.orchestrator.fakes import body
+from tests.support.orchestrator.fakes import body
 from utils.domain.amounts import Amounts
 from utils.domain.order import Address, PricedItem
 

@@ -26,8 +26,7 @@ from orchestrator.verification import Verdict
 from order_queue.shop import commands
 from shop_rules.convert import order_record_to_proto
 from shop_rules.record.order_record import OrderRecord, OrderState
-from tests.support.waiting import TIMEOUT_S
-from tests.unit.orchestrator.fakes import (
+from tests.support.orchestrator.fakes import (
     BOOK,
     CARD_NUMBER,
     CVV,
@@ -41,7 +40,8 @@ from tests.unit.orchestrator.fakes import (
     body,
     fail_first,
 )
-from tests.unit.order_queue import words
+from tests.support.order_queue import words
+from tests.support.waiting import TIMEOUT_S
 from utils.clocks.vector_clock import VectorClock
 from utils.cluster.upgrades import not_finished
 from utils.domain.delivery import Delivery

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from tests.unit.orchestrator.fakes import body
-from tests.unit.orchestrator.shop import PAUSED, LiveShop, error
+from tests.support.orchestrator.fakes import body
+from tests.support.orchestrator.shop import PAUSED, LiveShop, error
 
 PATH = "/v2/checkout/check"
 BERLIN = {"street": "Torstraße 1", "street2": "Hinterhaus", "zip": "10119", "city": "Berlin", "country": "Deutschland"}

@@ -15,7 +15,7 @@ from orchestrator.routes import Routes
 from orchestrator.shop.storefront.cover_png import as_png
 from orchestrator.shop.storefront.covers import cover_images
 from orchestrator.shop.storefront.generated_cover import as_svg, design
-from tests.unit.orchestrator.api import check_response
+from tests.support.orchestrator.api import check_response
 from utils.rpc.errors import DeadlineExceeded, NotFound, PermissionDenied, Unavailable
 
 DIGEST = "ab" * 32

@@ -13,8 +13,8 @@ from orchestrator.shop.customer_messages import advice
 from orchestrator.shop.order_summary import summary_of
 from orchestrator.verification import Verdict
 from shop_rules.settings.schema import ShopSettings
-from tests.unit.orchestrator.fakes import fail_first
-from tests.unit.orchestrator.shop import FRAUD, PAUSED, SETTINGS, LiveShop
+from tests.support.orchestrator.fakes import fail_first
+from tests.support.orchestrator.shop import FRAUD, PAUSED, SETTINGS, LiveShop
 from utils.clocks.vector_clock import VectorClock
 from utils.db_client.keys import stock_key
 from utils.domain.order import Reason

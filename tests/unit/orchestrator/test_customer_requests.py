@@ -9,8 +9,8 @@ from orchestrator.shop.customers.customer_requests import CustomerRequests
 from shop_rules.billing import bill_events
 from shop_rules.record.order_number import order_number
 from shop_rules.record.withdrawal import COMMENT_LENGTH_MAX, NAME_LENGTH_MAX, Statement, statement_owner
-from tests.unit.orchestrator.fakes import SEALER, FakeQueue, fail_first
-from tests.unit.order_queue import words
+from tests.support.orchestrator.fakes import SEALER, FakeQueue, fail_first
+from tests.support.order_queue import words
 from utils.domain.order import PaymentMethod
 from utils.rpc.errors import DeadlineExceeded, ServiceError, Unimplemented
 

@@ -8,8 +8,8 @@ from orchestrator.clients.database import Stock
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.shop.catalogue import discovery as module
 from orchestrator.shop.catalogue.discovery import Discovery
-from tests.unit.orchestrator.fakes import UNAVAILABLE, FakeGuide
-from tests.unit.orchestrator.shop import Shop
+from tests.support.orchestrator.fakes import UNAVAILABLE, FakeGuide
+from tests.support.orchestrator.shop import Shop
 from utils.domain.order import Book
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ResourceExhausted, ServiceError
 

@@ -14,7 +14,7 @@ from orchestrator.config import OrchestratorConfig
 from orchestrator.model.problems import Problem
 from orchestrator.web.edge import BODY_BYTES_MAX, PROBLEM, Edge
 from orchestrator.web.wsgi import BUFFERED_BYTES_MAX
-from tests.unit.orchestrator.raw_requests import Request, echo
+from tests.support.orchestrator.raw_requests import Request, echo
 from utils.config import ConfigError, from_environment
 
 LARGE = b" " * 32 * 1024

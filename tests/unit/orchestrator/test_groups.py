@@ -8,7 +8,7 @@ import pytest
 
 from orchestrator.clients.groups import WAIT_S_MAX, OrderGroups, Stage
 from orchestrator.clients.verification import Service
-from tests.unit.order_executor.virtual_time import VirtualTimeLoop
+from tests.support.virtual_time import VirtualTimeLoop
 
 
 class Checkouts:

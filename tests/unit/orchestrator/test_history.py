@@ -7,10 +7,10 @@ import pytest
 
 from orchestrator.model.history import Claim, OrderHistory
 from shop_rules.record.order_record import OrderRecord, OrderState, WholeRefund
+from tests.support.orchestrator.api import check_response
+from tests.support.orchestrator.fakes import INSTRUMENT
+from tests.support.orchestrator.shop import Shop
 from tests.support.shiviz import parse
-from tests.unit.orchestrator.api import check_response
-from tests.unit.orchestrator.fakes import INSTRUMENT
-from tests.unit.orchestrator.shop import Shop
 from utils.clocks.history import HistoryEvent
 from utils.clocks.vector_clock import TRACE_PREFIX, VectorClock
 from utils.domain.order import PricedItem, QueuedOrder, Reason

@@ -2,7 +2,7 @@ import pytest
 
 from orchestrator.identity import Identities
 from orchestrator.model.problems import KeyInvalid
-from tests.unit.orchestrator.fakes import CARD_NUMBER, body
+from tests.support.orchestrator.fakes import CARD_NUMBER, body
 from utils.domain.order import ORDER_ID
 
 IDENTITIES = Identities("a secret of some length")

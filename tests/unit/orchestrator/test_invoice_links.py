@@ -9,8 +9,8 @@ from orchestrator.shop.order_links import OrderLinks
 from orchestrator.shop.storefront.invoices import invoice_pages
 from orchestrator.shop.storefront.site import Site
 from shop_rules.billing.bill_events import Received
-from tests.unit.orchestrator.fakes import SEALER, body, fail_first
-from tests.unit.orchestrator.shop import LiveShop
+from tests.support.orchestrator.fakes import SEALER, body, fail_first
+from tests.support.orchestrator.shop import LiveShop
 from utils.observe import tracing
 from utils.rpc.errors import Unavailable
 from utils.storage.sealing import Sealer

@@ -4,8 +4,8 @@ import pytest
 
 from orchestrator.model.problems import BodyInvalid
 from orchestrator.web.json_body import DEPTH_MAX, decode_object
+from tests.support.orchestrator.raw_requests import NOT_A_BODY
 from tests.support.speed import PATIENCE
-from tests.unit.orchestrator.raw_requests import NOT_A_BODY
 
 
 @pytest.mark.parametrize("body", NOT_A_BODY.values(), ids=NOT_A_BODY.keys())

@@ -10,7 +10,7 @@ import pytest
 from orchestrator.model.problems import Overloaded
 from orchestrator.web import lanes
 from orchestrator.web.edge import Edge
-from tests.unit.orchestrator.raw_requests import Request, echo
+from tests.support.orchestrator.raw_requests import Request, echo
 
 
 async def test_slow_covers_from_one_address_hold_up_neither_orders_nor_pages(monkeypatch: pytest.MonkeyPatch) -> None:

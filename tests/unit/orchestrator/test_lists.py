@@ -15,8 +15,8 @@ from orchestrator.shop.index.facets import Facet, key_of
 from shop_rules.catalogue import CatalogueBook
 from shop_rules.settings.schema import ShopSettings
 from shop_rules.text import editions
+from tests.support.frontend.fake_catalogue import BOOKS, FakeCatalogue
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
-from tests.unit.frontend.fake_catalogue import BOOKS, FakeCatalogue
 from utils.i18n.translation import LANGUAGES, catalogue
 
 KELP = CatalogueBook("kelp", "Kelp", "Mari Tamm", 2019, 2400, 9, ("sea",), "", format="Hardcover", language="en")

@@ -18,21 +18,10 @@ from shop_rules.changes.fulfilment import Pack, Ship
 from shop_rules.changes.money import RefundAll
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.settings.schema import ShopSettings, Tax
-from tests.support.order_queue import NO_BOUNDS
-from tests.unit.orchestrator.fakes import fail_first
-from tests.unit.orchestrator.shop import (
-    FRAUD,
-    LINKS,
-    ORDER,
-    PAGE,
-    PAUSED,
-    PAY_URL,
-    SETTINGS,
-    URL,
-    LiveShop,
-    error,
-)
-from tests.unit.order_queue import words
+from tests.support.orchestrator.fakes import fail_first
+from tests.support.orchestrator.shop import FRAUD, LINKS, ORDER, PAGE, PAUSED, PAY_URL, SETTINGS, URL, LiveShop, error
+from tests.support.order_queue import words
+from tests.support.order_queue.in_memory import NO_BOUNDS
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.watch import Changes
 from utils.domain.order import UnpaidLimits

@@ -14,8 +14,8 @@ from orchestrator.shop.schemas import parse_checkout
 from orchestrator.shop.storefront.covers import cover_images
 from orchestrator.web.edge import BODY_BYTES_MAX
 from orchestrator.web.json_body import decode_object
-from tests.unit.orchestrator.api import API, FILE, METHODS, operations, resolve, schema
-from tests.unit.orchestrator.fakes import body
+from tests.support.orchestrator.api import API, FILE, METHODS, operations, resolve, schema
+from tests.support.orchestrator.fakes import body
 from utils.domain.money import SHIPPING_CENTS
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, TEXT_LENGTH_MAX, TITLE_LENGTH_MAX
 

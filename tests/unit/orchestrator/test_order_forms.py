@@ -20,12 +20,12 @@ from shop_rules.changes.personal_data import Erase
 from shop_rules.record.mail import MailKind, MailState
 from shop_rules.record.order_number import order_number
 from shop_rules.record.withdrawal import Statement, statement_owner
-from tests.support.order_queue import NO_BOUNDS
+from tests.support.orchestrator.customer_area import JULY_MS, Customer, main_of, text_of
+from tests.support.orchestrator.fakes import SEALER, fail_first
+from tests.support.orchestrator.shop import SETTINGS
+from tests.support.order_queue import words
+from tests.support.order_queue.in_memory import NO_BOUNDS
 from tests.support.pseudo_locale import pseudo_locale, untranslated
-from tests.unit.orchestrator.customer_area import JULY_MS, Customer, main_of, text_of
-from tests.unit.orchestrator.fakes import SEALER, fail_first
-from tests.unit.orchestrator.shop import SETTINGS
-from tests.unit.order_queue import words
 from utils.rpc.errors import DeadlineExceeded, Unavailable
 
 ADA, EVE, UNKNOWN = "ada@example.com", "eve@example.com", order_number(777)

@@ -22,12 +22,12 @@ from shop_rules.record.disputes import Case
 from shop_rules.record.order_record import OrderRecord, Sent
 from shop_rules.settings.schema import Prepayment, Tax
 from shop_rules.text.display import display_date
-from tests.support.order_queue import NO_BOUNDS
+from tests.support.orchestrator.customer_area import JULY_MS, LINKS, Customer, main_of, text_of
+from tests.support.orchestrator.fakes import body, fail_first
+from tests.support.orchestrator.shop import FRAUD, ORDER, PAY_URL, SETTINGS
+from tests.support.order_queue import words
+from tests.support.order_queue.in_memory import NO_BOUNDS
 from tests.support.pseudo_locale import pseudo_locale, untranslated
-from tests.unit.orchestrator.customer_area import JULY_MS, LINKS, Customer, main_of, text_of
-from tests.unit.orchestrator.fakes import body, fail_first
-from tests.unit.orchestrator.shop import FRAUD, ORDER, PAY_URL, SETTINGS
-from tests.unit.order_queue import words
 from utils.domain.order import BillTerms, Reason
 from utils.observe import metrics, tracing
 from utils.rpc.errors import Unavailable

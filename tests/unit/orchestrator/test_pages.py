@@ -16,7 +16,7 @@ from orchestrator.shop.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.shop.storefront import pages
 from shop_rules.catalogue import CatalogueBook
 from shop_rules.settings.schema import Pause, ShopSettings
-from tests.unit.frontend.fake_catalogue import FakeCatalogue
+from tests.support.frontend.fake_catalogue import FakeCatalogue
 from utils.config import ConfigError, from_environment
 
 NO_SETTINGS = ShopSettings()

@@ -6,7 +6,7 @@ import pytest
 from orchestrator.model.problems import RequestInvalid
 from orchestrator.model.stages import CheckoutRequest, RequestedItem
 from orchestrator.shop.schemas import parse_checkout
-from tests.unit.orchestrator.fakes import CARD_NUMBER, CVV, body
+from tests.support.orchestrator.fakes import CARD_NUMBER, CVV, body
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, PaymentMethod
 
 

@@ -13,7 +13,7 @@ from orchestrator.shop.index.facets import Facet, language_code
 from shop_rules.catalogue import CatalogueBook, load_catalogue
 from shop_rules.catalogue.authors import authors_of
 from shop_rules.catalogue.details import own_book_id
-from tests.unit.orchestrator.fakes import FakeDatabase
+from tests.support.orchestrator.fakes import FakeDatabase
 
 SUBJECT, AUTHOR, LANGUAGE, FORMAT, CONDITION = Facet
 

@@ -10,7 +10,7 @@ from orchestrator.model.stages import PricedCheckout
 from orchestrator.shop.checkout import ShopCheckout
 from orchestrator.shop.schemas import parse_checkout
 from orchestrator.verification import COLLECT_S, SUGGESTIONS_S, Verdict, Verification
-from tests.unit.orchestrator.fakes import (
+from tests.support.orchestrator.fakes import (
     BOOK,
     INSTRUMENT,
     SEALER,

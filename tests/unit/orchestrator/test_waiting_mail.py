@@ -1,6 +1,6 @@
 import pytest
 
-from tests.unit.orchestrator.shop import SETTINGS, LiveShop
+from tests.support.orchestrator.shop import SETTINGS, LiveShop
 
 
 @pytest.mark.parametrize(

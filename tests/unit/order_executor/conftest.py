@@ -1,6 +1,6 @@
 """Runs the executor tests in virtual time."""
 
-from tests.unit.order_executor.virtual_time import VirtualTimeLoop
+from tests.support.virtual_time import VirtualTimeLoop
 
 
 def pytest_asyncio_loop_factories() -> dict[str, type[VirtualTimeLoop]]:

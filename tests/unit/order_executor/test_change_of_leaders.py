@@ -8,9 +8,9 @@ import pytest
 import structlog
 from msgspec.structs import replace
 
+from tests.support.order_executor.setup import Setup
+from tests.support.order_executor.world import Message, World, order_id, queued_order
 from tests.support.waiting import eventually_async
-from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import Message, World, order_id, queued_order
 from utils.domain.order import Reason
 from utils.raft.errors import TransferFailedError
 from utils.two_phase_commit.actions import OrderDecision

@@ -8,10 +8,10 @@ import pytest
 
 from orchestrator.status.shiviz import shiviz_log
 from order_executor.executor import Executor
+from tests.support.order_executor.setup import Fate, Setup
+from tests.support.order_executor.world import Message, ParticipantDouble, World, queued_order
 from tests.support.shiviz import parse
 from tests.support.waiting import eventually_async
-from tests.unit.order_executor.setup import Fate, Setup
-from tests.unit.order_executor.world import Message, ParticipantDouble, World, queued_order
 from utils.clocks.history import unpack
 from utils.domain.order_result import OrderResult
 from utils.two_phase_commit.messages import Decision, Transaction

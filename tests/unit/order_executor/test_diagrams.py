@@ -8,9 +8,9 @@ import pytest
 
 from order_executor.leader_epoch import LeaderEpoch
 from tests.support.diagrams import assert_drawn
+from tests.support.order_executor.setup import Setup
+from tests.support.order_executor.world import Message, World, order_id, queued_order
 from tests.support.waiting import eventually_async
-from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import Message, World, order_id, queued_order
 from utils.two_phase_commit import actions
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.coordinator import Coordinator

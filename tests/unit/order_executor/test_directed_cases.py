@@ -13,9 +13,9 @@ from unittest import mock
 import pytest
 
 from order_executor.servicer import ExecutorServicer
+from tests.support.order_executor.setup import Setup
+from tests.support.order_executor.world import Message, World, order_id, queued_order
 from tests.support.waiting import eventually_async
-from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import Message, World, order_id, queued_order
 from utils.domain.order import Reason
 from utils.pb import two_phase_commit_pb2 as pb
 from utils.rpc.errors import NotLeader

@@ -6,9 +6,9 @@ import pytest
 
 from order_executor import leader_epoch
 from order_executor.leader_epoch import FINISHED_DELAY_S
+from tests.support.order_executor.setup import Setup
+from tests.support.order_executor.world import World, queued_order
 from tests.support.waiting import eventually_async
-from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import World, queued_order
 
 SOON_S = FINISHED_DELAY_S / 2
 

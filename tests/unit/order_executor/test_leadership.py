@@ -10,9 +10,9 @@ import structlog
 
 from order_executor import leader_epoch
 from order_executor.queue_client import OrderQueueClient
+from tests.support.order_executor.setup import Setup
+from tests.support.order_executor.world import Message, World, order_id, queued_order
 from tests.support.waiting import eventually_async
-from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import Message, World, order_id, queued_order
 from utils.retries import Backoff
 from utils.rpc.errors import DeadlineExceeded
 from utils.two_phase_commit.messages import Transaction

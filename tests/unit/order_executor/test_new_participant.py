@@ -3,9 +3,8 @@
 import asyncio
 from collections.abc import Sequence
 
-from tests.support.waiting import eventually_async
-from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import (
+from tests.support.order_executor.setup import Setup
+from tests.support.order_executor.world import (
     PRICE_CENTS,
     Ledger,
     Message,
@@ -14,6 +13,7 @@ from tests.unit.order_executor.world import (
     order_id,
     queued_order,
 )
+from tests.support.waiting import eventually_async
 from utils.clocks.history import EVENTS_MAX, unpack
 from utils.rpc.convert import packed_history_from_proto
 from utils.two_phase_commit.actions import OrderDecision

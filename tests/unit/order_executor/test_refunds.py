@@ -6,9 +6,9 @@ import pytest
 import structlog
 
 from order_executor import refunds
+from tests.support.order_executor.setup import Setup
+from tests.support.order_executor.world import ObservedQueue, ParticipantDouble, World, order_id, queued_order
 from tests.support.waiting import eventually_async
-from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import ObservedQueue, ParticipantDouble, World, order_id, queued_order
 
 
 def world_with_approved(*numbers: int) -> World:

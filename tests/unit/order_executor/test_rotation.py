@@ -6,9 +6,9 @@ from collections.abc import Sequence
 import pytest
 
 from order_executor import leader_epoch
+from tests.support.order_executor.setup import Setup
+from tests.support.order_executor.world import Message, World, order_id, queued_order
 from tests.support.waiting import eventually_async
-from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import Message, World, order_id, queued_order
 
 
 async def hang(_method: str, _messages: Sequence[Message]) -> None:

@@ -4,9 +4,9 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
+from tests.support.order_executor.setup import Setup
+from tests.support.order_executor.world import World, order_id, queued_order
 from tests.support.waiting import eventually_async
-from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import World, order_id, queued_order
 from utils.clocks.history import ORDER_EXECUTOR, append_event
 from utils.clocks.vector_clock import VectorClock
 from utils.observe import tracing

@@ -4,7 +4,7 @@ import pytest
 
 from order_queue.shop import log_format, machine as shop_machine
 from shop_rules.record.log_versions import LAST_FORMAT
-from tests.unit.order_executor.virtual_time import VirtualTimeLoop
+from tests.support.virtual_time import VirtualTimeLoop
 
 
 def pytest_asyncio_loop_factories() -> dict[str, type[VirtualTimeLoop]]:

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Sequence
 from order_queue.shop.records.record_store import RecordStore
 from order_queue.shop.records.recorder import OrderRecorder
 from shop_rules.record.order_record import OrderRecord
-from tests.unit.order_queue.harness import Harness
+from tests.support.order_queue.harness import Harness
 
 # A retention time of zero makes the recorder look for old orders after every batch.
 KEYS_REMEMBERED_S = 0.0

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from order_queue.shop.commands import Bounds, SetLive
 from shop_rules.orders.order_filter import OrderFilter
 from shop_rules.orders.order_lists import LISTS
-from tests.support.order_queue import NO_BOUNDS
-from tests.unit.order_queue import words
-from tests.unit.order_queue.harness import Harness
+from tests.support.order_queue import words
+from tests.support.order_queue.harness import Harness
+from tests.support.order_queue.in_memory import NO_BOUNDS
 from utils.pb.fulfilment_pb2 import ListOrdersRequest, ListOrdersResponse
 from utils.pb.order_queue_pb2 import ListPendingOrdersRequest
 from utils.rpc.errors import ResourceExhausted

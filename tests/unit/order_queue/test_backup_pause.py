@@ -10,8 +10,8 @@ from order_queue.shop.bills.bill_servicer import BillServicer
 from order_queue.shop.bills.refund_servicer import RefundServicer
 from order_queue.shop.commands import Enqueue
 from order_queue.shop.replica import Replica
-from tests.unit.order_queue import words
-from tests.unit.order_queue.harness import WAIT_MS, Context, Harness, approved, started
+from tests.support.order_queue import words
+from tests.support.order_queue.harness import WAIT_MS, Context, Harness, approved, started
 from utils.pb import backup_pb2 as pb, billing_pb2, order_queue_pb2, refund_pb2
 from utils.rpc.errors import FailedPrecondition, NotFound, NotLeader
 

@@ -13,9 +13,9 @@ from shop_rules.changes.money import FinishRefund
 from shop_rules.convert import event_to_proto
 from shop_rules.record.bill import BillState, RefundState
 from shop_rules.record.mail import MailKind, MailState
-from tests.unit.order_queue import words
-from tests.unit.order_queue.billing import ERASE, FIRST, LONG, OPENED, PAID, SHIP, Queue
-from tests.unit.order_queue.harness import started
+from tests.support.order_queue import words
+from tests.support.order_queue.billing import ERASE, FIRST, LONG, OPENED, PAID, SHIP, Queue
+from tests.support.order_queue.harness import started
 from utils.domain.order import PaymentMethod, QueuedOrder
 from utils.pb import bill_pb2, billing_pb2 as pb, order_queue_pb2
 from utils.rpc.convert import queued_order_to_proto

@@ -20,9 +20,9 @@ from shop_rules.billing import bill_events as events
 from shop_rules.billing.bill_steps import next_step
 from shop_rules.convert import event_from_proto, event_to_proto
 from shop_rules.record.bill import BillState, Closing, DisputeState, RefundState
-from tests.support.order_queue import stub_of
-from tests.unit.order_queue import words
-from tests.unit.order_queue.billing import FIRST, OPENED, PAID, Peer, Queue
+from tests.support.order_queue import words
+from tests.support.order_queue.billing import FIRST, OPENED, PAID, Peer, Queue
+from tests.support.order_queue.in_memory import stub_of
 from utils.clocks.history import DATABASE, PAYMENT
 from utils.domain.movements import MovementKind
 from utils.domain.order import PaymentMethod

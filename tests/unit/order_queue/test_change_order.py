@@ -12,9 +12,9 @@ from order_queue.shop.released import commands as released_commands
 from order_queue.shop.replica import Replica
 from shop_rules.convert import order_record_from_proto
 from shop_rules.record.order_record import OrderRecord
-from tests.integration.formats.samples import QUEUE_COMMANDS
-from tests.support.order_queue import Context, MemoryQueue
-from tests.unit.order_queue import words
+from tests.support.formats.samples import QUEUE_COMMANDS
+from tests.support.order_queue import words
+from tests.support.order_queue.in_memory import Context, MemoryQueue
 from utils.domain.order import PaymentMethod
 from utils.identity.spiffe import Identity
 from utils.pb import change_pb2, fulfilment_pb2, order_queue_pb2, refund_pb2

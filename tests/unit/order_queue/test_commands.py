@@ -5,9 +5,9 @@ from msgspec.structs import replace
 
 from order_queue.shop.commands import COMMAND, Command, Enqueue, encode
 from shop_rules.record.order_record import OrderRecord, OrderState
-from tests.integration.formats.samples import QUEUE_COMMANDS
-from tests.integration.formats.written import GOLDEN, read
-from tests.unit.order_queue import words
+from tests.support.formats.samples import QUEUE_COMMANDS
+from tests.support.formats.written import GOLDEN, read
+from tests.support.order_queue import words
 from utils.domain.amounts import AmountLine
 from utils.domain.order import PricedItem
 

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from tests.support.order_queue import MemoryQueue
-from tests.unit.order_queue import words
+from tests.support.order_queue import words
+from tests.support.order_queue.in_memory import MemoryQueue
 from utils.domain.order import PricedItem
 from utils.pb import fulfilment_pb2 as pb
 from utils.rpc.errors import InvalidArgument

@@ -16,9 +16,9 @@ from shop_rules.changes.outbox import FinishMail, ResendMail
 from shop_rules.changes.personal_data import Erase
 from shop_rules.record.bill import REVIEW, RefundState
 from shop_rules.record.mail import MailState
-from tests.unit.order_queue import words
-from tests.unit.order_queue.billing import ERASE, FIRST, OPENED, PAID, Queue
-from tests.unit.order_queue.harness import Context
+from tests.support.order_queue import words
+from tests.support.order_queue.billing import ERASE, FIRST, OPENED, PAID, Queue
+from tests.support.order_queue.harness import Context
 from utils.domain.order import QueuedOrder, Reason
 from utils.pb import fulfilment_pb2 as pb
 from utils.raft.errors import OutcomeUnknownError

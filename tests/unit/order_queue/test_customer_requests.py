@@ -24,9 +24,9 @@ from shop_rules.record.bill import BillState, RefundState
 from shop_rules.record.mail import MailState
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.withdrawal import Withdrawal
-from tests.integration.formats.samples import QUEUE_COMMANDS
-from tests.unit.order_queue import words
-from tests.unit.order_queue.harness import Harness
+from tests.support.formats.samples import QUEUE_COMMANDS
+from tests.support.order_queue import words
+from tests.support.order_queue.harness import Harness
 from utils.domain.order import PaymentMethod
 from utils.pb import billing_pb2, customer_pb2 as pb, fulfilment_pb2
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 import structlog
 
-from tests.unit.order_queue import words
-from tests.unit.order_queue.harness import WAIT_MS, Harness, started
+from tests.support.order_queue import words
+from tests.support.order_queue.harness import WAIT_MS, Harness, started
 from utils.rpc.errors import FailedPrecondition, NotLeader
 
 

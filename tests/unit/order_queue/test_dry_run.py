@@ -10,8 +10,8 @@ from order_queue.shop.completed import ledger_state, mail_rules, open_work
 from order_queue.shop.mail.mail_expiry import WAIT_S_MAX
 from shop_rules.billing import bill_events as events
 from shop_rules.record.order_record import OrderRecord
-from tests.unit.order_queue import words
-from tests.unit.order_queue.billing import FIRST, LONG, OPENED, PAID, Queue
+from tests.support.order_queue import words
+from tests.support.order_queue.billing import FIRST, LONG, OPENED, PAID, Queue
 from utils.pb.billing_pb2 import WithdrawOrderRequest
 from utils.rpc.errors import Internal
 

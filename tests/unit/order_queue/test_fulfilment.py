@@ -14,8 +14,8 @@ from order_queue.shop.records.record_store import OrderFilter
 from order_queue.shop.released.rpcs import ReleasedFulfilmentServicer
 from order_queue.shop.replica import Replica
 from shop_rules.record.order_record import OrderRecord
-from tests.unit.order_queue import words
-from tests.unit.order_queue.harness import Context, FakeArchive, Harness
+from tests.support.order_queue import words
+from tests.support.order_queue.harness import Context, FakeArchive, Harness
 from utils.identity.permissions import BACK_OFFICE, OPERATOR, ORCHESTRATOR, ORDER_QUEUE, SERVICES, may_call
 from utils.identity.spiffe import Identity
 from utils.pb import customer_pb2, fulfilment_pb2 as pb, order_queue_pb2

@@ -16,9 +16,9 @@ from shop_rules.billing.bookings import Booking, Payment, Reversal, Settlement
 from shop_rules.changes.fulfilment import Ship
 from shop_rules.record.bill import BillState, DisputeState, RefundState
 from shop_rules.record.order_record import OrderRecord
-from tests.integration.formats.samples import QUEUE_COMMANDS
-from tests.support.order_queue import NO_BOUNDS, MemoryQueue
-from tests.unit.order_queue import words
+from tests.support.formats.samples import QUEUE_COMMANDS
+from tests.support.order_queue import words
+from tests.support.order_queue.in_memory import NO_BOUNDS, MemoryQueue
 from utils.domain.order import BillTerms, PaymentMethod, Seller, Tender
 from utils.pb.order_queue_pb2 import EnqueueRequest
 from utils.rpc.convert import queued_order_to_proto

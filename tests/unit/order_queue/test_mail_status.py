@@ -24,9 +24,9 @@ from shop_rules.record.mail import MailState
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.withdrawal import Statement
 from shop_rules.settings.schema import ShopSettings
-from tests.unit.mail.examples import SEALER, SHOP
-from tests.unit.order_queue import words
-from tests.unit.order_queue.harness import Context, Harness
+from tests.support.mail.examples import SEALER, SHOP
+from tests.support.order_queue import words
+from tests.support.order_queue.harness import Context, Harness
 from utils.observe import bugs
 from utils.pb import outbox_pb2 as pb
 from utils.rpc.errors import Unimplemented

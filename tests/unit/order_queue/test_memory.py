@@ -15,11 +15,11 @@ from order_queue.shop.commands import Bounds, ClosePeriod
 from order_queue.shop.completed import record_pages
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.wakeups import WakingMachine
-from tests.support.order_queue import NO_BOUNDS, MemoryQueue
+from tests.support.order_queue import words
+from tests.support.order_queue.harness import Harness
+from tests.support.order_queue.in_memory import NO_BOUNDS, MemoryQueue
 from tests.support.waiting import eventually_async
-from tests.unit.order_queue import words
 from tests.unit.order_queue.fake_store import FakeStore, recording
-from tests.unit.order_queue.harness import Harness
 from utils.pb.refund_pb2 import RequestRefundRequest
 from utils.raft.state_machine import capture
 from utils.rpc.errors import ResourceExhausted

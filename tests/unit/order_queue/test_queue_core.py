@@ -3,7 +3,7 @@
 from order_queue.queue_commands import Completed, Registered
 from order_queue.queue_machine import QueueCore
 from shop_rules.record.order_record import OrderState
-from tests.unit.order_queue.words import approved, complete, enqueue, order_id, rejection
+from tests.support.order_queue.words import approved, complete, enqueue, order_id, rejection
 
 
 class Dictionary(dict):

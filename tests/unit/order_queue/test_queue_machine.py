@@ -18,8 +18,8 @@ from order_queue.shop.commands import (
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.snapshot_format import SNAPSHOT
 from shop_rules.record.order_record import OrderRecord, OrderState
-from tests.unit.order_queue import words
-from tests.unit.order_queue.words import approved, complete, enqueue, mark_recorded, order_id, rejected, rejection
+from tests.support.order_queue import words
+from tests.support.order_queue.words import approved, complete, enqueue, mark_recorded, order_id, rejected, rejection
 from utils.clocks.history import append_event
 from utils.clocks.vector_clock import VectorClock
 

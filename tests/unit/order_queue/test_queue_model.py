@@ -15,8 +15,8 @@ from order_queue.shop.commands import (
 )
 from shop_rules.changes.money import FinishRefund, RefundAll
 from shop_rules.record.order_record import OrderState
-from tests.unit.order_queue import words
-from tests.unit.order_queue.words import (
+from tests.support.order_queue import words
+from tests.support.order_queue.words import (
     approved,
     enqueue,
     evict,

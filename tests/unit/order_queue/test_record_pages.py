@@ -7,7 +7,7 @@ import pytest
 from order_queue.shop.completed import record_pages
 from order_queue.shop.completed.record_pages import RecordPages, compressed, decode_record, encoded_records
 from shop_rules.record.order_record import OrderRecord, OrderState
-from tests.unit.order_queue.words import order_id
+from tests.support.order_queue.words import order_id
 
 
 def test_pages_and_their_earlier_captures_match_a_dictionary(monkeypatch: pytest.MonkeyPatch) -> None:

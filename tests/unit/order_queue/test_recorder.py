@@ -13,10 +13,10 @@ import structlog
 from order_queue.shop.commands import Bounds
 from order_queue.shop.records.recorder import BATCH_MAX, EVICT_BATCH_MAX
 from shop_rules.record.order_record import OrderRecord
+from tests.support.order_queue import words
+from tests.support.order_queue.harness import Harness
 from tests.support.waiting import eventually_async
-from tests.unit.order_queue import words
 from tests.unit.order_queue.fake_store import FakeStore, recording
-from tests.unit.order_queue.harness import Harness
 from utils.raft.errors import OutcomeUnknownError
 
 

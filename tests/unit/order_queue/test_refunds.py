@@ -21,11 +21,11 @@ from order_queue.shop.machine import ShopMachine
 from order_queue.shop.released.rpcs import ReleasedRefundServicer
 from order_queue.shop.replica import Replica
 from shop_rules.changes.money import FinishRefund
+from tests.support.order_queue import words
+from tests.support.order_queue.harness import WAIT_MS, Context, Harness, started
+from tests.support.order_queue.words import request_refund
 from tests.support.waiting import eventually_async
-from tests.unit.order_queue import words
 from tests.unit.order_queue.fake_store import FakeStore, recording
-from tests.unit.order_queue.harness import WAIT_MS, Context, Harness, started
-from tests.unit.order_queue.words import request_refund
 from utils.pb import refund_pb2 as pb
 from utils.raft.errors import OutcomeUnknownError
 from utils.rpc.errors import (

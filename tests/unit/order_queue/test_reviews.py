@@ -5,8 +5,8 @@ from msgspec.structs import replace
 
 from shop_rules.billing import bill_events as events
 from shop_rules.record.bill import REVIEW
-from tests.unit.order_queue import words
-from tests.unit.order_queue.billing import OPENED, PAID, SHIP, Queue
+from tests.support.order_queue import words
+from tests.support.order_queue.billing import OPENED, PAID, SHIP, Queue
 from utils.domain.order import Reason
 
 REASONS = (Reason("random_name", "the name looks random", "/user/name"),)

@@ -9,8 +9,8 @@ import structlog
 
 from order_queue.shop.commands import Bounds
 from order_queue.wakeups import completion_of
-from tests.unit.order_queue import words
-from tests.unit.order_queue.harness import (
+from tests.support.order_queue import words
+from tests.support.order_queue.harness import (
     WAIT_MS,
     Context,
     Harness,

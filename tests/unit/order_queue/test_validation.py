@@ -7,8 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from order_queue.shop import validation
-from tests.unit.order_queue import words
-from tests.unit.order_queue.harness import Context, Harness, approved, enqueue_request, rejected, rejection_request
+from tests.support.order_queue import words
+from tests.support.order_queue.harness import Context, Harness, approved, enqueue_request, rejected, rejection_request
 from utils.domain.amounts import AmountLine, Amounts
 from utils.domain.order import (
     ATTRIBUTE_LENGTH_MAX,

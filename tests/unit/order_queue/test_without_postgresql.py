@@ -9,8 +9,8 @@ from order_queue.shop.bills.bill_servicer import BillServicer
 from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.shop.records.record_store import RecordStore
 from order_queue.shop.replica import Replica
-from tests.support.order_queue import Context, MemoryQueue
-from tests.unit.order_queue import words
+from tests.support.order_queue import words
+from tests.support.order_queue.in_memory import Context, MemoryQueue
 from utils.pb.billing_pb2 import SetLiveRequest
 from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.rpc.errors import FailedPrecondition

@@ -11,8 +11,8 @@ from payment.payment_machine import (
     Prepare,
 )
 from payment.payments import Charge
-from tests.unit.payment.local_payment import GATEWAY
-from tests.unit.two_phase_commit_participant.builders import CARD, attempt
+from tests.support.payment.local_payment import GATEWAY
+from tests.support.two_phase_commit.builders import CARD, attempt
 from utils.two_phase_commit.messages import VoteKind
 
 SIMULATED = Charge(700, CARD)

@@ -15,9 +15,9 @@ from payment.payment_machine import (
     Restore,
 )
 from payment.payments import Charge
-from tests.unit.payment.local_payment import GATEWAY
+from tests.support.payment.local_payment import GATEWAY
+from tests.support.two_phase_commit.builders import abort, attempt, commit, order_id
 from tests.unit.payment.machine_commands import SIMULATED, apply, prepare
-from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit, order_id
 from utils.config import ConfigError
 from utils.domain.order import PaymentInstrument, PaymentMethod
 from utils.two_phase_commit.messages import VoteKind

@@ -10,16 +10,8 @@ from payment.config import PaymentConfig
 from payment.journal_format import SCHEMA
 from payment.payments import Charge, Payment, PaymentState
 from payment.simulated_gateway import SimulatedGateway
-from tests.support.payment import PaymentCore
-from tests.unit.two_phase_commit_participant.builders import (
-    CARD,
-    abort,
-    attempt,
-    commit,
-    compensation,
-    order_id,
-    transaction,
-)
+from tests.support.payment.resource_manager import PaymentCore
+from tests.support.two_phase_commit.builders import CARD, abort, attempt, commit, compensation, order_id, transaction
 from utils.config import from_environment
 from utils.domain.order import PaymentInstrument, PaymentMethod
 from utils.rpc.errors import FailedPrecondition

@@ -23,10 +23,10 @@ from payment.rebuild import Rebuild, mark_if_new
 from payment.servicer import PaymentServicer
 from shop_rules.billing.bill_events import Received
 from shop_rules.changes.money import FinishRefund
+from tests.support.order_queue import words
+from tests.support.order_queue.harness import Context, Harness
+from tests.support.payment.local_payment import GATEWAY, LocalPayment, Stub
 from tests.support.waiting import eventually_async
-from tests.unit.order_queue import words
-from tests.unit.order_queue.harness import Context, Harness
-from tests.unit.payment.local_payment import GATEWAY, LocalPayment, Stub
 from utils.domain.order import PaymentMethod, QueuedOrder
 from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.pb.payment_pb2 import ListCapturesRequest

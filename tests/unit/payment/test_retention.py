@@ -14,9 +14,9 @@ from payment.payment_machine import Decide, LimitPayments, PaymentMachine, Refun
 from payment.replicated_payments import ReplicatedPayments
 from payment.retention import PAYMENTS_MAX
 from payment.servicer import PaymentServicer
-from tests.unit.payment.local_payment import GATEWAY
+from tests.support.payment.local_payment import GATEWAY
+from tests.support.two_phase_commit.builders import attempt, commit, order_id, transaction
 from tests.unit.payment.machine_commands import SIMULATED, apply, prepare
-from tests.unit.two_phase_commit_participant.builders import attempt, commit, order_id, transaction
 from utils.pb.upgrade_pb2 import GetActiveLevelResponse
 from utils.pb.witness_pb2 import GetMarksRequest
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unavailable, Unimplemented

@@ -12,7 +12,7 @@ from unittest import mock
 import grpc
 import pytest
 
-from tests.integration.rpc.payment_double import PaymentDouble
+from tests.support.rpc.payment_double import PaymentDouble
 from utils.pb.servicers import add_servicers
 from utils.rpc import peer, server
 from utils.rpc.links import Links

@@ -10,7 +10,7 @@ import structlog
 
 from bookstore.shop.checks.advice import advise
 from bookstore.shop.checks.links import faulty_links
-from tests.integration.rpc.serving import Get, stub_of
+from tests.support.rpc.serving import Get, stub_of
 from tests.support.startup import WAITING, Startup, messages
 from tests.unit.rpc.memory_network import DEAD, SILENT, SLOW, Host, MemoryNetwork
 from utils.rpc import errors

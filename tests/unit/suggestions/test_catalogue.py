@@ -5,7 +5,7 @@ from structlog.testing import capture_logs
 from shop_rules.settings import stored
 from shop_rules.settings.schema import ShopSettings, Stripe
 from suggestions.catalogue import LiveCatalogue
-from tests.unit.suggestions.fake_database import FakeDatabase
+from tests.support.suggestions.fake_database import FakeDatabase
 
 
 async def test_the_shop_is_live_as_its_settings_say_and_if_they_are_unreadable() -> None:

@@ -14,7 +14,7 @@ from suggestions.listings import Listings
 from suggestions.postgres import StoreUnavailableError
 from suggestions.sales import SalesWatcher
 from tests.support.startup import Startup
-from tests.unit.order_executor.virtual_time import VirtualTimeLoop
+from tests.support.virtual_time import VirtualTimeLoop
 from utils.storage.postgres import ServerDownError
 
 KELP = CatalogueBook("kelp", "Kelp", "Ida Quill", 2000, 100, 1, ("Fiction",), "")

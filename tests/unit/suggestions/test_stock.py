@@ -6,8 +6,8 @@ import pytest
 
 from suggestions import stock as module
 from suggestions.stock import StockWatcher
+from tests.support.suggestions.fake_database import FakeDatabase
 from tests.support.waiting import eventually_async
-from tests.unit.suggestions.fake_database import FakeDatabase
 from utils.rpc.errors import ServiceError
 
 

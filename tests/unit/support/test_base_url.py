@@ -6,8 +6,8 @@ import httpx
 import pytest
 
 from bookstore.launcher.ports import reserve_ports
-from tests.e2e.customer import Customer
 from tests.support import base_url
+from tests.support.whole_shop.customer import Customer
 
 DEMONSTRATION = {"/readyz": {"ready": True}, "/shop": {"live": False}, "/books": {"books": [{"stock": 9}]}}
 

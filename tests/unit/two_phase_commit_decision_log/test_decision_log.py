@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.unit.order_executor.world import order_id
-from tests.unit.two_phase_commit_decision_log.decisions import commit, reject
+from tests.support.order_executor.world import order_id
+from tests.support.two_phase_commit.decisions import commit, reject
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import (
     Command,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.two_phase_commit_decision_log.decisions import commit
+from tests.support.two_phase_commit.decisions import commit
 from utils.two_phase_commit.decision_log import DecisionLog, PublishFinished, RecordDecision, RecordFinished
 from utils.two_phase_commit.fenced_log import NO_EPOCH, Epoch, FencedLog
 

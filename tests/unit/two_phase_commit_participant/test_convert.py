@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.two_phase_commit_participant.builders import attempt, compensation, order_id, transaction
+from tests.support.two_phase_commit.builders import attempt, compensation, order_id, transaction
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, TITLE_LENGTH_MAX, Reason
 from utils.pb import two_phase_commit_pb2 as pb

@@ -3,7 +3,7 @@
 import msgspec
 from hypothesis import given, settings, strategies as st
 
-from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit
+from tests.support.two_phase_commit.builders import abort, attempt, commit
 from tests.unit.two_phase_commit_participant.fake_resource_manager import BUSY, NO, YES, Node
 from utils.clocks.history import EVENTS_MAX, HistoryEvent, last_clock, pack_clock, unpack, unpack_clock
 from utils.clocks.vector_clock import VectorClock

@@ -7,7 +7,7 @@ from typing import Any, cast
 
 import pytest
 
-from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit
+from tests.support.two_phase_commit.builders import abort, attempt, commit
 from tests.unit.two_phase_commit_participant.in_doubt import InDoubtParticipant
 from utils.pb import two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
 from utils.rpc.cluster import ClusterChannel

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from examples.loyalty import SCHEMA, Earned, Points
+from tests.support.two_phase_commit.builders import attempt, commit, compensation, order_id, transaction
 from tests.support.waiting import eventually_async
-from tests.unit.two_phase_commit_participant.builders import attempt, commit, compensation, order_id, transaction
 from utils.raft.io.failure import DISK_FAILED
 from utils.rpc.errors import ResourceExhausted
 from utils.storage.formats import FormatTooNewError

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit
+from tests.support.two_phase_commit.builders import abort, attempt, commit
 from tests.unit.two_phase_commit_participant.fake_resource_manager import NO, SOLD_OUT, YES, Node
 from utils.two_phase_commit.messages import Acknowledgement, Vote, VoteKind
 from utils.two_phase_commit.participant import MemoryRecords

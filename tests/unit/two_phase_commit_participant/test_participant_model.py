@@ -2,7 +2,7 @@
 
 from hypothesis import given, strategies as st
 
-from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit
+from tests.support.two_phase_commit.builders import abort, attempt, commit
 from tests.unit.two_phase_commit_participant.fake_resource_manager import BUSY, NO, YES, Node
 from utils.two_phase_commit.messages import Attempt, Vote, VoteKind
 

@@ -8,7 +8,7 @@ from typing import Any
 from unittest import mock
 
 from order_executor.servicer import ExecutorServicer
-from tests.unit.two_phase_commit_participant.builders import attempt
+from tests.support.two_phase_commit.builders import attempt
 from tests.unit.two_phase_commit_participant.in_doubt import InDoubtParticipant
 from utils.observe import recording
 from utils.pb.two_phase_commit_pb2_grpc import add_CoordinatorServiceServicer_to_server

@@ -5,7 +5,7 @@ from pathlib import Path
 from utils.clocks.story import Story, StoryEvent, tell, unpack, unpack_clock
 
 from examples.loyalty import SCHEMA, Earned, Points
-from tests.unit.two_phase_commit_participant.builders import attempt, commit, compensation, order_id, transaction
+from tests.support.two_phase_commit.builders import attempt, commit, compensation, order_id, transaction
 from utils.clocks.vector_clock import VectorClock
 from utils.two_phase_commit.io.journal import Journal, JournalledParticipant, StoredBusiness
 from utils.two_phase_commit.messages import Compensated, Compensation, VoteKind

@@ -1,6 +1,6 @@
 """Runs these tests in virtual time, so that expiry needs no real waiting."""
 
-from tests.unit.order_executor.virtual_time import VirtualTimeLoop
+from tests.support.virtual_time import VirtualTimeLoop
 
 
 def pytest_asyncio_loop_factories() -> dict[str, type[VirtualTimeLoop]]:

@@ -16,10 +16,10 @@ from shop_rules.record.bill import Bill, BillRefund, Closing, Notice, RefundStat
 from shop_rules.record.disputes import Dispute, DisputeStatus
 from shop_rules.record.mail import Mail, MailKind, MailState
 from shop_rules.record.order_record import OrderRecord, OrderState, Sent
-from tests.faults.chaos.checker import Rule
-from tests.faults.chaos.history import APPROVED, REJECTED, Exchange, History, PaymentMethod, Purchase, Route
-from tests.faults.chaos.live.checker import OWNER_EMAIL, LiveRule, check_live
-from tests.faults.chaos.live.journal import (
+from tests.support.chaos.checker import Rule
+from tests.support.chaos.history import APPROVED, REJECTED, Exchange, History, PaymentMethod, Purchase, Route
+from tests.support.chaos.live.checker import OWNER_EMAIL, LiveRule, check_live
+from tests.support.chaos.live.journal import (
     Account,
     BankCase,
     Count,

@@ -9,10 +9,10 @@ from unittest import mock
 
 import pytest
 
+from tests.faults.simulation.stage import Stage
 from tests.support.journal import Journal
 from tests.support.waiting import eventually_async
 from tests.unit.raft.io.memory import MemoryNetwork, MemoryStorage
-from tests.unit.raft.scenarios.stage import Stage
 from utils.config import ConfigError
 from utils.raft.config import RaftConfig
 from utils.raft.core.messages import AppendEntriesRequest, RaftMessage

@@ -9,7 +9,7 @@ import pytest
 
 from lab.pairing import Pairing
 from tests.faults.simulation.node import SimulatedNode
-from tests.unit.raft.scenarios.stage import Stage
+from tests.faults.simulation.stage import Stage
 from utils.observe import recording
 
 Event = dict[str, Any]

@@ -8,7 +8,7 @@ import pytest
 from tests.faults.simulation.faults import CRASH_POINTS
 from tests.faults.simulation.settings import HEARTBEAT_INTERVAL_MS
 from tests.faults.simulation.simulation import processes_that_can_end
-from tests.unit.raft.scenarios.stage import Stage
+from tests.faults.simulation.stage import Stage
 from utils.raft.core.ready import RaftRole
 from utils.raft.errors import NotLeaderError, OutcomeUnknownError, ProposalDroppedError
 from utils.raft.io.node import RaftNode

@@ -8,7 +8,7 @@ from tests.faults.simulation import damage
 from tests.faults.simulation.invariants import InvariantViolated
 from tests.faults.simulation.node import SimulatedNode
 from tests.faults.simulation.simulation import processes_that_can_end
-from tests.unit.raft.scenarios.stage import Stage
+from tests.faults.simulation.stage import Stage
 from utils.raft.core.configuration import Remove
 from utils.raft.io.node import RaftNode
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.faults.simulation.simulation import processes_that_can_end
-from tests.unit.raft.scenarios.stage import Stage
+from tests.faults.simulation.stage import Stage
 from utils.raft.core import core
 from utils.raft.core.messages import RaftMessage
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.faults.simulation.node import SimulatedNode
 from tests.faults.simulation.simulation import processes_that_can_end
-from tests.unit.raft.scenarios.stage import Stage
+from tests.faults.simulation.stage import Stage
 from utils.raft.core.ready import RaftRole
 
 

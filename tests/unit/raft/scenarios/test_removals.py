@@ -9,7 +9,7 @@ import pytest
 from tests.faults.simulation import damage
 from tests.faults.simulation.node import SimulatedNode
 from tests.faults.simulation.simulation import processes_that_can_end
-from tests.unit.raft.scenarios.stage import Stage
+from tests.faults.simulation.stage import Stage
 from utils.pb.raft_pb2 import RemoveNodeRequest
 from utils.raft.core.configuration import AddLearner, Move
 from utils.raft.io.admin_servicer import RaftAdminServicer

@@ -1,7 +1,0 @@
-"""Checks each sentence of an experiment against the services' own logs. It never looks at the lab's recording."""
-
-from tests.browser.lab.sentences import bully, commit, services
-from tests.browser.lab.sentences.checker import check_sentences
-
-# Importing these modules registers their checks.
-__all__ = ["bully", "check_sentences", "commit", "services"]

@@ -1,0 +1,132 @@
+"""The order queue in memory: its real state machine and servicers, on a fake consensus engine."""
+
+from collections.abc import Awaitable, Callable
+from functools import partial
+from types import SimpleNamespace
+from typing import Any
+
+from order_queue.claims import Claims
+from order_queue.servicer import QueueServicer
+from order_queue.shop import commands, log_format, validation
+from order_queue.shop.backup.archive_servicer import ArchiveServicer
+from order_queue.shop.change_servicer import ChangeServicer
+from order_queue.shop.machine import ShopMachine
+from order_queue.shop.records.record_store import RecordStore
+from order_queue.shop.released import rpcs
+from order_queue.shop.replica import Replica
+from order_queue.shop.texts import ENCRYPTS_SINCE, TextCipher
+from order_queue.shop.wakeups import WakingMachine
+from order_queue.wakeups import Wakeups
+from shop_rules.record.order_record import OrderRecord
+from tests.support.fake_consensus import FakeConsensus
+from utils.domain.order import QueuedOrder, Reason
+from utils.domain.order_result import OrderResult
+from utils.pb import order_queue_pb2
+from utils.pb.order_queue_pb2_grpc import add_OrderQueueServiceServicer_to_server
+from utils.pb.upgrade_pb2 import GetActiveLevelResponse
+from utils.rpc.server import RpcServer
+
+NO_BOUNDS = commands.Bounds(pending_max=10**9, unrecorded_max=10**9)
+TEXTS = TextCipher("the key of this queue")
+
+
+class Context:
+    caller = None
+
+    def __init__(self, timeout_s: float = 30.0) -> None:
+        self._timeout_s = timeout_s
+
+    def time_remaining(self) -> float:
+        return self._timeout_s
+
+
+def stub_of(servicer: Any, *names: str) -> SimpleNamespace:
+    """Returns a client that calls these methods of the servicer directly."""
+
+    def method(name: str) -> Any:
+        return lambda request, timeout: getattr(servicer, name)(request, Context(timeout))
+
+    return SimpleNamespace(**{name: method(name) for name in names})
+
+
+def name_of(method: str, request: Any) -> str:
+    """Returns the method's name or, for ChangeOrder, the name of the change's class."""
+    return type(validation.change(request.change)).__name__ if method == "ChangeOrder" else method
+
+
+class _FinishedUpgrade:
+    async def GetActiveLevel(self, request: object, context: object) -> GetActiveLevelResponse:
+        return GetActiveLevelResponse(active_level=log_format.VERSION)
+
+
+class MemoryQueue:
+    """One queue node that is the leader. It is also a channel, so a generated stub or a real client can call it.
+
+    Every RPC passes through `call`. Override that method to observe calls or to inject faults.
+    """
+
+    def __init__(
+        self, bounds: commands.Bounds = NO_BOUNDS, archive: RecordStore | None = None, texts: TextCipher = TEXTS
+    ) -> None:
+        self.bounds = bounds
+        self.machine, self.claims, self.wakeups = ShopMachine(), Claims(), Wakeups()
+        self.consensus = FakeConsensus(WakingMachine(self.machine, self.wakeups))
+        self.shared = (self.consensus, self.machine, self.claims, self.wakeups, bounds)
+        self.replica = Replica(*self.shared, archive=archive, texts=texts)
+        self.servicer = QueueServicer(self.replica)
+        self._other_servicers = (
+            ChangeServicer(self.replica),
+            ArchiveServicer(self.replica),
+            rpcs.ReleasedBillServicer(self.replica, read_interval_s=30),
+            rpcs.ReleasedCustomerServicer(self.replica),
+            rpcs.ReleasedFulfilmentServicer(self.replica),
+            rpcs.ReleasedRefundServicer(self.replica),
+            _FinishedUpgrade(),
+        )
+
+    async def call(self, method: str, request: Any, timeout_s: float = 30.0) -> Any:
+        servicer = next(one for one in (self.servicer, *self._other_servicers) if hasattr(one, method))
+        return await getattr(servicer, method)(request, Context(timeout_s))
+
+    def unary_unary(self, path: str, **_: object) -> Callable[..., Awaitable[Any]]:
+        return lambda request, timeout: self.call(path.rpartition("/")[2], request, timeout)
+
+    async def close(self) -> None:
+        pass
+
+    aclose = close
+
+    def serve(self, server: RpcServer) -> None:
+        """Adds OrderQueueService to a gRPC server."""
+
+        async def handle(method: str, request: Any, context: Any) -> Any:
+            return await self.call(method, request, context.time_remaining())
+
+        methods = order_queue_pb2.DESCRIPTOR.services_by_name["OrderQueueService"].methods_by_name
+        servicer = SimpleNamespace(**{method: partial(handle, method) for method in methods})
+        add_OrderQueueServiceServicer_to_server(servicer, server)
+
+    def commit(self, *proposed: commands.Command) -> Any:
+        """Applies commands as if another node had proposed them. Returns the result of the last one."""
+        result = None
+        for command in proposed:
+            result = self.consensus.apply(log_format.encode(command))
+        return result
+
+    def start_encrypting(self) -> None:
+        self.machine.format = ENCRYPTS_SINCE
+
+    def put(self, *orders: QueuedOrder, delivery: bytes = b"") -> None:
+        self.commit(*(commands.Enqueue(order, bytes(32), self.bounds, delivery=delivery) for order in orders))
+
+    def execute(self, order_id: str, *reasons: Reason) -> None:
+        """Completes a pending order as the executors do. The order is approved, unless there are reasons."""
+        result = OrderResult(order_id, 1, not reasons, confirmation_code="" if reasons else "OK-1", reasons=reasons)
+        assert not self.commit(commands.CompleteOrders((result,))).alarms
+
+    @property
+    def records(self) -> dict[str, OrderRecord]:
+        """The records that the queue has in memory, by order id and in order of arrival."""
+        pending = [record.order_id for record in self.machine.first_pending(self.machine.pending_count)]
+        found = filter(None, map(self.machine.record, (*pending, *self.machine.completed_ids())))
+        return {record.order_id: record for record in sorted(found, key=lambda record: record.position)}
