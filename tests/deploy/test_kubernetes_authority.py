@@ -114,10 +114,12 @@ def test_the_pod_is_not_ready_while_renewal_fails_and_recovers_with_a_new_token(
             (cluster.account / "token").write_text("expired")
             eventually(lambda: status("/readyz") == 503, "the authority is not ready", 120)
             assert status("/livez") == 200
+            files = cluster.secrets()["payment-tls"].keys()
+            assert files
             cluster.kubectl("delete", "secret", "payment-tls")
             cluster.rotate_token()
             eventually(lambda: status("/readyz") == 200, "the authority has recovered", 120)
-            assert len(cluster.secrets()["payment-tls"]) == 9
+            assert cluster.secrets()["payment-tls"].keys() == files
         finally:
             pod.terminate()
     assert pod.returncode == 0

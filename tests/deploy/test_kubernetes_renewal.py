@@ -74,7 +74,7 @@ def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cluster:
 def test_certificates_are_renewed_after_half_their_lifetime_or_when_it_is_shortened(cluster: Cluster) -> None:
     cluster.renewer().renew()
     first = dict(cluster.secrets)
-    assert len(certificates(first)) == 18
+    assert len(certificates(first)) == sum(len(owners) for owners in TLS_SECRETS.values())
     cluster.now += 14 * DAY
     cluster.renewer().renew()
     assert cluster.secrets == first

@@ -19,7 +19,7 @@ import pytest
 
 from bookstore.launcher.system import free_ports
 from bookstore.testing.shop_client import order_body
-from deploy.compose_file import ROOT
+from deploy.compose_file import ROOT, read_compose
 from shop_rules.catalogue import sample_books
 from tests.support.compose import Compose, docker
 from tests.support.needs import skip_without
@@ -161,7 +161,9 @@ def test_etcd_refuses_clients_without_a_certificate(swarm: Swarm) -> None:
 
 def test_every_service_of_the_compose_file_runs_once(swarm: Swarm) -> None:
     services = swarm.services()
-    assert len(services) == 16
+    # The services without a network only create secrets and certificates.
+    described = read_compose()["services"]
+    assert services.keys() == {name for name, service in described.items() if service.get("network_mode") != "none"}
     for name, service in services.items():
         task = service["Spec"]["TaskTemplate"]
         assert task["ContainerSpec"]["ReadOnly"] is True, name

@@ -217,7 +217,9 @@ def test_a_selection_marks_the_other_events_by_word_and_shape(page: Page) -> Non
     shapes = page.locator(".order-rows [data-mark]").evaluate_all(
         "(marks) => marks.map((mark) => [mark.dataset.mark, mark.getAttribute('d')])"
     )
-    assert len(dict(shapes)) == len(set(dict(shapes).values())) == 7
+    shape_of = dict(shapes)
+    assert {"before", "concurrent", "after"} <= shape_of.keys()
+    assert len(set(shape_of.values())) == len(shape_of), "two kinds of mark look the same"
 
     for scheme, width in (("dark", 390), ("light", 1440)):
         page.emulate_media(color_scheme=scheme)

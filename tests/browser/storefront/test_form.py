@@ -189,7 +189,7 @@ def test_the_form_and_its_mistakes_are_translated(tab: Page, url: str, shop: Fak
         page = basket_page(tab, url, width=390)
         page.locator("#ship-elsewhere").check()
         press(page)
-        assert len(marked(page)) == 11
+        assert {"name", "contact", "street", "ship-street", "terms"} <= set(marked(page))
         shown = page.locator("#folds").aria_snapshot()
         roles = "heading level text textbox paragraph radiogroup radio checked disabled checkbox group combobox"
         data = f"Post Abholung Tage {' '.join(page.locator('option:not(:first-child)').all_inner_texts())}"

@@ -3,9 +3,10 @@
 from typing import Any
 
 import pytest
+import yaml
 
 from tests.deploy.compose.containment_rules import AUTHORITY, RULES, _writable
-from tests.support.compose import Compose, docker
+from tests.support.compose import ROOT, Compose, docker
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 
@@ -21,7 +22,8 @@ BACKUPS = "backups"
 def containers(compose: Compose) -> dict[str, dict[str, Any]]:
     """The `docker inspect` output of each long-running production container, by service."""
     running = compose.inspect()
-    assert len(running) == 23
+    described = yaml.safe_load((ROOT / "docker-compose.yaml").read_bytes())["services"]
+    assert running.keys() == {CHAOS, *(name for name, service in described.items() if "profiles" not in service)}
     for name in (*MAKE_SECRETS, CHAOS, BACKUPS):
         del running[name]
     return running

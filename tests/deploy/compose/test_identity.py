@@ -108,18 +108,18 @@ def test_every_published_grpc_port_rejects_clear_text(compose: Compose) -> None:
         finally:
             await channel.close()
 
-    published = [int(port) for port in _published(compose)]
-    assert len(published) == 12
-    for port in published:
+    published = list(_published(compose))
+    assert {service for service, _ in published} == PORTS.keys() - {"payment-service"}
+    for _, port in published:
         with pytest.raises(Unavailable):
             runtime().run(call(port))
 
 
-def _published(compose: Compose) -> Iterator[str]:
+def _published(compose: Compose) -> Iterator[tuple[str, int]]:
     for service, container in compose.inspect().items():
         if service in PORTS:
             for bindings in (container["NetworkSettings"]["Ports"] or {}).values():
-                yield from (binding["HostPort"] for binding in bindings or [])
+                yield from ((service, int(binding["HostPort"])) for binding in bindings or [])
 
 
 @pytest.mark.parametrize(

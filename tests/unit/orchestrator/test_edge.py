@@ -12,7 +12,7 @@ import pytest
 
 from orchestrator.config import OrchestratorConfig
 from orchestrator.model.problems import Problem
-from orchestrator.web.edge import BODY_BYTES_MAX, PROBLEM, Edge
+from orchestrator.web.edge import _LARGE_BODIES_MAX, BODY_BYTES_MAX, PROBLEM, Edge
 from orchestrator.web.wsgi import BUFFERED_BYTES_MAX
 from tests.support.orchestrator.raw_requests import Request, echo
 from utils.config import ConfigError, from_environment
@@ -96,12 +96,12 @@ async def test_the_body_size_is_limited_with_or_without_a_content_length(edge: E
 
 
 async def test_stalled_large_bodies_do_not_block_orders_and_release_their_slots(edge: Edge) -> None:
-    large = [asyncio.create_task(Request(LARGE, ends=False).through(edge)) for _ in range(100)]
+    large = [asyncio.create_task(Request(LARGE, ends=False).through(edge)) for _ in range(2 * _LARGE_BODIES_MAX)]
     await asyncio.sleep(0)
     assert (await Request(b"{}").through(edge))[0] == 200
     responses = [(status, echoed["code"]) for status, echoed, _ in await asyncio.gather(*large)]
     assert set(responses) == {(408, "body_too_slow"), (503, "overloaded")}
-    assert responses.count((408, "body_too_slow")) == 64
+    assert responses.count((408, "body_too_slow")) == _LARGE_BODIES_MAX
     assert (await Request(LARGE, b"{}").through(edge))[0] == 200
 
 
