@@ -35,9 +35,11 @@ class FakeConsensus:
         self.confirmed = asyncio.Event()
         self._changed = asyncio.Event()
 
-    async def propose(self, command: bytes, *, timeout_s: float) -> Any:
+    async def propose(self, command: bytes, *, term: int | None = None, timeout_s: float) -> Any:
         assert timeout_s > 0
         self._require_leader()
+        if term not in (None, self.status.term):
+            raise NotLeaderError(self.status.leader_id, self.status.leader_address)
         self.commands.append(command)
         await self.majority.wait()
         if self.failures:
@@ -65,7 +67,8 @@ class FakeConsensus:
         await self._changed.wait()
 
     def become(self, **status: Any) -> None:
-        self.status = replace(self.status, term=self.status.term + 1, **status)
+        """Changes these fields of the status. Unless `term` is among them, the next term begins."""
+        self.status = replace(self.status, **{"term": self.status.term + 1, **status})
         self.announce()
 
     def announce(self) -> None:

@@ -47,18 +47,12 @@ from utils.two_phase_commit.decision_log import DecisionLog
 from utils.two_phase_commit.io.participant_service import ParticipantClient, ParticipantServicer
 
 
-class _Log(FakeConsensus):
-    async def propose(self, command: bytes, *, term: int | None = None, timeout_s: float) -> Any:
-        """The executors name their term, which never changes here."""
-        return await super().propose(command, timeout_s=timeout_s)
-
-
 class Node:
     """The leader of one service. It is also a channel, so a generated stub can call it."""
 
     def __init__(self, machine: Any, wrapped: Callable[[Any], Any] = lambda machine: machine) -> None:
         self.machine = machine
-        self.log = _Log(wrapped(machine))
+        self.log = FakeConsensus(wrapped(machine))
         self.servicers: Sequence[object] = ()
         # The executors retry a failed call, so its error would otherwise go unnoticed.
         self.errors: list[Exception] = []

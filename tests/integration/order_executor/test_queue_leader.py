@@ -43,7 +43,7 @@ async def test_the_same_executor_polls_the_next_leader_and_does_not_take_the_ord
     async with queue_processes(tmp_path) as queue:
         await queue.client.enqueue(1)
         async with executor_at(queue, world) as setup:
-            await eventually_async(lambda: setup.node.proposals, "a decision is proposed", TIMEOUT_S)
+            await eventually_async(lambda: setup.node.commands, "a decision is proposed", TIMEOUT_S)
             await queue.kill(await queue.leader())
             await queue.client.enqueue(2)
             # The queue's new leader learns that the first order is in flight, so it dispatches only the second.

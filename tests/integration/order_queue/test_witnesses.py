@@ -44,11 +44,6 @@ QUEUE, DATABASE, EXECUTORS, KEY = "order_queue", "db_node", "order_executor", "o
 BOOKS = {"stock:Book A": 100}
 
 
-class ExecutorsNode(FakeConsensus):
-    async def propose(self, command: bytes, *, timeout_s: float, term: int | None = None) -> Any:
-        return await super().propose(command, timeout_s=timeout_s)
-
-
 class Stores:
     def __init__(self, dsn: str, marks: MarksStore | None = None) -> None:
         self.records = RecordStore(dsn)
@@ -73,7 +68,7 @@ class Stores:
             self.witnesses[store] = DatabaseWitness(node, self.database, lambda: {} if self.has_books else BOOKS)
         else:
             kept, self.decisions = [], DecisionLog()
-            node = ExecutorsNode(self.decisions)
+            node = FakeConsensus(self.decisions)
             payment = mock.Mock(**{"unary_unary.return_value": mock.AsyncMock(side_effect=Unavailable("down"))})
             election = ConsensusElection(node, self.decisions)  # type: ignore[arg-type]
             self.witnesses[store] = ExecutorWitness(election, "raft", payment, ("database",))

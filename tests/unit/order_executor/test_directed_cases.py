@@ -55,8 +55,8 @@ async def test_a_proposal_that_times_out_and_commits_later_is_delivered(declined
     # Use only one order, so that all three pending proposals are for the same order.
     world.queue.put(queued_order(1))
     async with setup.running():
-        await eventually_async(lambda: len(setup.node.proposals) == 3, "the proposal is repeated")
-        assert len(set(setup.node.proposals)) == 1
+        await eventually_async(lambda: len(setup.node.commands) == 3, "the proposal is repeated")
+        assert len(set(setup.node.commands)) == 1
         # No participant has received a decision, and an inquiry gets "undecided".
         assert not [message for message in world.database.received if isinstance(message, Decision)]
         assert await ask(setup, Attempt(ORDER, 1, 1)) is ResolutionKind.UNDECIDED

@@ -20,7 +20,7 @@ async def test_each_group_of_orders_takes_one_log_entry(group: int) -> None:
         for first in range(0, 5 * group, group):
             setup.world.queue.put(*map(queued_order, range(first, first + group)))
             await asyncio.sleep(0.3)
-        assert len(setup.node.proposals) == 5
+        assert len(setup.node.commands) == 5
         await setup.all_complete()
 
 

@@ -60,7 +60,7 @@ async def test_orders_share_calls_and_proposals() -> None:
     # Without batching, there would be 128 calls to each participant and 128 proposals.
     assert world.database.calls < 32
     assert world.payment.calls < 32
-    assert len(setup.node.proposals) < 32
+    assert len(setup.node.commands) < 32
 
 
 async def test_undecided_orders_are_bounded_and_each_poll_lists_the_held_ones() -> None:
