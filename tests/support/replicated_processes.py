@@ -4,13 +4,13 @@ import asyncio
 import contextlib
 import os
 import signal
-import sys
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from typing import TypeVar
 
 from bookstore.launcher.ports import reserve_ports
 from tests.support.network import Network
+from tests.support.processes import Process, kill, start_module
 from tests.support.waiting import eventually_async
 from utils.pb.raft_pb2 import GetRaftStatusRequest, GetRaftStatusResponse
 from utils.pb.raft_pb2_grpc import RaftServiceStub
@@ -42,20 +42,16 @@ class ReplicatedProcesses:
         self._settings_of = settings_of
         self._ports = ports
         self._directory = directory
-        self.processes: dict[str, asyncio.subprocess.Process] = {}
+        self.processes: dict[str, Process] = {}
 
     async def start(self, node_id: str) -> None:
         settings = self._settings_of(node_id, self._ports[node_id], self.addresses)
         settings |= {"DATA_DIR": str(self._directory / node_id), **self.network.settings_of(node_id)}
-        with (self._directory / f"{node_id}.log").open("ab") as log:
-            self.processes[node_id] = await asyncio.create_subprocess_exec(
-                sys.executable, "-m", self._module, env={**os.environ, **settings}, stderr=log
-            )
+        log = self._directory / f"{node_id}.log"
+        self.processes[node_id] = await start_module(self._module, os.environ | settings, log=log)
 
     async def kill(self, node_id: str) -> None:
-        process = self.processes.pop(node_id)
-        process.kill()
-        await process.wait()
+        await kill(self.processes.pop(node_id))
 
     def signal(self, node_id: str, number: signal.Signals) -> None:
         self.processes[node_id].send_signal(number)

@@ -15,6 +15,7 @@ import pytest
 from bookstore.launcher.ports import reserve_ports
 from tests.integration.db_node.database_cluster import NODE_IDS, DatabaseProcesses
 from tests.support.identities import Identities
+from tests.support.processes import kill, start_module
 from tests.support.waiting import eventually_async
 
 pytestmark = pytest.mark.slow
@@ -26,15 +27,12 @@ ACTIVITY = "/office/activity/"
 @contextlib.asynccontextmanager
 async def back_office(directory: Path, environment: Mapping[str, str]) -> AsyncIterator[None]:
     """Starts an instance on an empty directory, and kills it at the end."""
-    with directory.with_suffix(".log").open("wb") as log:
-        process = await asyncio.create_subprocess_exec(
-            sys.executable, "-m", "bookstore.back_office", env={**environment, "DATA_DIR": str(directory)}, stderr=log
-        )
+    settings = {**environment, "DATA_DIR": str(directory)}
+    process = await start_module("bookstore.back_office", settings, log=directory.with_suffix(".log"))
     try:
         yield
     finally:
-        process.kill()
-        await process.wait()
+        await kill(process)
 
 
 async def new_link(directory: Path, environment: Mapping[str, str]) -> str:

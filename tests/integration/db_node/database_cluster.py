@@ -1,10 +1,8 @@
 """Three database nodes, either in one event loop (for partitions) or as processes (for crashes)."""
 
-import asyncio
 import contextlib
 import os
 import signal
-import sys
 from collections.abc import AsyncIterator, Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
@@ -16,7 +14,9 @@ from db_node.freshness import Freshness
 from db_node.replicated_participant import ReplicatedParticipant
 from db_node.servicer import DatabaseServicer
 from tests.support.etcd_cluster import cluster
+from tests.support.processes import Process, kill, start_module
 from tests.support.raft_cluster import Member, RaftCluster
+from tests.support.released import NEW_CODE
 from tests.support.waiting import eventually_async
 from utils.pb import database_pb2, database_pb2_grpc, two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
 from utils.rpc.channel import Channel
@@ -115,13 +115,13 @@ class DatabaseProcesses:
             "IN_DOUBT_S": str(in_doubt_s),
             **settings,
         }
-        self._processes: dict[str, asyncio.subprocess.Process] = {}
+        self._processes: dict[str, Process] = {}
 
     @property
     def addresses(self) -> Sequence[str]:
         return tuple(self.peers.values())
 
-    async def start(self, node_id: str, code: Path | None = None, **more: str) -> None:
+    async def start(self, node_id: str, code: Path = NEW_CODE, **more: str) -> None:
         """`code` is a directory with another version of the program. `more` are further environment variables."""
         settings = self._settings | {
             "DB_NODE_ID": node_id,
@@ -129,19 +129,15 @@ class DatabaseProcesses:
             "DB_ROLE": "primary" if node_id == NODE_IDS[0] else "replica",
             "DATA_DIR": str(self._directory / node_id),
         }
-        with (self._directory / f"{node_id}.log").open("ab") as log:
-            self._processes[node_id] = await asyncio.create_subprocess_exec(
-                sys.executable, "-m", "db_node", cwd=code, env={**os.environ, **settings, **more}, stderr=log
-            )
+        log = self._directory / f"{node_id}.log"
+        self._processes[node_id] = await start_module("db_node", os.environ | settings | more, log=log, code=code)
 
     def send_signal(self, node_id: str, number: signal.Signals) -> None:
         self._processes[node_id].send_signal(number)
 
     async def kill(self, node_id: str) -> None:
         """Kills the node with SIGKILL."""
-        process = self._processes.pop(node_id)
-        process.kill()
-        await process.wait()
+        await kill(self._processes.pop(node_id))
 
     async def close(self) -> None:
         for node_id in list(self._processes):
@@ -181,7 +177,7 @@ async def database_processes(
     executors: str = "127.0.0.1:1",
     in_doubt_s: float = 60,
     settings: Mapping[str, str] = MappingProxyType({}),
-    code: Path | None = None,
+    code: Path = NEW_CODE,
 ) -> AsyncIterator[DatabaseProcesses]:
     processes = DatabaseProcesses(directory, executors, in_doubt_s, settings)
     try:

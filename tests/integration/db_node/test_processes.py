@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import os
-import sys
 from functools import partial
 from pathlib import Path
 
@@ -14,6 +13,7 @@ from shop_rules.catalogue import load_catalogue
 from tests.integration.db_node.database_cluster import NODE_IDS, TIMEOUT_S, coordinator, database_processes, read_at
 from tests.integration.verification.processes import is_serving
 from tests.support.payment.payment_process import executor_double
+from tests.support.processes import start_module
 from tests.support.two_phase_commit.builders import attempt, commit, transaction
 from tests.support.waiting import eventually_async
 from utils.db_client.client import DatabaseClient
@@ -127,9 +127,7 @@ async def test_nodes_form_a_cluster_from_the_five_db_variables_and_keep_their_da
                     "DB_PEERS": ",".join(map("=".join, peers.items())),
                     "DB_NODE_COUNT": str(count),
                 }
-                with (tmp_path / f"{node_id}.log").open("wb") as log:
-                    command = (sys.executable, "-m", "db_node")
-                    nodes.append(await asyncio.create_subprocess_exec(*command, env=five | contained, stderr=log))
+                nodes.append(await start_module("db_node", five | contained, log=tmp_path / f"{node_id}.log"))
             for address in peers.values():
                 await eventually_async(partial(is_serving, address), f"{address} serves")
             async with contextlib.aclosing(DatabaseClient(list(peers.values()))) as client:

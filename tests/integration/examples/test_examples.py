@@ -16,6 +16,7 @@ from examples.counter import Counter
 from examples.counter_client import increment, read
 from examples.loyalty import SCHEMA, Points
 from tests.integration.raft.commands import cluster_command
+from tests.support.processes import kill, start_module
 from tests.support.two_phase_commit.builders import abort, attempt, commit, transaction
 from utils.rpc.cluster import ClusterChannel
 from utils.two_phase_commit.io.journal import Journal
@@ -37,15 +38,12 @@ async def start(tmp_path: Path) -> AsyncIterator[Start]:
             "PORT": str(port),
             "DATA_DIR": str(tmp_path / node_id),
         }
-        command = (sys.executable, "-m", f"examples.{example}")
-        processes.append(await asyncio.create_subprocess_exec(*command, cwd=ROOT, env=os.environ | settings))
+        processes.append(await start_module(f"examples.{example}", os.environ | settings))
         return processes[-1]
 
     yield start
     for process in processes:
-        if process.returncode is None:
-            process.kill()
-        await process.wait()
+        await kill(process)
 
 
 def messages_of(service: str, capfd: pytest.CaptureFixture[str]) -> list[str]:

@@ -3,18 +3,10 @@
 import asyncio
 import contextlib
 import os
-import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
 
-Process = asyncio.subprocess.Process
-
-
-async def start_executor(environment: dict[str, str], directory: Path) -> Process:
-    with (directory / f"{environment['NODE_ID']}.log").open("ab") as log:
-        return await asyncio.create_subprocess_exec(
-            sys.executable, "-m", "order_executor", env={**os.environ, **environment}, stderr=log
-        )
+from tests.support.processes import Process, kill, start_module
 
 
 @contextlib.asynccontextmanager
@@ -28,7 +20,8 @@ async def executor_processes(
     processes: dict[str, Process] = {}
     try:
         for node_id, environment in environments.items():
-            processes[node_id] = await start_executor(environment, directory)
+            log = directory / f"{environment['NODE_ID']}.log"
+            processes[node_id] = await start_module("order_executor", os.environ | environment, log=log)
         yield processes
         running = [process for process in processes.values() if process.returncode is None]
         for process in running:
@@ -36,6 +29,4 @@ async def executor_processes(
         assert [await asyncio.wait_for(process.wait(), 20) for process in running] == [0] * len(running)
     finally:
         for process in processes.values():
-            if process.returncode is None:
-                process.kill()
-                await process.wait()
+            await kill(process)

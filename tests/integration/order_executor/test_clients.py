@@ -3,7 +3,6 @@
 import asyncio
 import os
 import signal
-import sys
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -12,6 +11,7 @@ import pytest
 from bookstore.launcher.ports import reserve_ports
 from tests.integration.order_executor.neighbours import neighbours
 from tests.support.order_executor.world import World, order_id, queued_order
+from tests.support.processes import start_module
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import Internal, ServiceError
 from utils.two_phase_commit.io.participant_service import ParticipantClient
@@ -71,7 +71,7 @@ async def test_a_call_to_a_frozen_payment_process_waits_for_the_full_timeout(tmp
     If it did, the executor would abandon several attempts per second for each order.
     """
     address, config = payment_of_its_own(tmp_path)
-    payment = await asyncio.create_subprocess_exec(sys.executable, "-m", "payment", env={**os.environ, **config})
+    payment = await start_module("payment", os.environ | config)
     channel = ClusterChannel([address])
     patient, client = ParticipantClient(channel, timeout_s=60), ParticipantClient(channel, timeout_s=3)
     try:

@@ -9,7 +9,6 @@ import contextlib
 import itertools
 import os
 import signal
-import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -20,6 +19,7 @@ from bookstore.launcher.ports import reserve_ports
 from tests.support.identities import Identities
 from tests.support.order_queue.harness import enqueue_request
 from tests.support.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, queue_settings
+from tests.support.processes import Process, start_module
 from tests.support.released import NEW_CODE, OLD_COMMIT, released_code
 from tests.support.waiting import eventually_async
 from utils.pb import order_queue_pb2, raft_pb2
@@ -41,7 +41,7 @@ class MixedCluster:
         self._identities = Identities(directory / "identities") if tls else None
         self._ports = dict(zip(NODE_IDS, reserve_ports(len(NODE_IDS)), strict=True))
         self._addresses = {node_id: f"127.0.0.1:{port}" for node_id, port in self._ports.items()}
-        self._processes: dict[str, asyncio.subprocess.Process] = {}
+        self._processes: dict[str, Process] = {}
         operator = self._credentials("operator/operator")
         self._operator = {node_id: Channel(address, operator) for node_id, address in self._addresses.items()}
         self._channel = ClusterChannel(tuple(self._addresses.values()), self._credentials("orchestrator/orchestrator"))
@@ -53,9 +53,7 @@ class MixedCluster:
         settings |= {"DATA_DIR": str(self._directory / node_id), "DATABASE_URL": "", "PYTHONPATH": str(code)}
         if self._identities is not None:
             settings["TLS_DIR"] = str(self._identities.files_of(f"order_queue/{node_id}"))
-        self._processes[node_id] = await asyncio.create_subprocess_exec(
-            sys.executable, "-m", "order_queue", cwd=code, env={**os.environ, **settings}
-        )
+        self._processes[node_id] = await start_module("order_queue", os.environ | settings, code=code)
 
     async def stop(self, node_id: str, how: signal.Signals) -> None:
         process = self._processes[node_id]

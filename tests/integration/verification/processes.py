@@ -2,21 +2,17 @@
 
 import asyncio
 import os
-import sys
 from pathlib import Path
 
 import grpc
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
-REPOSITORY = Path(__file__).resolve().parents[3]
+from tests.support.processes import Process, start_module
 
 
-async def start_process(service: str, log: Path | None, **environment: str) -> asyncio.subprocess.Process:
-    with log.open("wb") if log else open(os.devnull, "wb") as stderr:  # noqa: ASYNC230, PTH123
-        return await asyncio.create_subprocess_exec(
-            sys.executable, "-m", service,
-            cwd=REPOSITORY, stderr=stderr, env={"PATH": os.environ["PATH"], **environment},
-        )  # fmt: skip
+async def start_process(service: str, log: Path | None, **environment: str) -> Process:
+    """The service inherits only PATH from this process."""
+    return await start_module(service, {"PATH": os.environ["PATH"], **environment}, log=log)
 
 
 async def is_serving(address: str) -> bool:

@@ -3,12 +3,12 @@
 import asyncio
 import contextlib
 import os
-import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
 from bookstore.launcher.ports import reserve_ports
+from tests.support.processes import Process, kill, start_module
 from tests.support.waiting import eventually_async
 from utils.pb import (
     billing_pb2_grpc,
@@ -53,23 +53,19 @@ class PaymentProcess:
             "PAYMENT_CARD_SUCCESS_RATE": "1",
         } | settings
         self._log = directory / "payment.log"
-        self._process: asyncio.subprocess.Process | None = None
+        self._process: Process | None = None
         self._channel = Channel(f"127.0.0.1:{self.port}")
         self._participant = two_phase_commit_pb2_grpc.ParticipantServiceStub(self._channel)
         self.payments = payment_pb2_grpc.PaymentServiceStub(self._channel)
         self.provider = billing_pb2_grpc.ProviderServiceStub(self._channel)
 
     async def start(self) -> None:
-        with self._log.open("ab") as log:
-            self._process = await asyncio.create_subprocess_exec(
-                sys.executable, "-m", "payment", env={**os.environ, **self._settings}, stderr=log
-            )
+        self._process = await start_module("payment", os.environ | self._settings, log=self._log)
 
     async def kill(self) -> None:
         """Kills the process with SIGKILL."""
         assert self._process is not None
-        self._process.kill()
-        await self._process.wait()
+        await kill(self._process)
 
     def send(self, signal_number: int) -> None:
         assert self._process is not None
@@ -82,7 +78,7 @@ class PaymentProcess:
         return await self._process.wait()
 
     async def close(self) -> None:
-        if self._process is not None and self._process.returncode is None:
+        if self._process is not None:
             await self.kill()
         await self._channel.close()
 
