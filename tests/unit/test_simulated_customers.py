@@ -18,7 +18,7 @@ from tests.support.waiting import eventually_async
 
 
 class Approving(BaseHTTPRequestHandler):
-    server: "Shop"
+    server: "ApprovingServer"
 
     def do_POST(self) -> None:
         self.server.orders.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
@@ -30,7 +30,7 @@ class Approving(BaseHTTPRequestHandler):
         pass
 
 
-class Shop(HTTPServer):
+class ApprovingServer(HTTPServer):
     """Records and approves every order."""
 
     def __init__(self) -> None:
@@ -42,8 +42,8 @@ class Shop(HTTPServer):
 
 
 @pytest.fixture
-def shop() -> Iterator[Shop]:
-    with Shop() as server:
+def shop() -> Iterator[ApprovingServer]:
+    with ApprovingServer() as server:
         serving = threading.Thread(target=server.serve_forever, args=(0.01,))
         serving.start()
         yield server
@@ -51,13 +51,13 @@ def shop() -> Iterator[Shop]:
         serving.join()
 
 
-def test_the_load_generator_marks_its_orders(shop: Shop) -> None:
+def test_the_load_generator_marks_its_orders(shop: ApprovingServer) -> None:
     while not shop.orders:
         buy("127.0.0.1", shop.server_port, clients=1, seconds=0.05)
     assert shop.marks() == {True}
 
 
-async def test_the_lab_marks_its_orders(shop: Shop) -> None:
+async def test_the_lab_marks_its_orders(shop: ApprovingServer) -> None:
     customers = Customers(f"http://127.0.0.1:{shop.server_port}", mock.AsyncMock(), lambda: None, Timeline())
     try:
         purchase = await customers.order()

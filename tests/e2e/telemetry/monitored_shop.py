@@ -56,7 +56,7 @@ class Monitors:
 
 
 @dataclass
-class Shop:
+class MonitoredShop:
     system: RunningSystem
     http: httpx.Client
     receiver: OtlpReceiver
@@ -124,7 +124,7 @@ def _resume(process: psutil.Process) -> None:
 
 
 @contextmanager
-def running_shop(directory: Path, **settings: str) -> Iterator[Shop]:
+def running_shop(directory: Path, **settings: str) -> Iterator[MonitoredShop]:
     *reserved, unused = reserve_ports(len(SERVICES) + 1)
     ports = dict(zip(SERVICES, reserved, strict=True))
     own = {name: {"OTEL_EXPORTER_PROMETHEUS_PORT": str(port)} for name, port in ports.items()}
@@ -146,7 +146,7 @@ def running_shop(directory: Path, **settings: str) -> Iterator[Shop]:
         ):
             call_as(system.state.tls_dir)
             try:
-                shop = Shop(system, http, receiver, ports)
+                shop = MonitoredShop(system, http, receiver, ports)
                 shop.stock(BOOK, 10_000)
                 yield shop
             finally:

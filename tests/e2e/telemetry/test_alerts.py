@@ -10,7 +10,7 @@ import pytest
 
 from bookstore.launcher.system import DB_NODES, PAYMENT, POSTGRES
 from bookstore.testing.shop_client import order_body
-from tests.e2e.telemetry.monitored_shop import APPROVED, BOOK, Monitors, Shop, running_shop
+from tests.e2e.telemetry.monitored_shop import APPROVED, BOOK, MonitoredShop, Monitors, running_shop
 from tests.e2e.telemetry.prometheus import needs_prometheus
 from tests.support.command import output_of
 from tests.support.waiting import eventually
@@ -25,13 +25,13 @@ UNRECORDED = "PostgreSQL does not get the orders"
 
 
 @pytest.fixture(scope="module")
-def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
+def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MonitoredShop]:
     with running_shop(tmp_path_factory.mktemp("shop"), MUTUAL_TLS="on") as shop:
         yield shop
 
 
 @pytest.fixture
-def monitors(shop: Shop, tmp_path: Path) -> Iterator[Monitors]:
+def monitors(shop: MonitoredShop, tmp_path: Path) -> Iterator[Monitors]:
     """Checks that a healthy shop has no alert before each fault."""
     assert shop.checkout() == APPROVED
     with shop.monitored(tmp_path) as monitors:
@@ -44,19 +44,19 @@ def expect(monitors: Monitors, *titles: str, thresholds: dict[str, float] | None
     monitors.expect(lambda server: server.alerts({DISK: 1, **(thresholds or {})}), set(titles))
 
 
-def place(shop: Shop, orders: int) -> None:
+def place(shop: MonitoredShop, orders: int) -> None:
     """Does not wait for the orders to complete."""
     with ThreadPoolExecutor(20) as customers:
         list(customers.map(lambda _: shop.checkout(path="/v2/checkout"), range(orders)))
 
 
-def test_a_frozen_cluster_has_no_leader(shop: Shop, monitors: Monitors) -> None:
+def test_a_frozen_cluster_has_no_leader(shop: MonitoredShop, monitors: Monitors) -> None:
     with shop.frozen(*DB_NODES):
         expect(monitors, "A cluster has no leader")
     expect(monitors)
 
 
-def test_a_frozen_or_removed_node_leaves_too_few_voters(shop: Shop, monitors: Monitors) -> None:
+def test_a_frozen_or_removed_node_leaves_too_few_voters(shop: MonitoredShop, monitors: Monitors) -> None:
     node, directory = DB_NODES[-1], shop.system.data_directory
     with shop.frozen(node):
         expect(monitors, "A cluster has too few voters")
@@ -67,7 +67,7 @@ def test_a_frozen_or_removed_node_leaves_too_few_voters(shop: Shop, monitors: Mo
     expect(monitors)
 
 
-def test_orders_pile_up_without_the_payment_service(shop: Shop, monitors: Monitors) -> None:
+def test_orders_pile_up_without_the_payment_service(shop: MonitoredShop, monitors: Monitors) -> None:
     with shop.frozen(PAYMENT):
         place(shop, 101)
         monitors.expect_panel("Pending now", {"": 101})
@@ -76,7 +76,7 @@ def test_orders_pile_up_without_the_payment_service(shop: Shop, monitors: Monito
     expect(monitors)
 
 
-def test_orders_are_not_recorded_without_postgresql(shop: Shop, monitors: Monitors) -> None:
+def test_orders_are_not_recorded_without_postgresql(shop: MonitoredShop, monitors: Monitors) -> None:
     lowered = {UNRECORDED: 4.0}
     expect(monitors, thresholds=lowered)
     with shop.frozen(POSTGRES):
@@ -92,7 +92,7 @@ def test_the_disk_alert_compares_the_true_usage(monitors: Monitors, tmp_path: Pa
     expect(monitors, thresholds={DISK: share + 0.05})
 
 
-def test_a_certificate_ends_soon(shop: Shop, monitors: Monitors) -> None:
+def test_a_certificate_ends_soon(shop: MonitoredShop, monitors: Monitors) -> None:
     directory = Path(shop.system.state.tls_dir).parent
 
     def issue(hours: int) -> None:
@@ -106,7 +106,7 @@ def test_a_certificate_ends_soon(shop: Shop, monitors: Monitors) -> None:
     expect(monitors)
 
 
-def test_errors_count_for_customers_but_not_for_health_checks(shop: Shop, monitors: Monitors) -> None:
+def test_errors_count_for_customers_but_not_for_health_checks(shop: MonitoredShop, monitors: Monitors) -> None:
     errors = 'sum(rate(http_server_request_duration_seconds_count{http_response_status_code=~"5..", %s}[5m]))'
 
     def keep_failing(method: str, path: str, body: object = None) -> None:
@@ -124,7 +124,7 @@ def test_errors_count_for_customers_but_not_for_health_checks(shop: Shop, monito
         expect(monitors, "Customers get errors")
 
 
-def test_an_alarm_before_the_first_report_of_a_process_is_seen(shop: Shop, monitors: Monitors) -> None:
+def test_an_alarm_before_the_first_report_of_a_process_is_seen(shop: MonitoredShop, monitors: Monitors) -> None:
     for alarms in (1, 2):
         for file in (shop.system.data_directory / PAYMENT).glob("payment.sqlite*"):
             file.unlink()

@@ -12,7 +12,7 @@ import pytest
 
 from bookstore.launcher.system import DB_NODES, EXECUTOR_NODES, QUEUE_NODES
 from bookstore.testing.shop_client import order_body
-from tests.e2e.telemetry.monitored_shop import APPROVED, BOOK, SERVICES, Monitors, Shop, running_shop
+from tests.e2e.telemetry.monitored_shop import APPROVED, BOOK, SERVICES, MonitoredShop, Monitors, running_shop
 from tests.e2e.telemetry.prometheus import PANELS, Prometheus, needs_prometheus
 from tests.support.shop import bank_transfer_body, leader, stock
 from tests.support.waiting import eventually
@@ -26,7 +26,7 @@ def without_terms() -> dict[str, Any]:
     return order_body((BOOK, 1), termsAndConditionsAccepted=False)
 
 
-def leaders(shop: Shop, *leaderless: str) -> dict[str, float]:
+def leaders(shop: MonitoredShop, *leaderless: str) -> dict[str, float]:
     found = {f"{name}: {leader(shop.system, name)}": 1.0 for name in CLUSTERS if name not in leaderless}
     return found | {f"{name}: no leader": 0.0 for name in leaderless}
 
@@ -63,26 +63,26 @@ def test_a_new_shop_shows_its_first_six_orders(tmp_path: Path) -> None:
 
 
 @pytest.fixture(scope="module")
-def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
+def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MonitoredShop]:
     # Restarted nodes restore snapshots, and most orders are only in PostgreSQL.
     with running_shop(tmp_path_factory.mktemp("shop"), SNAPSHOT_ENTRIES="30", QUEUE_REMEMBERED_MAX="10") as shop:
         yield shop
 
 
 @pytest.fixture
-def monitors(shop: Shop, tmp_path: Path) -> Iterator[Monitors]:
+def monitors(shop: MonitoredShop, tmp_path: Path) -> Iterator[Monitors]:
     with shop.monitored(tmp_path) as monitors:
         yield monitors
 
 
-def test_every_process_exports_its_metrics(shop: Shop) -> None:
+def test_every_process_exports_its_metrics(shop: MonitoredShop) -> None:
     eventually(lambda: set(shop.receiver.measured()) == set(SERVICES), "metrics come from each process")
     nodes = {name for name, metrics in shop.receiver.measured().items() if "bookstore.cluster.leading" in metrics}
     assert nodes == {*DB_NODES, *QUEUE_NODES, *EXECUTOR_NODES}
 
 
 @needs_prometheus
-def test_orders_are_counted_exactly_across_failovers(shop: Shop, tmp_path: Path) -> None:
+def test_orders_are_counted_exactly_across_failovers(shop: MonitoredShop, tmp_path: Path) -> None:
     # These orders come before the time range. One reason first occurs within the range.
     for body in (order_body((BOOK, 1)), bank_transfer_body((BOOK, 1))):
         shop.checkout(body)
@@ -113,7 +113,7 @@ def test_orders_are_counted_exactly_across_failovers(shop: Shop, tmp_path: Path)
 
 
 @needs_prometheus
-def test_the_last_report_of_a_frozen_leader_does_not_count(shop: Shop, monitors: Monitors) -> None:
+def test_the_last_report_of_a_frozen_leader_does_not_count(shop: MonitoredShop, monitors: Monitors) -> None:
     monitors.expect_panel("Leaders", lambda: leaders(shop))
     with shop.frozen(leader(shop.system, "order_executor")):
         monitors.expect_panel("Leaders", lambda: leaders(shop))
@@ -123,7 +123,7 @@ def test_the_last_report_of_a_frozen_leader_does_not_count(shop: Shop, monitors:
 
 
 @needs_prometheus
-def test_only_a_follower_that_misses_entries_lags(shop: Shop, monitors: Monitors) -> None:
+def test_only_a_follower_that_misses_entries_lags(shop: MonitoredShop, monitors: Monitors) -> None:
     def lagging(server: Prometheus) -> dict[str, bool]:
         return {node: lag >= 5 for node, lag in server.panel("Replication lag").items() if lag}
 
@@ -146,7 +146,7 @@ def test_only_a_follower_that_misses_entries_lags(shop: Shop, monitors: Monitors
 
 
 @needs_prometheus
-def test_each_book_that_sells_out_is_listed_once(shop: Shop, monitors: Monitors) -> None:
+def test_each_book_that_sells_out_is_listed_once(shop: MonitoredShop, monitors: Monitors) -> None:
     def lowest() -> list[int]:
         return sorted(copies for key, copies in stock(shop.system).items() if key != "Lab Edition 3fa9")[:10]
 

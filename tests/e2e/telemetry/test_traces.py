@@ -44,13 +44,13 @@ STEPS: Final = (
 
 
 @dataclass
-class Shop:
+class TracedShop:
     system: RunningSystem
     receiver: OtlpReceiver
 
 
 @pytest.fixture(scope="module")
-def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
+def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[TracedShop]:
     with OtlpReceiver() as receiver:
         settings = {
             **FIXED_PAYMENT_OUTCOMES,
@@ -61,12 +61,12 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
         }
         with RunningSystem(tmp_path_factory.mktemp("bookstore"), settings) as system:
             call_as(system.state.tls_dir)
-            yield Shop(system, receiver)
+            yield TracedShop(system, receiver)
             call_as("")
 
 
 @pytest.fixture
-def http(shop: Shop) -> Iterator[httpx.Client]:
+def http(shop: TracedShop) -> Iterator[httpx.Client]:
     with shop_http(shop.system) as client:
         yield client
 
@@ -84,7 +84,7 @@ async def refund(system: RunningSystem, order_id: str) -> None:
     await channel.close()
 
 
-def whole_trace(shop: Shop, trace_id: str, client_span: str) -> list[Span]:
+def whole_trace(shop: TracedShop, trace_id: str, client_span: str) -> list[Span]:
     """Waits until the order is fully acknowledged and every span's parent has arrived. Returns the spans."""
     eventually(
         lambda: any(span.name == "RecordAsFinished" for span in shop.receiver.spans(trace_id)), "the trace is complete"
@@ -99,13 +99,13 @@ def whole_trace(shop: Shop, trace_id: str, client_span: str) -> list[Span]:
     return spans
 
 
-def errors(shop: Shop, trace_id: str) -> list[Span]:
+def errors(shop: TracedShop, trace_id: str) -> list[Span]:
     """Leaves out timeouts, and the suggestions with their short deadline: on a slow machine those really fail."""
     failed = (span for span in shop.receiver.spans(trace_id) if span.is_error and span.process != "suggestions")
     return [span for span in failed if span.attributes["error.type"] != "DEADLINE_EXCEEDED"]
 
 
-def test_an_order_is_one_trace_through_every_service(shop: Shop, http: httpx.Client) -> None:
+def test_an_order_is_one_trace_through_every_service(shop: TracedShop, http: httpx.Client) -> None:
     trace_id, client_span, parent = traceparent()
     body = http.post("/checkout", json=order_body(("Harry Potter", 1)), headers={"traceparent": parent}).json()
     assert body["status"] == "Order Approved"
@@ -146,7 +146,7 @@ def test_an_order_is_one_trace_through_every_service(shop: Shop, http: httpx.Cli
     ],
 )
 def test_spans_carry_the_votes_and_the_outcome_and_none_is_an_error(
-    shop: Shop, http: httpx.Client, order: Any, decision: str, outcome: str
+    shop: TracedShop, http: httpx.Client, order: Any, decision: str, outcome: str
 ) -> None:
     trace_id, client_span, parent = traceparent()
     # For a key that it has seen, the orchestrator first asks the queue for an earlier order, which does not exist.
@@ -175,7 +175,7 @@ def test_spans_carry_the_votes_and_the_outcome_and_none_is_an_error(
     assert errors(shop, trace_id) == []
 
 
-def test_an_order_that_fails_verification_has_no_error_span(shop: Shop, http: httpx.Client) -> None:
+def test_an_order_that_fails_verification_has_no_error_span(shop: TracedShop, http: httpx.Client) -> None:
     trace_id, _, parent = traceparent()
     assert http.post("/v2/checkout", json=order_body(("No Such Book", 1)), headers={"traceparent": parent}).is_error
 
@@ -187,7 +187,7 @@ def test_an_order_that_fails_verification_has_no_error_span(shop: Shop, http: ht
     assert errors(shop, trace_id) == []
 
 
-def test_http_spans_have_the_path_without_private_parts(shop: Shop, http: httpx.Client) -> None:
+def test_http_spans_have_the_path_without_private_parts(shop: TracedShop, http: httpx.Client) -> None:
     trace_id, _, parent = traceparent()
     order_id = http.post("/checkout", json=order_body(("Harry Potter", 1))).json()["orderId"]
     paths = {
@@ -209,7 +209,7 @@ def test_http_spans_have_the_path_without_private_parts(shop: Shop, http: httpx.
     assert requests()[-1].name == "GET"
 
 
-def test_the_next_leader_continues_the_trace(shop: Shop, http: httpx.Client) -> None:
+def test_the_next_leader_continues_the_trace(shop: TracedShop, http: httpx.Client) -> None:
     trace_id, client_span, parent = traceparent()
     payment = shop.system.pid(PAYMENT)
     # While the payment service is paused, the attempt stays in flight.
@@ -243,7 +243,7 @@ def test_the_next_leader_continues_the_trace(shop: Shop, http: httpx.Client) -> 
     assert complete.process != killed
 
 
-def test_the_log_of_an_order_names_its_trace(shop: Shop, http: httpx.Client) -> None:
+def test_the_log_of_an_order_names_its_trace(shop: TracedShop, http: httpx.Client) -> None:
     trace_id, _, parent = traceparent()
     order_id = http.post("/checkout", json=order_body(("1984", 1)), headers={"traceparent": parent}).json()["orderId"]
 

@@ -22,7 +22,7 @@ def readiness(detail: str, *, ready: bool = True) -> tuple[int, dict[str, Any]]:
 
 
 @dataclass
-class Shop:
+class ScriptedShop:
     """A healthy shop by default. An order completes during each round of checks."""
 
     readyz: tuple[int, dict[str, Any]] = readiness("db-node1 leads 3 of 3 nodes in term 2")
@@ -67,29 +67,31 @@ def _without_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(healing, "POLL_S", 0)
 
 
-@pytest.mark.parametrize("shop", [Shop(), Shop(source="static", has_vectors=False)], ids=["whole", "without a model"])
-def test_a_working_shop_has_healed(shop: Shop) -> None:
+@pytest.mark.parametrize(
+    "shop", [ScriptedShop(), ScriptedShop(source="static", has_vectors=False)], ids=["whole", "without a model"]
+)
+def test_a_working_shop_has_healed(shop: ScriptedShop) -> None:
     assert shop.wait_until_healed().keys() >= {"orders", "records", "/readyz", "search", "recommendations"}
 
 
 @pytest.mark.parametrize(
     ("shop", "complaint"),
     [
-        (Shop(outcome=REJECTED), "orders: no new order"),
-        (Shop(takes_new_orders=False), "orders: no new order"),
-        (Shop(has_suggestions=False), "suggestions at checkout: "),
-        (Shop(has_records=False), "records: "),
-        (Shop(unhealthy=("orchestrator",)), "/readyz: the supervisor's probes of orchestrator fail"),
-        (Shop(readyz=(0, {})), "/readyz: no response"),
-        (Shop(readyz=readiness("no leader is ready", ready=False)), "/readyz: db_node .no leader"),
-        (Shop(readyz=readiness("db-node1 leads 2 of 3 nodes in term 2")), "/readyz: db_node .* 2 of 3"),
-        (Shop(search=(503, {"error": {"code": "unavailable"}})), "search: 503 unavailable"),
-        (Shop(search=(200, {"books": []})), "search: 200 without results"),
-        (Shop(source="static"), "recommendations: "),
-        (Shop(source="static", has_vectors=None), "recommendations: "),
+        (ScriptedShop(outcome=REJECTED), "orders: no new order"),
+        (ScriptedShop(takes_new_orders=False), "orders: no new order"),
+        (ScriptedShop(has_suggestions=False), "suggestions at checkout: "),
+        (ScriptedShop(has_records=False), "records: "),
+        (ScriptedShop(unhealthy=("orchestrator",)), "/readyz: the supervisor's probes of orchestrator fail"),
+        (ScriptedShop(readyz=(0, {})), "/readyz: no response"),
+        (ScriptedShop(readyz=readiness("no leader is ready", ready=False)), "/readyz: db_node .no leader"),
+        (ScriptedShop(readyz=readiness("db-node1 leads 2 of 3 nodes in term 2")), "/readyz: db_node .* 2 of 3"),
+        (ScriptedShop(search=(503, {"error": {"code": "unavailable"}})), "search: 503 unavailable"),
+        (ScriptedShop(search=(200, {"books": []})), "search: 200 without results"),
+        (ScriptedShop(source="static"), "recommendations: "),
+        (ScriptedShop(source="static", has_vectors=None), "recommendations: "),
     ],
 )
-def test_what_stays_broken_is_named(shop: Shop, complaint: str) -> None:
+def test_what_stays_broken_is_named(shop: ScriptedShop, complaint: str) -> None:
     with pytest.raises(TimeoutError, match=f"after a fault: {complaint}"):
         shop.wait_until_healed()
 

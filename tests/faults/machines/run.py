@@ -9,7 +9,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from tests.faults.machines import host_load, visitors
 from tests.faults.machines.cluster import DOMAIN, HOST_ADDRESS, STATE, WORKERS, Cluster
 from tests.faults.machines.report import REQUIRED, MachineRule, Report, longest_gap_s
-from tests.faults.machines.shop import FORWARDS, RELEASE, Shop
+from tests.faults.machines.shop import FORWARDS, RELEASE, KubernetesShop
 from tests.support.chaos.actor import Actor
 from tests.support.chaos.checker import END_S_MAX, Violation, check_orders
 from tests.support.chaos.healing import Healing
@@ -51,7 +51,7 @@ def run(seed: int, say: Callable[[str], None], before_removal: Callable[[], None
     ):
         stack.callback(before_removal)
         secrets = {"STRIPE_SECRET_KEY": stripe.key, "SMTP_URL": f"{mail.url}?tls=off"}
-        shop = Shop(cluster, secrets, _SETTINGS | {"STRIPE_API_BASE": stripe.url})
+        shop = KubernetesShop(cluster, secrets, _SETTINGS | {"STRIPE_API_BASE": stripe.url})
         say(f"the cluster is ready; installing {RELEASE}")
         shop.install()
         observer = stack.enter_context(Observer(shop))
@@ -61,7 +61,9 @@ def run(seed: int, say: Callable[[str], None], before_removal: Callable[[], None
 class _Run:
     """Has the attributes of tests.support.chaos.run.Stage that customers and the final settlement use."""
 
-    def __init__(self, seed: int, cluster: Cluster, shop: Shop, observer: Observer, say: Callable[[str], None]) -> None:
+    def __init__(
+        self, seed: int, cluster: Cluster, shop: KubernetesShop, observer: Observer, say: Callable[[str], None]
+    ) -> None:
         self._seed, self._cluster, self._shop, self._observer, self.say = seed, cluster, shop, observer, say
         self.inventory = Inventory(EDITIONS, seed, live.METHODS)
         self.closing = threading.Event()

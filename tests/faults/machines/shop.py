@@ -66,7 +66,7 @@ def _build(code: Path, tag: str) -> None:
         run("docker", "tag", f"bookstore-{name}:latest", f"bookstore-{name}:{tag}")
 
 
-class Shop:
+class KubernetesShop:
     """Provides what the chaos run's Observer needs. `secrets` are variables for `deploy.kubernetes.secrets`."""
 
     def __init__(self, cluster: Cluster, secrets: Mapping[str, str], settings: Mapping[str, str]) -> None:

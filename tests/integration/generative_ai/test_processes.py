@@ -27,7 +27,7 @@ from utils.verification.events import FRAUD_DETECTION, SERVICES, SUGGESTIONS, ev
 LOADED_WITHIN_S = 60
 
 
-class Shop(Caller):
+class SuggestionsCaller(Caller):
     """A Caller that requests real suggestions, for a basket that contains "Dune"."""
 
     async def suggest(self, start: object) -> suggestions_pb2.SuggestBooksResponse:
@@ -50,7 +50,7 @@ async def test_both_services_call_the_model_and_fall_back_if_it_fails(fake: Fake
         )
         for service in SERVICES
     ]  # fmt: skip
-    shop = Shop({service: f"127.0.0.1:{port}" for service, port in ports.items()})
+    shop = SuggestionsCaller({service: f"127.0.0.1:{port}" for service, port in ports.items()})
     try:
         for service in set(SERVICES) - {SUGGESTIONS}:
             await eventually_async(partial(is_serving, shop.addresses[service]), f"{service} serves", LOADED_WITHIN_S)

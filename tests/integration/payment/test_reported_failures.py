@@ -37,7 +37,7 @@ AMOUNT_CENTS = 2_999
 REFUND_ALL = events.Refund(events.WHOLE, restock=True)
 
 
-class Shop:
+class StripeShop:
     """A live shop with one order."""
 
     def __init__(self, stripe: FakeStripe) -> None:
@@ -79,8 +79,8 @@ class Shop:
 
 
 @pytest.fixture
-async def shop(stripe: FakeStripe, provider: StripeProvider) -> AsyncIterator[Shop]:
-    shop = Shop(stripe)
+async def shop(stripe: FakeStripe, provider: StripeProvider) -> AsyncIterator[StripeShop]:
+    shop = StripeShop(stripe)
     queue = BillServicer(Replica(*shop.queue.shared, archive=shop.queue.archive), read_interval_s=0.05)
     bills = Bills(
         stub_of(queue, "PollBills", "ReportBill", "MarkEventsRead"),
@@ -95,7 +95,9 @@ async def shop(stripe: FakeStripe, provider: StripeProvider) -> AsyncIterator[Sh
         await running
 
 
-async def test_a_payment_in_the_last_second_that_is_read_late_keeps_its_copy(shop: Shop, stripe: FakeStripe) -> None:
+async def test_a_payment_in_the_last_second_that_is_read_late_keeps_its_copy(
+    shop: StripeShop, stripe: FakeStripe
+) -> None:
     """pretix/pretix#74: a customer paid after the quota had run out."""
     # Stripe's clock is a day behind, so the deadline that it reports has long passed on the shop's clock.
     stripe.advance(-DAY_S)
@@ -113,7 +115,9 @@ async def test_a_payment_in_the_last_second_that_is_read_late_keeps_its_copy(sho
     assert shop.restocks == 0
 
 
-async def test_a_payment_abandoned_in_authentication_returns_its_copy_once(shop: Shop, stripe: FakeStripe) -> None:
+async def test_a_payment_abandoned_in_authentication_returns_its_copy_once(
+    shop: StripeShop, stripe: FakeStripe
+) -> None:
     """pretix/pretix#2629: an abandoned payment never expired."""
     shop.order()
     stripe.begin_authentication(url := await shop.page(), outlives_page=True)
@@ -129,7 +133,7 @@ async def test_a_payment_abandoned_in_authentication_returns_its_copy_once(shop:
     assert (shown["state"], shown["cause"], "url" in shown, shop.restocks) == ("lapsed", "expired", False, 1)
 
 
-async def test_a_refund_that_succeeds_and_then_fails_is_owed(shop: Shop, stripe: FakeStripe) -> None:
+async def test_a_refund_that_succeeds_and_then_fails_is_owed(shop: StripeShop, stripe: FakeStripe) -> None:
     """woo-stripe#4405: a failed refund was shown as done."""
     await shop.order_and_pay()
     shop.queue.happen(REFUND_ALL)
@@ -141,7 +145,9 @@ async def test_a_refund_that_succeeds_and_then_fails_is_owed(shop: Shop, stripe:
     assert (shop.shown["state"], shop.shown["refundedCents"]) == ("refundOwed", 0)
 
 
-async def test_a_refund_that_is_pending_beyond_the_life_of_its_key_is_made_once(shop: Shop, stripe: FakeStripe) -> None:
+async def test_a_refund_that_is_pending_beyond_the_life_of_its_key_is_made_once(
+    shop: StripeShop, stripe: FakeStripe
+) -> None:
     """craftcms/commerce-stripe#134: a pending refund was shown as failed."""
     await shop.order_and_pay()
     stripe.refund_status = "pending"
@@ -161,7 +167,7 @@ async def test_a_refund_that_is_pending_beyond_the_life_of_its_key_is_made_once(
     assert (stripe.ledger()[FIRST].refunds, shop.restocks) == ([AMOUNT_CENTS], 1)
 
 
-async def test_the_events_of_other_sites_on_the_account_are_ignored(shop: Shop, stripe: FakeStripe) -> None:
+async def test_the_events_of_other_sites_on_the_account_are_ignored(shop: StripeShop, stripe: FakeStripe) -> None:
     """woo-stripe#4951: another site's event crashed the handler."""
     await shop.order_and_pay()
     line = {"quantity": 1, "price_data": {"currency": "usd", "unit_amount": 900, "product_data": {"name": "Tea"}}}
@@ -180,7 +186,7 @@ async def test_the_events_of_other_sites_on_the_account_are_ignored(shop: Shop, 
 
 @pytest.mark.parametrize("skew_s", [-3 * HOUR_S, 3 * HOUR_S])
 async def test_no_clock_or_late_retry_gives_an_expiry_out_of_bounds(
-    shop: Shop, stripe: FakeStripe, skew_s: int
+    shop: StripeShop, stripe: FakeStripe, skew_s: int
 ) -> None:
     """alexmorrisnz/moodle-paygw_stripe#72: an expiry out of bounds broke every checkout."""
     stripe.inject(Fault.ERROR_BEFORE, "sessions.create")

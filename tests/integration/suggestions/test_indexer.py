@@ -56,7 +56,7 @@ class FakeWorker(VectorWorker):
         self.is_running = False
 
 
-class Shop:
+class Indexing:
     """Runs an indexer and a vectoriser on a real PostgreSQL, and records what they report."""
 
     def __init__(self, postgres: PostgresServer) -> None:
@@ -139,16 +139,16 @@ async def until(condition: Callable[[], object]) -> None:
 
 
 @pytest.fixture
-def shop(postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch) -> Shop:
+def shop(postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch) -> Indexing:
     for name in ("FOLLOW_INTERVAL_S", "CHECK_INTERVAL_S", "RETRY_INTERVAL_S"):
         monkeypatch.setattr(f"suggestions.indexer.{name}", 0.02)
     for name in ("STORE_RETRY_S", "ENCODER_RETRY_S", "WORKER_IDLE_S_MAX"):
         monkeypatch.setattr(f"suggestions.vectoriser.{name}", 0.02)
     monkeypatch.setattr("suggestions.book_writer.IDS_PER_PAGE", 2)
-    return Shop(postgres)
+    return Indexing(postgres)
 
 
-async def test_edits_and_removals_reach_postgres_without_reading_other_books(shop: Shop) -> None:
+async def test_edits_and_removals_reach_postgres_without_reading_other_books(shop: Indexing) -> None:
     async with shop.running():
         await shop.expect_indexed("Book A", "Book B", "Kelp")
         shop.worker.texts.clear()
@@ -161,7 +161,7 @@ async def test_edits_and_removals_reach_postgres_without_reading_other_books(sho
         await until(lambda: not shop.worker.is_running)
 
 
-async def test_a_worker_that_is_slow_to_start_waits_for_the_next_edit(shop: Shop) -> None:
+async def test_a_worker_that_is_slow_to_start_waits_for_the_next_edit(shop: Indexing) -> None:
     shop.worker.is_slow_to_start = True
     async with shop.running():
         await shop.expect_indexed("Book A", "Book B", "Kelp")
@@ -171,7 +171,7 @@ async def test_a_worker_that_is_slow_to_start_waits_for_the_next_edit(shop: Shop
     assert not shop.worker.is_running
 
 
-async def test_a_restart_rewrites_no_row_and_computes_no_vector(shop: Shop) -> None:
+async def test_a_restart_rewrites_no_row_and_computes_no_vector(shop: Indexing) -> None:
     shop.database.put_details(A.key, BookDetails(title="Edited"))
     shop.database.put_details(B.key, BookDetails(removed=True))
     async with shop.running():
@@ -183,7 +183,7 @@ async def test_a_restart_rewrites_no_row_and_computes_no_vector(shop: Shop) -> N
     assert (shop.sql("SELECT xmin, xmax, ctid FROM books"), shop.worker.texts) == (rows, [])
 
 
-async def test_a_change_during_a_batch_loses_no_vector_and_leaves_none_outdated(shop: Shop) -> None:
+async def test_a_change_during_a_batch_loses_no_vector_and_leaves_none_outdated(shop: Indexing) -> None:
     async with shop.running():
         await shop.expect_indexed("Book A", "Book B", "Kelp")
         shop.worker.texts.clear()
@@ -201,7 +201,7 @@ async def test_a_change_during_a_batch_loses_no_vector_and_leaves_none_outdated(
 
 
 async def test_vectors_are_reported_incomplete_before_a_new_book_is_visible(
-    shop: Shop, monkeypatch: pytest.MonkeyPatch
+    shop: Indexing, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     execute, may_respond = BookWriter._execute, asyncio.Event()
 
@@ -224,7 +224,7 @@ async def test_vectors_are_reported_incomplete_before_a_new_book_is_visible(
         await shop.expect_indexed("Book A", "Book B", "Kelp", "Wrack")
 
 
-async def test_books_are_stored_before_their_vectors_and_the_encoder_is_retried(shop: Shop) -> None:
+async def test_books_are_stored_before_their_vectors_and_the_encoder_is_retried(shop: Indexing) -> None:
     shop.worker.failing = True
     async with shop.running():
         await shop.polls()
@@ -233,7 +233,7 @@ async def test_books_are_stored_before_their_vectors_and_the_encoder_is_retried(
         await shop.expect_indexed("Book A", "Book B", "Kelp")
 
 
-async def test_an_outage_of_postgres_is_reported_and_loses_no_change_and_no_vector(shop: Shop) -> None:
+async def test_an_outage_of_postgres_is_reported_and_loses_no_change_and_no_vector(shop: Indexing) -> None:
     shop.postgres.stop()
     async with shop.running():
         await until(lambda: shop.health == [False] and shop.catalogue.listings.get("Kelp"))
@@ -260,7 +260,7 @@ async def test_an_outage_of_postgres_is_reported_and_loses_no_change_and_no_vect
         "DROP SCHEMA public CASCADE; CREATE SCHEMA public",
     ],
 )
-async def test_lost_books_are_restored(shop: Shop, loss: str) -> None:
+async def test_lost_books_are_restored(shop: Indexing, loss: str) -> None:
     async with shop.running():
         await shop.expect_indexed("Book A", "Book B", "Kelp")
         await asyncio.to_thread(shop.sql, loss)
@@ -269,7 +269,7 @@ async def test_lost_books_are_restored(shop: Shop, loss: str) -> None:
 
 
 @pytest.mark.parametrize("stale_ms", [None, 600_000])
-async def test_nothing_is_deleted_until_the_current_catalogue_is_known(shop: Shop, stale_ms: int | None) -> None:
+async def test_nothing_is_deleted_until_the_current_catalogue_is_known(shop: Indexing, stale_ms: int | None) -> None:
     shop.database.unavailable = True
     async with shop.running():
         await shop.expect_indexed("Book A", "Book B")
@@ -284,7 +284,7 @@ async def test_nothing_is_deleted_until_the_current_catalogue_is_known(shop: Sho
         await shop.expect_indexed("Book A")
 
 
-async def test_an_emptied_database_leaves_only_the_samples(shop: Shop) -> None:
+async def test_an_emptied_database_leaves_only_the_samples(shop: Indexing) -> None:
     shop.database.put_details(A.key, BookDetails(title="Edited"))
     async with shop.running():
         await shop.expect_indexed("Book B", "Edited", "Kelp")
@@ -292,7 +292,7 @@ async def test_an_emptied_database_leaves_only_the_samples(shop: Shop) -> None:
         await shop.expect_indexed("Book A", "Book B")
 
 
-async def test_after_a_promotion_the_index_catches_up_and_lost_covers_are_reported(shop: Shop) -> None:
+async def test_after_a_promotion_the_index_catches_up_and_lost_covers_are_reported(shop: Indexing) -> None:
     async def upload() -> None:
         covers = CoverStore(standby.both_dsn)
         await covers.put(digest, b"image", timeout_s=30)

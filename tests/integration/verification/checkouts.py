@@ -38,7 +38,7 @@ FINAL = {"orchestrator": 1, **CLOCK_OF[CAUSAL_ORDER[-1]].entries}
 FRAUD_EVENTS_SEEN = {service: CLOCK_OF[events_of(service)[-1]][FRAUD_DETECTION] for service in SERVICES}
 
 
-class Shop:
+class VerificationStage:
     """The three verification services, and the part of the orchestrator that calls them."""
 
     def __init__(self, runtime: BlockingRuntime, *, fraud_asks: bool = False, suggestions_ask: bool = False) -> None:

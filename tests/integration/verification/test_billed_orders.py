@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from bookstore.testing.shop_client import order_body
 from orchestrator.shop.schemas import parse_checkout
 from shop_rules.settings.schema import DeliveryOption, Prepayment, ShopSettings
-from tests.integration.verification.checkouts import Shop, order
+from tests.integration.verification.checkouts import VerificationStage, order
 from utils.rpc.blocking import BlockingRuntime
 
 SETTINGS = ShopSettings(
@@ -17,7 +17,7 @@ SETTINGS = ShopSettings(
 
 
 def test_a_shipping_address_is_verified_and_collection_needs_no_address() -> None:
-    with closing(BlockingRuntime()) as runtime, closing(Shop(runtime)) as shop:
+    with closing(BlockingRuntime()) as runtime, closing(VerificationStage(runtime)) as shop:
 
         def refused_fields(**changes: Any) -> list[str]:
             request = parse_checkout(order_body(("1984", 1), paymentMethod="prepayment", **changes), SETTINGS)

@@ -24,7 +24,7 @@ from tests.integration.verification.checkouts import (
     FRAUD_EVENTS_SEEN,
     ORDERS,
     TIMEOUT_S,
-    Shop,
+    VerificationStage,
     data_of_orders,
     order,
 )
@@ -43,11 +43,11 @@ def runtime() -> Iterator[BlockingRuntime]:
 
 
 @pytest.fixture
-def opened(runtime: BlockingRuntime) -> Iterator[Callable[..., Shop]]:
-    shops: list[Shop] = []
+def opened(runtime: BlockingRuntime) -> Iterator[Callable[..., VerificationStage]]:
+    shops: list[VerificationStage] = []
 
-    def open_shop(**asks: bool) -> Shop:
-        shops.append(Shop(runtime, **asks))
+    def open_shop(**asks: bool) -> VerificationStage:
+        shops.append(VerificationStage(runtime, **asks))
         return shops[-1]
 
     yield open_shop
@@ -55,7 +55,7 @@ def opened(runtime: BlockingRuntime) -> Iterator[Callable[..., Shop]]:
         shop.close()
 
 
-def test_fifty_concurrent_rejected_orders_leave_no_data(opened: Callable[..., Shop]) -> None:
+def test_fifty_concurrent_rejected_orders_leave_no_data(opened: Callable[..., VerificationStage]) -> None:
     """Each order fails a different check: the terms, the user's fraud check, or the card's expiry date."""
     shop = opened()
     wrong: tuple[dict[str, Any], ...] = (
@@ -71,7 +71,7 @@ def test_fifty_concurrent_rejected_orders_leave_no_data(opened: Callable[..., Sh
 
 
 @pytest.mark.parametrize("asks", ["fraud_asks", "suggestions_ask"])
-def test_fifty_slow_model_calls_are_cancelled(opened: Callable[..., Shop], asks: str) -> None:
+def test_fifty_slow_model_calls_are_cancelled(opened: Callable[..., VerificationStage], asks: str) -> None:
     shop = opened(**{asks: True})
 
     runs = [
@@ -87,7 +87,7 @@ def test_fifty_slow_model_calls_are_cancelled(opened: Callable[..., Shop], asks:
     assert all(call.result(TIMEOUT_S).outcome.stopped for call in calls[2::3])
 
 
-def test_a_service_that_never_responded_also_evicts_the_run(opened: Callable[..., Shop]) -> None:
+def test_a_service_that_never_responded_also_evicts_the_run(opened: Callable[..., VerificationStage]) -> None:
     """The suggestions service hangs, so the orchestrator proceeds without that service's response or clock."""
     shop = opened()
     shop.services.suggestions.work = asyncio.Event().wait
@@ -120,7 +120,10 @@ EXCEEDED = ("error", "a service's clock exceeds the final clock")
 
 @pytest.mark.parametrize("piggybacked", [False, True])
 def test_each_service_checks_the_final_clock_and_deletes_the_order_and_both_sides_log_a_violation(
-    opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch, orchestrator_log: CapturingLogger, piggybacked: bool
+    opened: Callable[..., VerificationStage],
+    monkeypatch: pytest.MonkeyPatch,
+    orchestrator_log: CapturingLogger,
+    piggybacked: bool,
 ) -> None:
     """Remove fraud detection's last event from the final clock. A service that knows of that event exceeds it."""
     log = CapturingLogger()
@@ -147,7 +150,10 @@ def test_each_service_checks_the_final_clock_and_deletes_the_order_and_both_side
 
 @pytest.mark.parametrize("fault", ["an older service", "a cancelled call"])
 def test_a_piggybacked_final_clock_without_a_confirmation_is_sent_again(
-    opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch, orchestrator_log: CapturingLogger, fault: str
+    opened: Callable[..., VerificationStage],
+    monkeypatch: pytest.MonkeyPatch,
+    orchestrator_log: CapturingLogger,
+    fault: str,
 ) -> None:
     monkeypatch.setattr(verification_cleanup, "FORGET_AFTER_S", 60)
     shop = opened()
@@ -165,7 +171,7 @@ def test_a_piggybacked_final_clock_without_a_confirmation_is_sent_again(
 
 
 def test_a_response_with_an_oversized_clock_is_a_defect(
-    opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch
+    opened: Callable[..., VerificationStage], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     clock = VectorClock({f"process_{number}": 1 for number in range(17)})
     monkeypatch.setattr(
@@ -175,7 +181,9 @@ def test_a_response_with_an_oversized_clock_is_a_defect(
         opened().verification.verify(order(), timeout_s=30)
 
 
-def test_forget_is_piggybacked_on_the_next_order(opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_forget_is_piggybacked_on_the_next_order(
+    opened: Callable[..., VerificationStage], monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(verification_cleanup, "FORGET_AFTER_S", 60)
     shop = opened()
     for _ in range(3):
@@ -185,7 +193,7 @@ def test_forget_is_piggybacked_on_the_next_order(opened: Callable[..., Shop], mo
 
 
 def test_a_client_that_closes_leaves_no_run_behind(
-    opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch
+    opened: Callable[..., VerificationStage], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(verification_cleanup, "FORGET_AFTER_S", 60)
     shop = opened()

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from tests.integration.verification.checkouts import Shop, order
+from tests.integration.verification.checkouts import VerificationStage, order
 from tests.integration.verification.services import VerificationServices
 from tests.support.diagrams import assert_drawn
 from utils.clocks.vector_clock import VectorClock
@@ -53,7 +53,7 @@ def test_the_diagram_of_an_orders_clocks_shows_a_real_run(monkeypatch: pytest.Mo
     monkeypatch.setattr(RunState, "happen", drawn_happen)
     # A busy machine must not make the orchestrator go on without event F.
     monkeypatch.setattr("orchestrator.verification.SUGGESTIONS_S", 30)
-    with contextlib.closing(BlockingRuntime()) as runtime, contextlib.closing(Shop(runtime)) as shop:
+    with contextlib.closing(BlockingRuntime()) as runtime, contextlib.closing(VerificationStage(runtime)) as shop:
         shop.verification.verify(order(), timeout_s=30)
         shop.wait_until_gone()
     assert_drawn(

@@ -20,7 +20,7 @@ from utils.rpc.channel import Channel
 from utils.verification import notifier
 
 
-class Shop:
+class VerificationReplicas:
     """Two replicas of each service, each behind a relay. An address is always that of a relay."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -67,16 +67,16 @@ class Shop:
 
 
 @pytest.fixture
-def shop(monkeypatch: pytest.MonkeyPatch) -> Iterator[Shop]:
+def shop(monkeypatch: pytest.MonkeyPatch) -> Iterator[VerificationReplicas]:
     monkeypatch.setattr("orchestrator.clients.verification_cleanup._TIMEOUT_S", 0.2)
     monkeypatch.setattr("orchestrator.verification.SUGGESTIONS_S", 30)
-    with closing(Shop(monkeypatch)) as shop:
+    with closing(VerificationReplicas(monkeypatch)) as shop:
         yield shop
 
 
 @pytest.mark.parametrize("service", REQUIRED)
 def test_the_retry_after_a_silent_replica_uses_the_other(
-    shop: Shop, monkeypatch: pytest.MonkeyPatch, service: Service
+    shop: VerificationReplicas, monkeypatch: pytest.MonkeyPatch, service: Service
 ) -> None:
     with monkeypatch.context() as patch:
         shop.verify()
@@ -89,7 +89,9 @@ def test_the_retry_after_a_silent_replica_uses_the_other(
     assert shop.used(service) != dead
 
 
-def test_a_suggestions_replica_that_misses_one_order_is_left(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_suggestions_replica_that_misses_one_order_is_left(
+    shop: VerificationReplicas, monkeypatch: pytest.MonkeyPatch
+) -> None:
     shop.verify()
     hanging = shop.machines[shop.used(Service.SUGGESTIONS)]
     hanging.suggestions.work = asyncio.Event().wait
@@ -101,7 +103,7 @@ def test_a_suggestions_replica_that_misses_one_order_is_left(shop: Shop, monkeyp
 
 
 def test_all_pairs_are_tried_while_the_replicas_cannot_reach_each_other(
-    shop: Shop, monkeypatch: pytest.MonkeyPatch
+    shop: VerificationReplicas, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(notifier, "Channel", lambda _: Channel("127.0.0.1:1"))
     pairs = []
@@ -114,7 +116,7 @@ def test_all_pairs_are_tried_while_the_replicas_cannot_reach_each_other(
 
 
 def test_orders_are_verified_while_the_name_of_suggestions_has_no_address(
-    shop: Shop, monkeypatch: pytest.MonkeyPatch
+    shop: VerificationReplicas, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # Keep the peers from looking up the made-up name.
     monkeypatch.setattr(notifier, "Channel", lambda address: Channel(address.replace("suggestions:", "127.0.0.1:")))

@@ -10,7 +10,7 @@ from tests.support.chromium import hook, new_page, press
 from tests.support.tunnel import tunnel
 
 
-class Shop(Protocol):
+class HasStorefront(Protocol):
     """A running system, as local processes or in containers."""
 
     @property
@@ -18,7 +18,7 @@ class Shop(Protocol):
 
 
 def open_shop(
-    browser: Browser, system: Shop, basket: dict[str, int] | None = None, *, path: str = "", **options: Any
+    browser: Browser, system: HasStorefront, basket: dict[str, int] | None = None, *, path: str = "", **options: Any
 ) -> Page:
     """Opens the storefront in a new browser context and waits until it works.
 
@@ -74,7 +74,7 @@ def linked_order_id(message: Locator) -> str:
     return link.removeprefix("#order=")
 
 
-def order_through_one_port(browser: Browser, system: Shop) -> None:
+def order_through_one_port(browser: Browser, system: HasStorefront) -> None:
     """Expects an approved order at another local port, without a request to any other address."""
     with tunnel(system.page_url) as port:
         url = f"http://localhost:{port}/"

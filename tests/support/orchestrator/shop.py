@@ -65,7 +65,7 @@ PAUSED = replace(SETTINGS, pause=Pause(active=True, message="Back on <b>Monday</
 ORDER = "/v2/orders/{orderId}"
 
 
-class Shop:
+class AppOnFakes:
     """The Flask application with in-memory fakes for all other services."""
 
     def __init__(self, *, sends_email: bool = False, awaits_mail_server: bool = False, **limits: Any) -> None:
@@ -124,7 +124,7 @@ class Shop:
         return checked
 
 
-class LiveShop(Shop):
+class LiveShop(AppOnFakes):
     """Stripe opens or closes its page as soon as a request waits for that."""
 
     def __init__(self, settings: ShopSettings | None = SETTINGS, **limits: Any) -> None:

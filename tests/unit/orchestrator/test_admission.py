@@ -15,13 +15,13 @@ from orchestrator.web.admission import Admission
 from orchestrator.web.edge import Edge
 from tests.support.orchestrator.fakes import body, fail_first
 from tests.support.orchestrator.raw_requests import Request
-from tests.support.orchestrator.shop import PAGE, Shop
+from tests.support.orchestrator.shop import PAGE, AppOnFakes
 from utils.rpc.errors import ResourceExhausted
 
 NEVER_S = 3_600
 
 
-class BusyShop(Shop):
+class BusyShop(AppOnFakes):
     def __init__(self) -> None:
         super().__init__()
         self.now = 0.0

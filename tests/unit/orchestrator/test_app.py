@@ -11,7 +11,7 @@ from shop_rules.catalogue.details import own_book_id
 from shop_rules.changes.fulfilment import Ship
 from tests.support.orchestrator.api import FILE, check_response
 from tests.support.orchestrator.fakes import UNAVAILABLE, body, fail_first
-from tests.support.orchestrator.shop import FRAUD, LINKS, PAGE, Shop
+from tests.support.orchestrator.shop import FRAUD, LINKS, PAGE, AppOnFakes
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import NO_BOUNDS
 from utils.domain.order import Reason
@@ -19,11 +19,11 @@ from utils.rpc.errors import Internal, ResourceExhausted
 
 
 @pytest.fixture
-def shop() -> Shop:
-    return Shop()
+def shop() -> AppOnFakes:
+    return AppOnFakes()
 
 
-def test_checkout_responds_with_the_completed_order(shop: Shop) -> None:
+def test_checkout_responds_with_the_completed_order(shop: AppOnFakes) -> None:
     response = shop.post()
     assert response.status_code == 200
     payload = response.get_json()
@@ -47,14 +47,14 @@ def test_checkout_responds_with_the_completed_order(shop: Shop) -> None:
 
 @pytest.mark.parametrize("sends_email", [False, True])
 def test_an_order_records_whether_email_was_switched_on(sends_email: bool) -> None:
-    shop = Shop(sends_email=sends_email)
+    shop = AppOnFakes(sends_email=sends_email)
     order_id = shop.post().get_json()["orderId"]
     order = shop.queue.records[order_id].order
     assert order is not None
     assert order.notify is shop.get("/shop").get_json()["sendsEmail"] is sends_email
 
 
-def test_json_posted_as_plain_text_is_accepted(shop: Shop) -> None:
+def test_json_posted_as_plain_text_is_accepted(shop: AppOnFakes) -> None:
     response = shop.client.post(
         "/checkout",
         data=shop.app.json.dumps(body()),
@@ -66,7 +66,7 @@ def test_json_posted_as_plain_text_is_accepted(shop: Shop) -> None:
     assert response.headers["Access-Control-Allow-Origin"] == PAGE
 
 
-def test_checkout_returns_a_rejection_with_every_reason(shop: Shop) -> None:
+def test_checkout_returns_a_rejection_with_every_reason(shop: AppOnFakes) -> None:
     shop.verifier.verdict = FRAUD
     response = shop.post()
     assert response.status_code == 200
@@ -75,7 +75,7 @@ def test_checkout_returns_a_rejection_with_every_reason(shop: Shop) -> None:
     assert payload["reasons"] == [{"code": "fraud_domain", "message": "We suspect fraud.", "field": "/user/contact"}]
 
 
-def test_a_rejection_after_acceptance_suggests_nothing(shop: Shop) -> None:
+def test_a_rejection_after_acceptance_suggests_nothing(shop: AppOnFakes) -> None:
     out_of_stock = (Reason("out_of_stock", "Sold out."),)
     shop.queue.on_wait = lambda record: shop.queue.execute(record.order_id, *out_of_stock)
     payload = shop.post().get_json()
@@ -83,7 +83,7 @@ def test_a_rejection_after_acceptance_suggests_nothing(shop: Shop) -> None:
 
 
 def test_a_slow_order_is_reported_as_pending() -> None:
-    shop = Shop(wait_s=0.1)
+    shop = AppOnFakes(wait_s=0.1)
     shop.queue.on_wait = lambda record: None
     response = shop.post()
     assert response.status_code == 504
@@ -93,7 +93,7 @@ def test_a_slow_order_is_reported_as_pending() -> None:
     assert shop.get(response.headers["Location"], "/v2/orders/{orderId}").get_json()["status"] == "PENDING"
 
 
-def test_the_asynchronous_checkout_responds_immediately(shop: Shop) -> None:
+def test_the_asynchronous_checkout_responds_immediately(shop: AppOnFakes) -> None:
     response = shop.post("/v2/checkout")
     payload = response.get_json()
     accepted = {"orderId": payload["orderId"], "status": "PENDING", "orderPath": LINKS.page_path(payload["orderId"])}
@@ -105,7 +105,7 @@ def test_the_asynchronous_checkout_responds_immediately(shop: Shop) -> None:
     assert order.headers["Cache-Control"] == "no-store"
 
 
-def test_the_index_links_to_the_openapi_file(shop: Shop) -> None:
+def test_the_index_links_to_the_openapi_file(shop: AppOnFakes) -> None:
     index = shop.get("/")
     assert index.headers["Link"] == f'<{index.get_json()["openapi"]}>; rel="service-desc"'
     api = shop.client.get(index.get_json()["openapi"])
@@ -117,13 +117,13 @@ def test_the_index_links_to_the_openapi_file(shop: Shop) -> None:
 
 
 @pytest.mark.parametrize("prefer", ["respond-async", "wait=5, respond-async", "Respond-Async"])
-def test_prefer_respond_async_gets_202(shop: Shop, prefer: str) -> None:
+def test_prefer_respond_async_gets_202(shop: AppOnFakes, prefer: str) -> None:
     response = shop.post("/v2/checkout", headers={"Prefer": prefer})
     assert response.status_code == 202
     assert response.headers["Preference-Applied"] == "respond-async"
 
 
-def test_prefer_wait_gets_the_result_from_one_call_to_the_queue(shop: Shop) -> None:
+def test_prefer_wait_gets_the_result_from_one_call_to_the_queue(shop: AppOnFakes) -> None:
     response = shop.post("/v2/checkout", headers={"Prefer": "summary, wait=99"})
     assert (response.get_json()["status"], response.headers["Preference-Applied"]) == ("Order Approved", "wait=20")
     assert response.get_json().keys() >= {"summary", "orderPath"}
@@ -131,13 +131,13 @@ def test_prefer_wait_gets_the_result_from_one_call_to_the_queue(shop: Shop) -> N
 
 
 def test_an_order_that_outlasts_the_preferred_wait_is_pending() -> None:
-    shop = Shop(wait_s=3_600)
+    shop = AppOnFakes(wait_s=3_600)
     shop.queue.on_wait = lambda record: None
     response = shop.post("/v2/checkout", headers={"Prefer": "wait=1"})
     assert (response.status_code, response.get_json()["status"]) == (200, "PENDING")
 
 
-def test_a_rejection_by_verification_is_400_with_its_causes(shop: Shop) -> None:
+def test_a_rejection_by_verification_is_400_with_its_causes(shop: AppOnFakes) -> None:
     shop.verifier.verdict = FRAUD
     response = shop.post("/v2/checkout")
     assert response.status_code == 400
@@ -149,7 +149,7 @@ def test_a_rejection_by_verification_is_400_with_its_causes(shop: Shop) -> None:
     assert order.get_json()["status"] == "Order Rejected"
 
 
-def test_a_retry_gets_the_same_response_after_the_order_has_completed(shop: Shop) -> None:
+def test_a_retry_gets_the_same_response_after_the_order_has_completed(shop: AppOnFakes) -> None:
     headers = {"Idempotency-Key": "key-1"}
     first = shop.post("/v2/checkout", headers=headers)
     shop.queue.execute(first.get_json()["orderId"])
@@ -159,7 +159,7 @@ def test_a_retry_gets_the_same_response_after_the_order_has_completed(shop: Shop
     assert (reused.status_code, reused.get_json()["error"]["code"]) == (422, "idempotency_key_reused")
 
 
-def test_a_lost_response_is_recovered_by_its_key_alone(shop: Shop) -> None:
+def test_a_lost_response_is_recovered_by_its_key_alone(shop: AppOnFakes) -> None:
     headers = {"Idempotency-Key": "key-1"}
     order_id = shop.post("/v2/checkout", headers=headers).get_json()["orderId"]
     outcome = "/v2/checkout/outcome"
@@ -170,7 +170,7 @@ def test_a_lost_response_is_recovered_by_its_key_alone(shop: Shop) -> None:
     assert shop.checked("post", outcome, shop.client.post(outcome)).status_code == 400
 
 
-def test_the_customer_sees_that_the_order_is_sent(shop: Shop) -> None:
+def test_the_customer_sees_that_the_order_is_sent(shop: AppOnFakes) -> None:
     order_id = shop.post("/v2/checkout").get_json()["orderId"]
     shop.queue.execute(order_id)
     assert "sentAt" not in shop.get(f"/v2/orders/{order_id}", "/v2/orders/{orderId}").get_json()
@@ -179,7 +179,7 @@ def test_the_customer_sees_that_the_order_is_sent(shop: Shop) -> None:
     assert order["sentAt"] == "2026-01-01T00:00:00+00:00"
 
 
-def test_a_total_above_the_shown_one_is_refused_and_orders_nothing(shop: Shop) -> None:
+def test_a_total_above_the_shown_one_is_refused_and_orders_nothing(shop: AppOnFakes) -> None:
     for path in ("/checkout", "/v2/checkout"):
         response = shop.post(path, shownTotalCents=1998)
         assert (response.status_code, response.get_json()["error"]["code"]) == (409, "total_raised")
@@ -188,13 +188,13 @@ def test_a_total_above_the_shown_one_is_refused_and_orders_nothing(shop: Shop) -
 
 
 @pytest.mark.parametrize("key", ["", "a" * 256, "a b"])
-def test_a_malformed_key_is_400(shop: Shop, key: str) -> None:
+def test_a_malformed_key_is_400(shop: AppOnFakes, key: str) -> None:
     response = shop.post(headers={"Idempotency-Key": key})
     assert (response.status_code, response.get_json()["error"]["code"]) == (400, "idempotency_key_invalid")
 
 
 def test_an_unconfirmed_order_is_503_with_its_id_and_says_when_to_retry() -> None:
-    shop = Shop(accept_s=0.1)
+    shop = AppOnFakes(accept_s=0.1)
     shop.queue.before = fail_first(10**9, "enqueue", UNAVAILABLE)
     response = shop.post()
     assert (response.status_code, response.get_json()["error"]["code"]) == (503, "order_unconfirmed")
@@ -202,14 +202,14 @@ def test_an_unconfirmed_order_is_503_with_its_id_and_says_when_to_retry() -> Non
     assert int(response.headers["Retry-After"]) > 0
 
 
-def test_a_full_queue_is_503(shop: Shop) -> None:
+def test_a_full_queue_is_503(shop: AppOnFakes) -> None:
     shop.queue.before = fail_first(1, "enqueue", ResourceExhausted("full"))
     response = shop.post()
     assert (response.status_code, response.get_json()["error"]["code"]) == (503, "queue_full")
     assert int(response.headers["Retry-After"]) > 0
 
 
-def test_an_internal_error_is_500_in_the_error_format_and_leaks_no_detail(shop: Shop) -> None:
+def test_an_internal_error_is_500_in_the_error_format_and_leaks_no_detail(shop: AppOnFakes) -> None:
     shop.verifier.failure = Internal("127.0.0.1:50052 said something odd")
     response = shop.post()
     assert (response.status_code, response.get_json()["error"]["code"]) == (500, "internal")
@@ -234,7 +234,7 @@ BAD_BODIES: dict[str, tuple[int, str, dict[str, Any]]] = {
 @pytest.mark.parametrize("path", ["/checkout", "/v2/checkout"])
 @pytest.mark.parametrize(("status", "code", "request_"), BAD_BODIES.values(), ids=BAD_BODIES.keys())
 def test_a_bad_body_is_refused_in_the_error_format(
-    shop: Shop, path: str, status: int, code: str, request_: dict[str, Any]
+    shop: AppOnFakes, path: str, status: int, code: str, request_: dict[str, Any]
 ) -> None:
     response = shop.checked("post", path, shop.client.post(path, **request_))
     assert (response.status_code, response.get_json()["error"]["code"]) == (status, code)
@@ -242,13 +242,13 @@ def test_a_bad_body_is_refused_in_the_error_format(
 
 
 @pytest.mark.parametrize("charset", ["UTF-8", "UTF-16", "UTF-16LE"])
-def test_every_supported_charset_is_accepted(shop: Shop, charset: str) -> None:
+def test_every_supported_charset_is_accepted(shop: AppOnFakes, charset: str) -> None:
     content_type = f"application/json; charset={charset}"
     response = shop.client.post("/v2/checkout", data=json.dumps(body()).encode(charset), content_type=content_type)
     assert response.status_code == 200
 
 
-def test_a_wrong_field_is_named(shop: Shop) -> None:
+def test_a_wrong_field_is_named(shop: AppOnFakes) -> None:
     error = shop.post(items=[{"name": "Book A", "quantity": "1"}]).get_json()["error"]
     assert error["reasons"][0]["field"] == "/items/0/quantity"
 
@@ -269,7 +269,7 @@ def test_a_wrong_field_is_named(shop: Shop) -> None:
     ],
 )
 def test_a_missing_resource_is_reported_in_the_error_format(
-    shop: Shop, method: str, path: str, status: int, code: str
+    shop: AppOnFakes, method: str, path: str, status: int, code: str
 ) -> None:
     response = shop.client.open(path, method=method)
     assert response.status_code == status
@@ -279,7 +279,7 @@ def test_a_missing_resource_is_reported_in_the_error_format(
     assert ("Allow" in response.headers) == (status == 405)
 
 
-def test_a_slash_at_the_end_of_an_order_s_path_is_harmless(shop: Shop) -> None:
+def test_a_slash_at_the_end_of_an_order_s_path_is_harmless(shop: AppOnFakes) -> None:
     location = shop.post("/v2/checkout").headers["Location"]
     assert shop.get(f"{location}/", "/v2/orders/{orderId}").get_json()["status"] == "PENDING"
 
@@ -296,18 +296,18 @@ def test_a_slash_at_the_end_of_an_order_s_path_is_harmless(shop: Shop) -> None:
         ("wait=0, wait=5", False),
     ],
 )
-def test_prefer_wait_waits_for_the_order_to_complete(shop: Shop, prefer: str, ended: bool) -> None:
+def test_prefer_wait_waits_for_the_order_to_complete(shop: AppOnFakes, prefer: str, ended: bool) -> None:
     location = shop.post("/v2/checkout").headers["Location"]
     status = shop.get(location, "/v2/orders/{orderId}", Prefer=prefer).get_json()["status"]
     assert status == ("Order Approved" if ended else "PENDING")
 
 
-def test_the_catalogue_is_listed(shop: Shop) -> None:
+def test_the_catalogue_is_listed(shop: AppOnFakes) -> None:
     (book,) = shop.get("/books").get_json()["books"]
     assert (book["title"], book["priceCents"], book["stock"]) == ("Book A", 1000, 9)
 
 
-def test_a_book_is_returned_by_its_id_with_its_editions(shop: Shop) -> None:
+def test_a_book_is_returned_by_its_id_with_its_editions(shop: AppOnFakes) -> None:
     shop.database.add("Second copy", 400, title="Book A", author="An Author", condition="Used")
     shop.follower.refresh()
     book = shop.get("/books/book-a", "/books/{bookId}").get_json()
@@ -318,7 +318,7 @@ def test_a_book_is_returned_by_its_id_with_its_editions(shop: Shop) -> None:
 
 
 @pytest.mark.parametrize("path", ["/checkout", "/v2/checkout"])
-def test_an_ambiguous_name_gets_the_candidates_and_one_of_them_can_be_ordered(shop: Shop, path: str) -> None:
+def test_an_ambiguous_name_gets_the_candidates_and_one_of_them_can_be_ordered(shop: AppOnFakes, path: str) -> None:
     shop.database.add("Second copy", 400, title="Book A", author="Bo", format="Hardcover", condition="Used")
     shop.follower.refresh()
     key, used_id = {"Idempotency-Key": "one-key"}, own_book_id("Second copy")
@@ -340,7 +340,7 @@ def test_an_ambiguous_name_gets_the_candidates_and_one_of_them_can_be_ordered(sh
     ("key", "details"), [("Emma", {"title": "Other"}), ("Emma", {"removed": True}), ("Emma [2]", {"title": "Emma"})]
 )
 def test_a_retry_returns_the_earlier_order_after_the_catalogue_has_changed(
-    shop: Shop, key: str, details: dict[str, Any]
+    shop: AppOnFakes, key: str, details: dict[str, Any]
 ) -> None:
     shop.database.add("Emma")
     shop.follower.refresh()
@@ -354,7 +354,7 @@ def test_a_retry_returns_the_earlier_order_after_the_catalogue_has_changed(
     assert first["status"] == "Order Approved"
 
 
-def test_the_fingerprint_uses_the_typed_title_and_the_order_the_resolved_one(shop: Shop) -> None:
+def test_the_fingerprint_uses_the_typed_title_and_the_order_the_resolved_one(shop: AppOnFakes) -> None:
     key = {"Idempotency-Key": "one-key"}
     order_id = shop.post(headers=key, items=[{"name": "book a", "quantity": 1}]).get_json()["orderId"]
     order = shop.queue.records[order_id].order
@@ -364,25 +364,25 @@ def test_the_fingerprint_uses_the_typed_title_and_the_order_the_resolved_one(sho
 
 
 @pytest.mark.parametrize(("path", "title"), [("Book%20A", "Book A"), ("A%2FB%3F", "A/B?")])
-def test_the_stock_of_a_book_is_returned(shop: Shop, path: str, title: str) -> None:
+def test_the_stock_of_a_book_is_returned(shop: AppOnFakes, path: str, title: str) -> None:
     payload = shop.get(f"/api/database/stock/{path}", "/api/database/stock/{book}").get_json()
     assert payload["book"] == title
     assert payload["stock"] == shop.database.stocks[title].stock
 
 
-def test_an_unavailable_database_is_503(shop: Shop) -> None:
+def test_an_unavailable_database_is_503(shop: AppOnFakes) -> None:
     shop.database.failure = UNAVAILABLE
     response = shop.get("/api/database/stock/Book%20A", "/api/database/stock/{book}")
     assert response.status_code == 503
     assert shop.post(items=[{"name": "Book Z", "quantity": 1}]).status_code == 503
 
 
-def test_liveness_depends_only_on_this_process(shop: Shop) -> None:
+def test_liveness_depends_only_on_this_process(shop: AppOnFakes) -> None:
     shop.database.failure = UNAVAILABLE
     assert shop.get("/healthz").get_json() == {"status": "ok"}
 
 
-def test_readiness_depends_on_every_component(shop: Shop) -> None:
+def test_readiness_depends_on_every_component(shop: AppOnFakes) -> None:
     assert shop.get("/readyz").get_json()["ready"]
     shop.components["payment"] = Component(ready=False, detail="does not respond (unavailable)")
     response = shop.get("/readyz")
@@ -391,7 +391,7 @@ def test_readiness_depends_on_every_component(shop: Shop) -> None:
     assert "payment" in response.get_json()["error"]["message"]
 
 
-def test_cors_allows_only_configured_origins(shop: Shop) -> None:
+def test_cors_allows_only_configured_origins(shop: AppOnFakes) -> None:
     def preflight(origin: str) -> Any:
         headers = {
             "Origin": origin,
@@ -406,7 +406,7 @@ def test_cors_allows_only_configured_origins(shop: Shop) -> None:
     assert preflight("https://elsewhere.example").get("Access-Control-Allow-Origin") != "https://elsewhere.example"
 
 
-def test_an_error_can_be_read_by_the_page(shop: Shop) -> None:
+def test_an_error_can_be_read_by_the_page(shop: AppOnFakes) -> None:
     responses: list[Callable[[], Any]] = [
         lambda: shop.client.get("/nowhere", headers={"Origin": PAGE}),
         lambda: shop.client.post("/checkout", data=b"", headers={"Origin": PAGE}, content_type="text/plain"),

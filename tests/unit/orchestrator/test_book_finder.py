@@ -19,7 +19,7 @@ from utils.db_client.watch import Changes
 from utils.domain.order import QUANTITY_MAX, OrderItem, PricedItem
 
 
-class Shop:
+class FinderOnFakes:
     def __init__(self, samples: Sequence[CatalogueBook] = ()) -> None:
         self.database = FakeDatabase({}, {})
         self.follower = CatalogueFollower(self.database, samples)
@@ -43,14 +43,14 @@ def by_id(key: str, quantity: int = 1) -> RequestedItem:
 
 
 @pytest.fixture
-def shop() -> Shop:
-    shop = Shop()
+def shop() -> FinderOnFakes:
+    shop = FinderOnFakes()
     shop.follower.refresh()
     return shop
 
 
 @pytest.fixture
-def running(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> Iterator[Shop]:
+def running(shop: FinderOnFakes, monkeypatch: pytest.MonkeyPatch) -> Iterator[FinderOnFakes]:
     """Yields a shop whose cache refreshes only on demand, never periodically."""
     monkeypatch.setattr("orchestrator.shop.catalogue.catalogue_follower.REFRESH_INTERVAL_S", 3_600)
     monkeypatch.setattr("orchestrator.shop.catalogue.book_finder.WAIT_S", TIMEOUT_S)
@@ -62,8 +62,8 @@ def running(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> Iterator[Shop]:
 
 
 @pytest.fixture(scope="module")
-def sample_shop() -> Shop:
-    shop = Shop(samples := load_catalogue())
+def sample_shop() -> FinderOnFakes:
+    shop = FinderOnFakes(samples := load_catalogue())
     shop.database.prices_cents = {sample.key: sample.price_cents for sample in samples}
     shop.follower.refresh()
     return shop
@@ -84,17 +84,17 @@ def sample_shop() -> Shop:
         ("!", None),
     ],
 )
-def test_a_book_is_found_by_another_spelling(sample_shop: Shop, name: str, key: str | None) -> None:
+def test_a_book_is_found_by_another_spelling(sample_shop: FinderOnFakes, name: str, key: str | None) -> None:
     assert sample_shop.sells(name) == key
 
 
-def test_a_shop_without_samples_does_not_resolve_their_titles(shop: Shop) -> None:
+def test_a_shop_without_samples_does_not_resolve_their_titles(shop: FinderOnFakes) -> None:
     shop.database.prices_cents["Book A"] = 1000
     shop.follower.refresh()
     assert shop.order("book a").unknown_titles == ("book a",)
 
 
-def test_a_name_of_a_removed_book_never_reaches_another_book(shop: Shop) -> None:
+def test_a_name_of_a_removed_book_never_reaches_another_book(shop: FinderOnFakes) -> None:
     shop.add("The Quiet Mill", removed=True)
     shop.add("Quiet Mill")
     assert shop.order("The Quiet Mill").unknown_titles == ("The Quiet Mill",)
@@ -104,7 +104,7 @@ def test_a_name_of_a_removed_book_never_reaches_another_book(shop: Shop) -> None
     assert [book.title for book in ambiguous.value.candidates] == ["Quiet Mill"]
 
 
-def test_a_shared_title_is_ambiguous_until_all_its_books_are_removed(shop: Shop) -> None:
+def test_a_shared_title_is_ambiguous_until_all_its_books_are_removed(shop: FinderOnFakes) -> None:
     shop.add("Dune", removed=True)
     shop.add("Dune [2]", title="Dune")
     with pytest.raises(BookAmbiguous):
@@ -113,7 +113,7 @@ def test_a_shared_title_is_ambiguous_until_all_its_books_are_removed(shop: Shop)
     assert shop.sells("Dune") is None
 
 
-def test_the_candidates_are_limited_and_the_message_says_so(shop: Shop) -> None:
+def test_the_candidates_are_limited_and_the_message_says_so(shop: FinderOnFakes) -> None:
     for number in range(CANDIDATES_MAX + 1):
         shop.add(f"Poems [{number}]", title="Poems")
     with pytest.raises(BookAmbiguous, match="; and others") as ambiguous:
@@ -121,7 +121,7 @@ def test_the_candidates_are_limited_and_the_message_says_so(shop: Shop) -> None:
     assert len(ambiguous.value.candidates) == CANDIDATES_MAX
 
 
-def test_a_former_title_comes_after_a_current_title_and_before_another_spelling(shop: Shop) -> None:
+def test_a_former_title_comes_after_a_current_title_and_before_another_spelling(shop: FinderOnFakes) -> None:
     shop.add("Kelp", title="Kelp Harvest")
     shop.add("The Kelp")
     assert (shop.sells("Kelp"), shop.sells("kelp harvest")) == ("Kelp", "Kelp")
@@ -129,18 +129,18 @@ def test_a_former_title_comes_after_a_current_title_and_before_another_spelling(
     assert shop.sells("Kelp") == "Kelp [2]"
 
 
-def test_titles_of_punctuation_are_not_spellings_of_each_other(shop: Shop) -> None:
+def test_titles_of_punctuation_are_not_spellings_of_each_other(shop: FinderOnFakes) -> None:
     shop.add("?")
     assert (shop.sells("?"), shop.sells("!")) == ("?", None)
 
 
-def test_the_names_of_programming_languages_are_not_spellings_of_each_other(shop: Shop) -> None:
+def test_the_names_of_programming_languages_are_not_spellings_of_each_other(shop: FinderOnFakes) -> None:
     shop.add("Effective C++")
     assert shop.sells("effective c++") == "Effective C++"
     assert (shop.sells("Effective C#"), shop.sells("Effective C")) == (None, None)
 
 
-def test_an_exact_match_needs_no_database_read(shop: Shop) -> None:
+def test_an_exact_match_needs_no_database_read(shop: FinderOnFakes) -> None:
     shop.database.prices_cents["Lab Edition 1"] = 100
     shop.add("Emma")
     shop.database.reads.clear()
@@ -148,12 +148,12 @@ def test_an_exact_match_needs_no_database_read(shop: Shop) -> None:
     assert shop.database.reads == []
 
 
-def test_a_key_that_got_its_price_a_moment_ago_is_read_from_the_primary(shop: Shop) -> None:
+def test_a_key_that_got_its_price_a_moment_ago_is_read_from_the_primary(shop: FinderOnFakes) -> None:
     shop.database.prices_cents["Lab Edition 1"] = 700
     assert shop.order("Lab Edition 1").items == (PricedItem("Lab Edition 1", 1, 700),)
 
 
-def test_a_book_that_was_added_a_moment_ago_can_be_ordered(running: Shop) -> None:
+def test_a_book_that_was_added_a_moment_ago_can_be_ordered(running: FinderOnFakes) -> None:
     running.database.add("The Quiet Mill")
     assert running.sells(by_id("The Quiet Mill")) == "The Quiet Mill"
     running.database.add("Quiet Mill [2]", title="Quiet Mill")
@@ -166,13 +166,13 @@ def test_a_book_that_was_added_a_moment_ago_can_be_ordered(running: Shop) -> Non
     assert running.finder.stock("Emma").stock == 4
 
 
-def test_an_unknown_name_causes_no_refresh_while_the_cache_is_current(running: Shop) -> None:
+def test_an_unknown_name_causes_no_refresh_while_the_cache_is_current(running: FinderOnFakes) -> None:
     running.database.reads.clear()
     assert running.sells("Nobody wrote this") is None
     assert running.database.reads == ["details version", "price Nobody wrote this"]
 
 
-def test_cached_books_are_sold_during_a_database_outage_and_others_are_not_called_unknown(shop: Shop) -> None:
+def test_cached_books_are_sold_during_a_database_outage_and_others_are_not_called_unknown(shop: FinderOnFakes) -> None:
     shop.add("Emma")
     shop.database.failure = UNAVAILABLE
     assert (shop.sells("Emma"), shop.sells("emma")) == ("Emma", "Emma")
@@ -181,7 +181,7 @@ def test_cached_books_are_sold_during_a_database_outage_and_others_are_not_calle
             shop.order(item)
 
 
-def test_the_cache_catches_up_after_a_database_outage(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_cache_catches_up_after_a_database_outage(shop: FinderOnFakes, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("orchestrator.shop.catalogue.catalogue_follower.REFRESH_INTERVAL_S", 0.001)
     shop.add("Emma")
     shop.database.failure = UNAVAILABLE
@@ -198,7 +198,7 @@ def test_the_cache_catches_up_after_a_database_outage(shop: Shop, monkeypatch: p
 
 def test_nothing_is_ordered_or_rejected_while_the_cache_is_loading(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("orchestrator.shop.catalogue.book_finder.WAIT_S", 0.01)
-    shop = Shop()
+    shop = FinderOnFakes()
     shop.database.add("Emma")
     changes, has_page, may_finish = shop.database.changes, threading.Event(), threading.Event()
 
@@ -220,7 +220,7 @@ def test_nothing_is_ordered_or_rejected_while_the_cache_is_loading(monkeypatch: 
 
 
 def test_a_sample_book_without_a_price_is_unavailable_and_not_unknown() -> None:
-    shop = Shop(load_catalogue()[:1])
+    shop = FinderOnFakes(load_catalogue()[:1])
     shop.follower.refresh()
     name = load_catalogue()[0].title
     with pytest.raises(ComponentUnavailable, match="not open yet"):
@@ -229,7 +229,7 @@ def test_a_sample_book_without_a_price_is_unavailable_and_not_unknown() -> None:
     assert shop.order(name).items[0].unit_price_cents == 700
 
 
-def test_items_for_one_book_are_merged_up_to_the_limit(shop: Shop) -> None:
+def test_items_for_one_book_are_merged_up_to_the_limit(shop: FinderOnFakes) -> None:
     shop.add("Emma")
     shop.add("Solaris")
     assert shop.order(by_id("Emma", 2), "Solaris", "emma").requested == (OrderItem("Emma", 3), OrderItem("Solaris", 1))
@@ -238,28 +238,28 @@ def test_items_for_one_book_are_merged_up_to_the_limit(shop: Shop) -> None:
     assert refused.value.reasons[0].field == "/items/1/quantity"
 
 
-def test_an_item_records_the_book_as_it_was_sold(shop: Shop) -> None:
+def test_an_item_records_the_book_as_it_was_sold(shop: FinderOnFakes) -> None:
     shop.add("Dnue", title="Dune", author="Frank Herbert", format="Paperback", condition="Good", sku="7", location="B2")
     priced = shop.order("Dune")
     assert priced.items == (PricedItem("Dnue", 1, 500, "Dune (Paperback, Good)", "7", "B2"),)
     assert priced.requested == (OrderItem("Dnue", 1, "Dune (Paperback, Good)"),)
 
 
-def test_the_label_tells_namesakes_without_a_sku_apart(shop: Shop) -> None:
+def test_the_label_tells_namesakes_without_a_sku_apart(shop: FinderOnFakes) -> None:
     shop.add("Dune", author="Frank Herbert", isbn="9780340960196")
     assert shop.order(by_id("Dune")).items[0].label == ""
     shop.add("Dune [2]", title="Dune")
     assert shop.order(by_id("Dune")).items[0].label == "Dune (Frank Herbert, 9780340960196)"
 
 
-def test_a_rejection_names_a_title_or_an_id_and_blames_no_other_item(shop: Shop) -> None:
+def test_a_rejection_names_a_title_or_an_id_and_blames_no_other_item(shop: FinderOnFakes) -> None:
     shop.add("Dune")
     shop.add("Dune [2]", title="Dune", removed=True)
     assert shop.order(by_id("Dune [2]"), by_id("Nothing")).unknown_titles == ("Dune", own_book_id("Nothing"))
     assert shop.order(by_id("Dune"), by_id("Dune [2]")).unknown_titles == (own_book_id("Dune [2]"),)
 
 
-def test_stock_is_read_from_the_primary_by_key_id_or_title(shop: Shop) -> None:
+def test_stock_is_read_from_the_primary_by_key_id_or_title(shop: FinderOnFakes) -> None:
     shop.add("Dnue", title="Dune")
     shop.database.stocks["Dnue"] = Stock(8, 4, 2)
     assert [shop.finder.stock(name) for name in ("Dnue", own_book_id("Dnue"), "Dune")] == [Stock(8, 4, 2)] * 3
@@ -275,7 +275,7 @@ def test_stock_is_read_from_the_primary_by_key_id_or_title(shop: Shop) -> None:
 
 
 @pytest.mark.parametrize("title", ["", "a" * 201, "a\nb", "a\0b"])
-def test_an_invalid_title_never_reaches_the_database(shop: Shop, title: str) -> None:
+def test_an_invalid_title_never_reaches_the_database(shop: FinderOnFakes, title: str) -> None:
     shop.database.reads.clear()
     with pytest.raises(BookNotFound):
         shop.finder.stock(title)

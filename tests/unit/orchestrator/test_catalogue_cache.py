@@ -27,7 +27,7 @@ SAMPLES = tuple(
 )
 
 
-class Shop:
+class CacheOnFakes:
     """A catalogue cache over a fake database in which the third sample book has no price yet."""
 
     def __init__(self) -> None:
@@ -52,11 +52,11 @@ class Shop:
 
 
 @pytest.fixture
-def shop() -> Shop:
-    return Shop()
+def shop() -> CacheOnFakes:
+    return CacheOnFakes()
 
 
-def test_the_cache_is_ready_once_it_has_every_book(shop: Shop) -> None:
+def test_the_cache_is_ready_once_it_has_every_book(shop: CacheOnFakes) -> None:
     assert not shop.cache.component().ready
     shop.follower.refresh()
     assert shop.cache.component().detail.startswith("2 of 3")
@@ -66,7 +66,7 @@ def test_the_cache_is_ready_once_it_has_every_book(shop: Shop) -> None:
     assert shop.cache.component().ready
 
 
-def test_books_are_the_catalogue_with_prices_and_stock(shop: Shop) -> None:
+def test_books_are_the_catalogue_with_prices_and_stock(shop: CacheOnFakes) -> None:
     response = shop.listing()
     assert [book["title"] for book in response["books"]] == ["Book A", "Book B"]
     first = response["books"][0]
@@ -75,7 +75,7 @@ def test_books_are_the_catalogue_with_prices_and_stock(shop: Shop) -> None:
     assert "total" not in response
 
 
-def test_a_listed_book_shows_its_attributes_but_not_its_key_sku_or_location(shop: Shop) -> None:
+def test_a_listed_book_shows_its_attributes_but_not_its_key_sku_or_location(shop: CacheOnFakes) -> None:
     shown = {"isbn": "9780340960196", "format": "Paperback", "condition": "Good", "publisher": "Ace", "language": "en"}
     shop.database.add("Dnue", 750, 2, title="Dune", sku="S-1", location="Attic", cover="c0ffee", **shown)
     assert shop.listing()["books"][0] == {
@@ -84,21 +84,21 @@ def test_a_listed_book_shows_its_attributes_but_not_its_key_sku_or_location(shop
     }  # fmt: skip
 
 
-def test_books_of_an_unknown_age_are_listed_but_the_cache_is_not_ready(shop: Shop) -> None:
+def test_books_of_an_unknown_age_are_listed_but_the_cache_is_not_ready(shop: CacheOnFakes) -> None:
     shop.database.stale_ms = None
     shop.database.add("Book C")
     assert shop.listing()["staleMs"] is None
     assert not shop.cache.component().ready
 
 
-def test_books_are_unavailable_before_the_first_refresh(shop: Shop) -> None:
+def test_books_are_unavailable_before_the_first_refresh(shop: CacheOnFakes) -> None:
     with pytest.raises(ComponentUnavailable):
         shop.cache.all_books()
     with pytest.raises(ComponentUnavailable):
         shop.cache.book("book-a")
 
 
-def test_an_emptied_database_empties_the_cache(shop: Shop) -> None:
+def test_an_emptied_database_empties_the_cache(shop: CacheOnFakes) -> None:
     shop.database.add("Solaris")
     shop.follower.refresh()
     shop.database.start_over()
@@ -111,7 +111,7 @@ def test_an_emptied_database_empties_the_cache(shop: Shop) -> None:
     assert shop.titles() == []
 
 
-def test_the_cache_picks_up_added_renamed_and_removed_books(shop: Shop) -> None:
+def test_the_cache_picks_up_added_renamed_and_removed_books(shop: CacheOnFakes) -> None:
     shop.follower.refresh()
     shop.database.add("Solaris")
     shop.database.add("Emma")
@@ -124,14 +124,14 @@ def test_the_cache_picks_up_added_renamed_and_removed_books(shop: Shop) -> None:
     assert shop.cache.book(own_book_id("Emma"))["title"] == "Ulysses"
 
 
-def test_an_original_title_means_the_first_book_even_after_a_correction_or_a_removal(shop: Shop) -> None:
+def test_an_original_title_means_the_first_book_even_after_a_correction_or_a_removal(shop: CacheOnFakes) -> None:
     shop.database.add("Dnue", title="Dune")
     shop.database.add("Kelp", removed=True)
     shop.database.add("Kelp [1]", title="Kelp")
     assert shop.titles(part_of((), (), (), (), ("Dnue", "Kelp", "Book A"))) == ["Dune", "Book A"]
 
 
-def test_a_book_with_unreadable_details_is_not_listed(shop: Shop) -> None:
+def test_a_book_with_unreadable_details_is_not_listed(shop: CacheOnFakes) -> None:
     shop.database.add("Solaris")
     shop.follower.refresh()
     shop.database.add("Solaris", year="unknown")
@@ -150,26 +150,26 @@ def test_a_book_with_unreadable_details_is_not_listed(shop: Shop) -> None:
     ],
 )
 def test_a_partial_listing_includes_the_total_number_of_books(
-    shop: Shop, parameters: tuple[list[str], ...], titles: list[str]
+    shop: CacheOnFakes, parameters: tuple[list[str], ...], titles: list[str]
 ) -> None:
     shop.database.add("Solaris")
     assert shop.titles(part_of(*parameters)) == titles
     assert shop.listing(part_of(*parameters))["total"] == 3
 
 
-def test_ids_are_listed_by_range(shop: Shop) -> None:
+def test_ids_are_listed_by_range(shop: CacheOnFakes) -> None:
     shop.database.add("Solaris")
     shop.follower.refresh()
     assert shop.cache.book_ids(1, 2) == (["book-b", own_book_id("Solaris")], 3)
 
 
-def test_a_title_with_many_copies_leaves_room_for_the_other_titles(shop: Shop) -> None:
+def test_a_title_with_many_copies_leaves_room_for_the_other_titles(shop: CacheOnFakes) -> None:
     for number in range(LIMIT_MAX):
         shop.database.add(f"Poems [{number}]", title="Poems")
     assert shop.titles(Part(titles=("Poems", "Book A"))) == ["Poems"] * (LIMIT_MAX // 2) + ["Book A"]
 
 
-def test_a_book_added_during_a_download_neither_repeats_nor_hides_another(shop: Shop) -> None:
+def test_a_book_added_during_a_download_neither_repeats_nor_hides_another(shop: CacheOnFakes) -> None:
     titles = [f"Volume {number:03}" for number in range(2 * LIMIT_MAX + 1)]
     for title in titles:
         shop.database.add(title)
@@ -183,14 +183,14 @@ def test_a_book_added_during_a_download_neither_repeats_nor_hides_another(shop: 
 
 
 @pytest.mark.parametrize("key", ["Removed", "Not in the catalogue", "Nobody wrote this"])
-def test_a_book_that_is_not_listed_is_not_found_by_its_id(shop: Shop, key: str) -> None:
+def test_a_book_that_is_not_listed_is_not_found_by_its_id(shop: CacheOnFakes, key: str) -> None:
     shop.database.add("Removed", removed=True)
     shop.follower.refresh()
     with pytest.raises(BookNotFound):
         shop.cache.book(own_book_id(key))
 
 
-def test_editions_share_an_isbn_or_a_title_and_author_and_the_cheapest_in_stock_leads(shop: Shop) -> None:
+def test_editions_share_an_isbn_or_a_title_and_author_and_the_cheapest_in_stock_leads(shop: CacheOnFakes) -> None:
     add = shop.database.add
     add("Dune", author="Frank Herbert", isbn="9780340960196")
     add("sold out", 100, 0, title="Dune", author="Frank Herbert", isbn="9780340960196")
@@ -204,7 +204,7 @@ def test_editions_share_an_isbn_or_a_title_and_author_and_the_cheapest_in_stock_
     assert own_book_id("same ISBN") not in shop.editions("Dune")
 
 
-def test_the_number_of_editions_is_limited(shop: Shop) -> None:
+def test_the_number_of_editions_is_limited(shop: CacheOnFakes) -> None:
     for number in range(EDITIONS_MAX + 5):
         shop.database.add(f"Copy {number}", isbn="9780340960196")
     assert len(shop.editions("Copy 0")) == EDITIONS_MAX
@@ -229,7 +229,9 @@ def test_a_part_beyond_the_limits_is_refused(parameters: tuple[list[str], ...]) 
         part_of(*parameters)
 
 
-def test_the_follower_keeps_refreshing_after_an_unexpected_error(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_follower_keeps_refreshing_after_an_unexpected_error(
+    shop: CacheOnFakes, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def fail_once() -> None:
         monkeypatch.undo()
         raise KeyError("a defect")
@@ -241,7 +243,7 @@ def test_the_follower_keeps_refreshing_after_an_unexpected_error(shop: Shop, mon
 
 
 def test_the_follower_warns_only_if_the_database_is_too_slow_to_start(
-    shop: Shop, monkeypatch: pytest.MonkeyPatch
+    shop: CacheOnFakes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     start = Startup(monkeypatch)
     monkeypatch.setattr(shop.database, "changes", mock.Mock(side_effect=Unavailable("no leader")))

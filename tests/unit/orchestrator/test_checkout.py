@@ -52,7 +52,7 @@ from utils.verification import rules
 REJECTED = Verdict((Reason("card_expired", "The card has expired."),), 9, VectorClock(), None, ())
 
 
-class Shop:
+class CheckoutOnFakes:
     """A Checkout with in-memory fakes and no delay between retries."""
 
     def __init__(self, verdict: Verdict = PASSED, **limits: Any) -> None:
@@ -80,7 +80,7 @@ class Shop:
 
 
 def test_an_accepted_order_has_its_delivery_details_only_in_encrypted_form() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     record = shop.order(giftMessage="Happy birthday!", userComment="Ring twice.")
     delivery = Delivery.decoded(SEALER.open(record.delivery, record.order_id))
     assert (delivery.customer.name, delivery.address.street, delivery.shipping_method) == (
@@ -91,7 +91,7 @@ def test_an_accepted_order_has_its_delivery_details_only_in_encrypted_form() -> 
 
 
 def test_an_order_is_priced_verified_accepted_and_completed() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     record = shop.order_and_wait()
     assert (record.state, record.confirmation_code) == (OrderState.APPROVED, "OK-1")
     order = shop.queue.records[record.order_id].order
@@ -105,7 +105,7 @@ def test_an_order_is_priced_verified_accepted_and_completed() -> None:
 
 @pytest.mark.parametrize(("title", "notify"), [("Lab Edition 0a1b", False), ("Lab Edition", True)])
 def test_the_labs_orders_send_no_email(title: str, notify: bool) -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     shop.checkout.sends_email, shop.checkout._books = True, FakePrices(**{title: 1500})
     assert shop.order(items=[{"name": title, "quantity": 1}]).order.notify is notify
 
@@ -114,17 +114,17 @@ def test_the_labs_orders_send_no_email(title: str, notify: bool) -> None:
     ("titles", "from_lab"), [(["Lab Edition 0a1b"], True), (["Emma"], False), (["Lab Edition 0a1b", "Emma"], False)]
 )
 def test_only_the_labs_book_gets_an_order_marked(titles: list[str], from_lab: bool) -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     shop.checkout._books = FakePrices(**dict.fromkeys(titles, 700))
     assert shop.order(items=[{"name": title, "quantity": 1} for title in titles]).order.from_lab is from_lab
 
 
 def test_the_queue_gets_the_discount_code() -> None:
-    assert Shop().order(discountCode="SPRING").order.discount_code == "SPRING"
+    assert CheckoutOnFakes().order(discountCode="SPRING").order.discount_code == "SPRING"
 
 
 def test_nothing_of_the_card_reaches_the_queue() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     shop.order()
     kept = repr(shop.queue.records)
     assert "last_four='1111'" in kept
@@ -134,7 +134,7 @@ def test_nothing_of_the_card_reaches_the_queue() -> None:
 
 
 def test_a_book_that_is_not_for_sale_is_left_to_verification() -> None:
-    shop = Shop(REJECTED)
+    shop = CheckoutOnFakes(REJECTED)
     shop.order(items=[{"name": "Book A", "quantity": 1}, {"name": "Nobody wrote this", "quantity": 1}])
     (priced,) = shop.verifier.orders
     assert priced.unknown_titles == ("Nobody wrote this",)
@@ -143,7 +143,7 @@ def test_a_book_that_is_not_for_sale_is_left_to_verification() -> None:
 
 
 def test_an_order_above_the_payment_limit_is_refused() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     shop.checkout._books = FakePrices(**{"Book A": 10**9, "Book B": 1})
     with pytest.raises(RequestInvalid, match="limit for a single payment"):
         shop.order(items=[{"name": "Book A", "quantity": 10_000}])
@@ -152,7 +152,7 @@ def test_an_order_above_the_payment_limit_is_refused() -> None:
 
 @pytest.mark.parametrize("key", [None, "key"])
 def test_a_rejection_is_recorded_before_it_is_returned(key: str | None) -> None:
-    shop = Shop(REJECTED)
+    shop = CheckoutOnFakes(REJECTED)
     record = shop.order(key)
     assert (record.state, record.reasons, record.risk_score) == (OrderState.REJECTED, REJECTED.reasons, 9)
     assert shop.queue.records == {record.order_id: record}
@@ -161,7 +161,7 @@ def test_a_rejection_is_recorded_before_it_is_returned(key: str | None) -> None:
 
 @pytest.mark.parametrize("error", [UNAVAILABLE, DeadlineExceeded("late"), ResourceExhausted("full")])
 def test_a_rejection_with_a_key_is_not_returned_unless_it_is_recorded(error: Exception) -> None:
-    shop = Shop(REJECTED)
+    shop = CheckoutOnFakes(REJECTED)
     shop.queue.before = fail_first(1, "record_rejection", error)
     with pytest.raises(ComponentUnavailable):
         shop.order("key")
@@ -169,14 +169,14 @@ def test_a_rejection_with_a_key_is_not_returned_unless_it_is_recorded(error: Exc
 
 
 def test_a_rejection_without_a_key_is_returned_even_if_the_queue_is_unavailable() -> None:
-    shop = Shop(REJECTED)
+    shop = CheckoutOnFakes(REJECTED)
     shop.queue.before = fail_first(1, "record_rejection", UNAVAILABLE)
     record = shop.order()
     assert (record.state, record.reasons, record.order) == (OrderState.REJECTED, REJECTED.reasons, None)
 
 
 def test_an_unverified_order_is_neither_accepted_nor_recorded() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     shop.verifier.failure = ComponentUnavailable("fraud detection is unavailable")
     with pytest.raises(ComponentUnavailable):
         shop.order("key")
@@ -186,7 +186,7 @@ def test_an_unverified_order_is_neither_accepted_nor_recorded() -> None:
 
 
 def test_an_order_survives_the_restart_of_a_verification_service() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
 
     def recovers_after_a_second() -> None:
         unavailable = sum(shop.pauses) < 1
@@ -199,7 +199,7 @@ def test_an_order_survives_the_restart_of_a_verification_service() -> None:
 
 def test_verification_is_retried_only_while_time_is_left_for_the_queue() -> None:
     # Checkout stops retrying 3.5 s before the deadline, to leave time for one delay and one call to the queue.
-    shop = Shop(accept_s=3.6)
+    shop = CheckoutOnFakes(accept_s=3.6)
     shop.verifier.failure = ComponentUnavailable("fraud detection is unavailable")
     with pytest.raises(ComponentUnavailable):
         shop.order()
@@ -209,7 +209,7 @@ def test_verification_is_retried_only_while_time_is_left_for_the_queue() -> None
 
 @pytest.mark.parametrize("error", [UNAVAILABLE, DeadlineExceeded("late")])
 def test_an_enqueue_that_stays_unknown_is_reported_as_unconfirmed_with_the_order_id(error: Exception) -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     shop.queue.after = fail_first(1, "enqueue", error)
     with pytest.raises(OrderUnconfirmed) as raised:
         shop.order("key")
@@ -223,7 +223,7 @@ def test_an_enqueue_that_stays_unknown_is_reported_as_unconfirmed_with_the_order
 
 
 def test_a_full_queue_is_reported_immediately() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     shop.queue.before = fail_first(1, "enqueue", ResourceExhausted("full"))
     with pytest.raises(QueueFull):
         shop.order()
@@ -231,7 +231,7 @@ def test_a_full_queue_is_reported_immediately() -> None:
 
 
 def test_an_order_that_needs_a_newer_format_is_refused_with_the_command_that_activates_it() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     shop.queue.before = fail_first(1, "enqueue", not_finished())
     with pytest.raises(ComponentUnavailable, match=r"Nothing was ordered.*`bookstore upgrade finish`"):
         shop.order("key")
@@ -239,14 +239,14 @@ def test_an_order_that_needs_a_newer_format_is_refused_with_the_command_that_act
 
 
 def test_an_enqueue_that_reached_no_leader_is_unconfirmed() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     shop.queue.before = fail_first(1, "enqueue", NotLeader("there is an election"))
     with pytest.raises(OrderUnconfirmed):
         shop.order()
 
 
 def test_an_internal_error_is_not_retried() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     shop.queue.before = fail_first(1, "enqueue", InvalidArgument("what is this"))
     with pytest.raises(InvalidArgument):
         shop.order()
@@ -254,7 +254,7 @@ def test_an_internal_error_is_not_retried() -> None:
 
 
 def test_the_same_key_and_body_give_the_same_order_without_a_second_verification() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     first = shop.order("key")
     assert shop.order("key") == first
     assert len(shop.verifier.orders) == 1
@@ -262,7 +262,7 @@ def test_the_same_key_and_body_give_the_same_order_without_a_second_verification
 
 
 def test_a_new_key_is_looked_up_only_if_no_order_was_accepted_recently() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     shop.order("first")
     shop.order("second")
     assert shop.queue.calls == ["get_order", "enqueue", "enqueue"]
@@ -276,7 +276,7 @@ def test_a_new_key_is_looked_up_only_if_no_order_was_accepted_recently() -> None
 
 @pytest.mark.parametrize("verdict", [PASSED, REJECTED, None], ids=["passes", "rejects", "is unavailable"])
 def test_a_retry_through_another_busy_orchestrator_gets_the_first_order(verdict: Verdict | None) -> None:
-    shop, busy = Shop(), Shop(accept_s=1.0)
+    shop, busy = CheckoutOnFakes(), CheckoutOnFakes(accept_s=1.0)
     busy.checkout._queue = shop.queue
     first = shop.order("key")
     busy.order("another")
@@ -297,7 +297,7 @@ def test_only_the_latest_keys_are_remembered() -> None:
 
 def test_a_retry_of_an_accepted_order_never_reports_that_nothing_was_ordered() -> None:
     """The queue's new leader has not applied its whole log yet, and the book's price has risen meanwhile."""
-    shop = Shop()
+    shop = CheckoutOnFakes()
     first = shop.order("key", shownTotalCents=1999)
     shop.queue.is_behind = True
     shop.checkout._books = FakePrices(**{"Book A": 9000, "Book B": 9000})
@@ -306,7 +306,7 @@ def test_a_retry_of_an_accepted_order_never_reports_that_nothing_was_ordered() -
 
 def test_a_retry_of_an_accepted_order_never_reports_a_full_queue() -> None:
     """The node that reports a full queue is a deposed leader that still believes it leads."""
-    shop = Shop()
+    shop = CheckoutOnFakes()
     first = shop.order("key")
     shop.queue.is_behind = True
     shop.queue.before = fail_first(2, "enqueue", ResourceExhausted("full"))
@@ -314,7 +314,7 @@ def test_a_retry_of_an_accepted_order_never_reports_a_full_queue() -> None:
 
 
 def test_the_same_key_with_another_body_is_refused() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     shop.order("key")
     with pytest.raises(KeyReused):
         shop.order("key", userComment="another")
@@ -322,12 +322,12 @@ def test_the_same_key_with_another_body_is_refused() -> None:
 
 
 def test_without_a_key_each_request_is_an_order() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     assert shop.order().order_id != shop.order().order_id
 
 
 def test_with_a_key_nothing_is_verified_while_the_queue_is_unavailable() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     shop.queue.before = fail_first(10**9, "get_order", UNAVAILABLE)
     with pytest.raises(ComponentUnavailable):
         shop.order("key")
@@ -337,7 +337,7 @@ def test_with_a_key_nothing_is_verified_while_the_queue_is_unavailable() -> None
 @pytest.mark.parametrize(("theirs", "ours"), [(REJECTED, PASSED), (PASSED, REJECTED)], ids=["rejected", "accepted"])
 def test_the_first_recorded_verdict_for_a_key_wins_across_orchestrators(theirs: Verdict, ours: Verdict) -> None:
     """If two orchestrators reach opposite verdicts for one idempotency key, both must return the first one recorded."""
-    shop, other = Shop(ours), Shop(theirs)
+    shop, other = CheckoutOnFakes(ours), CheckoutOnFakes(theirs)
     other.checkout._queue = shop.queue
     result: list[OrderRecord] = []
     shop.verifier.meanwhile = lambda: result.append(other.order("key"))
@@ -348,7 +348,7 @@ def test_the_first_recorded_verdict_for_a_key_wins_across_orchestrators(theirs: 
 
 
 def test_a_request_is_refused_if_another_body_took_its_key_meanwhile() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     ticket = shop.checkout.begin("key")
     theirs = commands.Enqueue(
         msgspec.structs.replace(words.order(1), order_id=ticket.order_id), b"theirs", words.BOUNDS
@@ -359,7 +359,7 @@ def test_a_request_is_refused_if_another_body_took_its_key_meanwhile() -> None:
 
 
 def test_concurrent_requests_with_one_key_are_one_order() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     verifying, go_on = threading.Event(), threading.Event()
 
     def meanwhile() -> None:
@@ -382,14 +382,14 @@ def test_concurrent_requests_with_one_key_are_one_order() -> None:
 
 
 def test_an_outcome_request_returns_the_order_whose_response_was_lost() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     record = shop.order("key")
     assert shop.checkout.outcome("key") == record
     assert shop.order("key") == record
 
 
 def test_an_outcome_request_withdraws_an_order_that_was_not_accepted() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     for _ in range(2):
         result = shop.checkout.outcome("key")
         assert (result.state, [reason.code for reason in result.reasons]) == (OrderState.REJECTED, ["withdrawn"])
@@ -399,7 +399,7 @@ def test_an_outcome_request_withdraws_an_order_that_was_not_accepted() -> None:
 
 
 def test_an_outcome_request_withdraws_an_order_that_another_orchestrator_is_verifying() -> None:
-    shop, other = Shop(), Shop()
+    shop, other = CheckoutOnFakes(), CheckoutOnFakes()
     other.checkout._queue = shop.queue
     shop.verifier.meanwhile = lambda: other.checkout.outcome("key")
     with pytest.raises(KeyReused):
@@ -408,7 +408,7 @@ def test_an_outcome_request_withdraws_an_order_that_another_orchestrator_is_veri
 
 
 def test_an_outcome_request_waits_for_a_checkout_in_the_same_process() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     with ThreadPoolExecutor(1) as client:
         requested = threading.Event()
         wait_for = shop.checkout._flights.wait_for
@@ -431,7 +431,7 @@ def test_an_outcome_request_waits_for_a_checkout_in_the_same_process() -> None:
 
 
 def test_the_outcome_is_unavailable_if_the_queue_fails() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     shop.queue.after = fail_first(1, "record_rejection", UNAVAILABLE)
     with pytest.raises(ComponentUnavailable):
         shop.checkout.outcome("key")
@@ -439,7 +439,7 @@ def test_the_outcome_is_unavailable_if_the_queue_fails() -> None:
 
 @pytest.mark.parametrize(("shown_cents", "ordered"), [(None, True), (2000, True), (1999, True), (1998, False)])
 def test_nobody_pays_more_than_was_shown(shown_cents: int | None, ordered: bool) -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     if ordered:
         record = shop.order("key", shownTotalCents=shown_cents)
         assert record.order is not None
@@ -452,19 +452,19 @@ def test_nobody_pays_more_than_was_shown(shown_cents: int | None, ordered: bool)
 
 
 def test_an_order_that_does_not_complete_in_time_is_pending() -> None:
-    shop = Shop(wait_s=0.05)
+    shop = CheckoutOnFakes(wait_s=0.05)
     shop.queue.on_wait = lambda record: None
     assert shop.order_and_wait().state is OrderState.PENDING
 
 
 def test_an_accepted_order_is_pending_even_if_the_queue_never_recovers() -> None:
-    shop = Shop(wait_s=0.05)
+    shop = CheckoutOnFakes(wait_s=0.05)
     shop.queue.before = fail_first(10**9, "get_order", UNAVAILABLE)
     assert shop.order_and_wait(completes_late=True).state is OrderState.PENDING
 
 
 def test_a_request_without_a_long_poll_slot_returns_pending_immediately() -> None:
-    shop = Shop(waiting_max=1)
+    shop = CheckoutOnFakes(waiting_max=1)
     waiting, go_on = threading.Event(), threading.Event()
 
     def on_wait(record: OrderRecord) -> None:
@@ -486,14 +486,14 @@ def test_a_request_without_a_long_poll_slot_returns_pending_immediately() -> Non
 
 @pytest.mark.parametrize("order_id", ["", "x", "0" * 31, "0" * 33, "A" * 32, "0" * 32 + "\n", "../" + "0" * 29])
 def test_a_malformed_id_is_not_found_without_a_call_to_the_queue(order_id: str) -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     with pytest.raises(OrderNotFound):
         shop.checkout.order(order_id, wait_s=0)
     assert shop.queue.calls == []
 
 
 def test_an_unknown_order_is_not_found_and_a_failed_queue_is_unavailable() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     with pytest.raises(OrderNotFound):
         shop.checkout.order("0" * 32, wait_s=0)
     shop.queue.before = fail_first(2, "get_order", UNAVAILABLE)
@@ -502,7 +502,7 @@ def test_an_unknown_order_is_not_found_and_a_failed_queue_is_unavailable() -> No
 
 
 def test_a_ticket_records_whether_it_has_an_idempotency_key() -> None:
-    shop = Shop()
+    shop = CheckoutOnFakes()
     tickets: list[Ticket] = [shop.checkout.begin(None), shop.checkout.begin("key")]
     assert [ticket.keyed for ticket in tickets] == [False, True]
 
@@ -523,7 +523,7 @@ def quoting_reasons() -> tuple[Reason, ...]:
 def test_a_rejection_quotes_the_request_in_every_response_to_it_but_is_stored_without_typed_text() -> None:
     reasons = quoting_reasons()
     assert sum("estonia" in reason.message.lower() for reason in reasons) == 5
-    shop = Shop(Verdict(reasons, 9, VectorClock(), None, ()))
+    shop = CheckoutOnFakes(Verdict(reasons, 9, VectorClock(), None, ()))
     assert [shop.order("key").reasons for _ in range(2)] == [reasons] * 2
     (stored,) = shop.queue.records.values()
     assert b"estonia" not in msgspec.msgpack.encode(stored).lower()
@@ -544,7 +544,7 @@ def test_a_rejection_quotes_the_request_in_every_response_to_it_but_is_stored_wi
 def test_the_message_of_a_new_rule_reaches_the_customer_but_is_not_stored(code: str, message: str) -> None:
     known = Reason("fraud_random_name", "We suspect fraud: the name looks random.")
     reasons = (Reason(code, "We do not serve Ada.", "/user/name"), known)
-    shop = Shop(Verdict(reasons, 9, VectorClock(), None, ()))
+    shop = CheckoutOnFakes(Verdict(reasons, 9, VectorClock(), None, ()))
     assert [shop.order("key").reasons for _ in range(2)] == [reasons] * 2
     (stored,) = shop.queue.records.values()
     assert stored.reasons == (Reason(code, message, "/user/name"), known)
@@ -552,7 +552,7 @@ def test_the_message_of_a_new_rule_reaches_the_customer_but_is_not_stored(code: 
 
 def test_a_new_signal_that_flags_an_order_is_stored_without_its_message() -> None:
     known = Reason("many_books", "the order has 60 books")
-    shop = Shop(dataclasses.replace(PASSED, review_reasons=(Reason("alias", "Ada is an alias"), known)))
+    shop = CheckoutOnFakes(dataclasses.replace(PASSED, review_reasons=(Reason("alias", "Ada is an alias"), known)))
     assert shop.order().order.review_reasons == (Reason("alias", "The order did not pass the check “alias”."), known)
 
 

@@ -9,7 +9,7 @@ from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.shop.catalogue import discovery as module
 from orchestrator.shop.catalogue.discovery import Discovery
 from tests.support.orchestrator.fakes import UNAVAILABLE, FakeGuide
-from tests.support.orchestrator.shop import Shop
+from tests.support.orchestrator.shop import AppOnFakes
 from utils.domain.order import Book
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ResourceExhausted, ServiceError
 
@@ -19,11 +19,11 @@ BOOK_A = Book("book-a", "Book A", "An Author")
 
 
 @pytest.fixture
-def shop() -> Shop:
-    return Shop()
+def shop() -> AppOnFakes:
+    return AppOnFakes()
 
 
-def test_a_search_returns_books_and_the_ranking(shop: Shop) -> None:
+def test_a_search_returns_books_and_the_ranking(shop: AppOnFakes) -> None:
     response = shop.get(f"{SEARCH}?q=%20white%20whale%20&limit=7", SEARCH)
     assert response.get_json() == {"books": BOOKS, "ranking": "semantic"}
     shop.get(f"{SEARCH}?q={quote('Gödel')}", SEARCH)
@@ -31,32 +31,32 @@ def test_a_search_returns_books_and_the_ranking(shop: Shop) -> None:
     assert shop.guide.queries == [("white whale", 7), ("Gödel", 20), ("a\u200db", 20)]
 
 
-def titles_found(shop: Shop, query: str) -> tuple[list[str], str]:
+def titles_found(shop: AppOnFakes, query: str) -> tuple[list[str], str]:
     shop.follower.refresh()
     found = shop.get(f"{SEARCH}?{query}", SEARCH).get_json()
     return [book["title"] for book in found["books"]], found["ranking"]
 
 
-def test_books_with_the_words_come_before_similar_books_and_are_not_repeated(shop: Shop) -> None:
+def test_books_with_the_words_come_before_similar_books_and_are_not_repeated(shop: AppOnFakes) -> None:
     shop.database.add("The White Whale")
     assert titles_found(shop, "q=whale") == (["The White Whale", "Book C"], "semantic")
     shop.guide.found = BOOK_A
     assert titles_found(shop, "q=fiction") == (["Book A"], "semantic")
 
 
-def test_words_that_fill_the_list_need_no_call_to_suggestions(shop: Shop) -> None:
+def test_words_that_fill_the_list_need_no_call_to_suggestions(shop: AppOnFakes) -> None:
     shop.database.add("The White Whale")
     assert titles_found(shop, "q=whale&limit=1") == (["The White Whale"], "full-text")
     assert shop.guide.queries == []
 
 
-def test_words_are_found_while_suggestions_is_unavailable(shop: Shop) -> None:
+def test_words_are_found_while_suggestions_is_unavailable(shop: AppOnFakes) -> None:
     shop.database.add("The White Whale")
     shop.guide.failure = UNAVAILABLE
     assert titles_found(shop, "q=wite%20whale") == (["The White Whale"], "full-text")
 
 
-def test_a_sold_one_off_is_not_offered_as_a_similar_book(shop: Shop) -> None:
+def test_a_sold_one_off_is_not_offered_as_a_similar_book(shop: AppOnFakes) -> None:
     shop.guide.found = BOOK_A
     assert titles_found(shop, "q=whale") == (["Book A"], "semantic")
     shop.database.add("Book A", condition="Used")
@@ -64,14 +64,14 @@ def test_a_sold_one_off_is_not_offered_as_a_similar_book(shop: Shop) -> None:
     assert titles_found(shop, "q=whale") == ([], "semantic")
 
 
-def test_books_are_recommended_for_every_title_of_the_basket(shop: Shop) -> None:
+def test_books_are_recommended_for_every_title_of_the_basket(shop: AppOnFakes) -> None:
     response = shop.get(f"{RECOMMENDATIONS}?title=Dune&title=Release%20It%21&limit=20", RECOMMENDATIONS)
     assert response.get_json() == {"books": BOOKS, "source": "vectors"}
     shop.get(f"{RECOMMENDATIONS}?title=Dune", RECOMMENDATIONS)
     assert shop.guide.queries == [(["Dune", "Release It!"], 20), (["Dune"], 5)]
 
 
-def test_the_suggestions_service_gets_keys_for_ids_and_titles(shop: Shop) -> None:
+def test_the_suggestions_service_gets_keys_for_ids_and_titles(shop: AppOnFakes) -> None:
     shop.database.add("Dnue", title="Dune")
     shop.follower.refresh()
     shop.get(f"{RECOMMENDATIONS}?id=book-a&title=Dune", RECOMMENDATIONS)
@@ -104,7 +104,7 @@ def test_the_suggestions_service_gets_keys_for_ids_and_titles(shop: Shop) -> Non
         f"{RECOMMENDATIONS}?title=Dune&limit=21",
     ],
 )
-def test_invalid_queries_are_refused_without_a_call_to_suggestions(shop: Shop, query: str) -> None:
+def test_invalid_queries_are_refused_without_a_call_to_suggestions(shop: AppOnFakes, query: str) -> None:
     response = shop.get(query, query.partition("?")[0])
     assert response.status_code == 400
     assert response.get_json()["error"]["code"] == "query_invalid"
@@ -113,7 +113,9 @@ def test_invalid_queries_are_refused_without_a_call_to_suggestions(shop: Shop, q
 
 @pytest.mark.parametrize("failure", [UNAVAILABLE, DeadlineExceeded("late"), ResourceExhausted("full")])
 @pytest.mark.parametrize("query", [f"{SEARCH}?q=whale", f"{RECOMMENDATIONS}?title=Dune"])
-def test_unavailable_suggestions_are_503_and_can_be_retried(shop: Shop, query: str, failure: ServiceError) -> None:
+def test_unavailable_suggestions_are_503_and_can_be_retried(
+    shop: AppOnFakes, query: str, failure: ServiceError
+) -> None:
     shop.guide.failure = failure
     response = shop.get(query, query.partition("?")[0])
     assert (response.status_code, response.get_json()["error"]["code"]) == (503, "unavailable")
@@ -122,7 +124,7 @@ def test_unavailable_suggestions_are_503_and_can_be_retried(shop: Shop, query: s
     assert shop.get(query, query.partition("?")[0]).status_code == 200
 
 
-def test_a_query_that_suggestions_finds_invalid_is_an_internal_error(shop: Shop) -> None:
+def test_a_query_that_suggestions_finds_invalid_is_an_internal_error(shop: AppOnFakes) -> None:
     shop.guide.failure = InvalidArgument("no")
     assert shop.get(f"{SEARCH}?q=whale", SEARCH).status_code == 500
 
@@ -130,7 +132,7 @@ def test_a_query_that_suggestions_finds_invalid_is_an_internal_error(shop: Shop)
 def test_queries_beyond_the_concurrency_limit_are_refused_immediately(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "CONCURRENT_QUERIES_MAX", 2)
     guide = FakeGuide()
-    discovery = Discovery(guide, Shop().finder)
+    discovery = Discovery(guide, AppOnFakes().finder)
     refusals: list[str] = []
 
     def query_again() -> None:

@@ -9,7 +9,7 @@ from orchestrator.model.history import Claim, OrderHistory
 from shop_rules.record.order_record import OrderRecord, OrderState, WholeRefund
 from tests.support.orchestrator.api import check_response
 from tests.support.orchestrator.fakes import INSTRUMENT
-from tests.support.orchestrator.shop import Shop
+from tests.support.orchestrator.shop import AppOnFakes
 from tests.support.shiviz import parse
 from utils.clocks.history import HistoryEvent
 from utils.clocks.vector_clock import TRACE_PREFIX, VectorClock
@@ -56,11 +56,11 @@ COMMITTING = msgspec.structs.replace(
 
 
 @pytest.fixture
-def shop() -> Shop:
-    return Shop()
+def shop() -> AppOnFakes:
+    return AppOnFakes()
 
 
-def trace(shop: Shop, history: OrderHistory) -> dict[str, Any]:
+def trace(shop: AppOnFakes, history: OrderHistory) -> dict[str, Any]:
     shop.histories.known[ORDER_ID] = history
     response = shop.get(f"/v2/orders/{ORDER_ID}/trace", "/v2/orders/{orderId}/trace")
     assert response.status_code == 200
@@ -68,7 +68,7 @@ def trace(shop: Shop, history: OrderHistory) -> dict[str, Any]:
     return payload
 
 
-def test_a_queued_order_lists_its_remaining_steps(shop: Shop) -> None:
+def test_a_queued_order_lists_its_remaining_steps(shop: AppOnFakes) -> None:
     payload = trace(shop, PENDING)
     assert (payload["status"], payload["queue"]["position"], payload["queue"]["ended"]) == ("PENDING", 41, False)
     assert payload["pending"] == ["an executor claims the order", "the queue records the result"]
@@ -77,7 +77,7 @@ def test_a_queued_order_lists_its_remaining_steps(shop: Shop) -> None:
     assert payload["unrecorded"] == []
 
 
-def test_current_and_abandoned_attempts_are_listed_with_their_votes(shop: Shop) -> None:
+def test_current_and_abandoned_attempts_are_listed_with_their_votes(shop: AppOnFakes) -> None:
     payload = trace(shop, UNDER_WAY)
     assert payload["queue"]["claim"] == {"executor": "order_executor_2", "epoch": 3}
     assert payload["attempts"] == [
@@ -88,7 +88,7 @@ def test_current_and_abandoned_attempts_are_listed_with_their_votes(shop: Shop) 
     assert payload["unrecorded"] == ["the beginning of attempt 3.1: only its leader knew of it"]
 
 
-def test_each_event_also_has_its_stored_clock_without_the_trace_context(shop: Shop) -> None:
+def test_each_event_also_has_its_stored_clock_without_the_trace_context(shop: AppOnFakes) -> None:
     context = VectorClock({f"{TRACE_PREFIX}abc": 1})
     events = tuple(msgspec.structs.replace(each, clock=each.clock.merge(context)) for each in COMMITTING.events)
     payload = trace(shop, msgspec.structs.replace(COMMITTING, events=events[::-1]))
@@ -96,7 +96,7 @@ def test_each_event_also_has_its_stored_clock_without_the_trace_context(shop: Sh
     assert stored == {(each.host, each.name): each.clock.entries for each in COMMITTING.events}
 
 
-def test_a_decision_is_listed_with_the_participants_that_applied_it(shop: Shop) -> None:
+def test_a_decision_is_listed_with_the_participants_that_applied_it(shop: AppOnFakes) -> None:
     payload = trace(shop, COMMITTING)
     assert payload["decision"] == {"commit": True, "attempt": {"epoch": 3, "number": 2}}
     assert payload["deliveries"] == {"database": "committed"}
@@ -104,7 +104,7 @@ def test_a_decision_is_listed_with_the_participants_that_applied_it(shop: Shop) 
     assert [each["state"] for each in payload["attempts"]] == ["given up", "committed"]
 
 
-def test_a_completed_order_has_nothing_pending(shop: Shop) -> None:
+def test_a_completed_order_has_nothing_pending(shop: AppOnFakes) -> None:
     record = OrderRecord(ORDER_ID, OrderState.APPROVED, 41, b"", order=ORDER, confirmation_code=CODE)
     ended = msgspec.structs.replace(COMMITTING, record=record, claim=None)
     payload = trace(shop, ended)
@@ -113,7 +113,7 @@ def test_a_completed_order_has_nothing_pending(shop: Shop) -> None:
 
 
 @pytest.mark.parametrize("code", ["", "REF-1"])
-def test_a_refund_is_part_of_the_event_history(shop: Shop, code: str) -> None:
+def test_a_refund_is_part_of_the_event_history(shop: AppOnFakes, code: str) -> None:
     refund = WholeRefund("ada", "The parcel was lost.", False, 1_900_000_000_000, refund_code=code)
     record = OrderRecord(ORDER_ID, OrderState.APPROVED, 41, b"", order=ORDER, confirmation_code=CODE, refund=refund)
     payload = trace(shop, msgspec.structs.replace(COMMITTING, record=record, claim=None))
@@ -127,7 +127,7 @@ def test_a_refund_is_part_of_the_event_history(shop: Shop, code: str) -> None:
     }
 
 
-def test_an_order_rejected_by_verification_has_an_event_history(shop: Shop) -> None:
+def test_an_order_rejected_by_verification_has_an_event_history(shop: AppOnFakes) -> None:
     reason = Reason("card_expired", "The card has expired.", "/creditCard/expirationDate")
     record = OrderRecord(ORDER_ID, OrderState.REJECTED, 5, b"", reasons=(reason,))
     kept = event("order_queue", "rejection recorded", orchestrator=1, transaction_verification=1, order_queue=1)
@@ -137,7 +137,7 @@ def test_an_order_rejected_by_verification_has_an_event_history(shop: Shop) -> N
     assert (payload["pending"], payload["unrecorded"], payload["attempts"], payload["decision"]) == ([], [], [], None)
 
 
-def test_an_unavailable_service_is_named_and_an_incomplete_shiviz_log_is_refused(shop: Shop) -> None:
+def test_an_unavailable_service_is_named_and_an_incomplete_shiviz_log_is_refused(shop: AppOnFakes) -> None:
     incomplete = msgspec.structs.replace(PENDING, missing={"order_executor": "no leader answered", "payment": "gone"})
     payload = trace(shop, incomplete)
     assert [part["part"] for part in payload["missing"]] == ["order_executor", "payment"]
@@ -149,7 +149,7 @@ def test_an_unavailable_service_is_named_and_an_incomplete_shiviz_log_is_refused
     assert "order_executor, payment" in refused.get_json()["error"]["message"]
 
 
-def test_the_clocks_count_the_listed_events_in_json_and_shiviz_format(shop: Shop) -> None:
+def test_the_clocks_count_the_listed_events_in_json_and_shiviz_format(shop: AppOnFakes) -> None:
     shop.histories.known[ORDER_ID] = COMMITTING
     response = shop.get(f"/v2/orders/{ORDER_ID}/clock?format=json", "/v2/orders/{orderId}/clock")
     counted = [(each["host"], each["clock"]) for each in response.get_json()["events"]]
@@ -163,12 +163,12 @@ def test_the_clocks_count_the_listed_events_in_json_and_shiviz_format(shop: Shop
 
 @pytest.mark.parametrize("kind", ["trace", "clock"])
 @pytest.mark.parametrize("order_id", ["f" * 32, "F" * 32, "unknown"])
-def test_an_unknown_order_is_not_found(shop: Shop, kind: str, order_id: str) -> None:
+def test_an_unknown_order_is_not_found(shop: AppOnFakes, kind: str, order_id: str) -> None:
     response = shop.get(f"/v2/orders/{order_id}/{kind}", f"/v2/orders/{{orderId}}/{kind}")
     assert (response.status_code, response.get_json()["error"]["code"]) == (404, "order_not_found")
 
 
-def test_an_unknown_format_is_refused(shop: Shop) -> None:
+def test_an_unknown_format_is_refused(shop: AppOnFakes) -> None:
     shop.histories.known[ORDER_ID] = PENDING
     response = shop.client.get(f"/v2/orders/{ORDER_ID}/clock?format=png")
     check_response("get", "/v2/orders/{orderId}/clock", response)

@@ -18,7 +18,7 @@ from tests.support.orchestrator.fakes import FakeDatabase
 SUBJECT, AUTHOR, LANGUAGE, FORMAT, CONDITION = Facet
 
 
-class Shop:
+class SearchOnFakes:
     def __init__(self, *samples: CatalogueBook) -> None:
         self.database = FakeDatabase(
             {book.key: book.price_cents for book in samples}, {book.key: Stock(book.stock, 1, 0) for book in samples}
@@ -39,8 +39,8 @@ class Shop:
 
 
 @pytest.fixture(scope="module")
-def samples() -> Shop:
-    shop = Shop(*load_catalogue())
+def samples() -> SearchOnFakes:
+    shop = SearchOnFakes(*load_catalogue())
     shop.add("Die Blechtrommel", author="Günter Grass", isbn="9780340960196", sku="U-17")
     shop.add("Katz und Maus", author="Grass, Guenter")
     shop.add("Háry János")
@@ -55,8 +55,8 @@ def samples() -> Shop:
 
 
 @pytest.fixture
-def shop() -> Shop:
-    shop = Shop()
+def shop() -> SearchOnFakes:
+    shop = SearchOnFakes()
     shop.add("Éclair", 1250, year=2001, subjects=("Cuisine", "cuisine"), language="French", format="Paperback")
     shop.add("apples", 300, 0, year=-50, subjects=("CUISINE", "Gärten"), language="de", format="Hardcover")
     shop.add("Zinnia", 900, subjects=("garten",), language="Deutsch", format="paperback", condition="Used - Good")
@@ -64,7 +64,7 @@ def shop() -> Shop:
     return shop
 
 
-def test_a_word_is_not_found_inside_another_word(samples: Shop) -> None:
+def test_a_word_is_not_found_inside_another_word(samples: SearchOnFakes) -> None:
     books = samples.search("war").books
     assert books[0]["title"] in {"The Art of War", "War and Peace", "The War of the Worlds"}
     for book in books:
@@ -97,28 +97,28 @@ def test_a_word_is_not_found_inside_another_word(samples: Shop) -> None:
         ("u-17", "Die Blechtrommel", ""),
     ],
 )
-def test_a_book_is_found_as_people_type_it(samples: Shop, text: str, title: str, corrected: str) -> None:
+def test_a_book_is_found_as_people_type_it(samples: SearchOnFakes, text: str, title: str, corrected: str) -> None:
     found = samples.search(text)
     assert (found.books[0]["title"], found.corrected) == (title, corrected)
 
 
 @pytest.mark.parametrize("text", ["Guenter Grass", "Günter Grass"])
-def test_an_umlaut_equals_its_transcription(samples: Shop, text: str) -> None:
+def test_an_umlaut_equals_its_transcription(samples: SearchOnFakes, text: str) -> None:
     assert {"Die Blechtrommel", "Katz und Maus"} <= set(samples.titles(text))
     assert samples.search(text).corrected == ""
 
 
 @pytest.mark.parametrize("text", ["1985", "978-0-340-96019-7", "bizard", "hary potter", "?!", "森林", "x " * 100])
-def test_numbers_first_letters_and_known_words_are_not_corrected(samples: Shop, text: str) -> None:
+def test_numbers_first_letters_and_known_words_are_not_corrected(samples: SearchOnFakes, text: str) -> None:
     assert samples.titles(text) == []
 
 
-def test_an_exact_word_finds_no_similar_word(samples: Shop) -> None:
+def test_an_exact_word_finds_no_similar_word(samples: SearchOnFakes) -> None:
     assert samples.titles("hary") == ["Háry János"]
 
 
 def test_a_whole_title_comes_before_words_in_titles_authors_and_subjects() -> None:
-    shop = Shop()
+    shop = SearchOnFakes()
     shop.add("About Roses", subjects=("rose",))
     shop.add("Beds", author="Ann Rose")
     shop.add("A Rose Garden", stock=0)
@@ -127,9 +127,9 @@ def test_a_whole_title_comes_before_words_in_titles_authors_and_subjects() -> No
     assert shop.titles("rose") == ["The Rose", "One Rose", "A Rose Garden", "Beds", "About Roses"]
 
 
-def shop_of(*books: tuple[str, str]) -> Shop:
+def shop_of(*books: tuple[str, str]) -> SearchOnFakes:
     """Each book is a title and its author."""
-    shop = Shop()
+    shop = SearchOnFakes()
     for number, (title, author) in enumerate(books):
         shop.add(f"{title} [{number}]", title=title, author=author)
     return shop
@@ -263,18 +263,18 @@ def test_ordinary_words_are_not_joined_into_a_name() -> None:
 
 
 def test_the_placeholder_books_come_last() -> None:
-    titles = Shop(*load_catalogue()[:30]).titles()
+    titles = SearchOnFakes(*load_catalogue()[:30]).titles()
     assert (titles[0], titles[24:]) == ("Harry Potter", [f"Book {letter}" for letter in "ABCDEF"])
 
 
-def test_spellings_of_a_value_are_counted_together(shop: Shop) -> None:
+def test_spellings_of_a_value_are_counted_together(shop: SearchOnFakes) -> None:
     assert shop.counts(SUBJECT) == {"garten": 3, "CUISINE": 2}
     assert shop.counts(LANGUAGE) == {"ger": 3, "Elvish": 1, "French": 1}
     assert shop.counts(CONDITION) == {"Neu": 3, "Used - Good": 1}
     assert shop.titles(chosen=((LANGUAGE, "allemand"), (SUBJECT, "GÄRTEN"), (FORMAT, "Paperback"))) == ["Zinnia"]
 
 
-def test_a_count_applies_every_filter_but_its_own(shop: Shop) -> None:
+def test_a_count_applies_every_filter_but_its_own(shop: SearchOnFakes) -> None:
     chosen = (FORMAT, "paperback"), (SUBJECT, "cuisine")
     assert shop.titles(chosen=chosen) == ["Éclair"]
     assert shop.counts(FORMAT, chosen=chosen) == {"paperback": 1, "Hardcover": 1}
@@ -285,17 +285,17 @@ def test_a_count_applies_every_filter_but_its_own(shop: Shop) -> None:
     assert shop.counts(AUTHOR, chosen=((AUTHOR, "Nobody"),)) == {"Nobody": 0}
 
 
-def test_a_price_range_includes_its_ends(shop: Shop) -> None:
+def test_a_price_range_includes_its_ends(shop: SearchOnFakes) -> None:
     assert shop.titles(min_cents=900, max_cents=1249) == ["Moss", "Zinnia"]
     assert shop.titles(max_cents=300) == ["apples"]
 
 
-def test_price_limits_are_round_and_ignore_the_chosen_range(shop: Shop) -> None:
+def test_price_limits_are_round_and_ignore_the_chosen_range(shop: SearchOnFakes) -> None:
     assert shop.search(min_cents=1000).counts.up_to == {300: 1, 1000: 3}
     assert shop.search("moss").counts.up_to == shop.search("nothing").counts.up_to == {}
 
 
-def test_a_list_is_scanned_again_only_after_a_change_that_affects_lists(shop: Shop) -> None:
+def test_a_list_is_scanned_again_only_after_a_change_that_affects_lists(shop: SearchOnFakes) -> None:
     counts = shop.search().counts
     shop.database.stocks["Moss"] = Stock(1, 2, 0)
     assert shop.search().counts is counts
@@ -313,11 +313,11 @@ def test_a_list_is_scanned_again_only_after_a_change_that_affects_lists(shop: Sh
         (Sort.NEWEST, ["Moss", "Éclair", "apples", "Zinnia"]),
     ],
 )
-def test_pages_follow_the_sort_order(shop: Shop, sort: Sort, titles: list[str]) -> None:
+def test_pages_follow_the_sort_order(shop: SearchOnFakes, sort: Sort, titles: list[str]) -> None:
     assert [title for start in (0, 2, 4) for title in shop.titles("", range(start, start + 2), sort=sort)] == titles
 
 
-def test_a_sold_one_off_leaves_the_lists_until_it_is_back(shop: Shop) -> None:
+def test_a_sold_one_off_leaves_the_lists_until_it_is_back(shop: SearchOnFakes) -> None:
     shop.add("Zinnia [2]", title="Zinnia", author="A. Bell")
     shop.add("Zinnia", stock=0, author="A. Bell", condition="Used - Good")
     assert shop.titles(sort=Sort.TITLE) == ["apples", "Éclair", "Moss", "Zinnia"]
@@ -329,7 +329,7 @@ def test_a_sold_one_off_leaves_the_lists_until_it_is_back(shop: Shop) -> None:
     assert shop.titles("zinnia") == ["Zinnia", "Zinnia"]
 
 
-def test_edits_and_removals_reach_words_counts_and_order(shop: Shop) -> None:
+def test_edits_and_removals_reach_words_counts_and_order(shop: SearchOnFakes) -> None:
     for number in range(300):
         shop.add("Moss", title=f"Algae {number}", subjects=(f"sea {number}",))
         shop.follower.refresh()
@@ -341,7 +341,7 @@ def test_edits_and_removals_reach_words_counts_and_order(shop: Shop) -> None:
     assert shop.titles("zinnia") == ["Zinnia"]
 
 
-def test_candidates_obey_the_filters_and_do_not_repeat_matches(shop: Shop) -> None:
+def test_candidates_obey_the_filters_and_do_not_repeat_matches(shop: SearchOnFakes) -> None:
     shop.follower.refresh()
     candidates = [own_book_id(key) for key in ("Zinnia", "unknown", "Éclair", "apples", "Moss")]
     found = shop.cache.search(BookQuery(text="moss", chosen=((SUBJECT, "garten"),)), range(9), candidates)

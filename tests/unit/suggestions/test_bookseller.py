@@ -58,7 +58,7 @@ class EchoingChooser(Chooser):
 
 
 @dataclass
-class Shop:
+class RecommenderOnFakes:
     source: str
 
     async def suggests(
@@ -84,15 +84,17 @@ class Shop:
 
 
 @pytest.fixture(params=["vectors", "static", "ai"])
-def shop(request: pytest.FixtureRequest) -> Shop:
-    return Shop(request.param)
+def shop(request: pytest.FixtureRequest) -> RecommenderOnFakes:
+    return RecommenderOnFakes(request.param)
 
 
 OTHERS = [book("Kelp", "Ida Quill"), book("Wrack", "Tom Reed"), book("Dulse", "Eva Stone")]
 BASKET = book("The Salt Road", "Ada Marsh")
 
 
-async def test_no_other_edition_of_the_basket_or_of_an_earlier_purchase_and_no_work_twice(shop: Shop) -> None:
+async def test_no_other_edition_of_the_basket_or_of_an_earlier_purchase_and_no_work_twice(
+    shop: RecommenderOnFakes,
+) -> None:
     basket = book("The Handmaid's Tale : A Novel", "Margaret Atwood")
     earlier = book("Xenocide (Ender Wiggins Saga (Paperback))", "Orson Scott Card")
     near = [
@@ -105,7 +107,7 @@ async def test_no_other_edition_of_the_basket_or_of_an_earlier_purchase_and_no_w
     assert await shop.suggests([basket], near, earlier=[earlier]) == OTHERS
 
 
-async def test_the_author_counts_more_than_a_shared_word(shop: Shop) -> None:
+async def test_the_author_counts_more_than_a_shared_word(shop: RecommenderOnFakes) -> None:
     near = [book("The Rules of Attraction", "Bret Easton Ellis"), book("Four Blondes", "Candace Bushnell")]
     same_author = book("The Fifth Gospel", "Caldwell, Ian", "Thrillers")
     namesake = book("Lakeside", "Iris Caldwell", "Thrillers")
@@ -113,7 +115,7 @@ async def test_the_author_counts_more_than_a_shared_word(shop: Shop) -> None:
     assert found == [same_author, *near]
 
 
-async def test_the_author_of_an_earlier_purchase_counts_less_than_the_basket_s(shop: Shop) -> None:
+async def test_the_author_of_an_earlier_purchase_counts_less_than_the_basket_s(shop: RecommenderOnFakes) -> None:
     by_earlier_author, by_basket_author = book("Ebb", "Leo Fern"), book("Flood", "Ada Marsh")
     near = [*OTHERS, by_earlier_author]
     found = await shop.suggests([BASKET], near, [by_basket_author], earlier=[book("Neap", "Leo Fern")])
@@ -124,7 +126,7 @@ def potter(name: str, number: int) -> CatalogueBook:
     return book(f"Harry Potter and the {name} (Book {number})", "J. K. Rowling", "Juvenile Fiction")
 
 
-async def test_the_next_volume_comes_first_if_it_is_in_stock(shop: Shop) -> None:
+async def test_the_next_volume_comes_first_if_it_is_in_stock(shop: RecommenderOnFakes) -> None:
     guide = book("A Guide to Harry Potter", "Ida Quill", "Juvenile Fiction")
     first, second = potter("Sorcerer's Stone", 1), potter("Chamber of Secrets", 2)
     basket, fifth = [potter("Goblet of Fire", 4)], potter("Order of the Phoenix", 5)
@@ -133,7 +135,7 @@ async def test_the_next_volume_comes_first_if_it_is_in_stock(shop: Shop) -> None
     assert await shop.suggests(basket, near, [fifth], sold_out=[fifth]) == [second, first, guide]
 
 
-async def test_the_next_volume_is_of_the_same_series_and_is_found_among_many_books(shop: Shop) -> None:
+async def test_the_next_volume_is_of_the_same_series_and_is_found_among_many_books(shop: RecommenderOnFakes) -> None:
     many = [book(f"Harbour {number}", "Ada Marsh") for number in range(5 * limits.COMPARED_PER_AUTHOR_MAX)]
     other_series = book("Gale (The Mage Winds, Book 2)", "Ada Marsh")
     second = book("Flood : Book Two of The Mage Storms", "Ada Marsh", "Fantasy")
@@ -142,14 +144,16 @@ async def test_the_next_volume_is_of_the_same_series_and_is_found_among_many_boo
 
 
 @pytest.mark.parametrize("titles", [("Gale (Winds, #2)", "Calm (Winds, #1)"), ("Winds 2: Gale", "Winds 1: Calm")])
-async def test_another_series_is_offered_from_its_first_volume(shop: Shop, titles: tuple[str, str]) -> None:
+async def test_another_series_is_offered_from_its_first_volume(
+    shop: RecommenderOnFakes, titles: tuple[str, str]
+) -> None:
     near = [book(title, "Ada Marsh") for title in titles]
     assert await shop.suggests([BASKET], near) == near[::-1]
 
 
 @pytest.mark.parametrize("with_it", [[], [BASKET]])
 async def test_only_books_for_children_follow_one_even_if_they_are_too_few(
-    shop: Shop, with_it: list[CatalogueBook]
+    shop: RecommenderOnFakes, with_it: list[CatalogueBook]
 ) -> None:
     basket = [book("Charlie and the Chocolate Factory", "Roald Dahl", "Juvenile Fiction"), *with_it]
     for_adults = [book("Candy", "Luke Davies"), book("My Uncle Oswald", "Roald Dahl")]
@@ -158,50 +162,52 @@ async def test_only_books_for_children_follow_one_even_if_they_are_too_few(
     assert await shop.suggests(basket, for_adults) == []
 
 
-async def test_an_earlier_purchase_for_a_child_restricts_nothing(shop: Shop) -> None:
+async def test_an_earlier_purchase_for_a_child_restricts_nothing(shop: RecommenderOnFakes) -> None:
     assert await shop.suggests([BASKET], OTHERS, earlier=[potter("Goblet of Fire", 4)]) == OTHERS
 
 
-async def test_sales_raise_a_book_but_not_above_the_author_s(shop: Shop) -> None:
+async def test_sales_raise_a_book_but_not_above_the_author_s(shop: RecommenderOnFakes) -> None:
     same_author = book("Flood", "Ada Marsh")
     found = await shop.suggests([BASKET], OTHERS, [same_author], orders={OTHERS[2]: 500})
     assert found == [same_author, OTHERS[2], OTHERS[0]]
 
 
-async def test_the_sales_of_a_work_s_editions_add_up_even_if_those_are_sold_out(shop: Shop) -> None:
+async def test_the_sales_of_a_work_s_editions_add_up_even_if_those_are_sold_out(shop: RecommenderOnFakes) -> None:
     copies = [book(f"Dulse ({binding})", "Eva Stone") for binding in ("Paperback", "Hardcover")]
     orders = {OTHERS[1]: 6, **dict.fromkeys(copies, 5)}
     assert await shop.suggests([BASKET], OTHERS, copies, orders=orders, sold_out=copies) == OTHERS[::-1]
 
 
 @pytest.mark.parametrize("shelf", ["Pappbilderbuch", "Kinderbuch ab 6", "Enfants", "Ages 5-8"])
-async def test_the_author_s_books_for_adults_never_follow_one_from_a_children_s_shelf(shop: Shop, shelf: str) -> None:
+async def test_the_author_s_books_for_adults_never_follow_one_from_a_children_s_shelf(
+    shop: RecommenderOnFakes, shelf: str
+) -> None:
     near = [bare("Velvet Nights", "Ada Marsh", "Erotica"), bare("Little Crab", "Ada Marsh", shelf)]
     assert await shop.suggests([bare("Little Seal", "Ada Marsh", shelf)], near) == near[1:]
 
 
 async def test_the_first_sale_makes_no_best_seller() -> None:
     near = [book(f"Harbour {number}", f"Ada {surname}") for number, surname in enumerate("BCDEFGHIJ")]
-    shop = Shop("vectors")
+    shop = RecommenderOnFakes("vectors")
     assert await shop.suggests([BASKET], near, orders={near[-1]: 1}) == near[:3]
     assert await shop.suggests([BASKET], near, orders={near[-1]: 10}) == [near[-1], *near[:2]]
     assert shop.store.also == [[near[-1].book_id]]
 
 
-async def test_a_shared_subject_decides_between_similar_books(shop: Shop) -> None:
+async def test_a_shared_subject_decides_between_similar_books(shop: RecommenderOnFakes) -> None:
     near = [book("Salt Mining", "Leo Fern", "Technology"), book("Kelp", "Ida Quill", "Fiction")]
     # Without vectors, nothing relates a book on another subject.
     assert await shop.suggests([BASKET], near) == (near[1:] if shop.source == "static" else near[::-1])
 
 
-async def test_neither_a_shared_word_nor_sales_are_a_reason(shop: Shop) -> None:
+async def test_neither_a_shared_word_nor_sales_are_a_reason(shop: RecommenderOnFakes) -> None:
     basket, same_author = bare("Gone with the Wind", "Margaret Mitchell"), bare("Lost Laysen", "Margaret Mitchell")
     near = [bare("Gone Girl", "Gillian Flynn"), book("Goodnight Moon", "Margaret Wise Brown")]
     assert await shop.suggests([basket], near, orders={near[0]: 30}) == []
     assert await shop.suggests([basket], near, [same_author], orders={near[0]: 30}) == [same_author]
 
 
-async def test_without_descriptions_only_a_narrow_subject_is_a_reason(shop: Shop) -> None:
+async def test_without_descriptions_only_a_narrow_subject_is_a_reason(shop: RecommenderOnFakes) -> None:
     novels = [bare(f"Harbour {number}", f"Leo Fern{'s' * number}", "Novel") for number in range(30)]
     near = [novels[0], bare("Air Law", "Tom Reed", "Air"), bare("Kelp", "Ida Quill", "Sailing")]
     basket = bare("Thin Air", "Ada Marsh", "Novel", "Air", "Sailing")
@@ -218,14 +224,14 @@ async def test_a_best_seller_must_be_about_as_similar_as_the_nearest_books() -> 
     assert (await recommender.recommend([BASKET.key], 2)).books == (close.book, nearest[0].book)
 
 
-async def test_a_translator_is_not_the_author_but_a_coauthor_is(shop: Shop) -> None:
+async def test_a_translator_is_not_the_author_but_a_coauthor_is(shop: RecommenderOnFakes) -> None:
     far = [bare("Kelp", "Ida Quill"), bare("Wrack", "Tom Reed, Ida Quill"), bare("Flood", "Ada Marsh, Leo Fern")]
     assert await shop.suggests([bare("Ebb", "Ada Marsh, Ida Quill")], far) == far[2:]
     assert await shop.suggests([bare("Ebb", "Eva Stone and Ida Quill")], far) == far[:1]
 
 
 @pytest.mark.parametrize("author", ["Kugane Maruyama; so-bin", "Kugane Maruyama, so-bin"])
-async def test_an_illustrator_with_one_name_does_not_hide_the_author(shop: Shop, author: str) -> None:
+async def test_an_illustrator_with_one_name_does_not_hide_the_author(shop: RecommenderOnFakes, author: str) -> None:
     other = bare("Flood", "Kugane Maruyama")
     assert await shop.suggests([bare("Ebb", author)], [other]) == [other]
 
