@@ -14,12 +14,20 @@ from bookstore.launcher.ports import reserve_ports
 from tests.support.relay import Relay
 from tests.support.startup import WAITING, Startup, messages
 from tests.support.waiting import eventually_async
+from tests.unit.order_executor.virtual_time import VirtualTimeLoop
 from utils.pb import raft_pb2, raft_pb2_grpc
-from utils.raft.core.messages import PreVoteRequest, PreVoteResponse, RaftMessage, TimeoutNowRequest
+from utils.raft.core.messages import (
+    InstallSnapshotRequest,
+    PreVoteRequest,
+    PreVoteResponse,
+    RaftMessage,
+    TimeoutNowRequest,
+)
 from utils.raft.core.ready import RaftRole
 from utils.raft.io import transport as module
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.codec import message_to_proto
+from utils.raft.io.heartbeats import FRAGMENT_BYTES, heartbeat_of
 from utils.raft.io.servicer import RaftServicer
 from utils.raft.io.status import RaftStatus
 from utils.raft.io.transport import GrpcTransport
@@ -124,6 +132,43 @@ async def test_the_queue_for_an_unavailable_peer_is_bounded() -> None:
             assert len(received) <= module.MESSAGES_WAITING_MAX + 1
 
 
+def _chunk(size_bytes: int) -> RaftMessage:
+    return RaftMessage("node_1", "node_2", InstallSnapshotRequest(1, 1, 1, b"", 0, bytes(size_bytes), done=True))
+
+
+async def test_a_full_queue_still_takes_what_flow_control_allows() -> None:
+    inbox = Inbox()
+    async with _served(_servicer(inbox)) as port, _transport(port) as transport:
+        kept = [*[_message(1)] * module.MESSAGES_WAITING_MAX, _chunk(1)]
+        transport.send([*kept[:-1], _message(2), kept[-1]])
+        assert [await inbox.next() for _ in kept] == kept
+
+
+@pytest.mark.parametrize(("readers", "heartbeats"), [({"node_2"}, 3), (set(), 0)], ids=["current", "release 1.4"])
+async def test_each_fragment_of_a_large_message_brings_a_heartbeat(readers: set[str], heartbeats: int) -> None:
+    inbox = Inbox()
+    large = _chunk(3 * FRAGMENT_BYTES)
+    async with _served(_servicer(inbox)) as port, _transport(port) as transport:
+        transport.fragment_readers.update(readers)
+        transport.send([_message(1), large, _message(2)])
+        expected = [_message(1), *[heartbeat_of(large)] * heartbeats, large, _message(2)]
+        assert [await inbox.next() for _ in expected] == expected
+
+
+async def test_a_peer_that_goes_back_to_an_earlier_release_gets_no_more_fragments() -> None:
+    inbox, readers = Inbox(), set[str]()
+    servicer = RaftServicer(inbox, cluster_id="c", node_id="node_2", fragment_readers=readers)
+    async with _served(servicer) as port, _transport(port) as transport:
+        await _deliver(_message(1), transport, inbox)
+        assert readers == {"node_1"}
+        async with grpc.aio.insecure_channel(f"127.0.0.1:{port}") as channel:
+            batch = raft_pb2.MessageBatch(cluster_id="c", messages=[message_to_proto(_message(2))])
+            await transport.close()
+            await inbox.ended.get()
+            await raft_pb2_grpc.RaftServiceStub(channel).Deliver(iter([batch]))
+        assert readers == set()
+
+
 class Counted(RaftServicer):
     streams = 0
 
@@ -168,6 +213,30 @@ async def test_a_stream_in_use_is_replaced_only_if_the_peer_is_unresponsive(paus
             if responds:
                 transport.heard("node_2")
     assert (servicer.streams == 1) is responds
+
+
+@pytest.mark.parametrize("responds", [True, False])
+def test_a_slow_write_keeps_its_connection_while_the_peer_responds(
+    monkeypatch: pytest.MonkeyPatch, responds: bool
+) -> None:
+    async def write(batch: raft_pb2.MessageBatch) -> None:
+        await asyncio.sleep(10 if batch.messages else 0)
+
+    stream = mock.Mock(write=write, done=lambda: False)
+    connect = mock.Mock(return_value=mock.Mock(stream=stream, credentials_version=None, close=mock.AsyncMock()))
+    monkeypatch.setattr(module, "_Connection", connect)
+
+    async def scenario() -> None:
+        async with _transport(1) as transport:
+            for _ in range(30):
+                transport.send([_chunk(1)])
+                await asyncio.sleep(1)
+                if responds:
+                    transport.heard("node_2")
+
+    with asyncio.Runner(loop_factory=VirtualTimeLoop) as runner:
+        runner.run(scenario())
+    assert (connect.call_count == 1) is responds
 
 
 async def test_the_first_vote_request_arrives_although_the_idle_connection_has_died_silently(pause: Any) -> None:
