@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from tests.unit.order_executor.virtual_time import VirtualTimeLoop
+from tests.support.virtual_time import VirtualTimeLoop
 from utils.retries import repeat
 from utils.stretch import Stretch, starvation
 from utils.tasks import background

@@ -14,7 +14,7 @@ import pytest
 from bookstore.backup import tables
 from bookstore.backup.archive import Table
 from bookstore.backup.downloads import download_all
-from tests.unit.order_queue.harness import Context
+from tests.support.order_queue.harness import Context
 from utils.cluster import backup_service
 from utils.cluster.backup_service import KEPT_S, BackupServicer, Capture
 from utils.pb import backup_pb2 as pb

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from tests.integration.rpc.serving import Get, stub_of
+from tests.support.rpc.serving import Get, stub_of
 from tests.unit.rpc.memory_network import SILENT, Host, MemoryNetwork, _Pipe
 from utils.pb.fragment_pb2 import Fragment
 from utils.pb.multiplex_pb2 import CallBatch, OutcomeBatch

@@ -13,8 +13,8 @@ import structlog
 from bookstore.launcher.ports import reserve_ports
 from tests.support.relay import Relay
 from tests.support.startup import WAITING, Startup, messages
+from tests.support.virtual_time import VirtualTimeLoop
 from tests.support.waiting import eventually_async
-from tests.unit.order_executor.virtual_time import VirtualTimeLoop
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.core.messages import (
     InstallSnapshotRequest,
