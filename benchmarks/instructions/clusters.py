@@ -9,14 +9,14 @@ from typing import Final
 
 from benchmarks.instructions.load import CLIENTS, IDLE_S, ORDERS, WARM_UP_ORDERS, Measured
 from tests.faults.system.run import simulate
-from tests.faults.system.shop import Shop
+from tests.faults.system.shop import SimulatedShop
 
 # Within this time, the followers have applied every order, and the queue has recorded it.
 _AFTERMATH_S: Final = 0.6
 
 
 def take_orders(measured: Measured) -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         await _buy(shop, WARM_UP_ORDERS)
         with measured():
             await _buy(shop, ORDERS)
@@ -25,7 +25,7 @@ def take_orders(measured: Measured) -> None:
 
 
 def stay_idle(measured: Measured) -> None:
-    async def scenario(_shop: Shop) -> None:
+    async def scenario(_shop: SimulatedShop) -> None:
         await asyncio.sleep(_AFTERMATH_S)
         with measured():
             await asyncio.sleep(IDLE_S)
@@ -33,7 +33,7 @@ def stay_idle(measured: Measured) -> None:
     simulate(scenario)
 
 
-async def _buy(shop: Shop, orders: int) -> None:
+async def _buy(shop: SimulatedShop, orders: int) -> None:
     async def client() -> None:
         for _ in range(orders // CLIENTS):
             order = await shop.customers.buy()

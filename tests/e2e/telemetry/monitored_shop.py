@@ -17,9 +17,9 @@ from bookstore.launcher.ports import reserve_ports
 from bookstore.launcher.system import HOST, PAYMENT, PORTS, POSTGRES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import database_of, order_body, runtime, with_channel
-from tests.conftest import FIXED_PAYMENT_OUTCOMES
 from tests.e2e.telemetry.prometheus import INTERVAL_S, Prometheus, running_prometheus
 from tests.support.otlp import OtlpReceiver
+from tests.support.shop import FIXED_PAYMENT_OUTCOMES
 from tests.support.waiting import eventually
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import price_key, stock_key
@@ -56,7 +56,7 @@ class Monitors:
 
 
 @dataclass
-class Shop:
+class MonitoredShop:
     system: RunningSystem
     http: httpx.Client
     receiver: OtlpReceiver
@@ -124,7 +124,7 @@ def _resume(process: psutil.Process) -> None:
 
 
 @contextmanager
-def running_shop(directory: Path, **settings: str) -> Iterator[Shop]:
+def running_shop(directory: Path, **settings: str) -> Iterator[MonitoredShop]:
     *reserved, unused = reserve_ports(len(SERVICES) + 1)
     ports = dict(zip(SERVICES, reserved, strict=True))
     own = {name: {"OTEL_EXPORTER_PROMETHEUS_PORT": str(port)} for name, port in ports.items()}
@@ -146,7 +146,7 @@ def running_shop(directory: Path, **settings: str) -> Iterator[Shop]:
         ):
             call_as(system.state.tls_dir)
             try:
-                shop = Shop(system, http, receiver, ports)
+                shop = MonitoredShop(system, http, receiver, ports)
                 shop.stock(BOOK, 10_000)
                 yield shop
             finally:

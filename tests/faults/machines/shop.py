@@ -13,9 +13,9 @@ from typing import Any
 import yaml
 
 from bookstore.launcher.system import DB_NODES, PAYMENT, QUEUE_NODES
-from tests.deploy.compose.compose import BUILD_TIMEOUT_S, ROOT, Compose
 from tests.faults.machines.cluster import CONTROL_ADDRESS, KEYS, POD_LOGS, STATE, Cluster, is_ready
 from tests.faults.machines.programs import CACHE, run, unpack_images
+from tests.support.compose import BUILD_TIMEOUT_S, ROOT, Compose
 from tests.support.released import released_code
 from tests.support.waiting import eventually
 from utils.identity.files import CERTIFICATE, TlsFiles
@@ -66,7 +66,7 @@ def _build(code: Path, tag: str) -> None:
         run("docker", "tag", f"bookstore-{name}:latest", f"bookstore-{name}:{tag}")
 
 
-class Shop:
+class KubernetesShop:
     """Provides what the chaos run's Observer needs. `secrets` are variables for `deploy.kubernetes.secrets`."""
 
     def __init__(self, cluster: Cluster, secrets: Mapping[str, str], settings: Mapping[str, str]) -> None:

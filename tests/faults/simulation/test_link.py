@@ -1,6 +1,6 @@
 """A cluster on links with a bandwidth."""
 
-from tests.unit.raft.scenarios.stage import Stage
+from tests.faults.simulation.stage import Stage
 
 
 def test_a_leader_keeps_its_term_while_a_large_entry_takes_many_election_timeouts() -> None:

@@ -10,7 +10,7 @@ from tests.faults.system import faults
 from tests.faults.system.customers import ACKNOWLEDGED
 from tests.faults.system.faults import Fault
 from tests.faults.system.run import Scenario
-from tests.faults.system.shop import Shop
+from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.world.host import Host
 from tests.faults.system.world.network import LinkFault
 from tests.faults.system.world.patches import FENCED
@@ -51,18 +51,18 @@ _POLL_S: Final = 0.05
 _CROWD: Final = 8
 
 
-async def after_a_step(shop: Shop) -> None:
+async def after_a_step(shop: SimulatedShop) -> None:
     """A process fails just before or after it reports a step."""
     shop.customers.add_visitor(is_varied=True)
     await _strike_after(shop, [shop.rng.choice(STEPS)], _WAIT_S_MAX)
 
 
-async def after_a_rare_step(shop: Shop, within_s: float) -> None:
+async def after_a_rare_step(shop: SimulatedShop, within_s: float) -> None:
     """Like `after_a_step`, beside other faults. It waits for only two steps, or the most frequent would always win."""
     await _strike_after(shop, shop.rng.sample(RARE_STEPS, 2), within_s)
 
 
-async def after_an_acknowledgement(shop: Shop) -> None:
+async def after_an_acknowledgement(shop: SimulatedShop) -> None:
     """The queue commits slowly, and loses its power as soon as a customer has been told that an order is stored."""
     nodes = shop.clusters[QUEUE]
     with faults.together(map(faults.disk_slow, nodes)):
@@ -74,7 +74,7 @@ async def after_an_acknowledgement(shop: Shop) -> None:
         await asyncio.sleep(_POLL_S)
 
 
-async def before_a_response(shop: Shop, *, worst_case: bool = False) -> None:
+async def before_a_response(shop: SimulatedShop, *, worst_case: bool = False) -> None:
     """The queue stores an order, but the connection is reset, and stays down until about the customer's deadline."""
     deadline_s = shop.rng.uniform(0.4, 1)
     if worst_case or shop.rng.random() < 0.5:
@@ -89,7 +89,7 @@ async def before_a_response(shop: Shop, *, worst_case: bool = False) -> None:
         await asyncio.sleep(deadline_s * (1.5 if worst_case else shop.rng.uniform(0.7, 1.5)))
 
 
-async def along_an_order(shop: Shop) -> None:
+async def along_an_order(shop: SimulatedShop) -> None:
     """At each step of an order, the message that reports it is lost. No failover comes to clean up afterwards."""
     shop.customers.add_visitor()
     for text in STEPS:
@@ -98,7 +98,7 @@ async def along_an_order(shop: Shop) -> None:
             faults.reset_connections(shop.hosts[step.source])
 
 
-async def before_a_vote(shop: Shop) -> None:
+async def before_a_vote(shop: SimulatedShop) -> None:
     """One participant votes late, so the other is in doubt. Meanwhile, larger orders overtake smaller ones."""
     with _disks_hung(shop, shop.rng.choice((DATABASE, PAYMENT))):
         for copies in (1, 1, 2, 3):
@@ -106,7 +106,7 @@ async def before_a_vote(shop: Shop) -> None:
             await asyncio.sleep(shop.rng.uniform(0.05, 0.25))
 
 
-async def during_a_rush(shop: Shop) -> None:
+async def during_a_rush(shop: SimulatedShop) -> None:
     """Orders fill a queue that commits slowly, and resets make the channel deliver them again."""
     with faults.together(map(faults.disk_slow, shop.clusters[QUEUE])):
         for _ in range(_CROWD):
@@ -119,7 +119,7 @@ async def during_a_rush(shop: Shop) -> None:
                     await asyncio.sleep(2 * _round_trip_s(shop))
 
 
-async def beside_a_deposed_leader(shop: Shop, cluster: str = "") -> None:
+async def beside_a_deposed_leader(shop: SimulatedShop, cluster: str = "") -> None:
     """A leader sleeps through an election in the middle of an order. It resumes with its clients, but without peers."""
     cluster = cluster or shop.rng.choice(shop.replicated or shop.raft_clusters)
     shop.customers.add_visitor(is_varied=True)
@@ -138,7 +138,7 @@ async def beside_a_deposed_leader(shop: Shop, cluster: str = "") -> None:
         await asyncio.gather(asyncio.sleep(shop.rng.uniform(0.2, 1)), *reads)
 
 
-async def between_the_votes(shop: Shop) -> None:
+async def between_the_votes(shop: SimulatedShop) -> None:
     """Payment loses its journal after its vote, and rebuilds it while the order is still undecided."""
     payment = shop.leader(PAYMENT)
     with _disks_hung(shop, DATABASE):
@@ -152,7 +152,7 @@ async def between_the_votes(shop: Shop) -> None:
             shop.events.add("simulator", "AIMS AT a lost vote")
 
 
-async def after_a_busy_snapshot(shop: Shop) -> None:
+async def after_a_busy_snapshot(shop: SimulatedShop) -> None:
     """Clusters restart from snapshots in which one order is decided but unacknowledged, and another is prepared."""
     late = shop.rng.choice((DATABASE, PAYMENT)) if PAYMENT in shop.raft_clusters else PAYMENT
     nodes = [node for cluster in shop.raft_clusters if cluster != late for node in shop.clusters[cluster]]
@@ -168,7 +168,7 @@ async def after_a_busy_snapshot(shop: Shop) -> None:
             pass
 
 
-async def before_a_late_decision(shop: Shop) -> None:
+async def before_a_late_decision(shop: SimulatedShop) -> None:
     """A Bully leader's decision reaches the database only while its successor prepares the same order again."""
     shop.customers.add_visitor()
     for _ in (DATABASE, PAYMENT):
@@ -187,7 +187,7 @@ async def before_a_late_decision(shop: Shop) -> None:
         await shop.events.next(FENCED, within_s=_WAIT_S_MAX / 4)
 
 
-async def at_a_full_queue(shop: Shop) -> None:
+async def at_a_full_queue(shop: SimulatedShop) -> None:
     """A full queue refuses the channel's retry, although the first delivery is in its log, behind a completion."""
     place_order = partial(shop.customers.add_hasty_visitor, deadline_s=2 * _WAIT_S_MAX)
     # A refusal needs a read barrier, which one fast follower confirms before the slow majority commits.
@@ -209,7 +209,7 @@ async def at_a_full_queue(shop: Shop) -> None:
         await asyncio.sleep(faults.SLOW_DISK_S)
 
 
-def possible_in(shop: Shop) -> list[Scenario]:
+def possible_in(shop: SimulatedShop) -> list[Scenario]:
     """Returns the aimed faults whose moment can come with the shop's setup."""
     plots: list[Scenario] = [
         after_a_step,
@@ -230,7 +230,7 @@ def possible_in(shop: Shop) -> list[Scenario]:
     return plots
 
 
-async def _strike_after(shop: Shop, steps: list[str], within_s: float) -> None:
+async def _strike_after(shop: SimulatedShop, steps: list[str], within_s: float) -> None:
     step = await shop.events.next(*steps, within_s=within_s)
     if step is None:
         return
@@ -243,14 +243,14 @@ async def _strike_after(shop: Shop, steps: list[str], within_s: float) -> None:
         await _a_while(shop)
 
 
-async def _until_replaced(shop: Shop, cluster: str, old: Host) -> None:
+async def _until_replaced(shop: SimulatedShop, cluster: str, old: Host) -> None:
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(_WAIT_S_MAX):
             while shop.leader(cluster) is old:  # noqa: ASYNC110 the time is virtual
                 await asyncio.sleep(_POLL_S)
 
 
-async def _until_delivered(shop: Shop) -> None:
+async def _until_delivered(shop: SimulatedShop) -> None:
     """Waits for the messages that are on their way."""
     await asyncio.sleep(_POLL_S + _round_trip_s(shop))
 
@@ -259,37 +259,37 @@ async def _take_snapshot(node: StubChannel) -> None:
     await RaftAdminServiceStub(node).TakeSnapshot(TakeSnapshotRequest(), timeout=_WAIT_S_MAX)
 
 
-async def _a_while(shop: Shop) -> None:
+async def _a_while(shop: SimulatedShop) -> None:
     await asyncio.sleep(shop.rng.uniform(0, shop.rng.choice(_FAULT_S_MAX)))
 
 
-def _capacity(shop: Shop) -> int:
+def _capacity(shop: SimulatedShop) -> int:
     """Returns how many pending orders fill the queue, or 0 if it has ample room."""
     return int(shop.setup.environment.get("QUEUE_WAITING_MAX", 0))
 
 
-def _round_trip_s(shop: Shop) -> float:
+def _round_trip_s(shop: SimulatedShop) -> float:
     return 0.001 + 2 * shop.setup.latency_us / 1e6
 
 
-def _disks_hung(shop: Shop, cluster: str) -> Fault:
+def _disks_hung(shop: SimulatedShop, cluster: str) -> Fault:
     return faults.together(map(faults.disk_hung, shop.clusters[cluster]))
 
 
-def _orchestrator_reset(shop: Shop) -> Fault:
+def _orchestrator_reset(shop: SimulatedShop) -> Fault:
     return faults.together(faults.link(shop, shop.orchestrator, node, LinkFault.DEAD) for node in shop.clusters[QUEUE])
 
 
-def _callers_reset(shop: Shop, node: Host) -> Fault:
+def _callers_reset(shop: SimulatedShop, node: Host) -> Fault:
     callers = [host for host in (*shop.nodes, shop.orchestrator) if host not in _cluster_of(shop, node)]
     pairs = [(caller.name, node.name) for caller in callers]
     return faults.links(shop, pairs, LinkFault.DEAD, f"links from other services to {node}")
 
 
-def _cluster_without_power(shop: Shop, node: Host) -> Fault:
+def _cluster_without_power(shop: SimulatedShop, node: Host) -> Fault:
     return faults.together(map(faults.silent, _cluster_of(shop, node)))
 
 
-def _cluster_of(shop: Shop, node: Host) -> list[Host]:
+def _cluster_of(shop: SimulatedShop, node: Host) -> list[Host]:
     """A node that has been removed is alone."""
     return next((nodes for nodes in shop.clusters.values() if node in nodes), [node])

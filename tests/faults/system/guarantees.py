@@ -11,7 +11,7 @@ from typing import Final
 from bookstore.shop.checks import clusters, replicas
 from shop_rules.convert import order_record_to_proto
 from tests.faults.system.customers import FRAUD, QUEUE_FULL, STOCK, Order
-from tests.faults.system.shop import Shop
+from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.thresholds import CAPACITIES
 from tests.faults.system.world.postgres import POSTGRES
 from tests.faults.system.world.releases import CURRENT, is_from_earlier_release
@@ -31,7 +31,7 @@ _POLL_S: Final = 0.5
 _REPAIR_NOTICE: Final = "Check its disk. This warning ends when you"
 
 
-async def check_guarantees(shop: Shop) -> None:
+async def check_guarantees(shop: SimulatedShop) -> None:
     """Call this when all faults have ended. It stops the customers."""
     shop.events.add("simulator", "CHECKS THE GUARANTEES")
     async with shop.within(RECOVERY_S_MAX, "guarantee 1: every order completes"):
@@ -51,16 +51,16 @@ async def check_guarantees(shop: Shop) -> None:
     await until_status_is_clear(shop)
 
 
-async def until_status_is_clear(shop: Shop) -> None:
+async def until_status_is_clear(shop: SimulatedShop) -> None:
     await _eventually(shop, _check_status)
 
 
-async def until_repaired(shop: Shop) -> None:
+async def until_repaired(shop: SimulatedShop) -> None:
     """Waits until every process is healthy, and every Raft node counts in majorities."""
     await _eventually(shop, _check_nodes)
 
 
-async def _eventually(shop: Shop, check: Callable[[Shop], Awaitable[None]]) -> None:
+async def _eventually(shop: SimulatedShop, check: Callable[[SimulatedShop], Awaitable[None]]) -> None:
     deadline_s = shop.now_s + RECOVERY_S_MAX
     while shop.now_s < deadline_s:
         with contextlib.suppress(AssertionError, ServiceError):
@@ -70,7 +70,7 @@ async def _eventually(shop: Shop, check: Callable[[Shop], Awaitable[None]]) -> N
     await check(shop)
 
 
-async def _check_refusals(shop: Shop) -> None:
+async def _check_refusals(shop: SimulatedShop) -> None:
     """If a refused request is delivered even later, the checks of the stock and the payments find it."""
     customers = shop.customers
     stored = await asyncio.gather(*map(customers.is_stored, customers.refused))
@@ -85,7 +85,7 @@ async def _check_refusals(shop: Shop) -> None:
             assert not is_full, f"guarantee 4: a queue with ample room refused {order.order_id}: {order.refusals}"
 
 
-def _check_reasons(shop: Shop, order: Order) -> None:
+def _check_reasons(shop: SimulatedShop, order: Order) -> None:
     assert order.outcome is not None, f"guarantee 1: {order.order_id} has no outcome"
     reasons = {reason.code for reason in order.outcome.reasons}
     if order.fails_verification:
@@ -105,7 +105,7 @@ def _check_reasons(shop: Shop, order: Order) -> None:
     assert order.is_approved or is_justified, f"guarantee 4: {order.order_id} is rejected for {sorted(reasons)}"
 
 
-async def _check_outcome_stays(shop: Shop, order: Order) -> None:
+async def _check_outcome_stays(shop: SimulatedShop, order: Order) -> None:
     assert order.outcome is not None
     told = _result(order.outcome)
     stored = _result(await shop.customers.look_up(order))
@@ -119,7 +119,7 @@ def _result(record: OrderRecord) -> tuple[object, ...]:
     return record.state, record.position, record.confirmation_code, [reason.code for reason in record.reasons]
 
 
-async def _check_stock(shop: Shop) -> None:
+async def _check_stock(shop: SimulatedShop) -> None:
     kept = [order for order in shop.customers.orders if order.is_approved and not order.is_refunded]
     for title, copies in STOCK.items():
         left = copies - sum(order.copies(title) for order in kept)
@@ -129,7 +129,7 @@ async def _check_stock(shop: Shop) -> None:
         assert not entry.reserved, f"guarantee 2: {entry.reserved} copies of {title!r} stay reserved"
 
 
-async def _check_payments(shop: Shop) -> None:
+async def _check_payments(shop: SimulatedShop) -> None:
     captures, evicted_below = await _captures(shop)
     for order in shop.customers.orders:
         if order.outcome is not None and order.is_approved:
@@ -144,7 +144,7 @@ async def _check_payments(shop: Shop) -> None:
     assert not captures, f"guarantee 3: {list(captures)} are paid, but not approved"
 
 
-async def _captures(shop: Shop) -> tuple[dict[str, Capture], int]:
+async def _captures(shop: SimulatedShop) -> tuple[dict[str, Capture], int]:
     """Also returns the position below which payments may have been evicted."""
     captures: dict[str, Capture] = {}
     async with shop.stub(PaymentServiceStub, PAYMENT) as payment:
@@ -158,7 +158,7 @@ async def _captures(shop: Shop) -> tuple[dict[str, Capture], int]:
             captures |= {capture.order_id: capture for capture in page.captures}
 
 
-async def _check_records(shop: Shop) -> None:
+async def _check_records(shop: SimulatedShop) -> None:
     records = shop.postgres.tables.records
     for order in shop.customers.orders:
         assert order.outcome is not None
@@ -171,7 +171,7 @@ async def _check_records(shop: Shop) -> None:
     assert not refused, f"guarantee 4: PostgreSQL has {refused}, which ordered nothing"
 
 
-async def _check_replicas(shop: Shop) -> None:
+async def _check_replicas(shop: SimulatedShop) -> None:
     found = await replicas.compare({cluster: shop.addresses(cluster) for cluster in shop.raft_clusters})
     if found.mismatches:
         # This is never retried, because a later entry or snapshot could hide the difference.
@@ -181,7 +181,7 @@ async def _check_replicas(shop: Shop) -> None:
         assert not found.notes, f"some replicas cannot be compared: {found.notes}"
 
 
-async def _check_format_level(shop: Shop) -> None:
+async def _check_format_level(shop: SimulatedShop) -> None:
     release = CURRENT if shop.has_finished_upgrade else shop.setup.release
     level = await shop.format_level()
     if level is None and any(is_from_earlier_release(node.main) for node in shop.clusters[QUEUE]):
@@ -189,14 +189,14 @@ async def _check_format_level(shop: Shop) -> None:
     assert level in release.levels, f"the format level is {level}, not {' or '.join(map(str, release.levels))}"
 
 
-async def _check_status(shop: Shop) -> None:
+async def _check_status(shop: SimulatedShop) -> None:
     lines = (await shop.status()).splitlines()
     status = "\n".join(line for line in lines if _REPAIR_NOTICE not in line)
     named = [name for name in (*shop.hosts, POSTGRES) if name in status]
     assert not named, f"status still names {named}, although all faults have ended: {status!r}"
 
 
-async def _check_nodes(shop: Shop) -> None:
+async def _check_nodes(shop: SimulatedShop) -> None:
     down = [node for node in shop.nodes if node.name not in shop.network.listeners]
     assert not down, f"guarantee 1: {down} do not start"
     unhealthy = await shop.unhealthy()

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from tests.faults.system.faults import Fault
 from tests.faults.system.guarantees import check_guarantees, until_repaired, until_status_is_clear
-from tests.faults.system.shop import Shop
+from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.world.system import Setup
 
 STALL_S_MAX: Final = 10.0
@@ -30,7 +30,7 @@ class Injection(NamedTuple):
 @dataclass(frozen=True)
 class Cell:
     name: str
-    inject: Callable[[Shop], Injection]
+    inject: Callable[[SimulatedShop], Injection]
     setup: Setup = field(default_factory=Setup)
     # False if the fault leaves no healthy, connected majority, or no payment service.
     must_sell: bool = True
@@ -42,7 +42,7 @@ class Cell:
     # The fault lasts this much longer than it is watched.
     extra_s: float = 0.0
 
-    async def play(self, shop: Shop) -> None:
+    async def play(self, shop: SimulatedShop) -> None:
         await until_repaired(shop)
         await asyncio.sleep(1 + shop.rng.random())
         shop.customers.start(_ORDER_INTERVAL_S)
@@ -54,13 +54,13 @@ class Cell:
             await self._suffer(shop)
         await check_guarantees(shop)
 
-    async def _suffer(self, shop: Shop) -> None:
+    async def _suffer(self, shop: SimulatedShop) -> None:
         fault, names = self.inject(shop)
         with fault:
             await self._watch(shop, names)
             await asyncio.sleep(self.extra_s)
 
-    async def _watch(self, shop: Shop, names: list[str]) -> None:
+    async def _watch(self, shop: SimulatedShop, names: list[str]) -> None:
         began_s = shop.now_s
         await asyncio.sleep(_PERIOD_S / 2)
         elections, status = await asyncio.gather(_count_elections(shop, _PERIOD_S / 2), _status_after(shop, 3))
@@ -82,12 +82,12 @@ class Cell:
         return not self.must_be_named or any(name in status for name in names)
 
 
-async def _status_after(shop: Shop, delay_s: float) -> str:
+async def _status_after(shop: SimulatedShop, delay_s: float) -> str:
     await asyncio.sleep(delay_s)
     return await shop.status()
 
 
-async def _count_elections(shop: Shop, duration_s: float) -> int:
+async def _count_elections(shop: SimulatedShop, duration_s: float) -> int:
     """Returns the highest number of new leaders that a Raft cluster gets in that time.
 
     Bully is exempt. It has no majorities, so the leaders on the two sides of a faulty link alternate by design.

@@ -6,7 +6,7 @@ from typing import Final
 
 from tests.faults.system import faults
 from tests.faults.system.guarantees import until_repaired
-from tests.faults.system.shop import CommandFailed, Shop
+from tests.faults.system.shop import CommandFailed, SimulatedShop
 from tests.faults.system.world.disk import DiskImage
 from tests.faults.system.world.host import Host
 from utils.witnesses import NAMES
@@ -16,7 +16,7 @@ _COMMAND_S_MAX: Final = 90.0
 _NOTICED_S: Final = 6.0
 
 
-async def add_and_remove_a_node(shop: Shop, cluster: str) -> None:
+async def add_and_remove_a_node(shop: SimulatedShop, cluster: str) -> None:
     """A new node joins, perhaps leads, and is removed again. Other faults may be going on."""
     node = shop.add_node(cluster, f"{cluster}_new")
     node.start()
@@ -29,7 +29,7 @@ async def add_and_remove_a_node(shop: Shop, cluster: str) -> None:
     shop.clusters[cluster].remove(node)
 
 
-async def replace_a_node(shop: Shop, cluster: str) -> None:
+async def replace_a_node(shop: SimulatedShop, cluster: str) -> None:
     node = shop.rng.choice(shop.clusters[cluster])
     with faults.silent(node):
         node.disk.delete()
@@ -37,7 +37,7 @@ async def replace_a_node(shop: Shop, cluster: str) -> None:
     await shop.cluster("replace", cluster, node.name)
 
 
-async def recover_from_one_node(shop: Shop, cluster: str) -> None:
+async def recover_from_one_node(shop: SimulatedShop, cluster: str) -> None:
     """All followers lose their disks. The leader's log is complete, so `cluster recover` must lose nothing."""
     shop.events.expected_alarms.add(LOST_STORE)
     await shop.until(lambda: shop.leader(cluster).leading_term, f"{cluster} has a leader")
@@ -52,7 +52,7 @@ async def recover_from_one_node(shop: Shop, cluster: str) -> None:
     await shop.cluster("recover", cluster, "--yes")
 
 
-async def start_without_disks(shop: Shop, cluster: str) -> None:
+async def start_without_disks(shop: SimulatedShop, cluster: str) -> None:
     """A cluster starts with its disks unmounted. The shop must stop until they return, one by one."""
     nodes = shop.clusters[cluster]
     with faults.together(map(faults.dead, nodes)):
@@ -68,7 +68,7 @@ async def start_without_disks(shop: Shop, cluster: str) -> None:
         await asyncio.sleep(shop.rng.uniform(0, 3))
 
 
-async def start_from_old_copies(shop: Shop, cluster: str) -> None:
+async def start_from_old_copies(shop: SimulatedShop, cluster: str) -> None:
     """All nodes of a cluster return to an earlier state. The shop must stop until they get their own disks back."""
     nodes = shop.clusters[cluster]
     old = _images(nodes)
@@ -80,7 +80,7 @@ async def start_from_old_copies(shop: Shop, cluster: str) -> None:
     _restart_from(intact)
 
 
-async def _expect_halt(shop: Shop, cluster: str) -> None:
+async def _expect_halt(shop: SimulatedShop, cluster: str) -> None:
     shop.events.expected_alarms.add(LOST_STORE)
     lost_at_s = shop.now_s
     await asyncio.sleep(_NOTICED_S)
@@ -101,15 +101,15 @@ def _restart_from(images: dict[Host, DiskImage]) -> None:
             node.disk.restore(image)
 
 
-async def add_for_sure(shop: Shop, cluster: str, node: Host) -> None:
+async def add_for_sure(shop: SimulatedShop, cluster: str, node: Host) -> None:
     await _insist(shop, "add", cluster, node.name, node.address)
 
 
-async def remove_for_sure(shop: Shop, cluster: str, node: Host) -> None:
+async def remove_for_sure(shop: SimulatedShop, cluster: str, node: Host) -> None:
     await _insist(shop, "remove", cluster, node.name, done_if=f"{node.name} is not a member: the members are")
 
 
-async def _insist(shop: Shop, *words: str, done_if: str | None = None) -> None:
+async def _insist(shop: SimulatedShop, *words: str, done_if: str | None = None) -> None:
     """Repeats a command until it succeeds, or its error shows that an earlier attempt did."""
     async with shop.within(_COMMAND_S_MAX, f"`cluster {' '.join(words)}` succeeds"):
         while True:

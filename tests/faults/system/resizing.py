@@ -15,7 +15,7 @@ from bookstore.cli import upgrade
 from tests.faults.system import faults, operations
 from tests.faults.system.guarantees import until_repaired
 from tests.faults.system.lasting import STALL_S_MAX
-from tests.faults.system.shop import CommandFailed, Shop
+from tests.faults.system.shop import CommandFailed, SimulatedShop
 from tests.faults.system.storm import Storm
 from tests.faults.system.world.host import Host
 from tests.faults.system.world.system import DATABASE, EXECUTORS, PAYMENT, QUEUE, Setup
@@ -56,7 +56,7 @@ def prepare(setup: Setup, rng: random.Random) -> Setup:
     return replace(setup, resized=cluster, environment=environment, **founders)
 
 
-async def grow_and_shrink(shop: Shop) -> None:
+async def grow_and_shrink(shop: SimulatedShop) -> None:
     owner = _Owner(shop)
     for size in (shop.rng.randint(3, CLUSTER_NODES_MAX), shop.rng.choice((1, 1, 2)), shop.rng.randint(2, 4)):
         while len(owner.members) != size:
@@ -64,7 +64,7 @@ async def grow_and_shrink(shop: Shop) -> None:
 
 
 class _Owner:
-    def __init__(self, shop: Shop) -> None:
+    def __init__(self, shop: SimulatedShop) -> None:
         self._shop = shop
         self._rng = shop.rng
         self._cluster = shop.setup.resized

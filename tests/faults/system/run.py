@@ -1,7 +1,7 @@
 """Runs a scenario on a new simulated shop.
 
     def test_the_shop_sells_without_the_primary() -> None:
-        async def scenario(shop: Shop) -> None:
+        async def scenario(shop: SimulatedShop) -> None:
             primary = shop.leader(DATABASE)
             with faults.silent(primary):
                 async with shop.within(3, "an order completes"):
@@ -26,14 +26,14 @@ from typing import Final
 
 import pytest
 
-from tests.faults.system.shop import Shop
+from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.world import patches
 from tests.faults.system.world.events import Event
 from tests.faults.system.world.system import Setup
 from utils.raft.errors import RaftError
 from utils.rpc.errors import ServiceError
 
-Scenario = Callable[[Shop], Coroutine[object, None, None]]
+Scenario = Callable[[SimulatedShop], Coroutine[object, None, None]]
 _LIMIT_S: Final = 600.0
 
 
@@ -65,7 +65,7 @@ def run(scenario: Scenario, setup: Setup, seed: int) -> Report:
         return Report(error=error, events=list(shop.events.all), trace=shop.events.trace(), simulated_s=shop.now_s)
 
 
-def _play(scenario: Scenario, shop: Shop) -> None:
+def _play(scenario: Scenario, shop: SimulatedShop) -> None:
     async def open_and_play() -> None:
         await shop.open()
         await scenario(shop)
@@ -82,14 +82,14 @@ def _play(scenario: Scenario, shop: Shop) -> None:
 
 
 @contextlib.contextmanager
-def _new_shop(setup: Setup, seed: int) -> Iterator[Shop]:
+def _new_shop(setup: Setup, seed: int) -> Iterator[SimulatedShop]:
     with contextlib.ExitStack() as stack:
         # A collection would run finalizers at moments that the seed does not decide.
         if gc.isenabled():
             gc.disable()
             stack.callback(gc.enable)
         root = stack.enter_context(tempfile.TemporaryDirectory(prefix="simulated-shop-"))
-        shop = Shop(seed, setup, Path(root))
+        shop = SimulatedShop(seed, setup, Path(root))
         patches.install(shop, stack.enter_context(pytest.MonkeyPatch.context()))
         stack.callback(asyncio._set_running_loop, asyncio._get_running_loop())
         asyncio._set_running_loop(shop.loop._as_loop)

@@ -10,7 +10,7 @@ from tests.faults.system import aimed, faults, operations, resizing, starvation,
 from tests.faults.system.guarantees import RECOVERY_S_MAX, check_guarantees, until_repaired
 from tests.faults.system.lasting import FAILOVER_S_MAX
 from tests.faults.system.run import Scenario
-from tests.faults.system.shop import Shop
+from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.storm import CLEAN_FAULTS, Storm, victim
 from tests.faults.system.world.system import PAYMENT, Setup
 
@@ -68,18 +68,18 @@ def _plot_of(seed: int) -> Scenario:
     return _PLOTS[seed % len(_PLOTS)]
 
 
-async def _play(plot: Scenario, shop: Shop) -> None:
+async def _play(plot: Scenario, shop: SimulatedShop) -> None:
     await until_repaired(shop)
     shop.customers.start(_ORDER_INTERVAL_S, is_varied=True)
     await plot(shop)
     await check_guarantees(shop)
 
 
-async def _storm(shop: Shop) -> None:
+async def _storm(shop: SimulatedShop) -> None:
     await Storm(shop).blow(_STORM_S)
 
 
-async def _slow_storm(shop: Shop) -> None:
+async def _slow_storm(shop: SimulatedShop) -> None:
     """Faults interrupt large transfers on slow links, perhaps on a slow CPU too."""
     books = transfers.new_books(shop, transfers.BATCH_BYTES)
     starved = shop.rng.choice(([], shop.nodes))
@@ -95,7 +95,7 @@ async def _slow_storm(shop: Shop) -> None:
     await transfers.check_stored(shop, books)
 
 
-async def _aimed_faults(shop: Shop) -> None:
+async def _aimed_faults(shop: SimulatedShop) -> None:
     """Each aimed fault meets a working shop, because in a storm its moment often never comes."""
     plots = [*aimed.possible_in(shop), aimed.after_a_step]
     shop.rng.shuffle(plots)
@@ -106,27 +106,27 @@ async def _aimed_faults(shop: Shop) -> None:
         pass
 
 
-async def recover_from(plot: Scenario, shop: Shop) -> None:
+async def recover_from(plot: Scenario, shop: SimulatedShop) -> None:
     """The waiting orders must complete now, because the next fault's failover could rescue one that is stuck."""
     await plot(shop)
     async with shop.within(RECOVERY_S_MAX, f"guarantee 1: the shop recovers from {plot.__name__}"):
         await asyncio.gather(shop.customers.until_served(), shop.customers.buy())
 
 
-async def _membership_change(shop: Shop) -> None:
+async def _membership_change(shop: SimulatedShop) -> None:
     cluster = shop.rng.choice(shop.raft_clusters)
     await asyncio.gather(Storm(shop).blow(_STORM_S / 2), operations.add_and_remove_a_node(shop, cluster))
     await until_repaired(shop)
     await operations.replace_a_node(shop, cluster)
 
 
-async def _lost_majority(shop: Shop) -> None:
+async def _lost_majority(shop: SimulatedShop) -> None:
     await Storm(shop).blow(_STORM_S / 4)
     await until_repaired(shop)
     await operations.recover_from_one_node(shop, shop.rng.choice(shop.raft_clusters))
 
 
-async def _lost_cluster(shop: Shop) -> None:
+async def _lost_cluster(shop: SimulatedShop) -> None:
     await asyncio.sleep(shop.rng.uniform(1, 4))
     # Payment refills itself from the other stores.
     cluster = shop.rng.choice([cluster for cluster in shop.raft_clusters if cluster != PAYMENT])
@@ -134,7 +134,7 @@ async def _lost_cluster(shop: Shop) -> None:
     await lose(shop, cluster)
 
 
-async def _failovers(shop: Shop) -> None:
+async def _failovers(shop: SimulatedShop) -> None:
     """One node at a time fails and returns. A later failover meets the connections that an earlier one broke."""
     for _ in range(_FAILOVERS):
         await asyncio.sleep(shop.rng.uniform(1, 3))

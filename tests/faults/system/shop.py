@@ -31,7 +31,7 @@ class CommandFailed(AssertionError):
     """A command has exited with this message."""
 
 
-class Shop(System):
+class SimulatedShop(System):
     """A simulated system with its clients."""
 
     customers: Customers

@@ -7,7 +7,7 @@ from typing import Final
 from tests.faults.system import faults
 from tests.faults.system.guarantees import RECOVERY_S_MAX, until_repaired
 from tests.faults.system.lasting import FAILOVER_S_MAX
-from tests.faults.system.shop import Shop
+from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.storm import victim
 from tests.faults.system.world.cpu import CpuQuota
 
@@ -22,23 +22,23 @@ _SLOWDOWN_MAX: Final = 2.0
 SELLS: Final = "A STARVED SHOP SELLS"
 
 
-def any_quota(shop: Shop) -> CpuQuota:
+def any_quota(shop: SimulatedShop) -> CpuQuota:
     """Returns a quota for all hosts together."""
     share = shop.rng.choice(_SHARES_PER_NODE) * len(shop.nodes)
     return CpuQuota(share=share, period_s=shop.rng.choice(_PERIODS_S))
 
 
-async def starve_all_hosts(shop: Shop, quota: CpuQuota | None = None) -> None:
+async def starve_all_hosts(shop: SimulatedShop, quota: CpuQuota | None = None) -> None:
     fault = faults.starved(shop, [*shop.nodes, shop.orchestrator], quota or any_quota(shop))
     await _starve(shop, fault, restarts=shop.rng.random() < 0.3)
 
 
-async def starve_one_host(shop: Shop) -> None:
+async def starve_one_host(shop: SimulatedShop) -> None:
     quota = CpuQuota(share=shop.rng.choice(_SHARES_OF_ONE_HOST), period_s=shop.rng.choice(_PERIODS_S))
     await _starve(shop, faults.starved(shop, [victim(shop, list(shop.clusters))], quota), restarts=False)
 
 
-async def _starve(shop: Shop, fault: faults.Fault, *, restarts: bool) -> None:
+async def _starve(shop: SimulatedShop, fault: faults.Fault, *, restarts: bool) -> None:
     usual_s = max(await _order_times_s(shop))
     with fault:
         if restarts:
@@ -53,7 +53,7 @@ async def _starve(shop: Shop, fault: faults.Fault, *, restarts: bool) -> None:
     await _check_usual_speed(shop, usual_s)
 
 
-async def _until_next_sale(shop: Shop) -> None:
+async def _until_next_sale(shop: SimulatedShop) -> None:
     """Any customer counts, because an overloaded queue lets larger orders overtake."""
 
     def sales() -> int:
@@ -64,7 +64,7 @@ async def _until_next_sale(shop: Shop) -> None:
     await shop.until(lambda: sales() > before, "a starved shop sells", _SALE_S_MAX)
 
 
-async def _check_usual_speed(shop: Shop, usual_s: float) -> None:
+async def _check_usual_speed(shop: SimulatedShop, usual_s: float) -> None:
     """Timeouts that have stayed long would not delay an order, but a failover."""
     now_s = statistics.median(await _order_times_s(shop))
     assert now_s <= _SLOWDOWN_MAX * usual_s, f"an order still takes {now_s:.2f} s instead of {usual_s:.2f} s"
@@ -79,7 +79,7 @@ async def _check_usual_speed(shop: Shop, usual_s: float) -> None:
         assert stall_s <= FAILOVER_S_MAX, f"a failover still takes {stall_s:.1f} s, although the CPU has returned"
 
 
-async def _order_times_s(shop: Shop) -> list[float]:
+async def _order_times_s(shop: SimulatedShop) -> list[float]:
     times_s = []
     async with shop.within(RECOVERY_S_MAX, "a shop with enough CPU time sells"):
         for _ in range(_SAMPLES):

@@ -8,7 +8,7 @@ from typing import Final
 
 from tests.faults.system import aimed, faults
 from tests.faults.system.faults import Fault, HostFault
-from tests.faults.system.shop import Shop
+from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.world.host import Host
 from tests.faults.system.world.network import LinkFault
 from tests.faults.system.world.system import PAYMENT
@@ -21,7 +21,7 @@ _WRITE_FAULTS: Final = (faults.disk_erroring, faults.disk_full, faults.torn_writ
 _DATA_LOSSES: Final = (faults.disk_deleted, faults.disk_truncated, faults.disk_damaged)
 
 
-def victim(shop: Shop, clusters: list[str]) -> Host:
+def victim(shop: SimulatedShop, clusters: list[str]) -> Host:
     cluster = shop.rng.choice(clusters)
     return shop.leader(cluster) if shop.rng.random() < 0.6 else shop.rng.choice(shop.clusters[cluster])
 
@@ -29,7 +29,7 @@ def victim(shop: Shop, clusters: list[str]) -> Host:
 class Storm:
     """Overlapping faults. Each storm has only a few kinds, so that rare combinations repeat (swarm testing)."""
 
-    def __init__(self, shop: Shop, changing: Collection[Host] = ()) -> None:
+    def __init__(self, shop: SimulatedShop, changing: Collection[Host] = ()) -> None:
         """`changing` has the nodes that may be added or removed meanwhile."""
         self._shop = shop
         self._rng = shop.rng

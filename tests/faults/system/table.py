@@ -16,7 +16,7 @@ from typing import Final
 from tests.faults.system import faults
 from tests.faults.system.faults import HostFault
 from tests.faults.system.lasting import FAILOVER_S_MAX, Cell, Injection
-from tests.faults.system.shop import Shop
+from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.world.host import Host
 from tests.faults.system.world.network import LinkFault
 from tests.faults.system.world.postgres import POSTGRES
@@ -58,7 +58,7 @@ class _Role:
             return ORCHESTRATOR
         return f"{self.cluster}.{'follower' if self.rank else 'leader'}"
 
-    def host(self, shop: Shop) -> Host:
+    def host(self, shop: SimulatedShop) -> Host:
         if self.cluster == ORCHESTRATOR:
             return shop.orchestrator
         return [shop.leader(self.cluster), *shop.followers(self.cluster)][self.rank]
@@ -146,67 +146,67 @@ def _shared_cells() -> Iterator[Cell]:
         yield Cell(f"link/{_Role(QUEUE)}-postgres/{kind}", partial(_on_link_to_postgres, kind))
 
 
-def _on_host(role: _Role, fault: HostFault, shop: Shop) -> Injection:
+def _on_host(role: _Role, fault: HostFault, shop: SimulatedShop) -> Injection:
     host = role.host(shop)
     return Injection(fault(host), [host.name])
 
 
-def _isolated(role: _Role, shop: Shop) -> Injection:
+def _isolated(role: _Role, shop: SimulatedShop) -> Injection:
     return _on_host(role, partial(faults.isolated, shop), shop)
 
 
-def _on_link(source: _Role, target: _Role, kind: LinkFault, shop: Shop) -> Injection:
+def _on_link(source: _Role, target: _Role, kind: LinkFault, shop: SimulatedShop) -> Injection:
     ends = (source.host(shop), target.host(shop))
     return Injection(faults.link(shop, *ends, kind), _names(ends))
 
 
-def _link_cut(one: _Role, other: _Role, shop: Shop) -> Injection:
+def _link_cut(one: _Role, other: _Role, shop: SimulatedShop) -> Injection:
     ends = (one.host(shop), other.host(shop))
     return Injection(faults.partition(shop, ends[0], ends), _names(ends))
 
 
-def _cut_from_peers(cluster: str, shop: Shop) -> Injection:
+def _cut_from_peers(cluster: str, shop: SimulatedShop) -> Injection:
     leader = shop.leader(cluster)
     return Injection(faults.partition(shop, leader, shop.clusters[cluster]), [leader.name])
 
 
-def _cut_from_other_clusters(cluster: str, shop: Shop) -> Injection:
+def _cut_from_other_clusters(cluster: str, shop: SimulatedShop) -> Injection:
     leader = shop.leader(cluster)
     others = [node for node in shop.nodes if node not in shop.clusters[cluster]]
     return Injection(faults.partition(shop, leader, others), [leader.name])
 
 
-def _clusters_cut(one: str, other: str, shop: Shop) -> Injection:
+def _clusters_cut(one: str, other: str, shop: SimulatedShop) -> Injection:
     cuts = [faults.partition(shop, node, shop.clusters[other]) for node in shop.clusters[one]]
     return Injection(faults.together(cuts), _names(shop.clusters[one] + shop.clusters[other]))
 
 
-def _majority_dead(cluster: str, shop: Shop) -> Injection:
+def _majority_dead(cluster: str, shop: SimulatedShop) -> Injection:
     victims = (shop.leader(cluster), shop.followers(cluster)[0])
     return Injection(faults.together(map(faults.dead, victims)), _names(victims))
 
 
-def _stores_dead(shop: Shop) -> Injection:
+def _stores_dead(shop: SimulatedShop) -> Injection:
     """The remaining nodes keep retrying their peers, the participants and PostgreSQL."""
     victims = [shop.leader(PAYMENT), *shop.followers(DATABASE), shop.followers(QUEUE)[0]]
     return Injection(faults.together([*map(faults.dead, victims), faults.postgres_down(shop)]), _names(victims))
 
 
-def _all_disks_slow(clusters: tuple[str, ...], shop: Shop) -> Injection:
+def _all_disks_slow(clusters: tuple[str, ...], shop: SimulatedShop) -> Injection:
     nodes = list(itertools.chain.from_iterable(shop.clusters[cluster] for cluster in clusters))
     return Injection(faults.together(map(faults.disk_slow, nodes)), _names(nodes))
 
 
-def _without_dns(kind: LinkFault, shop: Shop) -> Injection:
+def _without_dns(kind: LinkFault, shop: SimulatedShop) -> Injection:
     return Injection(faults.dns_down(shop, kind), ["DNS"])
 
 
-def _failover_without_dns(cluster: str, kind: LinkFault, shop: Shop) -> Injection:
+def _failover_without_dns(cluster: str, kind: LinkFault, shop: SimulatedShop) -> Injection:
     leader = shop.leader(cluster)
     return Injection(faults.together([faults.dns_down(shop, kind), faults.hung(leader)]), [leader.name])
 
 
-def _pause_without_dns(kind: LinkFault, shop: Shop) -> Injection:
+def _pause_without_dns(kind: LinkFault, shop: SimulatedShop) -> Injection:
     """The pause ends, but it has cost payment's callers their connections."""
     pause = contextlib.ExitStack()
     pause.enter_context(faults.hung(shop.leader(PAYMENT)))
@@ -214,16 +214,16 @@ def _pause_without_dns(kind: LinkFault, shop: Shop) -> Injection:
     return _without_dns(kind, shop)
 
 
-def _link_cut_without_dns(kind: LinkFault, shop: Shop) -> Injection:
+def _link_cut_without_dns(kind: LinkFault, shop: SimulatedShop) -> Injection:
     cut, names = _link_cut(_Role(EXECUTORS), _Role(PAYMENT), shop)
     return Injection(faults.together([faults.dns_down(shop, kind), cut]), names)
 
 
-def _without_postgres(kind: LinkFault, shop: Shop) -> Injection:
+def _without_postgres(kind: LinkFault, shop: SimulatedShop) -> Injection:
     return Injection(faults.postgres_down(shop, kind), [POSTGRES])
 
 
-def _on_link_to_postgres(kind: LinkFault, shop: Shop) -> Injection:
+def _on_link_to_postgres(kind: LinkFault, shop: SimulatedShop) -> Injection:
     ends = (shop.leader(QUEUE).name, POSTGRES)
     return Injection(faults.links(shop, [ends], kind, f"link from {' to '.join(ends)}"), list(ends))
 

@@ -5,7 +5,7 @@ import pytest
 from tests.faults.system import aimed, faults, seeds, states
 from tests.faults.system.guarantees import check_guarantees, until_repaired
 from tests.faults.system.run import Scenario, simulate
-from tests.faults.system.shop import Shop
+from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.world.system import DATABASE, QUEUE, Setup
 
 ROUNDS = 4
@@ -15,11 +15,11 @@ SMALL_THRESHOLDS = Setup(
 )
 
 
-async def beside_a_deposed_queue_leader(shop: Shop) -> None:
+async def beside_a_deposed_queue_leader(shop: SimulatedShop) -> None:
     await aimed.beside_a_deposed_leader(shop, QUEUE)
 
 
-async def before_the_first_response(shop: Shop) -> None:
+async def before_the_first_response(shop: SimulatedShop) -> None:
     await aimed.before_a_response(shop, worst_case=True)
 
 
@@ -35,7 +35,7 @@ async def before_the_first_response(shop: Shop) -> None:
     ],
 )
 def test_the_shop_recovers_from_a_fault(plot: Scenario) -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         for _ in range(ROUNDS):
             await until_repaired(shop)
             await seeds.recover_from(plot, shop)
@@ -56,7 +56,7 @@ NARROW_MOMENTS = {
 def test_a_fault_meets_its_moment_and_does_no_harm(plot: Scenario) -> None:
     setup, state = NARROW_MOMENTS[plot]
 
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         assert plot in aimed.possible_in(shop)
         for _ in range(2):
             await until_repaired(shop)
@@ -67,7 +67,7 @@ def test_a_fault_meets_its_moment_and_does_no_harm(plot: Scenario) -> None:
 
 
 def test_a_replica_that_restarts_from_its_snapshot_equals_its_peers() -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         await until_repaired(shop)
         await shop.cluster("snapshot", DATABASE)
         with faults.dead(shop.leader(DATABASE)):

@@ -11,9 +11,9 @@ from tests.faults.system.faults import HostFault
 from tests.faults.system.guarantees import check_guarantees
 from tests.faults.system.lasting import FAILOVER_S_MAX
 from tests.faults.system.run import simulate
-from tests.faults.system.shop import Shop
+from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.world.system import DATABASE, EXECUTORS, PAYMENT, QUEUE, Setup
-from tests.integration.order_executor.crash_points import ROWS, CrashPoint, Trap, install
+from tests.support.order_executor.crash_points import ROWS, CrashPoint, Trap, install
 from utils.clocks import history
 from utils.domain.order import BRAND_TEST_DECLINED
 
@@ -54,7 +54,7 @@ class HoldingTrap(Trap):
         self._released.set()
 
 
-async def buy_three(shop: Shop) -> None:
+async def buy_three(shop: SimulatedShop) -> None:
     """One order is approved, one is declined and one is out of stock, so a fault meets both kinds of decision."""
     buy = shop.customers.buy
     orders = await asyncio.gather(buy(), buy(card=BRAND_TEST_DECLINED), buy({"last": 4}))
@@ -62,7 +62,7 @@ async def buy_three(shop: Shop) -> None:
 
 
 def fail_the_leader(trap: HoldingTrap, fault: HostFault, *, bully: bool = False) -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         # The leader is still finishing the shop's first order.
         await asyncio.sleep(0.3)
         buying = asyncio.create_task(buy_three(shop))
@@ -78,7 +78,7 @@ def fail_the_leader(trap: HoldingTrap, fault: HostFault, *, bully: bool = False)
     simulate(scenario, Setup(bully=bully, environment=EARLY_INQUIRIES))
 
 
-def unfinished(trap: HoldingTrap, shop: Shop) -> int:
+def unfinished(trap: HoldingTrap, shop: SimulatedShop) -> int:
     leader = trap.nodes[shop.leader(EXECUTORS).name]
     return len(shop.customers.orders) - leader.election.decisions.finished_count
 
@@ -102,7 +102,7 @@ def test_a_paused_leader_that_resumes_after_its_successor_has_no_effect(
 def test_decisions_survive_a_power_failure_of_all_executors(monkeypatch: pytest.MonkeyPatch) -> None:
     trap = HoldingTrap(CrashPoint.ONE_TOLD, history.DATABASE, monkeypatch)
 
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         buying = asyncio.create_task(buy_three(shop))
         await trap.catch()
         with faults.together(map(faults.silent, shop.clusters[EXECUTORS])):
@@ -115,7 +115,7 @@ def test_decisions_survive_a_power_failure_of_all_executors(monkeypatch: pytest.
 
 
 def test_orders_resume_when_a_dependency_recovers_at_the_same_address() -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         for cluster in (QUEUE, DATABASE, PAYMENT):
             with faults.together(map(faults.dead, shop.clusters[cluster])):
                 buying = asyncio.create_task(shop.customers.buy())
@@ -130,7 +130,7 @@ def test_orders_resume_when_a_dependency_recovers_at_the_same_address() -> None:
 
 
 def test_five_nodes_tolerate_the_loss_of_two() -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         with faults.dead(shop.leader(EXECUTORS)):
             await buy_three(shop)
             with faults.dead(shop.leader(EXECUTORS)):
@@ -141,7 +141,7 @@ def test_five_nodes_tolerate_the_loss_of_two() -> None:
 
 
 def test_bully_the_next_highest_takes_over_and_the_old_leader_takes_over_again() -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         *_, third, fourth = shop.clusters[EXECUTORS]
         shop.customers.start(interval_s=0.3)
         await shop.until(lambda: shop.leader(EXECUTORS) is fourth, "the highest node leads")
@@ -160,7 +160,7 @@ def test_bully_the_next_highest_takes_over_and_the_old_leader_takes_over_again()
 def test_the_executors_leader_steps_down_after_a_stall_of_all_disks(monkeypatch: pytest.MonkeyPatch) -> None:
     trap = HoldingTrap(CrashPoint.ALL_VOTES_IN, history.DATABASE, monkeypatch)
 
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         processes = {node: node.process for node in shop.nodes}
         epoch = shop.leader(EXECUTORS).leading_term
         async with asyncio.TaskGroup() as tasks:

@@ -8,11 +8,11 @@ import pytest
 from bookstore.cli import cluster_loss
 from tests.faults.system import operations
 from tests.faults.system.run import simulate
-from tests.faults.system.shop import CommandFailed, Shop
+from tests.faults.system.shop import CommandFailed, SimulatedShop
 from tests.faults.system.world.system import DATABASE, QUEUE
 
 
-async def interrupt_recovery(shop: Shop, cluster: str) -> None:
+async def interrupt_recovery(shop: SimulatedShop, cluster: str) -> None:
     await shop.customers.buy()
     with mock.patch.object(cluster_loss, "accept", side_effect=SystemExit("killed")), pytest.raises(CommandFailed):
         await operations.recover_from_one_node(shop, cluster)
@@ -20,7 +20,7 @@ async def interrupt_recovery(shop: Shop, cluster: str) -> None:
 
 
 def test_the_command_finishes_the_recovery_of_a_stopped_shop() -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         await interrupt_recovery(shop, QUEUE)
         with pytest.raises(CommandFailed, match=r"The shop takes no orders.* --accept-loss order_queue"):
             await shop.cluster("recover", DATABASE, "--yes")
@@ -36,7 +36,7 @@ def test_the_command_finishes_the_recovery_of_a_stopped_shop() -> None:
 
 
 def test_the_command_names_the_last_step_if_no_witness_knows_of_the_loss() -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         await interrupt_recovery(shop, DATABASE)
         with pytest.raises(CommandFailed, match=r"was interrupted, .*audit --accept-loss db_node"):
             await shop.cluster("recover", DATABASE, "--yes")

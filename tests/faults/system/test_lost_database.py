@@ -6,7 +6,7 @@ import re
 from db_node.keyspace import COPIES_MAX
 from tests.faults.system import faults
 from tests.faults.system.run import simulate
-from tests.faults.system.shop import Shop
+from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.world.system import DATABASE, QUEUE, Setup
 from utils.pb.witness_pb2 import AcceptStoreLossRequest
 from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
@@ -15,7 +15,7 @@ STOCK = "stock:plenty"
 
 
 def test_an_order_that_the_database_has_lost_can_be_cancelled() -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         shop.events.expected_alarms.add("alarm: a store has lost data")
         nodes = shop.clusters[DATABASE]
         before = await shop.database.read(STOCK, timeout_s=5)
@@ -37,7 +37,7 @@ def test_an_order_that_the_database_has_lost_can_be_cancelled() -> None:
 
 
 def test_with_bully_an_older_copy_stops_the_shop_until_its_loss_is_accepted() -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         shop.events.expected_alarms.add("alarm: a store has lost data")
         nodes = shop.clusters[DATABASE]
         await asyncio.sleep(1)
@@ -58,7 +58,7 @@ def test_with_bully_an_older_copy_stops_the_shop_until_its_loss_is_accepted() ->
 
 
 def test_status_names_a_step_for_as_long_as_it_fails() -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         shop.events.expected_alarms.add("alarm: a step failed with a non-transient error")
         order = await shop.customers.buy()
         await shop.database.write(STOCK, COPIES_MAX, timeout_s=5)

@@ -6,7 +6,7 @@ import pytest
 
 from tests.faults.system import faults
 from tests.faults.system.run import simulate
-from tests.faults.system.shop import Shop
+from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.table import CELLS
 from tests.faults.system.world.system import EXECUTORS, Setup
 
@@ -33,7 +33,7 @@ def test_the_shop_recovers_in_time_from_a_long_outage() -> None:
 
 
 def test_bully_keeps_one_leader_without_a_link_between_its_two_highest_nodes() -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         *_, second, highest = shop.clusters[EXECUTORS]
         with faults.partition(shop, highest, [second]):
             await asyncio.sleep(5)

@@ -22,7 +22,7 @@ from tests.faults.system.campaign import Job, run_all
 from tests.faults.system.guarantees import check_guarantees
 from tests.faults.system.lasting import Cell, Injection
 from tests.faults.system.run import Scenario, simulate
-from tests.faults.system.shop import Shop
+from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.table import CELLS
 from tests.faults.system.world.releases import CURRENT
 from tests.faults.system.world.system import Setup
@@ -60,7 +60,7 @@ def test_each_node_has_its_own_clocks_and_settings() -> None:
         assert time.monotonic() - began_s == pytest.approx(1, abs=0.01)
         return time.time(), time.monotonic()
 
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         wall, monotonic = zip(*await asyncio.gather(*(node.spawn(read_clocks()) for node in shop.nodes)), strict=True)
         assert max(wall) - min(wall) > 60
         assert max(monotonic) - min(monotonic) > 0.01
@@ -83,24 +83,24 @@ def test_a_campaign_reports_the_states_that_it_never_reached(capsys: pytest.Capt
     assert "NEVER REACHED: the queue refuses an order" in capsys.readouterr().out
 
 
-async def a_blackout(shop: Shop) -> None:
+async def a_blackout(shop: SimulatedShop) -> None:
     with faults.together(map(faults.silent, shop.nodes)):
         pass
     await check_guarantees(shop)
 
 
-async def a_declined_card(shop: Shop) -> None:
+async def a_declined_card(shop: SimulatedShop) -> None:
     await shop.customers.buy(card=BRAND_TEST_DECLINED)
     await check_guarantees(shop)
 
 
-async def a_customer_who_ordered_for_another_amount(shop: Shop) -> None:
+async def a_customer_who_ordered_for_another_amount(shop: SimulatedShop) -> None:
     shop.customers.orders[0].request.order.items[0].unit_price_cents += 1
     shop.customers.orders[0].request.order.amount_cents += 1
     await check_guarantees(shop)
 
 
-async def an_eviction(shop: Shop) -> None:
+async def an_eviction(shop: SimulatedShop) -> None:
     for _ in range(3):
         await shop.customers.buy()
     await asyncio.sleep(3)

@@ -8,7 +8,7 @@ import pytest
 from tests.faults.system import faults, seeds, starvation, transfers
 from tests.faults.system.guarantees import check_guarantees, until_repaired
 from tests.faults.system.run import Report, Scenario, simulate
-from tests.faults.system.shop import Shop
+from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.states import reached
 from tests.faults.system.world.bandwidth import LinkSpeed
 from tests.faults.system.world.cpu import CALLBACK_US, CpuQuota
@@ -18,7 +18,7 @@ SLOWEST = LinkSpeed(mbit_per_s=2)
 
 
 def test_connections_share_a_link_and_a_write_waits_for_room_in_its_buffer() -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         ip = await shop.network.resolve(shop.nodes[0].name)
         large, small = [(await shop.network.connect(ip)).client_end for _ in range(2)]
         arrived_s: dict[int, float] = {}
@@ -44,7 +44,7 @@ def test_starved_hosts_share_their_part_of_a_core() -> None:
         for _ in range(round(seconds * 1e6 / CALLBACK_US)):
             await asyncio.sleep(0)
 
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         hosts = [shop.orchestrator, shop.terminal]
         began_s = shop.now_s
         with faults.starved(shop, hosts, CpuQuota(share=0.1)):
@@ -55,7 +55,7 @@ def test_starved_hosts_share_their_part_of_a_core() -> None:
 
 
 def with_customers(plot: Scenario, setup: Setup | None = None) -> Report:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         await until_repaired(shop)
         shop.customers.start(3, is_varied=True)
         await plot(shop)

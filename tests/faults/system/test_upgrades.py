@@ -12,7 +12,7 @@ from tests.faults.system import faults, upgrades
 from tests.faults.system.guarantees import check_guarantees, until_repaired
 from tests.faults.system.operations import LOST_STORE
 from tests.faults.system.run import simulate
-from tests.faults.system.shop import Shop
+from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.upgrades import erasable_order, erase, switch
 from tests.faults.system.world.releases import CURRENT, EARLIER, RELEASE_1_0, RELEASE_1_1, RELEASE_1_2, RELEASE_1_4
 from tests.faults.system.world.system import DATABASE, PAYMENT, QUEUE, Setup
@@ -29,7 +29,7 @@ from utils.storage.format_levels import NEWEST_LEVEL
 COMMAND = "`bookstore upgrade finish`"
 
 
-async def journal_version(shop: Shop) -> int:
+async def journal_version(shop: SimulatedShop) -> int:
     """Returns the version that payment has after its next poll."""
     await asyncio.sleep(POLL_S + 1)
     async with shop.stub(BackupServiceStub, PAYMENT) as payment:
@@ -39,12 +39,12 @@ async def journal_version(shop: Shop) -> int:
     return int.from_bytes(content[60:64])
 
 
-async def level(shop: Shop) -> int:
+async def level(shop: SimulatedShop) -> int:
     async with shop.stub(UpgradeServiceStub, QUEUE) as queue:
         return await active_level(queue, timeout_s=5)
 
 
-async def lose_queue_and_accept(shop: Shop) -> None:
+async def lose_queue_and_accept(shop: SimulatedShop) -> None:
     shop.events.expected_alarms.add(LOST_STORE)
     with faults.together(map(faults.dead, shop.clusters[QUEUE])):
         for node in shop.clusters[QUEUE]:
@@ -53,7 +53,7 @@ async def lose_queue_and_accept(shop: Shop) -> None:
         await queue.AcceptStoreLoss(AcceptStoreLossRequest(stores=[QUEUE]), timeout=30)
 
 
-async def refusal(shop: Shop) -> str:
+async def refusal(shop: SimulatedShop) -> str:
     with pytest.raises(FailedPrecondition) as refused:
         await upgrade.finish(shop.addresses(QUEUE))
     return refused.value.message
@@ -70,7 +70,7 @@ def test_release_1_0_can_return_until_the_upgrade_is_finished(
 ) -> None:
     monkeypatch.setattr(machine, "_FLAT_PAGES_MAX", -1)
 
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         order = await erasable_order(shop)
         await switch(shop, shop.nodes, CURRENT)
         with pytest.raises(FailedPrecondition, match=COMMAND):
@@ -89,7 +89,7 @@ def test_release_1_0_can_return_until_the_upgrade_is_finished(
 
 
 def test_finishing_needs_every_member_up_and_upgraded() -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         order = await erasable_order(shop)
         await switch(shop, shop.nodes, CURRENT)
         followers = sorted((shop.followers(cluster)[0] for cluster in shop.clusters), key=str)
@@ -111,7 +111,7 @@ def test_finishing_needs_every_member_up_and_upgraded() -> None:
 
 
 def test_a_shop_that_release_1_1_ran_keeps_its_features_and_can_return_to_it() -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         order = await erasable_order(shop)
         await switch(shop, shop.nodes, CURRENT)
         await asyncio.sleep(2)
@@ -125,7 +125,7 @@ def test_a_shop_that_release_1_1_ran_keeps_its_features_and_can_return_to_it() -
 
 
 def test_the_queue_does_not_follow_payment_while_one_of_its_nodes_is_old() -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         old = shop.followers(QUEUE)[0]
         with faults.dead(old):
             for node in shop.nodes:
@@ -143,7 +143,7 @@ def test_the_queue_does_not_follow_payment_while_one_of_its_nodes_is_old() -> No
 
 
 def test_a_shop_of_release_1_2_keeps_its_level_without_its_queue_and_can_still_return() -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         await shop.customers.buy()
         await switch(shop, shop.nodes, CURRENT)
         await lose_queue_and_accept(shop)
@@ -156,7 +156,7 @@ def test_a_shop_of_release_1_2_keeps_its_level_without_its_queue_and_can_still_r
 
 
 def test_a_shop_of_release_1_4_upgrades_node_by_node_completes_its_stuck_order_and_goes_back() -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         await shop.database.write(details_key("last"), r'{"title": "A\u0000B"}', timeout_s=5)
         stuck = asyncio.create_task(shop.customers.buy({"last": 10}))
         await asyncio.sleep(4)
@@ -172,7 +172,7 @@ def test_a_shop_of_release_1_4_upgrades_node_by_node_completes_its_stuck_order_a
 
 
 def test_an_upgrade_stays_finished_if_the_queue_is_lost_immediately() -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         await shop.customers.buy()
         await switch(shop, shop.nodes, CURRENT)
         await upgrade.finish(shop.addresses(QUEUE))
@@ -184,7 +184,7 @@ def test_an_upgrade_stays_finished_if_the_queue_is_lost_immediately() -> None:
 
 @pytest.mark.parametrize("recovery", ["on", "off"])
 def test_a_new_shop_starts_finished(recovery: str) -> None:
-    async def scenario(shop: Shop) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
         assert not await upgrade.needs_finishing(shop.addresses(QUEUE))
         assert await journal_version(shop) == 6
 

@@ -12,7 +12,7 @@ from typing import Final
 from bookstore.shop.storage import _WRITE_TIMEOUT_S, READ_ALL_TIMEOUT_S
 from tests.faults.system import faults
 from tests.faults.system.guarantees import until_repaired
-from tests.faults.system.shop import Shop
+from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.world.bandwidth import LinkSpeed
 from tests.faults.system.world.system import DATABASE
 from utils.db_client.client import DatabaseClient, Operation
@@ -38,7 +38,7 @@ CATCH_UP: Final = "A NODE CATCHES UP ON A SLOW LINK"
 READ: Final = "A READER LOADS THE BOOKS ON A SLOW LINK"
 
 
-def any_speed(shop: Shop) -> LinkSpeed:
+def any_speed(shop: SimulatedShop) -> LinkSpeed:
     return LinkSpeed(
         mbit_per_s=shop.rng.choice((2, 2, 3, 5, 8, 20, 100)),
         delay_s=shop.rng.choice((0.0, 0.01, 0.05, 0.05)),
@@ -46,7 +46,7 @@ def any_speed(shop: Shop) -> LinkSpeed:
     )
 
 
-async def import_a_batch(shop: Shop, speed: LinkSpeed | None = None) -> None:
+async def import_a_batch(shop: SimulatedShop, speed: LinkSpeed | None = None) -> None:
     speed = speed or any_speed(shop)
     books = new_books(shop, BATCH_BYTES)
     # The client finds the primary. A redirect would cost the batch's bytes once more.
@@ -57,7 +57,7 @@ async def import_a_batch(shop: Shop, speed: LinkSpeed | None = None) -> None:
         await until_replicated(shop)
 
 
-async def catch_up(shop: Shop, speed: LinkSpeed | None = None) -> None:
+async def catch_up(shop: SimulatedShop, speed: LinkSpeed | None = None) -> None:
     """A replica misses a whole catalogue. It needs a snapshot if the primary has compacted its log."""
     speed = speed or any_speed(shop)
     books = new_books(shop, _CATALOGUE_BYTES)
@@ -71,7 +71,7 @@ async def catch_up(shop: Shop, speed: LinkSpeed | None = None) -> None:
         await until_replicated(shop)
 
 
-async def read_the_books(shop: Shop, speed: LinkSpeed | None = None) -> None:
+async def read_the_books(shop: SimulatedShop, speed: LinkSpeed | None = None) -> None:
     speed = speed or any_speed(shop)
     books = new_books(shop, _CATALOGUE_BYTES)
     await _load(shop, books)
@@ -82,13 +82,13 @@ async def read_the_books(shop: Shop, speed: LinkSpeed | None = None) -> None:
         assert found == books, "the reader has other books than were stored"
 
 
-def new_books(shop: Shop, size_bytes: int) -> Books:
+def new_books(shop: SimulatedShop, size_bytes: int) -> Books:
     keys = [details_key(shop.rng.randbytes(8).hex()) for _ in range(size_bytes // _DESCRIPTION_BYTES)]
     # A snapshot is compressed, which saves only a quarter of such a text.
     return {key: base64.b64encode(shop.rng.randbytes(_DESCRIPTION_BYTES * 3 // 4)).decode() for key in keys}
 
 
-async def store(shop: Shop, books: Books) -> None:
+async def store(shop: SimulatedShop, books: Books) -> None:
     """Writes one transaction, as an import does, and repeats it until it is acknowledged."""
     operations = [Operation(key, put=description) for key, description in books.items()]
     while True:
@@ -101,13 +101,15 @@ async def store(shop: Shop, books: Books) -> None:
             return
 
 
-async def check_stored(shop: Shop, books: Books) -> None:
+async def check_stored(shop: SimulatedShop, books: Books) -> None:
     found = await _read_like_a_backup(shop)
     assert books.items() <= found.items(), "the database has lost books of an acknowledged import"
 
 
 @contextlib.asynccontextmanager
-async def _within_limits(shop: Shop, what: str, speed: LinkSpeed, books: Books, hops: int = 1) -> AsyncIterator[None]:
+async def _within_limits(
+    shop: SimulatedShop, what: str, speed: LinkSpeed, books: Books, hops: int = 1
+) -> AsyncIterator[None]:
     size_bytes = sum(len(key) + len(description) for key, description in books.items())
     ideal_s = hops * (speed.duration_s(size_bytes) + 2 * speed.delay_s)
     bytes_before = {name: shop.network.bytes_written_to(name) for name in shop.hosts}
@@ -124,17 +126,17 @@ async def _within_limits(shop: Shop, what: str, speed: LinkSpeed, books: Books, 
     await until_repaired(shop)
 
 
-def _terms(shop: Shop) -> dict[str, int]:
+def _terms(shop: SimulatedShop) -> dict[str, int]:
     return {cluster: shop.leader(cluster).leading_term for cluster in shop.raft_clusters}
 
 
-async def _load(shop: Shop, books: Books) -> None:
+async def _load(shop: SimulatedShop, books: Books) -> None:
     keys = list(books)
     for first in range(0, len(keys), _BOOKS_PER_ENTRY):
         await store(shop, {key: books[key] for key in keys[first : first + _BOOKS_PER_ENTRY]})
 
 
-async def until_replicated(shop: Shop) -> None:
+async def until_replicated(shop: SimulatedShop) -> None:
     """Waits until all database nodes have the same number of keys."""
     while True:
         statuses = (await shop.database.node_statuses(timeout_s=_STATUS_TIMEOUT_S)).values()
@@ -144,7 +146,7 @@ async def until_replicated(shop: Shop) -> None:
         await asyncio.sleep(_POLL_S)
 
 
-async def _read_like_a_cache(shop: Shop) -> dict[str, int | str]:
+async def _read_like_a_cache(shop: SimulatedShop) -> dict[str, int | str]:
     found: dict[str, int | str] = {}
     async with contextlib.aclosing(DatabaseClient(shop.addresses(DATABASE))) as database:
         watcher = Watcher(database, [DETAILS_PREFIX])
@@ -155,7 +157,7 @@ async def _read_like_a_cache(shop: Shop) -> dict[str, int | str]:
     return found
 
 
-async def _read_like_a_backup(shop: Shop) -> dict[str, int | str]:
+async def _read_like_a_backup(shop: SimulatedShop) -> dict[str, int | str]:
     async with contextlib.aclosing(DatabaseClient(shop.addresses(DATABASE))) as database:
         entries = await database.read_all(DETAILS_PREFIX, timeout_s=READ_ALL_TIMEOUT_S)
     return {entry.key: entry.value for entry in entries}

@@ -14,7 +14,7 @@ from tests.faults.system.customers import Order
 from tests.faults.system.guarantees import RECOVERY_S_MAX, check_guarantees, until_repaired
 from tests.faults.system.lasting import Cell
 from tests.faults.system.run import Scenario
-from tests.faults.system.shop import Shop
+from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.world.host import Host
 from tests.faults.system.world.releases import CURRENT, Release
 from tests.faults.system.world.system import QUEUE, Setup
@@ -38,7 +38,7 @@ def plan(seed: int, release: Release) -> tuple[Scenario, Setup]:
 def half_upgraded(cell: Cell, release: Release) -> tuple[Scenario, Setup]:
     """Plays a cell of the table while half of the nodes, chosen at random, still run `release`."""
 
-    async def play(shop: Shop) -> None:
+    async def play(shop: SimulatedShop) -> None:
         await until_repaired(shop)
         rng = random.Random(f"{cell.name} {shop.rng.random()}")
         await switch(shop, rng.sample(shop.nodes, len(shop.nodes) // 2), CURRENT)
@@ -47,7 +47,7 @@ def half_upgraded(cell: Cell, release: Release) -> tuple[Scenario, Setup]:
     return play, replace(cell.setup, release=release)
 
 
-async def switch(shop: Shop, nodes: Iterable[Host], release: Release) -> None:
+async def switch(shop: SimulatedShop, nodes: Iterable[Host], release: Release) -> None:
     """Restarts the nodes together with the code of `release`, and waits until the shop has recovered."""
     before = {node: node.process for node in nodes}
     for node in before:
@@ -57,20 +57,20 @@ async def switch(shop: Shop, nodes: Iterable[Host], release: Release) -> None:
     await until_repaired(shop)
 
 
-async def erase(shop: Shop, order: Order) -> None:
+async def erase(shop: SimulatedShop, order: Order) -> None:
     """Uses the feature of level 16."""
     request = ChangeOrderRequest(order_id=order.order_id, change='{"type": "erase_all"}', operator="owner")
     async with shop.stub(ChangeServiceStub, QUEUE) as queue:
         await queue.ChangeOrder(request, timeout=10)
 
 
-async def erasable_order(shop: Shop) -> Order:
+async def erasable_order(shop: SimulatedShop) -> Order:
     order = await shop.customers.buy(discount_code="ADA-40")
     await shop.customers.refund(order)
     return order
 
 
-async def _play(shop: Shop, *, imports: bool) -> None:
+async def _play(shop: SimulatedShop, *, imports: bool) -> None:
     """A node that meets a format which it cannot read exits, and that fails the run."""
     rng, earlier = shop.rng, shop.setup.release
     await until_repaired(shop)
@@ -97,14 +97,14 @@ async def _play(shop: Shop, *, imports: bool) -> None:
     await check_guarantees(shop)
 
 
-async def _import_books(shop: Shop) -> None:
+async def _import_books(shop: SimulatedShop) -> None:
     books = transfers.new_books(shop, _IMPORT_BYTES)
     async with shop.within(RECOVERY_S_MAX, "an import completes"):
         await transfers.store(shop, books)
         await transfers.check_stored(shop, books)
 
 
-async def _crash(shop: Shop) -> None:
+async def _crash(shop: SimulatedShop) -> None:
     rng = shop.rng
     node = rng.choice(shop.clusters[rng.choice(shop.raft_clusters)])
     with rng.choice((faults.dead, faults.silent))(node):

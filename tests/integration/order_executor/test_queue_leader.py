@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from order_executor.queue_client import OrderQueueClient
-from tests.integration.order_queue.queue_cluster import TIMEOUT_S, QueueProcesses, queue_processes
+from tests.support.order_executor.setup import Setup
+from tests.support.order_executor.world import World
+from tests.support.order_queue.queue_cluster import TIMEOUT_S, QueueProcesses, queue_processes
+from tests.support.order_queue.words import order_id
 from tests.support.waiting import eventually_async
-from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import World
-from tests.unit.order_queue.words import order_id
 from utils.pb import order_queue_pb2 as pb
 from utils.rpc.cluster import ClusterChannel
 from utils.two_phase_commit.messages import Attempt, Transaction
@@ -43,7 +43,7 @@ async def test_the_same_executor_polls_the_next_leader_and_does_not_take_the_ord
     async with queue_processes(tmp_path) as queue:
         await queue.client.enqueue(1)
         async with executor_at(queue, world) as setup:
-            await eventually_async(lambda: setup.node.proposals, "a decision is proposed", TIMEOUT_S)
+            await eventually_async(lambda: setup.node.commands, "a decision is proposed", TIMEOUT_S)
             await queue.kill(await queue.leader())
             await queue.client.enqueue(2)
             # The queue's new leader learns that the first order is in flight, so it dispatches only the second.

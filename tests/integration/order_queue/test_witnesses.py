@@ -24,10 +24,10 @@ from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.servicer import SKIPPED_INDEXES, CrossCheckServicer
 from order_queue.witnesses.stand_in_marks import StandInMarks
 from shop_rules.record.order_number import order_number
-from tests.support.order_queue import Context, MemoryQueue
+from tests.support.fake_consensus import FakeConsensus
+from tests.support.order_queue import words
+from tests.support.order_queue.in_memory import Context, MemoryQueue
 from tests.support.postgres import PostgresServer
-from tests.unit.db_node.fake_consensus import FakeConsensus
-from tests.unit.order_queue import words
 from utils.domain.order import PaymentMethod
 from utils.identity.spiffe import Identity
 from utils.pb import witness_pb2 as pb
@@ -42,11 +42,6 @@ from utils.witnesses import GatedNode, HaltedError, gate_of_store
 
 QUEUE, DATABASE, EXECUTORS, KEY = "order_queue", "db_node", "order_executor", "order_id_key"
 BOOKS = {"stock:Book A": 100}
-
-
-class ExecutorsNode(FakeConsensus):
-    async def propose(self, command: bytes, *, timeout_s: float, term: int | None = None) -> Any:
-        return await super().propose(command, timeout_s=timeout_s)
 
 
 class Stores:
@@ -73,7 +68,7 @@ class Stores:
             self.witnesses[store] = DatabaseWitness(node, self.database, lambda: {} if self.has_books else BOOKS)
         else:
             kept, self.decisions = [], DecisionLog()
-            node = ExecutorsNode(self.decisions)
+            node = FakeConsensus(self.decisions)
             payment = mock.Mock(**{"unary_unary.return_value": mock.AsyncMock(side_effect=Unavailable("down"))})
             election = ConsensusElection(node, self.decisions)  # type: ignore[arg-type]
             self.witnesses[store] = ExecutorWitness(election, "raft", payment, ("database",))

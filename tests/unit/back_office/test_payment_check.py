@@ -11,11 +11,11 @@ from payment.config import StripeConfig
 from payment.shop.provider import BilledOrder
 from payment.shop.provider_servicer import ProviderServicer
 from payment.shop.stripe_provider import StripeProvider
+from tests.support.back_office.local_office import LocalOffice
+from tests.support.bookstore.local_queue import ADA
 from tests.support.fake_stripe import FakeStripe
-from tests.unit.back_office.local_office import LocalOffice
+from tests.support.payment.local_payment import Stub
 from tests.unit.back_office.order_pages import press
-from tests.unit.bookstore.local_queue import ADA
-from tests.unit.payment.local_payment import Stub
 from utils.domain.delivery import Delivery
 from utils.domain.order import BillTerms
 

@@ -6,9 +6,9 @@ import pytest
 
 from order_executor import leader_epoch
 from order_executor.leader_epoch import FINISHED_DELAY_S
+from tests.support.order_executor.setup import Setup
+from tests.support.order_executor.world import World, queued_order
 from tests.support.waiting import eventually_async
-from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import World, queued_order
 
 SOON_S = FINISHED_DELAY_S / 2
 
@@ -20,7 +20,7 @@ async def test_each_group_of_orders_takes_one_log_entry(group: int) -> None:
         for first in range(0, 5 * group, group):
             setup.world.queue.put(*map(queued_order, range(first, first + group)))
             await asyncio.sleep(0.3)
-        assert len(setup.node.proposals) == 5
+        assert len(setup.node.commands) == 5
         await setup.all_complete()
 
 

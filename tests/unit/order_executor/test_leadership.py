@@ -10,9 +10,9 @@ import structlog
 
 from order_executor import leader_epoch
 from order_executor.queue_client import OrderQueueClient
+from tests.support.order_executor.setup import Setup
+from tests.support.order_executor.world import Message, World, order_id, queued_order
 from tests.support.waiting import eventually_async
-from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import Message, World, order_id, queued_order
 from utils.retries import Backoff
 from utils.rpc.errors import DeadlineExceeded
 from utils.two_phase_commit.messages import Transaction
@@ -60,7 +60,7 @@ async def test_orders_share_calls_and_proposals() -> None:
     # Without batching, there would be 128 calls to each participant and 128 proposals.
     assert world.database.calls < 32
     assert world.payment.calls < 32
-    assert len(setup.node.proposals) < 32
+    assert len(setup.node.commands) < 32
 
 
 async def test_undecided_orders_are_bounded_and_each_poll_lists_the_held_ones() -> None:
