@@ -59,7 +59,7 @@ class World:
         self.connections += 1
         return self
 
-    async def write(self, _: object, file: IO[bytes], recipients: object) -> None:
+    async def write(self, _source: object, _connections: object, recipients: object, file: IO[bytes]) -> None:
         self.attempts_s.append(self.now_s)
         if self.error:
             raise self.error
