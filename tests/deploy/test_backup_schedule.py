@@ -6,6 +6,7 @@ import json
 import os
 import shutil
 from collections.abc import Callable, Iterator
+from contextlib import nullcontext
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import IO, Any
@@ -94,7 +95,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
     source = create.Source(tmp_path, {"order_queue": ["127.0.0.1:1"]}, "", "on")
     with (
         mock.patch.multiple(backup, signal=mock.Mock(), _source=lambda *_: source),
-        mock.patch.multiple(create, _write=made.write, datetime=made, ATTEMPTS=1),
+        mock.patch.multiple(create, _connecting=lambda *_: nullcontext(), _write=made.write, datetime=made, ATTEMPTS=1),
         mock.patch.multiple(schedule, time=made),
         mock.patch.multiple(dates, time=made),
         mock.patch.object(connection.archive_pb2_grpc, "ArchiveServiceStub", made.connect),
