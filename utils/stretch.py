@@ -52,6 +52,9 @@ class Stretch:
 
     @property
     def factor(self) -> int:
+        # Every message asks, so the usual case must not read the clock.
+        if self._mistakes <= self._free_mistakes:
+            return 1
         return 1 << max(0, self._recent_mistakes() - self._free_mistakes)
 
     def add_mistake(self, began_at: float = math.inf) -> None:
@@ -102,7 +105,7 @@ _starvations: "weakref.WeakKeyDictionary[Hashable, Starvation]" = weakref.WeakKe
 
 
 def starvation() -> Starvation:
-    """Returns the stretch of the calling process. Call it on the event loop."""
+    """Returns the stretch of the calling process. Call it on the event loop, and keep the result on a busy path."""
     process = this_process()
     if process not in _starvations:
         _starvations[process] = Starvation()

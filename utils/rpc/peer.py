@@ -63,6 +63,7 @@ class Peer:
         self.tasks = Tasks()
         self._key = key
         self._loop = asyncio.get_running_loop()
+        self._starvation = stretch.starvation()
         self._name = Name(key.address, self.tasks, on_lookup=self._follow_name)
         self._users = 0
         self._is_watched = False
@@ -101,7 +102,7 @@ class Peer:
             raise error
         if self._is_handshake_overdue():
             raise unreachable(self.address, "still connecting", outcome_unknown=False)
-        return await self._live_stream().call(method, request, timeout_s * stretch.starvation().factor, calls)
+        return await self._live_stream().call(method, request, timeout_s * self._starvation.factor, calls)
 
     def ping(self) -> None:
         """Checks in the background whether the peer responds. The result appears in `health`."""
@@ -121,7 +122,7 @@ class Peer:
         if self._connection is None:
             target = self._name.target
             version = credentials.version
-            channel = open_channel(target, credentials, stretch=stretch.starvation().factor)
+            channel = open_channel(target, credentials, stretch=self._starvation.factor)
             self._connection = _Connection(channel, target, version, self._loop.time())
         return self._connection.channel
 
@@ -145,7 +146,7 @@ class Peer:
         """Whether the last stream has failed in a way that a new stream on the same connection would not fix."""
         if self._connection is None or self._stream is None or not self._stream.closed:
             return False
-        is_old = self._loop.time() - self._connection.opened_at > REOPEN_S * stretch.starvation().factor
+        is_old = self._loop.time() - self._connection.opened_at > REOPEN_S * self._starvation.factor
         return is_old or self._stream.fell_silent or self._connection.target != self._name.target
 
     def _is_handshake_overdue(self) -> bool:

@@ -61,12 +61,14 @@ class Stream:
         self._health = health
         self._exchange = MultiplexServiceStub(connection).Exchange()
         self._loop = asyncio.get_running_loop()
+        self._starvation = starvation()
         self._ids = itertools.count(1)
         self._pending: dict[int, asyncio.Future[bytes]] = {}
         self._timeouts: dict[int, asyncio.TimerHandle] = {}
         self._fragment_arrived_at = -math.inf
         self._peer_reads_fragments = False
         self._outbox: Outbox[CallBatch] = Outbox()
+        self._outbox.put(CallBatch(reads_fragments=True))
         self._lingering = Calls()
         self._may_write = asyncio.Event()
         # The peer has owed a response since this time, as long as the `_watch` timer is set.
@@ -120,7 +122,7 @@ class Stream:
         self._ping_number += 1
         self._send(CallBatch(ping=self._ping_number))
         if self._late is None:
-            self._late = self._loop.call_later(LATE_S * starvation().factor, self._report_late)
+            self._late = self._loop.call_later(LATE_S * self._starvation.factor, self._report_late)
 
     def close(self, why: str = CLOSED) -> None:
         if self.closed:
@@ -157,7 +159,7 @@ class Stream:
         self._is_unanswered = True
         if self._watch is None:
             self._watched_at = self._loop.time()
-            interval_s = PING_INTERVAL_S * starvation().factor
+            interval_s = PING_INTERVAL_S * self._starvation.factor
             self._watch = self._loop.call_later(interval_s, self._check_silence, self._watched_at + interval_s)
         self._outbox.put(batch, size_bytes)
 
@@ -170,7 +172,7 @@ class Stream:
 
     def _check_silence(self, due_at: float) -> None:
         self._watch = None
-        starvation().woke(due_at)
+        self._starvation.woke(due_at)
         if self._is_idle():
             return
         now = self._loop.time()
@@ -210,8 +212,8 @@ class Stream:
             self._fail("the peer closed the stream")
 
     async def _write(self) -> None:
-        for number in itertools.count():
-            batch = CallBatch(reads_fragments=number == 0)
+        while True:
+            batch = CallBatch()
             for part in await self._outbox.take():
                 batch.MergeFrom(part)
             count("rpc.client.messages")
@@ -219,7 +221,10 @@ class Stream:
             lingers = self._lingering.are_busy(self._loop.time())
             self._may_write.clear()
             try:
-                await self._write_batch(batch)
+                if needs_fragments(batch.ByteSize(), CALL_FRAGMENT_BYTES):
+                    await self._write_large(batch)
+                else:
+                    await self._exchange.write(batch)
             except (asyncio.InvalidStateError, grpc.aio.AioRpcError):
                 # The stream closed before or during the write. `_read` reports why.
                 return
@@ -228,13 +233,12 @@ class Stream:
                 await self._may_write.wait()
                 timer.cancel()
 
-    async def _write_batch(self, batch: CallBatch) -> None:
-        is_large = needs_fragments(batch.ByteSize(), CALL_FRAGMENT_BYTES)
-        if is_large and not self._has_response.is_set():
+    async def _write_large(self, batch: CallBatch) -> None:
+        if not self._has_response.is_set():
             # Only the first response says whether the peer reads fragments.
             await self._exchange.write(CallBatch(ping=0))
             await self._has_response.wait()
-        if is_large and self._peer_reads_fragments:
+        if self._peer_reads_fragments:
             for fragment in fragments_of(batch.SerializeToString(), CALL_FRAGMENT_BYTES):
                 await self._exchange.write(CallBatch(fragment=fragment))
         else:
@@ -243,17 +247,17 @@ class Stream:
     async def _read(self) -> None:
         reassembly = Reassembly()
         async for batch in self._exchange:
-            if batch.acknowledges_fragment or batch.HasField("fragment"):
+            has_fragment = batch.HasField("fragment")
+            if has_fragment or batch.acknowledges_fragment:
                 self._fragment_arrived_at = self._loop.time()
             self._handle(batch)
-            if batch.HasField("fragment") and (large := reassembly.add(batch.fragment)) is not None:
+            if has_fragment and (large := reassembly.add(batch.fragment)) is not None:
                 self._handle(OutcomeBatch.FromString(large))
 
     def _handle(self, batch: OutcomeBatch) -> None:
-        self._peer_reads_fragments |= batch.reads_fragments
         for outcome in batch.outcomes:
             self._complete(outcome)
-        self._record_response(batch.pong)
+        self._record_response(batch)
 
     def _complete(self, outcome: Outcome) -> None:
         future = self._pending.pop(outcome.id, None)
@@ -268,8 +272,9 @@ class Stream:
             error = unreachable(self._address, STOPPING, outcome_unknown=False)
         future.set_exception(error)
 
-    def _record_response(self, pong: int) -> None:
+    def _record_response(self, batch: OutcomeBatch) -> None:
         if not self._has_response.is_set():
+            self._peer_reads_fragments = batch.reads_fragments or batch.HasField("fragment")
             self._has_response.set()
             metrics.record("bookstore.connections.open", 1)
         if self._health.has_fallen_silent:
@@ -279,7 +284,7 @@ class Stream:
         self._is_unanswered = False
         self._silent_since = self._health.responded_at = now
         self._health.failed_at = now if self._is_peer_stopping else None
-        if self._late is not None and pong == self._ping_number:
+        if self._late is not None and batch.pong == self._ping_number:
             self._late.cancel()
             self._late = None
             self._health.is_late = False

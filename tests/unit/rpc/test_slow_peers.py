@@ -51,6 +51,15 @@ async def test_a_large_call_and_one_behind_it_outlast_their_timeouts(network: Me
     assert network.doubles["payment"].calls == 2
 
 
+async def test_a_large_first_response_also_shows_that_the_peer_reads_fragments(
+    channel: Channel, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr("utils.pb.payment_pb2.GetPaymentResponse", lambda order_id: Get(order_id=LARGE))
+        assert await echo(channel, "small") == LARGE
+    assert await echo(channel, LARGE) == LARGE
+
+
 async def test_the_transfers_of_others_do_not_prolong_a_stuck_call(network: MemoryNetwork, channel: Channel) -> None:
     network.doubles["payment"].block("stuck")
     stuck = asyncio.create_task(echo(channel, "stuck"))

@@ -10,11 +10,12 @@
 
 import statistics
 from collections.abc import Sequence
+from functools import cached_property
 
 from msgspec.structs import replace
 
 from utils.raft.core.messages import AppendEntriesRequest, AppendEntriesResponse, RaftMessage, RequestVoteResponse
-from utils.stretch import Stretch, starvation
+from utils.stretch import Starvation, Stretch, starvation
 
 # These show that a leader, a follower or a voter was alive in their term.
 _SIGNS_OF_LIFE = (AppendEntriesRequest, AppendEntriesResponse, RequestVoteResponse)
@@ -27,15 +28,21 @@ class Pace:
         # The factor that each follower has last reported to this leader.
         self._followers: dict[str, int] = {}
 
+    @cached_property
+    def _starvation(self) -> Starvation:
+        return starvation()
+
     @property
     def follower_factor(self) -> int:
-        return max(self._late_peers.factor, starvation().factor)
+        return max(self._late_peers.factor, self._starvation.factor)
 
     @property
     def leader_factor(self) -> int:
         """A leader's ticks also space its heartbeats, so they stay well below those of enough followers."""
-        factors = self._followers.values() or [1]
-        tolerated = min(starvation().factor, statistics.median_high(factors))
+        factors = self._followers.values()
+        if not factors or max(factors) == 1:
+            return self._late_peers.factor
+        tolerated = min(self._starvation.factor, statistics.median_high(factors))
         # The quorum check waits for half of the followers, however fast this node is.
         needed = statistics.median_low(factors)
         return max(self._late_peers.factor, max(tolerated, needed) // 2)
@@ -52,7 +59,7 @@ class Pace:
             body = message.body
             if isinstance(body, AppendEntriesResponse):
                 self._followers[message.sender] = message.stretch
-            elif message.stretch > self.follower_factor and starvation().is_ongoing:
+            elif message.stretch > 1 and message.stretch > self.follower_factor and self._starvation.is_ongoing:
                 # A follower does less work than its leader, so it notices less of a starvation that both share.
                 self._late_peers.add_mistake()
             if body.term == self._given_up_term and isinstance(body, _SIGNS_OF_LIFE):
@@ -61,5 +68,5 @@ class Pace:
 
     def with_stretch(self, messages: Sequence[RaftMessage]) -> Sequence[RaftMessage]:
         """Returns the messages with this node's factor, for its peers."""
-        factor = self.follower_factor
+        factor = self.follower_factor if messages else 1
         return messages if factor == 1 else [replace(message, stretch=factor) for message in messages]

@@ -96,13 +96,18 @@ class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
             if batch.HasField("fragment") and (large := reassembly.add(batch.fragment)) is not None:
                 batch.messages.add().ParseFromString(large)
             messages = self._validate(batch, peer)
-            senders.update(message.sender for message in messages)
-            # A peer may have gone back to an earlier release.
-            if batch.reads_fragments:
-                self._fragment_readers.update(senders)
-            else:
-                self._fragment_readers.difference_update(senders)
+            for message in messages:
+                if message.sender not in senders:
+                    senders.add(message.sender)
+                    self._note_release(message.sender, batch)
             self._node.receive(messages, batch.sender_address)
+
+    def _note_release(self, sender: str, batch: raft_pb2.MessageBatch) -> None:
+        """Each new stream may come from a peer that has gone back to an earlier release."""
+        if batch.reads_fragments:
+            self._fragment_readers.add(sender)
+        else:
+            self._fragment_readers.discard(sender)
 
     def _validate(self, batch: raft_pb2.MessageBatch, peer: Certificate | None) -> list[RaftMessage]:
         """Returns the batch's messages.

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable
 
-from utils.stretch import starvation
+from utils.stretch import LATE_WAKE_UP_S, starvation
 
 
 class Ticker:
@@ -41,7 +41,8 @@ class Ticker:
         """
         now = asyncio.get_running_loop().time()
         # A busy node gets here before its overdue timer has fired, and then cancels that timer.
-        starvation().woke(self._due_at)
+        if now - self._due_at > LATE_WAKE_UP_S:
+            starvation().woke(self._due_at)
         # A timer may fire a little early.
         ticks = round((min(now, self._due_at) - self._counted_until) / self._interval_s)
         was_paused = now > self._due_at + self._interval_s

@@ -169,6 +169,7 @@ class _PeerLink:
         self._write_timeout: asyncio.Timeout | None = None
         self._late_peer = Stretch(f"{peer} keeps responding late")
         self._has_timed_out = False
+        self._starvation = starvation()
         # The number of stream failures since the peer last responded. A successful write does not reset the count,
         # because the peer may still reject what was written.
         self._failures = 0
@@ -293,7 +294,7 @@ class _PeerLink:
 
     @property
     def _silence_s_max(self) -> float:
-        return _SILENCE_S_MAX * max(self._late_peer.factor, starvation().factor)
+        return _SILENCE_S_MAX * max(self._late_peer.factor, self._starvation.factor)
 
     async def _connect(self) -> _Connection:
         """Opens a connection, and replaces the current one only once the new one works."""
@@ -301,7 +302,7 @@ class _PeerLink:
         await name.refreshed(_LOOKUP_S_MAX)
         connection = _Connection(name.target, self._credentials)
         try:
-            async with asyncio.timeout(min(CONNECT_TIMEOUT_S * starvation().factor, _CONNECT_S_MAX)):
+            async with asyncio.timeout(min(CONNECT_TIMEOUT_S * self._starvation.factor, _CONNECT_S_MAX)):
                 await connection.stream.write(self._empty_batch())
         except BaseException:
             await connection.close()
