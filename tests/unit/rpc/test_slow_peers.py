@@ -3,13 +3,16 @@
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator
+from types import SimpleNamespace
 
 import pytest
 
+from tests.support.rpc import payment_double
 from tests.support.rpc.serving import Get, stub_of
 from tests.unit.rpc.memory_network import SILENT, Host, MemoryNetwork, _Pipe
 from utils.pb.fragment_pb2 import Fragment
 from utils.pb.multiplex_pb2 import CallBatch, OutcomeBatch
+from utils.pb.payment_pb2 import GetPaymentResponse
 from utils.rpc import errors, server, stream
 from utils.rpc.channel import Channel
 from utils.rpc.fragments import Reassembly
@@ -55,7 +58,8 @@ async def test_a_large_first_response_also_shows_that_the_peer_reads_fragments(
     channel: Channel, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as patch:
-        patch.setattr("utils.pb.payment_pb2.GetPaymentResponse", lambda order_id: Get(order_id=LARGE))
+        large = SimpleNamespace(GetPaymentResponse=lambda order_id: GetPaymentResponse(order_id=LARGE))
+        patch.setattr(payment_double, "payment_pb2", large)
         assert await echo(channel, "small") == LARGE
     assert await echo(channel, LARGE) == LARGE
 
