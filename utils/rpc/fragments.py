@@ -15,9 +15,9 @@ from utils.rpc.transport import MESSAGE_BYTES_MAX
 CALL_FRAGMENT_BYTES = 64 * 1024
 
 
-def needs_fragments(size_bytes: int, fragment_bytes: int) -> bool:
+def needs_fragments(size_bytes: int, whole_bytes_max: int) -> bool:
     """A batch above gRPC's limit stays whole, so that gRPC refuses it before it is sent."""
-    return fragment_bytes < size_bytes <= MESSAGE_BYTES_MAX
+    return whole_bytes_max < size_bytes <= MESSAGE_BYTES_MAX
 
 
 def fragments_of(data: bytes, fragment_bytes: int) -> Iterator[Fragment]:

@@ -10,6 +10,8 @@ from utils.raft.core.messages import AppendEntriesRequest, InstallSnapshotReques
 
 # If two followers share a link of 2 Mbit/s, each gets a fragment about once per heartbeat interval.
 FRAGMENT_BYTES = 16 * 1024
+# A message of this size still arrives within an election timeout there. A busy queue's messages rarely exceed it.
+WHOLE_BYTES_MAX = 2 * FRAGMENT_BYTES
 
 
 def heartbeat_of(message: RaftMessage) -> RaftMessage | None:

@@ -28,7 +28,7 @@ from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.core.messages import AppendEntriesRequest, InstallSnapshotRequest, RaftMessage
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.codec import message_to_proto
-from utils.raft.io.heartbeats import FRAGMENT_BYTES, heartbeat_of
+from utils.raft.io.heartbeats import FRAGMENT_BYTES, WHOLE_BYTES_MAX, heartbeat_of
 from utils.raft.io.role_log import ELECTION_STEP
 from utils.retries import QUICK, keep_running
 from utils.rpc.fragments import fragments_of, needs_fragments
@@ -352,10 +352,10 @@ class _PeerLink:
         for message in messages:
             proto = message_to_proto(message)
             message_bytes = proto.ByteSize()
-            if batch.messages and size + message_bytes > FRAGMENT_BYTES:
+            if batch.messages and size + message_bytes > WHOLE_BYTES_MAX:
                 yield batch
                 batch, size = self._empty_batch(), 0
-            if needs_fragments(message_bytes, FRAGMENT_BYTES) and self._peer in self._fragment_readers:
+            if needs_fragments(message_bytes, WHOLE_BYTES_MAX) and self._peer in self._fragment_readers:
                 yield from self._fragments(proto, heartbeat_of(message))
             else:
                 batch.messages.append(proto)
