@@ -10,7 +10,7 @@ the services, and both cores have work.
 | fault | the waiting orders |
 |---|---|
 | the other group is stuck, for example in an election | leave for verification after WAIT_S_MAX |
-| a member's verification is slow, hangs or is retried | leave for the queue after WAIT_S_MAX |
+| a member's verification is slow, hangs or is retried | wait as long again as their own took, at most WAIT_S_MAX |
 | a member is rejected, or fails | stop waiting for it when its checkout ends |
 """
 
@@ -37,7 +37,9 @@ class _Group:
         # The ids of the members that have neither reached the queue nor ended.
         self.verifying: set[str] = set()
         self.is_forming = True
+        self.left_at = 0.0
         self._held: list[asyncio.Event] = []
+        self._held_until_max = 0.0
         self._timer: asyncio.TimerHandle | None = None
 
     def is_ready(self, in_progress: int) -> bool:
@@ -48,14 +50,19 @@ class _Group:
             return len(self.verifying) * GROUPS >= in_progress
         return not self.verifying
 
-    def hold(self, released: asyncio.Event) -> None:
-        """Sets the event at the next `release`, which comes within WAIT_S_MAX."""
-        self._held.append(released)
+    def hold(self, released: asyncio.Event, wait_s: float = WAIT_S_MAX) -> None:
+        """Sets the event at the next `release`. That comes after `wait_s`, unless a later order postpones it."""
+        now = self.loop.time()
         if self._timer is None:
-            self._timer = self.loop.call_later(WAIT_S_MAX, self.release)
+            self._held_until_max = now + WAIT_S_MAX
+        else:
+            self._timer.cancel()
+        self._held.append(released)
+        self._timer = self.loop.call_at(min(now + wait_s, self._held_until_max), self.release)
 
     def release(self) -> None:
-        self.is_forming = False
+        if self.is_forming:
+            self.is_forming, self.left_at = False, self.loop.time()
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -126,7 +133,7 @@ class OrderGroups:
 
     async def _wait_for_members(self, order_id: str, group: _Group) -> None:
         released = asyncio.Event()
-        group.hold(released)
+        group.hold(released, wait_s=group.loop.time() - group.left_at)
         group.verifying.discard(order_id)
         self._release_if_ready(group)
         await released.wait()

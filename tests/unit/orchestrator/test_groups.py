@@ -92,18 +92,23 @@ def test_how_long_orders_wait_before_verification(in_progress: int, steps: list[
     ("steps", "expected_s"),
     [
         pytest.param(
-            [(ENQUEUE, number, at / 100) for at, number in enumerate((0, 3, 1, 4, 2, 5))],
+            [(ENQUEUE, number, at / 100) for at, number in enumerate((0, 3, 1, 4, 2, 5), 5)],
             [0.04, 0.04, 0.02, 0.02, 0, 0],
             id="groups do not mix",
         ),
-        pytest.param([(ENQUEUE, 0, 0), (ENQUEUE, 1, 0.01), (END, 2, 0.02)], [0.02, 0.01, 0], id="a member is rejected"),
         pytest.param(
-            [(ENQUEUE, 0, 0.1), (ENQUEUE, 1, 0.2)], [WAIT_S_MAX, WAIT_S_MAX - 0.1], id="a member's verification hangs"
+            [(ENQUEUE, 0, 0.03), (ENQUEUE, 1, 0.04), (END, 2, 0.05)], [0.02, 0.01, 0], id="a member is rejected"
         ),
         pytest.param(
-            [(ENQUEUE, 0, 0), (ENQUEUE, 1, 1), (ENQUEUE, 2, 1.01)],
-            [WAIT_S_MAX, 0.01, 0],
-            id="slow members leave together",
+            [(ENQUEUE, 0, 0.02), (ENQUEUE, 1, 0.03), (ENQUEUE, 2, 0.5)],
+            [0.04, 0.03, 0],
+            id="the others wait for a slow member as long again as they needed",
+        ),
+        pytest.param(
+            [(ENQUEUE, 0, 1), (ENQUEUE, 1, 1.1)], [WAIT_S_MAX, WAIT_S_MAX - 0.1], id="all are slow, and a member hangs"
+        ),
+        pytest.param(
+            [(ENQUEUE, 0, 0.02), (ENQUEUE, 1, 1), (ENQUEUE, 2, 1.01)], [0.02, 0.01, 0], id="slow members leave together"
         ),
     ],
 )
