@@ -1,7 +1,8 @@
 """Lets timeouts grow while they keep proving too short, and shrink again afterwards.
 
 Delays have no known bound, so a protocol with fixed timeouts can fail for ever. It is live only if they grow with each
-mistake (Chandra and Toueg 1996). A peer that stays silent proves nothing, so a crash slows no later failover.
+mistake (Chandra and Toueg 1996). A peer that stays silent proves nothing, so a crash slows no later failover. A peer
+that returns from a power cut may look like one that was late, so several such returns in a row count as mistakes too.
 
 A timeout that ends too early also causes work: an election, a handshake or a retry. On a starved machine, that work
 causes more timeouts. A process that keeps waking up late therefore stretches all its timeouts and its periodic work.
@@ -49,6 +50,7 @@ class Stretch:
         self._mistakes = 0
         self._mistaken_at = -math.inf
         self._calm_since = -math.inf
+        self._given_up_on: Hashable | None = None
 
     @property
     def factor(self) -> int:
@@ -56,6 +58,16 @@ class Stretch:
         if self._mistakes <= self._free_mistakes:
             return 1
         return 1 << max(0, self._recent_mistakes() - self._free_mistakes)
+
+    def gave_up(self, on: Hashable | None) -> None:
+        """Records that the timeout has ended the wait for a peer or a term. None withdraws that."""
+        self._given_up_on = on
+
+    def heard(self, source: Hashable) -> None:
+        """Counts one mistake if the timeout had given up on this peer or term."""
+        if source == self._given_up_on:
+            self._given_up_on = None
+            self.add_mistake()
 
     def add_mistake(self, began_at: float = math.inf) -> None:
         """Pass the loop time at which the failed wait began, if waits overlap or are long.

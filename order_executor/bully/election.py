@@ -50,7 +50,6 @@ class BullyElection:
         self._tick_ms = config.heartbeat_interval_ms
         self._ticker = Ticker(self._tick_ms / 1_000, self._tick)
         self._late_leaders = Stretch("this node's leader keeps responding late")
-        self._given_up_on: str | None = None
         # The epoch that this node holds. It stays None until the node has read all earlier decisions.
         self._epoch: Epoch | None = None
         self._epoch_seen = 0
@@ -128,16 +127,14 @@ class BullyElection:
             leader_id = self._core.leader_id
             self._after_step(self._core.tick())
             if leader_id is not None and self._core.leader_id is None:
-                self._given_up_on = leader_id
+                self._late_leaders.gave_up(leader_id)
         # Each follower calls the leader on every tick, which costs it far more CPU time than Raft's heartbeats do.
         starved = min(starvation().factor ** 2, _STRETCH_MAX)
         self._ticker.stretch(max(self._late_leaders.factor, starved))
         self._ticker.wait(1)
 
     def _receive(self, message: Message, epoch: int) -> None:
-        if message.sender == self._given_up_on:
-            self._given_up_on = None
-            self._late_leaders.add_mistake()
+        self._late_leaders.heard(message.sender)
         self._epoch_seen = max(self._epoch_seen, epoch)
         if self._epoch is not None and self._epoch.number < epoch:
             self._fenced(self._epoch, f"{message.sender} has seen epoch {epoch}")

@@ -22,8 +22,6 @@ class Health:
     # The address of the relay through which calls take a detour, or empty.
     relay: str = ""
     is_comparing_routes: bool = False
-    # True from a stream's failure by silence until the next response, which shows that the limit was too short.
-    has_fallen_silent: bool = False
     silences: Stretch = field(default_factory=lambda: Stretch("a peer keeps falling silent"))
 
     @property

@@ -185,7 +185,8 @@ class Stream:
         if self._is_connecting() and now - self._opened_at > CONNECT_WAIT_S * stretch:
             self._fail(f"not connected after {CONNECT_WAIT_S * stretch} s")
         elif now - self._silent_since > SILENCE_S_MAX * stretch:
-            self.fell_silent = self._health.has_fallen_silent = True
+            self.fell_silent = True
+            self._health.silences.gave_up(self._address)
             self._fail(f"silent for {SILENCE_S_MAX * stretch} s")
         else:
             self.ping()
@@ -213,8 +214,8 @@ class Stream:
 
     async def _write(self) -> None:
         while True:
-            batch = CallBatch()
-            for part in await self._outbox.take():
+            batch, *later_parts = await self._outbox.take()
+            for part in later_parts:
                 batch.MergeFrom(part)
             count("rpc.client.messages")
             # Decide before the write. A call that begins during it may follow this batch's response, and must not wait.
@@ -277,9 +278,7 @@ class Stream:
             self._peer_reads_fragments = batch.reads_fragments or batch.HasField("fragment")
             self._has_response.set()
             metrics.record("bookstore.connections.open", 1)
-        if self._health.has_fallen_silent:
-            self._health.has_fallen_silent = False
-            self._health.silences.add_mistake()
+        self._health.silences.heard(self._address)
         now = self._loop.time()
         self._is_unanswered = False
         self._silent_since = self._health.responded_at = now

@@ -7,6 +7,8 @@ message is corrupt or comes from another program, so it must not reach the core.
 from collections.abc import Iterable
 from typing import Any
 
+from msgspec.structs import asdict
+
 from utils.pb import raft_pb2
 from utils.raft.core import messages
 from utils.raft.core.configuration import configuration_of
@@ -25,23 +27,42 @@ _BODIES: dict[str, type[Any]] = {
     for field in raft_pb2.Message.DESCRIPTOR.oneofs_by_name["body"].fields
 }
 _NAMES = {body_type: name for name, body_type in _BODIES.items()}
+# A lookup is several times as fast as calling the enum.
+_KINDS: dict[int, messages.EntryKind] = {kind.value: kind for kind in messages.EntryKind}
+# About the size of a message and of an entry, without their data.
+_OVERHEAD_BYTES = 128
+_ENTRY_OVERHEAD_BYTES = 32
 
 
 def message_to_proto(message: messages.RaftMessage) -> raft_pb2.Message:
-    body = message.body
-    fields: Any = {field: getattr(body, field) for field in body.__struct_fields__}
-    if isinstance(body, messages.AppendEntriesRequest):
-        fields["entries"] = [
-            raft_pb2.Entry(index=entry.index, term=entry.term, kind=entry.kind.value, data=entry.data)  # type: ignore[arg-type]
-            for entry in body.entries
-        ]
-    return raft_pb2.Message(
+    return add_message(raft_pb2.MessageBatch(), message)
+
+
+def add_message(batch: raft_pb2.MessageBatch, message: messages.RaftMessage) -> raft_pb2.Message:
+    """Builds the message inside the batch, because protobuf copies a part by serializing and parsing it."""
+    fields = {field: value for field, value in asdict(message.body).items() if value}
+    entries = fields.pop("entries", ())
+    proto = batch.messages.add(
         sender=message.sender,
         recipient=message.recipient,
         founding_id=message.founding_id,
         stretch=message.stretch,
-        **{_NAMES[type(body)]: fields},
+        **{_NAMES[type(message.body)]: fields},
     )
+    if entries:
+        add_entry = proto.append_entries_request.entries.add
+        for entry in entries:
+            add_entry(index=entry.index, term=entry.term, kind=entry.kind, data=entry.data)
+    return proto
+
+
+def approximate_bytes(message: messages.RaftMessage) -> int:
+    body = message.body
+    if isinstance(body, messages.AppendEntriesRequest):
+        return _OVERHEAD_BYTES + sum(len(entry.data) + _ENTRY_OVERHEAD_BYTES for entry in body.entries)
+    if isinstance(body, messages.InstallSnapshotRequest):
+        return _OVERHEAD_BYTES + len(body.data) + len(body.configuration)
+    return _OVERHEAD_BYTES
 
 
 def message_from_proto(proto: raft_pb2.Message) -> messages.RaftMessage:
@@ -52,14 +73,17 @@ def message_from_proto(proto: raft_pb2.Message) -> messages.RaftMessage:
     body, body_type = getattr(proto, name), _BODIES[name]
     fields = {field: getattr(body, field) for field in body_type.__struct_fields__}
     if name == "append_entries_request":
-        fields["entries"] = tuple(
-            messages.LogEntry(entry.index, entry.term, messages.EntryKind(entry.kind), entry.data)
-            for entry in body.entries
-        )
+        fields["entries"] = tuple(map(_entry_from_proto, body.entries))
     if "doubt" in fields:
         fields["doubt"] = messages.Doubt(body.doubt)
     founding_id = proto.founding_id if proto.HasField("founding_id") else None
     return messages.RaftMessage(proto.sender, proto.recipient, body_type(**fields), founding_id, proto.stretch or 1)
+
+
+def _entry_from_proto(entry: raft_pb2.Entry) -> messages.LogEntry:
+    if (kind := _KINDS.get(entry.kind)) is None:
+        raise ValueError(f"entry {entry.index} is of the unknown kind {entry.kind}")
+    return messages.LogEntry(entry.index, entry.term, kind, entry.data)
 
 
 def check_message(message: messages.RaftMessage) -> None:

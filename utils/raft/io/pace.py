@@ -24,7 +24,6 @@ _SIGNS_OF_LIFE = (AppendEntriesRequest, AppendEntriesResponse, RequestVoteRespon
 class Pace:
     def __init__(self) -> None:
         self._late_peers = Stretch("this node's peers keep responding late")
-        self._given_up_term: int | None = None
         # The factor that each follower has last reported to this leader.
         self._followers: dict[str, int] = {}
 
@@ -49,7 +48,7 @@ class Pace:
 
     def gave_up(self, term: int) -> None:
         """Records that a timeout has made this node give up on its leader, its election or its followers."""
-        self._given_up_term = term
+        self._late_peers.gave_up(term)
 
     def elected(self) -> None:
         self._followers.clear()
@@ -62,9 +61,8 @@ class Pace:
             elif message.stretch > 1 and message.stretch > self.follower_factor and self._starvation.is_ongoing:
                 # A follower does less work than its leader, so it notices less of a starvation that both share.
                 self._late_peers.add_mistake()
-            if body.term == self._given_up_term and isinstance(body, _SIGNS_OF_LIFE):
-                self._given_up_term = None
-                self._late_peers.add_mistake()
+            if isinstance(body, _SIGNS_OF_LIFE):
+                self._late_peers.heard(body.term)
 
     def with_stretch(self, messages: Sequence[RaftMessage]) -> Sequence[RaftMessage]:
         """Returns the messages with this node's factor, for its peers."""

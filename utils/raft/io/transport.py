@@ -27,7 +27,7 @@ from utils.observe.logging import get_logger
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.core.messages import AppendEntriesRequest, InstallSnapshotRequest, RaftMessage
 from utils.raft.io.addresses import Addresses
-from utils.raft.io.codec import message_to_proto
+from utils.raft.io.codec import add_message, approximate_bytes, message_to_proto
 from utils.raft.io.heartbeats import FRAGMENT_BYTES, WHOLE_BYTES_MAX, heartbeat_of
 from utils.raft.io.role_log import ELECTION_STEP
 from utils.retries import QUICK, keep_running
@@ -168,7 +168,6 @@ class _PeerLink:
         self._unanswered_since: float | None = None
         self._write_timeout: asyncio.Timeout | None = None
         self._late_peer = Stretch(f"{peer} keeps responding late")
-        self._has_timed_out = False
         self._starvation = starvation()
         # The number of stream failures since the peer last responded. A successful write does not reset the count,
         # because the peer may still reject what was written.
@@ -191,9 +190,7 @@ class _PeerLink:
 
     def heard(self) -> None:
         self._unanswered_since = None
-        if self._has_timed_out:
-            self._has_timed_out = False
-            self._late_peer.add_mistake()
+        self._late_peer.heard(self._peer)
         if self._write_timeout is not None and not self._write_timeout.expired():
             self._write_timeout.reschedule(asyncio.get_running_loop().time() + self._silence_s_max)
         if not self._has_written:
@@ -320,7 +317,8 @@ class _PeerLink:
     async def _failed(self, error: Exception) -> None:
         self._failures += 1
         self._has_written = False
-        self._has_timed_out = isinstance(error, TimeoutError)
+        # Any other error shows that the peer was down, and not late.
+        self._late_peer.gave_up(self._peer if isinstance(error, TimeoutError) else None)
         if not self._has_warned:
             self._report(error)
         self._attempts += 1
@@ -350,26 +348,25 @@ class _PeerLink:
     def _batches(self, messages: Sequence[RaftMessage]) -> Iterator[raft_pb2.MessageBatch]:
         batch, size = self._empty_batch(), 0
         for message in messages:
-            proto = message_to_proto(message)
-            message_bytes = proto.ByteSize()
-            if batch.messages and size + message_bytes > WHOLE_BYTES_MAX:
+            message_bytes = approximate_bytes(message)
+            if size and size + message_bytes > WHOLE_BYTES_MAX:
                 yield batch
                 batch, size = self._empty_batch(), 0
             if needs_fragments(message_bytes, WHOLE_BYTES_MAX) and self._peer in self._fragment_readers:
-                yield from self._fragments(proto, heartbeat_of(message))
+                yield from self._fragments(message)
             else:
-                batch.messages.append(proto)
+                add_message(batch, message)
                 size += message_bytes
-        if batch.messages:
+        if size:
             yield batch
 
-    def _fragments(self, large: raft_pb2.Message, heartbeat: RaftMessage | None) -> Iterator[raft_pb2.MessageBatch]:
-        heartbeats = [message_to_proto(heartbeat)] if heartbeat is not None else []
-        for fragment in fragments_of(large.SerializeToString(), FRAGMENT_BYTES):
+    def _fragments(self, large: RaftMessage) -> Iterator[raft_pb2.MessageBatch]:
+        heartbeat = heartbeat_of(large)
+        for fragment in fragments_of(message_to_proto(large).SerializeToString(), FRAGMENT_BYTES):
             batch = self._empty_batch()
             batch.fragment.CopyFrom(fragment)
-            if not fragment.is_last:
-                batch.messages.extend(heartbeats)
+            if heartbeat is not None and not fragment.is_last:
+                add_message(batch, heartbeat)
             yield batch
 
     def _empty_batch(self) -> raft_pb2.MessageBatch:
