@@ -1,10 +1,11 @@
 """Counts the distinct cards or contacts recently used with a key, such as an address. Counts stop at `links_max`."""
 
 from collections import OrderedDict
-from typing import NamedTuple
+
+import msgspec
 
 
-class _Link(NamedTuple):
+class _Link(msgspec.Struct, gc=False):
     first_seen_s: float
     position: int
     observations: int
@@ -35,7 +36,7 @@ class LinkWindow:
         while links and links[oldest := next(iter(links))].first_seen_s <= now_s - self._window_s:
             del links[oldest]
         if link in links:
-            links[link] = links[link]._replace(observations=links[link].observations + 1)
+            links[link].observations += 1
         else:
             if len(links) >= self._links_max:
                 del links[next(iter(links))]
@@ -50,9 +51,8 @@ class LinkWindow:
         links, link = self._links.get(_short(key), {}), _short(other)
         if link not in links:
             return
-        if links[link].observations > 1:
-            links[link] = links[link]._replace(observations=links[link].observations - 1)
-        else:
+        links[link].observations -= 1
+        if not links[link].observations:
             del links[link]
 
 

@@ -72,7 +72,8 @@ class Direction:
 
     async def deliver(self) -> None:
         """Waits until a message that is sent now would arrive."""
-        if self.loss_percent < ALL and time.monotonic() - self._retransmitted_at < _BACKLOG_S:
+        percent = self.loss_percent
+        if not percent or (percent < ALL and time.monotonic() - self._retransmitted_at < _BACKLOG_S):
             return
         timeout_s = _RETRANSMISSION_S_FIRST
         while self.loss_percent and random.randrange(ALL) < self.loss_percent:

@@ -92,6 +92,11 @@ def clock_to_proto(clock: dict[str, int]) -> vector_clock_pb2.VectorClock:
     return vector_clock_pb2.VectorClock.FromString(_serialized_clock(tuple(clock.items())))
 
 
+def write_clock(message: vector_clock_pb2.VectorClock, clock: VectorClock) -> None:
+    """Fills an empty field. That is quicker than passing a message, which protobuf would serialize and parse again."""
+    message.MergeFromString(_serialized_clock(clock.items()))
+
+
 @lru_cache(CACHED_MAX)
 def _serialized_clock(entries: ClockItems) -> bytes:
     return vector_clock_pb2.VectorClock(entries=dict(entries)).SerializeToString()
@@ -132,16 +137,12 @@ def onward_clock_to_proto(history: EventHistory) -> vector_clock_pb2.VectorClock
 
 
 def history_to_proto(history: EventHistory) -> list[vector_clock_pb2.StoryEvent]:
-    return [
-        vector_clock_pb2.StoryEvent(
-            host=event.host,
-            name=event.name,
-            clock=clock_to_proto(event.clock.entries),
-            epoch=event.epoch,
-            number=event.number,
-        )
-        for event in map(unpack, history)
-    ]
+    messages = []
+    for event in map(unpack, history):
+        message = vector_clock_pb2.StoryEvent(host=event.host, name=event.name, epoch=event.epoch, number=event.number)
+        write_clock(message.clock, event.clock)
+        messages.append(message)
+    return messages
 
 
 def history_from_proto(messages: Sequence[vector_clock_pb2.StoryEvent]) -> tuple[HistoryEvent, ...]:

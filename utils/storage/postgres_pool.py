@@ -226,7 +226,18 @@ class Pool:
     async def _next_outcome(
         self, outcomes: AsyncIterator[Outcome], unanswered: deque[_ReadJob], sent_at: float
     ) -> Outcome:
+        job = unanswered[0]
+        is_running = True
         stall: asyncio.TimerHandle
+
+        def stalled() -> None:
+            job.result.add_done_callback(give_up)
+            hedge()
+
+        def give_up(_: object) -> None:
+            """Nobody waits for the read any more, so it must block no others."""
+            if is_running and not limit.expired():
+                limit.reschedule(0)
 
         def hedge() -> None:
             """A pipeline runs in order, so the reads behind a slow one are sent again. The first result wins."""
@@ -238,11 +249,12 @@ class Pool:
                 # The copies would delay reads that were not sent at all, and overload a server that is already slow.
                 stall = asyncio.get_running_loop().call_later(STALL_S, hedge)
 
-        stall = asyncio.get_running_loop().call_later(STALL_S, hedge)
+        stall = asyncio.get_running_loop().call_later(STALL_S, stalled)
         try:
-            async with _while_wanted(unanswered[0]), _operation(unanswered[0], sent_at):
+            async with _operation(job, sent_at) as limit:
                 return await anext(outcomes)
         finally:
+            is_running = False
             stall.cancel()
 
     def _requeue(self, jobs: Iterable[_Job]) -> None:
@@ -285,35 +297,17 @@ class Pool:
 
 
 @contextlib.asynccontextmanager
-async def _operation(job: _Job, sent_at: float) -> AsyncIterator[None]:
+async def _operation(job: _Job, sent_at: float) -> AsyncIterator[asyncio.Timeout]:
     """Limits and measures the time for which a connection waits for the job.
 
     The limit counts from `sent_at`. Otherwise, a pipeline of slow reads would outlast its callers by minutes.
     """
-    async with asyncio.timeout_at(sent_at + max(SILENCE_S, job.timeout_s)):
+    async with asyncio.timeout_at(sent_at + max(SILENCE_S, job.timeout_s)) as limit:
         try:
             with metrics.timed("db.client.operation.duration", {"db.system.name": "postgresql"}):
-                yield
+                yield limit
         finally:
             _raise_if_cancelled()
-
-
-@contextlib.asynccontextmanager
-async def _while_wanted(job: _ReadJob) -> AsyncIterator[None]:
-    """Raises TimeoutError once the read has run for STALL_S and nobody waits for it, so that it blocks no others."""
-    stalls_at = asyncio.get_running_loop().time() + STALL_S
-    is_running = True
-
-    def give_up(_: object) -> None:
-        if is_running and not limit.expired():
-            limit.reschedule(stalls_at)
-
-    async with asyncio.timeout(None) as limit:
-        job.result.add_done_callback(give_up)
-        try:
-            yield
-        finally:
-            is_running = False
 
 
 def _raise_if_cancelled() -> None:

@@ -9,7 +9,7 @@ from utils.clocks.history import CACHED_MAX
 from utils.clocks.vector_clock import ClockItems, VectorClock
 from utils.domain.order import ORDER_ID
 from utils.pb import vector_clock_pb2, verification_pb2
-from utils.rpc.convert import bounded_clock_from_proto, clock_to_proto, reason_from_proto, reason_to_proto
+from utils.rpc.convert import bounded_clock_from_proto, reason_from_proto, reason_to_proto, write_clock
 from utils.rpc.errors import InvalidArgument
 from utils.verification.events import SERVICES, Event
 from utils.verification.run_state import RunOutcome
@@ -78,26 +78,29 @@ def cause(text: str) -> str:
 
 def notification(run: LocalRun) -> verification_pb2.Notification:
     """Builds a notification. It also names this service's events, because older versions wait for the names."""
-    return verification_pb2.Notification(
-        run_id=verification_pb2.RunId(order_id=run.run_id.order_id, run=run.run_id.run),
+    message = verification_pb2.Notification(
+        run_id={"order_id": run.run_id.order_id, "run": run.run_id.run},
         sender=run.service,
         events=[_EVENTS_TO_PROTO[event] for event in run.own_events],
-        clock=clock_to_proto(run.clock.entries),
         stop_cause=(run.stop_cause or "") if run.has_failed else "",
         uses_model=run.uses_model,
     )
+    write_clock(message.clock, run.clock)
+    return message
 
 
 def outcome_to_proto(outcome: RunOutcome) -> verification_pb2.RunOutcome:
-    return verification_pb2.RunOutcome(
-        clock=clock_to_proto(outcome.clock.entries),
+    message = verification_pb2.RunOutcome(
         events=[_EVENTS_TO_PROTO[event] for event in outcome.events],
         reasons=[reason_to_proto(reason) for reason in outcome.reasons],
         stopped=outcome.stopped,
-        event_clocks=[clock_to_proto(clock.entries) for clock in outcome.events.values()],
         within_final=outcome.within_final,
         uses_model=outcome.uses_model,
     )
+    write_clock(message.clock, outcome.clock)
+    for event_clock in outcome.events.values():
+        write_clock(message.event_clocks.add(), event_clock)
+    return message
 
 
 def outcome_from_proto(message: verification_pb2.RunOutcome) -> RunOutcome:
