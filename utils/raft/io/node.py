@@ -236,6 +236,15 @@ class RaftNode:
         """
         return self._owner.watch.changed()
 
+    def send_heartbeats(self) -> None:
+        """Has a leader ask all its followers for a response now."""
+
+        def make_due(core: RaftCore) -> None:
+            if core.replication is not None:
+                core.replication.make_heartbeat_due()
+
+        self._owner.tell(make_due)
+
     async def heard_from_peer(self) -> None:
         """Waits until the node has handled another message, which may have changed `members`."""
         self._owner.has_heard.clear()
