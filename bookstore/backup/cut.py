@@ -6,7 +6,8 @@
 2. The participants are captured concurrently, between two captures of the decision log. If those two are equal, each
    commit decision has its prepared participants, and each committed participant has its decision. Otherwise the step
    is repeated, which ends as soon as the orders in flight are decided.
-3. PostgreSQL's snapshot is taken. It has every record that the queue has evicted, and the cover of every captured book.
+3. PostgreSQL's snapshot is taken after the participants' captures, beside the second one of the decision log. It has
+   every record that the queue has evicted, and the cover of every captured book.
 4. The queue resumes, and confirms that its pause was never interrupted.
 
 | what happens | the result |
@@ -54,8 +55,7 @@ async def take_cut(stubs: Mapping[str, BackupServiceStub], postgres: tables.Conn
     request = pb.ResumeWorkRequest(capture_id=queue.capture_id)
     try:
         async with asyncio.timeout(PAUSE_S_MAX):
-            captures, decisions = await _capture_others(stubs)
-            described = await tables.take_snapshot(postgres)
+            others = await _capture_others(stubs, postgres)
     except BaseException as error:
         with contextlib.suppress(ServiceError):
             await stubs[ORDER_QUEUE].ResumeWork(request, timeout=1.0)
@@ -67,7 +67,7 @@ async def take_cut(stubs: Mapping[str, BackupServiceStub], postgres: tables.Conn
     except FailedPrecondition as error:
         # Unlike a service's refusal to be captured, this is worth another attempt.
         raise Unavailable(error.message) from error
-    return Cut({ORDER_QUEUE: queue, **captures}, decisions, described)
+    return Cut({ORDER_QUEUE: queue, **others.captures}, others.decisions, others.tables)
 
 
 async def find_leader(stub: BackupServiceStub) -> None:
@@ -91,16 +91,15 @@ async def download(
     await release(stub, capture, size_bytes)
 
 
-async def _capture_others(stubs: Mapping[str, BackupServiceStub]) -> tuple[dict[str, pb.CaptureStateResponse], bytes]:
+async def _capture_others(stubs: Mapping[str, BackupServiceStub], postgres: tables.Connection) -> Cut:
     first = await _capture(stubs, ORDER_EXECUTOR)
     # A capture never changes, so reading it may overlap the next step.
     before, participants = await concurrently(_read_decisions(stubs, first), _capture_participants(stubs))
     while True:
         # The last capture's term is at least the epoch of any attempt that a captured participant has seen.
-        last = await _capture(stubs, ORDER_EXECUTOR)
-        decisions = await _read_decisions(stubs, last)
+        (last, decisions), described = await concurrently(_capture_decisions(stubs), tables.take_snapshot(postgres))
         if decisions == before:
-            return {ORDER_EXECUTOR: last, **participants}, decisions
+            return Cut({ORDER_EXECUTOR: last, **participants}, decisions, described)
         before = decisions
         participants = await _capture_participants(stubs)
 
@@ -109,6 +108,11 @@ async def _capture_participants(stubs: Mapping[str, BackupServiceStub]) -> dict[
     names = [name for name in stubs if name not in (ORDER_QUEUE, ORDER_EXECUTOR)]
     captures = await concurrently(*(_capture(stubs, name) for name in names))
     return dict(zip(names, captures, strict=True))
+
+
+async def _capture_decisions(stubs: Mapping[str, BackupServiceStub]) -> tuple[pb.CaptureStateResponse, bytes]:
+    capture = await _capture(stubs, ORDER_EXECUTOR)
+    return capture, await _read_decisions(stubs, capture)
 
 
 async def _read_decisions(stubs: Mapping[str, BackupServiceStub], capture: pb.CaptureStateResponse) -> bytes:

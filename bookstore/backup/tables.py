@@ -76,12 +76,13 @@ async def using(session: Awaitable[postgres.Connection]) -> AsyncIterator[postgr
 
 
 async def take_snapshot(connection: Connection) -> dict[str, Table]:
-    """Fixes the state that `dump` reads, and describes the tables that exist in it."""
+    """Fixes the state that `dump` reads, and describes the tables that exist in it. Ends any earlier snapshot."""
     # Without autocommit, psycopg begins the transaction itself.
     begin = "BEGIN" if connection.autocommit else "SET TRANSACTION"
     # Statements without parameters can share a round trip.
     statements = SQL(f"{begin} ISOLATION LEVEL REPEATABLE READ, READ ONLY; {_NO_TRANSACTION_TIMEOUT}; {_COLUMNS}")
     async with asyncio.timeout(_TIMEOUT_S):
+        await connection.rollback()
         cursor = await connection.execute(statements.format(names=Literal(list(_STEPS))))
         await cursor.set_result(-1)
         columns = dict(await cursor.fetchall())
@@ -131,7 +132,10 @@ async def commit(connection: Connection) -> None:
 
 
 def _restart(timeout: asyncio.Timeout) -> None:
-    timeout.reschedule(asyncio.get_running_loop().time() + _TABLE_TIMEOUT_S)
+    due_at = asyncio.get_running_loop().time() + _TABLE_TIMEOUT_S
+    # A new timer for each row would nearly double the CPU time of a dump.
+    if due_at - (timeout.when() or 0) > _TABLE_TIMEOUT_S / 100:
+        timeout.reschedule(due_at)
 
 
 def _on_conflict(name: str, table: Table) -> Any:

@@ -72,7 +72,7 @@ async def test_a_frozen_backup_loses_its_turn(postgres: PostgresServer, capsys: 
         await asyncio.wait_for(waiting, 30)
 
 
-async def test_a_backups_snapshot_lacks_later_rows(postgres: PostgresServer) -> None:
+async def test_a_backups_snapshot_lacks_later_rows_until_it_is_taken_again(postgres: PostgresServer) -> None:
     async with tables.connect(postgres.dsn) as connection:
         await tables.create(connection)
         await tables.commit(connection)
@@ -82,7 +82,10 @@ async def test_a_backups_snapshot_lacks_later_rows(postgres: PostgresServer) -> 
         postgres.sql("INSERT INTO covers VALUES ('c0ffee', 'image', now())")
         rows = bytearray()
         await tables.dump(connection, "covers", described["covers"], rows.extend)
-    assert not rows
+        assert not rows
+        await tables.take_snapshot(connection)
+        await tables.dump(connection, "covers", described["covers"], rows.extend)
+    assert b"c0ffee" in rows
 
 
 async def test_a_backups_snapshot_has_no_transaction_timeout(postgres: PostgresServer) -> None:

@@ -42,7 +42,7 @@ async def cut_of(states: dict[str, str], calls: list[str]) -> Cut:
 async def test_the_participants_are_captured_again_if_an_order_was_decided_meanwhile() -> None:
     calls: list[str] = []
     cut = await cut_of({DATABASE: "12", QUEUE: "1", EXECUTORS: "abb", PAYMENT: "12"}, calls)
-    assert calls == [QUEUE, *[EXECUTORS, DATABASE, PAYMENT] * 2, EXECUTORS, "postgres", "resume"]
+    assert calls == [QUEUE, EXECUTORS, *[DATABASE, PAYMENT, EXECUTORS, "postgres"] * 2, "resume"]
     assert (cut.decisions, cut.captures[DATABASE].capture_id, cut.captures[PAYMENT].capture_id) == (b"b", "2", "2")
 
 
@@ -59,7 +59,7 @@ async def test_the_participants_are_captured_concurrently_and_only_between_the_d
     with mock.patch.object(Service, "CaptureState", capture_slowly):
         await cut_of({DATABASE: "1", QUEUE: "1", EXECUTORS: "aa", PAYMENT: "1"}, calls)
     participants = [DATABASE, PAYMENT, "done", "done"]
-    assert calls == [QUEUE, "done", EXECUTORS, "done", *participants, EXECUTORS, "done", "postgres", "resume"]
+    assert calls == [QUEUE, "done", EXECUTORS, "done", *participants, EXECUTORS, "postgres", "done", "resume"]
 
 
 async def test_the_queue_resumes_if_a_service_cannot_be_captured() -> None:
