@@ -28,7 +28,7 @@ READY_TIMEOUT_S = 420
 # Listing the pods takes much CPU time, which the machines need most while pods start.
 _POLL_S = 5.0
 # The run installs this release, and upgrades it to the checkout. Both names are tags of the images.
-RELEASE = "e243b95"
+RELEASE = "cbb886e"
 _CHECKOUT = "checkout"
 _RELEASED_CODE = CACHE / RELEASE
 _IMAGES = ("services", "suggestions", "postgres", "frontend")
