@@ -134,6 +134,9 @@ class BullyElection:
         self._ticker.wait(1)
 
     def _receive(self, message: Message, epoch: int) -> None:
+        if not epoch:
+            # The sender has only just started, so the timeout may have been right.
+            self._late_leaders.gave_up(None)
         self._late_leaders.heard(message.sender)
         self._epoch_seen = max(self._epoch_seen, epoch)
         if self._epoch is not None and self._epoch.number < epoch:

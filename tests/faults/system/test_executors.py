@@ -157,6 +157,22 @@ def test_bully_the_next_highest_takes_over_and_the_old_leader_takes_over_again()
     simulate(scenario, Setup(bully=True, executors=4, environment=EARLY_INQUIRIES))
 
 
+def test_bully_replaces_a_leader_that_keeps_crashing_as_quickly_as_the_first_time() -> None:
+    async def scenario(shop: SimulatedShop) -> None:
+        *_, second, third = shop.clusters[EXECUTORS]
+        failovers_s = []
+        for _ in range(6):
+            await shop.until(lambda: shop.leader(EXECUTORS) is third, "the highest node leads")
+            await shop.customers.buy()
+            with faults.dead(third):
+                crashed_at = asyncio.get_running_loop().time()
+                await shop.until(lambda: shop.leader(EXECUTORS) is second, "the next highest node leads")
+                failovers_s.append(asyncio.get_running_loop().time() - crashed_at)
+        assert max(failovers_s) < 1.5 * failovers_s[0], failovers_s
+
+    simulate(scenario, Setup(bully=True))
+
+
 def test_the_executors_leader_steps_down_after_a_stall_of_all_disks(monkeypatch: pytest.MonkeyPatch) -> None:
     trap = HoldingTrap(CrashPoint.ALL_VOTES_IN, history.DATABASE, monkeypatch)
 
