@@ -41,6 +41,8 @@ _COUNT_TIMEOUT_S: Final = 120.0
 _DERIVE_BATCH: Final = 200
 # Converting and sending a row blocks the event loop for up to a millisecond.
 _WRITE_BATCH: Final = 25
+# No index finds discount codes, and other calls wait for the connection. So one search reads only this many orders.
+_CODES_PAGE: Final = 5_000
 
 # These columns hold the record's properties of the same names, but only if the order has a bill.
 _DERIVED: Final = ("is_to_be_sent", "needs_personal_data")
@@ -101,16 +103,26 @@ WHERE order_id = %(order_id)s AND changed_index = %(changed_index)s
 
 # Selects the orders whose personal data is due for erasure. An order qualifies `age_s` seconds after it was completed
 # or, if it was shipped, `age_s` seconds after shipping.
-_ERASABLE: Final = SQL("""
+_DUE: Final = SQL("""
 SELECT order_id FROM order_records
 WHERE recorded_at < now() - make_interval(secs => %(age_s)s)
     AND coalesce(to_timestamp((sent->>'sent_at_ms')::bigint / 1000.0), recorded_at)
         < now() - make_interval(secs => %(age_s)s)
-    AND (customer_hash <> '' OR note IS NOT NULL OR withdrawals @? '$[*].statement' OR tags @> %(again)s::text[]
-        OR %(with_codes)s AND discount_code <> '')
     AND NOT {}
-ORDER BY recorded_at LIMIT %(count)s
 """).format(SQL(search.NEEDS_PERSONAL_DATA))
+# Each alternative has an index. One without would make PostgreSQL read every order.
+_ERASABLE: Final = _DUE + SQL("""
+    AND (customer_hash <> '' OR note IS NOT NULL OR withdrawals @? '$[*].statement' OR tags @> %(again)s::text[])
+ORDER BY recorded_at LIMIT %(count)s
+""")
+_ERASABLE_CODES: Final = _DUE + SQL("""
+    AND position > %(after)s AND position <= %(last)s AND discount_code <> ''
+ORDER BY position LIMIT %(count)s
+""")
+_PAGE_END: Final = """
+SELECT count(*) AS orders, max(position) AS last
+FROM (SELECT position FROM order_records WHERE position > %s ORDER BY position LIMIT %s) AS page
+"""
 
 _RECORDED_BEFORE: Final = """
 SELECT ended_index FROM order_records WHERE recorded_at < now() - make_interval(secs => %s)
@@ -162,6 +174,8 @@ class RecordStore:
         connect = partial(postgres.connect, dsn, "order_queue", options=_SESSION)
         self._pool = Pool(connect, connections_max=1, set_up=_set_up)
         self._deriving = Tasks()
+        # The position after which the next search for discount codes begins.
+        self._codes_after = 0
 
     @property
     def server(self) -> str:
@@ -222,11 +236,14 @@ class RecordStore:
         """Returns the ids of orders whose personal data is due for erasure.
 
         These orders are more than `age_s` seconds old, and the shop no longer needs their personal data. With
-        `with_codes`, they include erased orders that still have a discount code.
+        `with_codes`, they include erased orders that still have a discount code. Each call looks for those on the next
+        page of the table, and starts over after the last one.
         """
         values = {"age_s": age_s, "count": count, "test_below": test_below, "again": [TO_ERASE_AGAIN]}
-        rows = await self._query(_ERASABLE, values | {"with_codes": with_codes})
-        return [row["order_id"] for row in rows]
+        rows = await self._query(_ERASABLE, values)
+        if with_codes and len(rows) < count:
+            rows += await self._next_with_codes(values, count - len(rows))
+        return list(dict.fromkeys(row["order_id"] for row in rows))
 
     async def recorded_before(self, age_s: float) -> int:
         """Returns a log index: all orders completed up to it were written to PostgreSQL over `age_s` seconds ago.
@@ -250,6 +267,14 @@ class RecordStore:
     async def close(self) -> None:
         await self._deriving.close()
         await self._pool.close()
+
+    async def _next_with_codes(self, values: dict[str, Any], count: int) -> list[dict[str, Any]]:
+        after = self._codes_after
+        (page,) = await self._query(_PAGE_END, (after, _CODES_PAGE))
+        rows = await self._query(_ERASABLE_CODES, values | {"after": after, "last": page["last"], "count": count})
+        if len(rows) < count:
+            self._codes_after = page["last"] if page["orders"] == _CODES_PAGE else 0
+        return rows
 
     async def _sum(self, query: str, values: dict[str, Any]) -> tuple[list[dict[str, Any]], str] | None:
         """Returns the query's rows and the table's incarnation, or None if some rows are not derived."""
