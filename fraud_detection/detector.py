@@ -140,8 +140,9 @@ class Detector:
         if address is None or not address.street.strip():
             return None
         door = "".join(_DOOR_MARKS.findall(address.street2))
-        written = f"{address.street} {door} {address.zip or address.city}"
-        return self._fingerprints.of("address", "".join(filter(str.isalnum, written)))
+        house = "".join(filter(str.isalnum, f"{address.street} {address.zip or address.city}"))
+        # The slash keeps flat 2 of house 1 apart from house 12.
+        return self._fingerprints.of("address", f"{house}/{door}")
 
     def _new_contacts(self, facts: OrderFacts, now_s: float, order_id: str) -> int:
         """Counts the contact at both addresses, because a fraudster may vary the billing address."""

@@ -263,3 +263,14 @@ def test_a_wrong_list_of_issuers_is_named(value: str) -> None:
 
 def test_no_card_shows_in_any_repr() -> None:
     assert "4111" not in repr(facts())
+
+
+def test_a_flat_is_not_the_house_whose_number_has_the_same_digits() -> None:
+    ours = detector()
+    flat, house = (
+        Address("Lai 1", "Tartu", "", "51005", "EE", street2="2"),
+        Address("Lai 12", "Tartu", "", "51005", "EE"),
+    )
+    for number in range(4):
+        ours.judge(neighbour(number, instrument=None, billing_address=flat), 0.0)
+    assert not ours.judge(neighbour(4, instrument=None, billing_address=house), 0.0).review
