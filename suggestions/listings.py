@@ -126,11 +126,17 @@ class Listings:
     def by_same_authors(self, books: Iterable[Listing], sold_out: Container[str]) -> list[Listing]:
         """Returns books in stock by the authors of `books`. The next volumes of their series are among them."""
         wanted: dict[str, tuple[Person, ...]] = {}
-        for book in islice(books, AUTHORS_COMPARED_MAX):
+        compared = 0
+        for book in books:
+            names_before = len(wanted)
             people = people_of(book.author)[:AUTHORS_COMPARED_MAX]
             wanted |= {person.key: people for person in people}
             for volume, step in product(volumes_of(book.title), range(1, _LATER_VOLUMES + 1)):
                 wanted |= dict.fromkeys(_volume_names(people, volume, int(volume.last) + step), people)
+            # One author's many books must not crowd out the other authors.
+            compared += len(wanted) > names_before
+            if compared == AUTHORS_COMPARED_MAX:
+                break
         found: dict[str, Listing] = {}
         for name, people in wanted.items():
             in_stock = map(self.get, filterfalse(sold_out.__contains__, self._by_author.get(name, ())))

@@ -3,11 +3,15 @@
 from collections import defaultdict
 from collections.abc import Collection, Hashable, Iterable, Iterator
 from functools import lru_cache
-from typing import NamedTuple
+from itertools import chain, islice, zip_longest
+from typing import Final, NamedTuple
 
-from shop_rules.catalogue.volumes import Volume, plain, significant_words, volumes_of
+from shop_rules.catalogue.volumes import Volume, plain, significant_words, volume_number_of, volumes_of
 from suggestions.listings import Listing
 from suggestions.people import people_of, share_person
+
+# Each of these books of a basket is compared with every candidate, on the event loop.
+VOLUMES_COMPARED_MAX: Final = 8
 
 
 class Place(NamedTuple):
@@ -31,8 +35,8 @@ def places_in_series(
     candidates: Collection[Listing], basket: Iterable[Listing], bought: Iterable[Listing]
 ) -> dict[str, Place]:
     """Returns the place of each candidate that is in one of the basket's series, by its key."""
-    basket = _numbered(basket)
-    boxes = [book for book in bought if any(volume.is_box for volume in volumes_of(book.title))]
+    basket = _furthest(_numbered(basket))
+    boxes = list(filter(_is_box, bought))
     numbered = _numbered(candidates) if basket or boxes else []
     places: dict[str, Place] = {}
     for book in basket:
@@ -62,6 +66,19 @@ def later_volumes(books: Iterable[Listing]) -> set[str]:
 
 def _numbered(books: Iterable[Listing]) -> list[Listing]:
     return [book for book in books if volumes_of(book.title)]
+
+
+def _is_box(book: Listing) -> bool:
+    return any(volume.is_box for volume in volumes_of(book.title))
+
+
+def _furthest(books: Iterable[Listing]) -> list[Listing]:
+    """Returns a few of the books. The authors take turns, and each begins with boxes and the latest volumes."""
+    by_author: defaultdict[str, list[Listing]] = defaultdict(list)
+    for book in sorted(books, key=lambda book: (_is_box(book), volume_number_of(book.title)), reverse=True):
+        by_author[book.author].append(book)
+    in_turns = chain.from_iterable(zip_longest(*by_author.values()))
+    return list(islice(filter(None, in_turns), VOLUMES_COMPARED_MAX))
 
 
 def _places_after(book: Listing, candidates: Iterable[Listing]) -> Iterator[tuple[Listing, Place]]:
