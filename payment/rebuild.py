@@ -37,6 +37,7 @@ from utils.rpc.convert import instrument_from_proto
 from utils.rpc.detours import Origin
 from utils.rpc.errors import ServiceError
 from utils.storage.durable_files import sync_directory
+from utils.tasks import background
 from utils.two_phase_commit.convert import attempt_from_proto
 from utils.two_phase_commit.io.journal import REBUILDING_FILE, JournalledParticipant
 from utils.two_phase_commit.messages import Attempt
@@ -132,16 +133,22 @@ class Rebuild(CommitReader):
         self, marker: Path, executors: Sequence[str], is_behind: asyncio.Event, origin: Origin | None = None
     ) -> None:
         """Adds what the journal lacks, now and whenever `is_behind` is set. Runs until it is cancelled."""
-        while True:
-            async with contextlib.aclosing(ClusterChannel(executors, origin=origin)) as channel:
-                await self.run(CoordinatorServiceStub(channel))
-            if await asyncio.to_thread(marker.exists):
-                await asyncio.to_thread(marker.unlink)
-                await asyncio.to_thread(sync_directory, marker.parent)
+
+        async def mark_when_behind() -> None:
             await is_behind.wait()
-            is_behind.clear()
             await asyncio.to_thread(marker.touch)
             await asyncio.to_thread(sync_directory, marker.parent)
+
+        while True:
+            # The comparison after a start can take long, and backups must not miss a loss that is found meanwhile.
+            async with background(mark_when_behind()) as (marking,):
+                async with contextlib.aclosing(ClusterChannel(executors, origin=origin)) as channel:
+                    await self.run(CoordinatorServiceStub(channel))
+                if await asyncio.to_thread(marker.exists) and not is_behind.is_set():
+                    await asyncio.to_thread(marker.unlink)
+                    await asyncio.to_thread(sync_directory, marker.parent)
+                await marking
+            is_behind.clear()
 
 
 def _log_failure(error: ServiceError, failures: int) -> None:

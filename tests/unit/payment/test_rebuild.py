@@ -256,3 +256,19 @@ def test_only_a_new_journal_is_marked_and_the_mark_survives_a_restart(tmp_path: 
     assert mark_if_new(path).exists()
     marker.unlink()
     assert not mark_if_new(path).exists()
+
+
+async def test_a_missing_capture_marks_the_journal_although_the_start_still_compares_it(
+    world: World, tmp_path: Path
+) -> None:
+    """Backups and the audit wait while the marker exists."""
+    await world.prepare(1)
+    payment, is_behind, marker = world.payment, asyncio.Event(), tmp_path / "rebuilding"
+    rebuilder = Rebuild(payment.participant, payment.payments, GATEWAY)
+    with mock.patch.object(rebuild, "CoordinatorServiceStub", return_value=world):
+        async with background(rebuilder.keep_complete(marker, ["127.0.0.1:1"], is_behind)):
+            await eventually_async(lambda: world.listings, "the comparison waits for the undecided order")
+            is_behind.set()
+            await eventually_async(marker.exists, "the journal is marked")
+            world.decide(1)
+            await eventually_async(lambda: not marker.exists(), "the journal is complete")
