@@ -32,7 +32,7 @@ settings.register_profile("any machine", deadline=None, derandomize=True)
 settings.load_profile("any machine")
 
 # These tests bind fixed ports, so they must not run concurrently.
-FIXED_PORTS = ("tests/e2e/test_readme.py", "tests/deploy/compose", "tests/deploy/test_swarm.py")
+FIXED_PORTS = ("tests/e2e/test_fresh_clone.py", "tests/deploy/compose", "tests/deploy/test_swarm.py")
 # These tests share a warm browser cache, and use all the CPU time that they get. One worker runs them.
 SAMPLE_PAGES = "tests/browser/storefront/"
 PORTS, BOOKSTORE, PAGES = "fixed ports", "the bookstore", "sample pages"

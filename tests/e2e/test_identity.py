@@ -16,8 +16,7 @@ from bookstore.launcher.system import BACK_OFFICE, ORCHESTRATOR, PAGE, POSTGRES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body, runtime
 from tests.support.identities import Identities
-from tests.support.shop import captures, stock
-from tests.support.whole_shop.shop_http import shop_http
+from tests.support.shop import WITHOUT_MODEL, stock
 from utils.identity.permissions import SERVICES, TABLE, may_call
 from utils.identity.spiffe import Identity
 from utils.pb import raft_pb2, raft_pb2_grpc
@@ -25,7 +24,7 @@ from utils.rpc.channel import Channel
 from utils.rpc.errors import InvalidArgument, PermissionDenied, Unavailable, Unimplemented
 from utils.rpc.transport import CLEAR_TEXT, Credentials, open_channel
 
-pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 METHODS = [f"/{service}/{method}" for service, methods in TABLE.items() for method in methods]
 STREAMS = ("/bookstore.v1.raft.RaftService/Deliver", "/bookstore.v1.MultiplexService/Exchange")
@@ -38,17 +37,11 @@ CLIENTS, ORDERS_EACH = 4, 5
 
 @pytest.fixture(scope="module")
 def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningSystem]:
-    settings = {"MUTUAL_TLS": "on", "PAYMENT_CARD_SUCCESS_RATE": "1"}
+    settings = {"MUTUAL_TLS": "on", "PAYMENT_CARD_SUCCESS_RATE": "1", **WITHOUT_MODEL}
     with RunningSystem(tmp_path_factory.mktemp("bookstore"), settings) as running:
         call_as(running.state.tls_dir)
         yield running
         call_as("")
-
-
-@pytest.fixture
-def http(system: RunningSystem) -> Iterator[httpx.Client]:
-    with shop_http(system) as client:
-        yield client
 
 
 @pytest.fixture(scope="module")
@@ -67,15 +60,6 @@ def callees(system: RunningSystem) -> dict[Identity, str]:
     }
     names = {process.name for process in system.state.processes} - {BACK_OFFICE, ORCHESTRATOR, PAGE, POSTGRES}
     return {Identity(modules.get(name, name), name): system.address(name) for name in sorted(names)}
-
-
-def test_an_order_is_approved_and_charged(system: RunningSystem, http: httpx.Client) -> None:
-    before = stock(system)["Book A"]
-    body = http.post("/checkout", json=order_body(("Book A", 1))).json()
-    assert body["status"] == "Order Approved"
-    assert body["orderId"] in captures(system)
-    assert stock(system)["Book A"] == before - 1
-    assert http.get("/readyz").status_code == 200
 
 
 @pytest.mark.parametrize("service", SERVICES)

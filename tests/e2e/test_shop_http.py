@@ -10,8 +10,6 @@ from tests.support.whole_shop.shop_http import assert_each_happened_before_the_n
 from utils.clocks.vector_clock import VectorClock
 from utils.verification.events import CAUSAL_ORDER, CLOCK_OF, OWNER, Event
 
-pytestmark = pytest.mark.not_in_ci
-
 ALL = {"orchestrator": 1, **CLOCK_OF[CAUSAL_ORDER[-1]].entries}
 
 

@@ -20,7 +20,7 @@ from tests.support.postgres import programs_or_skip
 from tests.support.shop import FIXED_PAYMENT_OUTCOMES, WITHOUT_MODEL
 from tests.support.waiting import eventually
 
-pytestmark = [pytest.mark.system, pytest.mark.not_in_ci]
+pytestmark = pytest.mark.system
 
 
 @pytest.fixture

@@ -11,8 +11,6 @@ from lab import session
 from lab.server import Lab
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT
 
-pytestmark = pytest.mark.not_in_ci
-
 
 async def test_after_an_error_the_same_link_shows_the_lab_again(monkeypatch: pytest.MonkeyPatch) -> None:
     run, failing, failed = session.run, asyncio.Event(), asyncio.Event()
