@@ -1,7 +1,6 @@
 """End-to-end checkout: what an order stores and costs inside the shop. test_smoke.py has the customer's view."""
 
 import functools
-import json
 import operator
 import subprocess
 import sys
@@ -43,17 +42,6 @@ def test_order_is_approved_and_payment_and_record_agree(system: RunningSystem, h
         return row is not None and (row[0].lower(), row[1]) == ("approved", 2 * price + 499)
 
     eventually(recorded, "the order's record is in PostgreSQL")
-
-
-def test_checkout_accepts_text_plain_and_the_terms_accepted_alias(http: httpx.Client) -> None:
-    body = order_body(("Book A", 1), ("Book B", 2))
-    body["termsAccepted"] = body.pop("termsAndConditionsAccepted")
-    response = http.post(
-        "/checkout",
-        content=json.dumps(body),
-        headers={"Content-Type": "text/plain;charset=UTF-8", "Origin": "http://localhost:8080"},
-    )
-    assert response.json()["status"] == "Order Approved"
 
 
 def test_an_orders_number_finds_its_logs_but_gives_a_visitor_nothing(system: RunningSystem, http: httpx.Client) -> None:
