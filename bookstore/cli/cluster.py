@@ -17,6 +17,7 @@ import argparse
 import asyncio
 import contextlib
 import functools
+import math
 import shlex
 import sys
 import time
@@ -163,11 +164,15 @@ class _Cluster:
                 f"delete no data. Once `{status}` shows a leader, run this command again.\n{why}"
             )
 
-    async def refresh(self) -> None:
-        """Fetches the state of every node. Exits if none responds."""
-        self.state = await clusters.describe(self.state.name, self.addresses, timeout_s=_STATUS_TIMEOUT_S)
-        if not self.state.nodes:
-            sys.exit(f"no node answers at {', '.join(self.addresses)}")
+    async def refresh(self, retry_until: float = -math.inf) -> None:
+        """Fetches the state of every node. Exits if none responds, and the monotonic clock is past `retry_until`."""
+        while True:
+            self.state = await clusters.describe(self.state.name, self.addresses, timeout_s=_STATUS_TIMEOUT_S)
+            if self.state.nodes:
+                return
+            if time.monotonic() > retry_until:
+                sys.exit(f"no node answers at {', '.join(self.addresses)}")
+            await asyncio.sleep(_POLL_INTERVAL_S)
 
     @property
     def status(self) -> raft_pb2.GetRaftStatusResponse:
@@ -206,14 +211,14 @@ class _Cluster:
         """Polls the nodes, and returns whether the condition was met in time."""
         deadline = time.monotonic() + wait_s
         # The cached state is from before the change that the caller waits for.
-        await self.refresh()
+        await self.refresh(retry_until=deadline)
         while not condition():
             if time.monotonic() > deadline:
                 return False
             if meanwhile:
                 await meanwhile()
             await asyncio.sleep(_POLL_INTERVAL_S)
-            await self.refresh()
+            await self.refresh(retry_until=deadline)
         return True
 
     async def next_leader(self) -> str:

@@ -2,24 +2,31 @@
 
 import asyncio
 import io
+import itertools
 import shutil
 from collections.abc import AsyncIterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from bookstore.cli import cluster as command_line
+from bookstore.shop.checks import clusters
 from tests.integration.raft.commands import cluster_command, command, failing_command
 from tests.support.journal import Journal
 from tests.support.raft_cluster import RaftCluster, raft_cluster
 from tests.support.waiting import eventually_async
+from utils.rpc import stream
 
 Cluster = RaftCluster[Journal]
 
 
 @pytest.fixture
 async def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Cluster]:
+    # A node that is down refuses connections here, so a slow one must not count as down. Each limit would end its call.
     monkeypatch.setattr(command_line, "_STATUS_TIMEOUT_S", 60.0)
+    monkeypatch.setattr(stream, "CONNECT_WAIT_S", 60.0)
+    monkeypatch.setattr(stream, "SILENCE_S_MAX", 60.0)
     async with raft_cluster(tmp_path, Journal, recovery="on") as running:
         leader = await running.leader()
         await leader.node.propose(b"kept", timeout_s=20)
@@ -59,6 +66,28 @@ async def test_recover_needs_a_lost_majority_every_voter_and_consent(
     assert not any(it.node.status.doubt for it in cluster.members.values())
     await cluster.applied(index)
     assert [it.machine.commands for it in cluster.members.values()] == [[b"kept"]] * 3
+
+
+async def test_a_poll_without_any_response_ends_a_wait_only_after_its_time(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    describe = clusters.describe
+    via = cluster.members["node_1"]
+
+    def miss_the_second_poll() -> None:
+        polls = itertools.count(1)
+
+        async def describe_or_miss(name: str, addresses: list[str], **options: Any) -> clusters.ClusterState:
+            return await describe(name, [] if next(polls) == 2 else addresses, **options)
+
+        monkeypatch.setattr(clusters, "describe", describe_or_miss)
+
+    await lose(cluster, "node_2")
+    await cluster.start("node_2")
+    miss_the_second_poll()
+    assert "node_2 is a voter" in await command(via, "replace", "node_2")
+    miss_the_second_poll()
+    assert "no node answers" in await failing_command(via, "replace", "node_2", "--wait", "0")
 
 
 async def test_replace_succeeds_before_and_after_a_node_has_repaired_itself(cluster: Cluster) -> None:
