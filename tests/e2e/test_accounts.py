@@ -12,6 +12,7 @@ from shop_rules.record.bill import BillState
 from tests.support.fake_stripe import FakeStripe
 from tests.support.whole_shop.live_shop import LiveShop, account, paid_order, shop, stripe  # noqa: F401
 
+# Not in CI: the totals need a live shop of their own. In CI, test_bills.py compares each payment with Stripe's ledger.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow]
 
 

@@ -15,6 +15,7 @@ from bookstore.testing.running import RunningSystem
 from tests.support.waiting import eventually
 from utils.api.sample_order import order_body
 
+# Not in CI: it needs a shop of its own, and waits for three nodes to restart.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow]
 PASSWORD = "correct horse battery"
 ROUNDS = 12

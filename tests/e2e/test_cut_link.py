@@ -13,6 +13,7 @@ from tests.support.command import bookstore
 from tests.support.shop import SLOW_HEARTBEATS, WITHOUT_MODEL, leader
 from tests.support.waiting import eventually
 
+# Not in CI: it needs a shop of its own, and waits twice until `status` has stopped reporting a healed link.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow, pytest.mark.timeout(600)]
 
 SETTINGS = {"PAYMENT_CARD_SUCCESS_RATE": "1", "MUTUAL_TLS": "on", **WITHOUT_MODEL, **SLOW_HEARTBEATS}

@@ -16,6 +16,7 @@ from tests.support.waiting import eventually
 from tests.support.whole_shop.customers_log import CustomersLog
 from tests.support.whole_shop.shop_http import shop_http
 
+# Not in CI: each test needs a shop of its own, with an election method that is off by default.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 ORDERS = 40

@@ -18,6 +18,7 @@ from tests.support.waiting import eventually
 from tests.support.whole_shop.customers_log import CustomersLog
 from tests.support.whole_shop.shop_http import shop_http
 
+# Not in CI: the tests need shops of their own, with an engine that is off by default.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_etcd]
 
 ORDERS = 80

@@ -19,6 +19,7 @@ from tests.support.postgres import running_postgres
 from tests.support.shop import FIXED_PAYMENT_OUTCOMES, WITHOUT_MODEL
 from tests.support.waiting import eventually
 
+# Not in CI: each test needs a server and a shop of its own, and CI does not install Patroni.
 pytestmark = [pytest.mark.system, pytest.mark.not_in_ci]
 
 

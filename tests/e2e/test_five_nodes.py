@@ -11,6 +11,7 @@ from tests.support.shop import kept_down, leader
 from tests.support.whole_shop.customers_log import CustomersLog
 from tests.support.whole_shop.shop_http import shop_http
 
+# Not in CI: it needs a shop of its own, with 15 nodes. In CI, test_readme.py keeps one of three nodes down.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 

@@ -17,6 +17,7 @@ from bookstore.testing.shop_client import order_body
 from tests.support.model import model_files
 from tests.support.waiting import eventually
 
+# Not in CI: it ignores the lock file and installs the newest packages, so another project's release could fail CI.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 ROOT = Path(__file__).resolve().parents[2]

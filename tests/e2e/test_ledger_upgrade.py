@@ -16,6 +16,7 @@ from tests.support.fake_stripe import FakeStripe
 from tests.support.released import released_code
 from tests.support.waiting import eventually
 
+# Not in CI: it needs the git history, and starts three shops.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(900)]
 
 SETTINGS = """

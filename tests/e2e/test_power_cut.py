@@ -24,6 +24,7 @@ from tests.support.needs import skip_without
 from tests.support.shop import SLOW_HEARTBEATS, WITHOUT_MODEL, captures, stock
 from tests.support.waiting import eventually
 
+# Not in CI: it needs root and a loop device. In CI, tests/faults/simulation/test_power_cuts.py loses unsynced writes.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow, pytest.mark.timeout(900)]
 
 SETTINGS = {"PAYMENT_CARD_SUCCESS_RATE": "1", **WITHOUT_MODEL, **SLOW_HEARTBEATS}

@@ -35,6 +35,7 @@ from tests.support.shop import leader
 from tests.support.waiting import eventually
 from utils.cluster.topology import NODE_PREFIXES, PAYMENT
 
+# Not in CI: it starts two shops of its own, in a layout that only Kubernetes uses.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow]
 
 

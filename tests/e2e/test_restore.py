@@ -43,6 +43,7 @@ from tests.support.waiting import eventually
 from tests.support.whole_shop.live_shop import LiveShop, paid_order
 from utils.cluster.topology import NODE_PREFIXES
 
+# Not in CI: each test starts two or more shops. In CI, test_backup.py restores a backup without starting its shop.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow]
 
 BACKUPS = int(os.environ.get("BACKUPS", "3"))

@@ -18,6 +18,7 @@ from utils.identity.authority import Authorities
 from utils.identity.distribution import CertificateOwner, distribute
 from utils.identity.files import CERTIFICATE
 
+# Not in CI: it needs Prometheus, which CI does not install.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_prometheus]
 
 DISK = "A disk is nearly full"

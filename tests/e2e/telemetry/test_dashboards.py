@@ -17,6 +17,7 @@ from tests.e2e.telemetry.prometheus import PANELS, Prometheus, needs_prometheus
 from tests.support.shop import bank_transfer_body, leader, stock
 from tests.support.waiting import eventually
 
+# Not in CI: it needs a monitored shop of its own, and CI does not install Prometheus.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 CLUSTERS = {"db_node": DB_NODES, "order_queue": QUEUE_NODES, "order_executor": EXECUTOR_NODES}

@@ -17,6 +17,7 @@ from tests.support.shop import FIXED_PAYMENT_OUTCOMES, executor_leader
 from tests.support.waiting import eventually
 from tests.support.whole_shop.shop_http import shop_http
 
+# Not in CI: it needs a shop of its own, with an engine that is off by default.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_etcd]
 
 QUOTA_BYTES: Final = 4 * 1024**2

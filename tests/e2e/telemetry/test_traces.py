@@ -23,6 +23,7 @@ from utils.pb import refund_pb2, refund_pb2_grpc
 from utils.rpc.cluster import ClusterChannel
 from utils.verification.events import CAUSAL_ORDER
 
+# Not in CI: it needs a shop of its own, because tracing is off by default.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 SERVICES: Final = {
