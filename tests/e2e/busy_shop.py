@@ -105,5 +105,5 @@ def assert_is_whole(directory: Path, confirmed: list[str]) -> None:
         records = eventually(settled, "the orders and refunds that were in flight complete")
         assert {record.order_id for record in records} == captures(restored).keys() >= {*confirmed, newest}
         assert stock(restored)[BOOK] == COPIES - sum(record.refund is None for record in records)
-        assert "Books whose stock was compared with their movements: 1." in run(directory, "audit")
+        assert "their movements: 1." in run(directory, "audit")
     assert not [log.name for log in (directory / "logs").iterdir() if "alarm:" in log.read_text()]

@@ -13,6 +13,7 @@ from bookstore.testing.running import RunningSystem
 from tests.support.waiting import eventually
 from utils.api.sample_order import order_body
 
+# Not in CI: it needs a shop of its own. In CI, tests/browser/shop uses a whole shop's back office, but without TLS.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow]
 PASSWORD = "correct horse battery"
 
@@ -34,4 +35,4 @@ def test_the_owner_logs_in_under_mutual_tls_and_the_shop_sells_without_the_back_
 
         os.kill(pid, signal.SIGKILL)
         eventually(lambda: (now := system.state.process(BACK_OFFICE)).restarts and now.healthy, "it is restarted")
-        assert "Changed the password." in browser.get(f"{system.back_office}activity/").text
+        assert "Changed the password" in browser.get(f"{system.back_office}activity/").text

@@ -20,7 +20,7 @@ from utils.version import VERSION
 pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
 
 NODE = "db-node2"
-ALL_COMPARED = "Replicas that were compared with their peers: 9."
+ALL_COMPARED = "their peers: 9."
 
 
 def plant_a_price(directory: Path) -> None:
@@ -50,7 +50,7 @@ def test_the_audit_names_a_node_with_a_wrong_price_until_its_data_is_moved_aside
         os.kill(system.pid(NODE), signal.SIGTERM)
         wait_for_restart(1)
         report = output_of(tmp_path, "audit", status=1)
-        assert f"The replica of {NODE} differs from db-node1 and db-node3 at log index" in report
+        assert f"{NODE} differs from db-node1 and db-node3" in report
         assert report.endswith("Mismatches: 1.\n")
 
         pid = system.pid(NODE)

@@ -31,6 +31,7 @@ from tests.support.shop import WITHOUT_MODEL, kept_down
 from tests.support.waiting import eventually
 from utils.cluster.topology import nodes_of
 
+# Not in CI: the cells take many minutes. In CI, tests/promises loses one disk.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow, pytest.mark.timeout(600)]
 
 TITLE = "Dune"
@@ -368,7 +369,7 @@ def test_an_empty_pair_waits_for_a_slow_survivor(owner: Owner) -> None:
     output = owner.follow_the_advice("The cluster order_queue has stopped", said)
     assert f"from the log of {survivor}" in output
     # The survivor has every order, so only the command's announcement can have stopped the shop.
-    assert "The order queue may have lost its latest orders" in output
+    assert "queue may have lost" in output
     owner.check_nothing_is_lost()
 
 

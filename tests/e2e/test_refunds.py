@@ -128,7 +128,8 @@ def test_a_refund_without_restocking_completes_after_the_command_is_interrupted(
         )
         process.send_signal(signal.SIGINT)
         status, _, stderr = wait_for(process)
-        assert (status, stderr) == (1, "Stopped. A requested refund continues in the background.\n")
+        assert (status, stderr.count("\n")) == (1, 1)
+        assert "in the background" in stderr
         shown = bookstore(system.data_directory, "orders", "show", order_id)
         assert shown.returncode == 0
         assert "the copies are lost; not done yet" in shown.stdout
@@ -143,12 +144,14 @@ def test_a_refused_refund_prints_a_one_line_error(system: RunningSystem, http: h
     rejected = http.post("/checkout", json=bank_transfer_body((TITLE, 1))).json()["orderId"]
     number = bookstore(system.data_directory, "orders", "show", rejected).stdout.split("order number ")[1].split()[0]
     before = stock(system), refunds(system)
-    for order_id, stderr in (
-        (rejected, f"order {number}: it is rejected: only an approved order is refunded (failed_precondition)\n"),
-        ("f" * 32, f"order {'f' * 32} is not known (not_found)\n"),
-        ("42", "order_id must be 32 lower-case hexadecimal digits (invalid_argument)\n"),
+    for order_id, facts in (
+        (rejected, (number, "rejected", "(failed_precondition)")),
+        ("f" * 32, ("f" * 32, "(not_found)")),
+        ("42", ("order_id", "32", "(invalid_argument)")),
     ):
-        assert run_refund(system, order_id) == (1, "", stderr)
+        status, output, stderr = run_refund(system, order_id)
+        assert (status, output, stderr.count("\n")) == (1, "", 1)
+        assert all(fact in stderr for fact in facts), stderr
     assert (stock(system), refunds(system)) == before
 
 

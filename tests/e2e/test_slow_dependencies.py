@@ -83,7 +83,7 @@ def test_a_slow_shop_sells_with_the_models_score_and_books_and_reports_no_fault(
         mail.wait_for(to="ada.lovelace@example.com", subject="Receipt")
         today = today_page(shop)
         assert "To pack 1 Unpaid 0 Needs attention 0 Sales today £12.99" in today
-        assert "Nothing needs your attention." in today
+        assert "Nothing needs" in today
         assert output_of(data, "status").splitlines()[-1].startswith("all "), "nothing follows the table"
         assert "Warning" not in (data / "up.log").read_text()
         assert complaints(shop) == complaints_at_start

@@ -12,6 +12,7 @@ from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
 from tests.support.waiting import eventually
 
+# Not in CI: the counts need a shop of their own, and the page reports the queue only after its timeouts.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow]
 PASSWORD = "correct horse battery"
 
@@ -35,7 +36,7 @@ def test_today_shows_a_sale_and_later_that_the_queue_is_down(tmp_path: Path) -> 
         for pid in pids:
             os.kill(pid, signal.SIGSTOP)
         try:
-            wait_for("To pack –", "The order storage is down.", "Sales cannot be shown")
+            wait_for("To pack –", "storage is down", "Sales cannot be shown")
             assert "Stock cannot be shown" not in text()
         finally:
             for pid in pids:

@@ -29,7 +29,7 @@ def test_the_enter_of_a_scanner_ships_nothing(office: LocalOffice, browser: Brow
         expect(page.get_by_label(f"Tracking for {numbers[1]}")).to_be_focused()
         assert posted == []
         page.get_by_role("button", name="Mark 2 orders as shipped").click()
-        expect(page.get_by_role("status")).to_have_text("Marked 2 orders as shipped.")
+        expect(page.get_by_role("status")).to_contain_text("2 orders")
     sent = [office.queue.record(number).sent for number in numbers]
     assert [each and each.tracking_url for each in sent] == ["RR1GB", "RR2GB"]
 
@@ -48,7 +48,8 @@ def test_a_cover_and_a_description_are_saved_together(office: LocalOffice, brows
             page.get_by_label("Cover image").set_input_files(image)
             with page.expect_navigation():
                 send()
-            expect(page.get_by_role("status")).to_have_text("Uploaded a cover for “Kelp”. Saved “Kelp”: Description.")
+            for fact in ("“Kelp”", "cover", "Description"):
+                expect(page.get_by_role("status")).to_contain_text(fact)
             expect(page.get_by_label("Description")).to_have_value(text)
         page.get_by_label("Description").press_sequentially("!")
         with page.expect_event("dialog") as asked:

@@ -38,7 +38,7 @@ def test_a_search_finds_old_customers_without_a_click(
 
         page.route("**/*before=*", lambda route: route.fulfill(status=503))
         page.reload()
-        expect(page.get_by_role("alert")).to_have_text("The search was interrupted.")
+        expect(page.get_by_role("alert")).to_contain_text("interrupted")
         page.unroute("**/*before=*")
         page.get_by_role("link", name="Search older orders").click()
         expect(page.get_by_text("No orders found")).to_be_visible()

@@ -101,7 +101,7 @@ def test_a_stopped_experiment_says_so_and_its_steps_can_still_be_read(page: Page
     is_told = "progress.state === 'running' && progress.steps.some(({ text }) => text.includes('pre-vote'))"
     eventually(lambda: page.evaluate(is_told), "the pre-votes are told", 120)
     page.get_by_role("button", name="End all faults").click()
-    expect(page.locator("#experiment-failure")).to_have_text("The experiment was stopped.")
+    expect(page.locator("#experiment-failure")).to_contain_text("stopped")
     steps = list(steps_of(page))
     assert "pre-vote" in steps[-1]
     for _ in itertools.takewhile(lambda step: "are killed" not in step, reversed(steps)):

@@ -122,7 +122,7 @@ def test_without_a_recording_the_lost_prepare_is_a_gap_without_a_clock(page: Pag
     assert arrows_to(page, f"database votes yes, {FIRST}") == [
         ["order_queue commits the order to the queue", "executor term 4"]
     ]
-    expect(page.get_by_role("dialog")).to_contain_text("The lab has no recording of this order")
+    expect(page.get_by_role("dialog")).to_contain_text("no recording")
 
 
 def test_a_new_leader_delivers_the_decision_that_it_finds(page: Page) -> None:

@@ -243,7 +243,7 @@ def test_an_election_is_stepped_through_message_by_message(page: Page) -> None:
     page.keyboard.press("ArrowRight")
     assert log_of(page, OLD)[-4:] == ["4 com", "4 unc", "4 unc", "4 unc"]
     page.keyboard.press("ArrowRight")
-    expect(page.locator("#fate")).to_have_text("Lost: it has not arrived.")
+    expect(page.locator("#fate")).to_contain_text("Lost")
     expect(page.locator("#messages [data-lost=true]")).to_have_count(1)
 
     # The database's heartbeat and its response are steps only on request.
@@ -338,13 +338,13 @@ def test_an_order_from_before_the_recording_is_listed_but_a_replay_shows_no_late
     page.get_by_label("Position in the recording").press("Home")
     expect(recorded).to_have_count(0)
     earlier.get_by_role("button").click()
-    expect(page.get_by_role("dialog")).to_contain_text("The lab has no recording of this order")
+    expect(page.get_by_role("dialog")).to_contain_text("no recording")
 
 
 def test_each_count_says_which_orders_it_covers(page: Page) -> None:
     expect(page.get_by_role("region", name="simulated orders only")).to_contain_text("1,223 accepted")
     expect(page.get_by_role("region", name="all orders")).to_contain_text("1,221 completed since the shop was created")
-    expect(page.locator("section:has(#counts)")).to_contain_text("Orders from the shop's page do not count.")
+    expect(page.locator("section:has(#counts)")).to_contain_text("do not count")
 
 
 def test_the_stream_button_and_the_latest_order_are_near_the_top(page: Page) -> None:

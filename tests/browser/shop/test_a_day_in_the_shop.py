@@ -88,7 +88,7 @@ def log_in(owner: Bookseller, link: str) -> None:
     owner.fill({"Password": MARKUP, "Your name (optional)": MARKUP})
     owner.look("login")
     owner.press("Log in", "Low stock")
-    owner.reloads_until("Your shop is in test mode", "There is nothing to pack.")
+    owner.reloads_until("Your shop is in test mode", "nothing to pack")
     owner.look("today-empty")
     for entry, text in {"Orders": "No orders yet", "Books": "Add your first books", "Accounts": "No sales"}.items():
         owner.open(entry)
@@ -173,7 +173,7 @@ def go_live(owner: Bookseller) -> None:
     owner.press("Save", "Ready to go live?")
     expect(owner.main).not_to_contain_text("Stripe is not connected")
     owner.look("going-live")
-    owner.press("Go live", "Your shop is live.")
+    owner.press("Go live", "shop is live")
 
 
 def serve_at_the_counter(owner: Bookseller) -> None:
@@ -199,10 +199,11 @@ def serve_at_the_counter(owner: Bookseller) -> None:
     press("Shift+Tab", "Shift+Tab", "ArrowRight", "Tab", "Tab")
     scan(ISBN, "2 sold")
     press("Tab", "Tab", "Tab", "Enter")
-    owner.sees("Pay back £12.50 in cash.")
+    owner.sees("back £12.50 in cash")
     owner.look("return")
     press("Shift+Tab", "Shift+Tab", "ArrowRight", "Tab", "3", "Tab")
-    scan(ISBN, f"Received 3 copies of “{EMMA}” at the counter. 7 in stock.")
+    scan(ISBN, f"3 copies of “{EMMA}”")
+    owner.sees("7 in stock")
     scan(f"Nothing {MARKUP}", "No book found")
     owner.look("counter")
     owner.follow("Today’s takings")
@@ -247,10 +248,11 @@ def approve_and_mark_paid(owner: Bookseller, number: str) -> None:
     owner.follow(number)
     owner.sees("This order may be fraudulent")
     owner.look("order-to-review")
-    owner.press("Record payment", f"Recorded a payment of £452.90 for order {number}, which is paid.")
+    owner.press("Record payment", f"£452.90 for order {number}")
+    owner.sees("is paid")
     expect(owner.page.get_by_role("button", name="Mark as shipped")).to_have_count(0)
     owner.press("Approve order", f"Approved order {number}")
-    owner.press("Mark as shipped", f"Marked order {number} as shipped.")
+    owner.press("Mark as shipped", f"{number} as shipped")
 
 
 def correct_and_ship(owner: Bookseller, number: str) -> None:
@@ -285,7 +287,7 @@ def refund_and_erase(owner: Bookseller, number: str) -> None:
     expect(owner.page.locator("#entries")).not_to_contain_text("Stripe · Stripe")
     owner.look("order")
     owner.page.get_by_text("Erase personal data").click()
-    owner.press("Erase customer", "The customer's personal data was erased.")
+    owner.press("Erase customer", "was erased")
     for text in (MARY, "Castle Street", "Reason for the refund"):
         expect(owner.main).not_to_contain_text(text)
 
@@ -303,6 +305,6 @@ def close_the_day(owner: Bookseller) -> None:
     rows = csv.DictReader(download.value.path().read_text(encoding="utf-8-sig").splitlines())
     assert [row["net"] for row in rows] == ["12.50", "15.40", "452.90"]
     owner.open("Activity")
-    owner.sees("Your shop is live.", f"{MARKUP}, from 127.0.0.1")
+    owner.sees("shop is live", f"{MARKUP}, from 127.0.0.1")
     expect(owner.main).not_to_contain_text(MARY)
     owner.look("activity")

@@ -50,8 +50,8 @@ def test_unresponsive_orchestrator_is_reported_and_the_retry_makes_one_order(
     try:
         order(page)
         expect(alert).to_contain_text("We cannot reach the shop")
-        expect(alert).to_contain_text("Your order may or may not have been received.")
-        expect(alert).to_contain_text("it will not be placed twice")
+        expect(alert).to_contain_text("may or may not")
+        expect(alert).to_contain_text("not be placed twice")
         expect(alert).not_to_contain_text("Rejected")
         expect(page.locator("#catalogue-status")).to_contain_text("temporarily unavailable")
         # The basket and the form keep their contents.

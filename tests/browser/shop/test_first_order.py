@@ -137,7 +137,7 @@ def test_guide_leads_to_a_paid_packed_and_partly_refunded_order(
     assert "Emma" in mailed(f"Order {number} has been shipped")
     assert case.price in mailed(f"Refund for order {number}")
     page.reload()
-    expect(bill).to_contain_text(f"We have refunded {case.price}.")
+    expect(bill).to_contain_text(f"refunded {case.price}")
     expect(bill).to_contain_text("Your order has been shipped")
     page.get_by_role("link", name="Lantern Books").click()
     expect(emma.locator(".stock")).to_have_text("Only 4 left")

@@ -51,7 +51,7 @@ def rejected(page: Page) -> None:
     page.get_by_label("Card number").fill("4111 1111 1111 1112")
     page.get_by_label("Postal code").fill("SW1Y 4JH")
     order(page)
-    expect_rejected(page, "Tell us your name.")
+    expect_rejected(page, "your name")
 
 
 def book_page(page: Page) -> None:

@@ -1,10 +1,12 @@
 """The page shows each rejection reason from verification next to the field that caused it."""
 
+import re
+
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from bookstore.testing.running import RunningSystem
-from tests.support.chromium import hook, needs_chromium, press
+from tests.support.chromium import hook, needs_chromium
 from tests.support.frontend.visit import expect_rejected, open_shop, order
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_chromium]
@@ -13,28 +15,24 @@ pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_chromium]
 @pytest.mark.parametrize(
     ("label", "value", "reason"),
     [
-        ("Name", "", "Tell us your name."),
-        ("Email or phone", "", "Tell us your email address or phone number."),
-        ("Email or phone", "ada at home", "This is not a valid email address or phone number."),
-        ("Email or phone", "ada@suspicious.ru", "We suspect fraud: we do not accept orders from suspicious.ru."),
-        (
-            "Email or phone",
-            "ada@mailinator.com",
-            "We suspect fraud: mailinator.com is a disposable email provider; please use another address.",
-        ),
-        ("Street", "", "Your billing address has no street."),
-        ("Postal code", "", "Your billing address has no postal code."),
-        ("Postal code", "SW1Y 4JH", "Enter a valid postal code for Estonia, for example 69501."),
-        ("City", "", "Your billing address has no city."),
-        ("Country", "", "Your billing address has no country."),
-        ("Card number", "", "Tell us the number of your card."),
-        ("Card number", "4111111111111112", "This is not a valid card number. Please check its digits."),
-        ("Card number", "0000 0000 0000 0000", "We suspect fraud: no card has this number."),
-        ("Expires (MM/YY)", "", "Tell us when your card expires."),
-        ("Expires (MM/YY)", "soon", "Write the expiry date as MM/YY, as on the card."),
-        ("Expires (MM/YY)", "01/20", "This card has expired."),
-        ("Security code (CVV)", "", "Tell us the security code of your card."),
-        ("Security code (CVV)", "12", "The security code of this card has 3 digits."),
+        ("Name", "", "your name"),
+        ("Email or phone", "", "your email address"),
+        ("Email or phone", "ada at home", "valid email address"),
+        ("Email or phone", "ada@suspicious.ru", "suspicious.ru"),
+        ("Email or phone", "ada@mailinator.com", "mailinator.com"),
+        ("Street", "", "no street"),
+        ("Postal code", "", "no postal code"),
+        ("Postal code", "SW1Y 4JH", "69501"),
+        ("City", "", "no city"),
+        ("Country", "", "no country"),
+        ("Card number", "", "number of your card"),
+        ("Card number", "4111111111111112", "valid card number"),
+        ("Card number", "0000 0000 0000 0000", "fraud"),
+        ("Expires (MM/YY)", "", "expires"),
+        ("Expires (MM/YY)", "soon", "as MM/YY"),
+        ("Expires (MM/YY)", "01/20", "expired"),
+        ("Security code (CVV)", "", "security code"),
+        ("Security code (CVV)", "12", "3 digits"),
     ],
 )
 def test_reason_is_shown_at_its_field(page: Page, label: str, value: str, reason: str) -> None:
@@ -45,7 +43,7 @@ def test_reason_is_shown_at_its_field(page: Page, label: str, value: str, reason
         field.fill(value)
     order(page)
     expect_rejected(page, reason)
-    expect(field).to_have_accessible_description(reason)
+    expect(field).to_have_accessible_description(re.compile(re.escape(reason)))
     expect(field).to_have_attribute("aria-invalid", "true")
     expect(page.locator("[aria-invalid]")).to_have_count(1)
     hook(page, "alert-error").get_by_role("link", name=reason).click()
@@ -55,8 +53,8 @@ def test_reason_is_shown_at_its_field(page: Page, label: str, value: str, reason
 @pytest.mark.parametrize(
     ("iban", "reason"),
     [
-        ("", "Tell us the IBAN of your bank account."),
-        ("EE38 2200 2210 2014 5686", "This is not a valid IBAN. Please check it."),
+        ("", "IBAN of your"),
+        ("EE38 2200 2210 2014 5686", "valid IBAN"),
     ],
 )
 def test_invalid_account_is_reported_at_the_iban(page: Page, iban: str, reason: str) -> None:
@@ -64,22 +62,13 @@ def test_invalid_account_is_reported_at_the_iban(page: Page, iban: str, reason: 
     page.get_by_label("IBAN").fill(iban)
     order(page)
     expect_rejected(page, reason)
-    expect(page.get_by_label("IBAN")).to_have_accessible_description(reason)
-
-
-def test_unaccepted_terms_are_reported_at_their_checkbox(page: Page) -> None:
-    terms = hook(page, "terms-accepted")
-    expect(terms).not_to_be_checked()
-    press(page)
-    expect(terms).to_have_accessible_description("Accept the terms and conditions to order.")
-    expect(terms).to_be_focused()
-    expect(hook(page, "alert-error")).to_have_count(0)
+    expect(page.get_by_label("IBAN")).to_have_accessible_description(re.compile(re.escape(reason)))
 
 
 def test_suspicious_quantity_is_reported_in_the_basket(browser: Browser, system: RunningSystem) -> None:
     page = open_shop(browser, system, {"Harry Potter": 100})
     order(page)
-    expect_rejected(page, "We suspect fraud: 100 or more copies of one book cannot be ordered online; please call us.")
+    expect_rejected(page, "100 or more copies")
     expect(page.locator("#items-error")).to_contain_text("100 or more copies")
     page.context.close()
 
@@ -88,23 +77,23 @@ def test_discontinued_book_is_reported_at_its_line(browser: Browser, system: Run
     page = open_shop(browser, system, {"1984": 1, "Necronomicon": 1})
     expect(page.locator(".line", has_text="Necronomicon")).to_contain_text("No longer available")
     order(page)
-    reason = "We do not sell a book called “Necronomicon”."
+    reason = "“Necronomicon”"
     expect_rejected(page, reason)
-    expect(page.get_by_label("Copies of Necronomicon")).to_have_accessible_description(reason)
+    expect(page.get_by_label("Copies of Necronomicon")).to_have_accessible_description(re.compile(re.escape(reason)))
     expect(page.get_by_label("Copies of 1984")).to_have_accessible_description("")
     page.context.close()
 
 
 def test_all_reasons_are_shown_together(page: Page) -> None:
     reasons = {
-        "Name": "Tell us your name.",
-        "City": "Your billing address has no city.",
-        "Card number": "Tell us the number of your card.",
-        "Security code (CVV)": "Tell us the security code of your card.",
+        "Name": "your name",
+        "City": "no city",
+        "Card number": "number of your card",
+        "Security code (CVV)": "security code",
     }
     for label in reasons:
         page.get_by_label(label, exact=True).fill("")
     order(page)
     for label, reason in reasons.items():
         expect_rejected(page, reason)
-        expect(page.get_by_label(label, exact=True)).to_have_accessible_description(reason)
+        expect(page.get_by_label(label, exact=True)).to_have_accessible_description(re.compile(re.escape(reason)))

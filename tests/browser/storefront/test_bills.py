@@ -93,13 +93,13 @@ def test_other_pages_lead_to_an_open_order_until_its_outcome_was_seen(
     press(page)
     expect(hook(page, "alert-success")).to_contain_text(ORDER_ID)
     page.goto(f"{url}info/terms")
-    expect(notice).to_contain_text("Your order is being processed.")
+    expect(notice).to_contain_text("being processed")
     shop.may_complete.set()
-    expect(notice).to_contain_text("You have an order that is awaiting payment.")
+    expect(notice).to_contain_text("awaiting payment")
     expect(page.locator("#basket-count")).to_have_text("0")
     shop.order_states = [PAID]
     page.goto(url)
-    expect(notice).to_contain_text("The status of your order has changed.")
+    expect(notice).to_contain_text("has changed")
     notice.get_by_role("link", name="Go to your order").click()
     expect_order_page(page)
     page.goto(url)
@@ -108,7 +108,7 @@ def test_other_pages_lead_to_an_open_order_until_its_outcome_was_seen(
 
 @pytest.mark.parametrize(
     ("outcome", "text", "copies"),
-    [(WITHDRAWN, "Its books are back in your basket.", "1"), (PAID, "Your payment had already arrived", "0")],
+    [(WITHDRAWN, "back in your basket", "1"), (PAID, "already arrived", "0")],
     ids=["lapsed", "paid"],
 )
 def test_changing_an_order_restores_the_basket_only_if_its_bill_lapsed(

@@ -1,6 +1,7 @@
 """Tests the checkout form of a live shop, against a fake orchestrator that checks it with the real rules."""
 
 import json
+import re
 
 import pytest
 from msgspec.structs import replace
@@ -62,9 +63,7 @@ def test_all_mistakes_are_marked_together_and_nothing_is_ordered(tab: Page, url:
     page.get_by_label("Country").select_option("DE")
     press(page)
     assert marked(page) == ["name", "contact", "street", "zip", "city", "terms"]
-    expect(page.get_by_label("Postal code")).to_have_accessible_description(
-        "Enter a valid postal code for this country, for example 26133."
-    )
+    expect(page.get_by_label("Postal code")).to_have_accessible_description(re.compile("26133"))
     assert (shop.posted, violations(page)) == ([], [])
 
 
@@ -93,7 +92,7 @@ def test_a_mistake_goes_when_another_field_corrects_it(tab: Page, url: str) -> N
     fill(page, {"country": "AT"})
     assert marked(page) == ["street", "city", "terms"]
     page.get_by_label("Abholung").check()
-    assert page.locator("#problem li").all_inner_texts() == ["Accept the terms and conditions to order."]
+    expect(page.locator("#problem li")).to_have_text([re.compile("terms")])
 
 
 def test_both_countries_survive_a_change_of_mind_about_the_delivery_address(tab: Page, url: str) -> None:

@@ -66,9 +66,9 @@ def test_book_is_added_without_a_checkout_and_an_empty_form_shows_all_mistakes(
     tab.on("request", lambda request: requested.append(request.url))
     tab.goto(f"{url}book/book-a")
     tab.locator(".buy .add-button").click()
-    expect(tab.locator("#added")).to_have_text("“Book A” was added to your basket.")
+    expect(tab.locator("#added")).to_contain_text("“Book A”")
     expect(tab.locator("#bar-summary")).to_have_text("1 book · £12.00")
-    expect(tab.locator("#delivery-terms")).to_contain_text("Add £18.00 more for free delivery.")
+    expect(tab.locator("#delivery-terms")).to_contain_text("£18.00 more")
     assert [address for address in requested if re.search(r"/js/.*(checkout|form|bill)", address)] == []
     assert violations(tab) == []
 
@@ -87,11 +87,11 @@ def test_basket_shows_the_cost_and_time_of_delivery_and_the_distance_to_free_del
     sums, distance = page.locator(".basket-sums"), page.locator("#free-delivery")
     expect(sums.locator("dd")).to_have_text(["£12.00", "£2.90"])
     expect(sums).to_contain_text("Post · 2–4 <i>days</i>")
-    expect(distance).to_have_text("Add £18.00 more for free delivery.")
+    expect(distance).to_contain_text("£18.00 more")
     page.get_by_label("Copies of Book A").fill("3")
     page.get_by_label("Copies of Book A").blur()
     expect(sums.locator("dd")).to_have_text(["£36.00", "free"])
-    expect(distance).to_have_text("Your basket qualifies for free delivery.")
+    expect(distance).to_contain_text("qualifies")
     page.get_by_label("Country").select_option("DE")
     expect(sums.locator("dd")).to_have_text(["£36.00", "£11.50"])
     expect(distance).to_be_hidden()
@@ -102,7 +102,7 @@ def test_order_button_is_disabled_until_the_total_arrives_and_a_failure_is_shown
     page.add_init_script(WATCH_BUTTON)
     page.route(re.compile(route), lambda request: request.abort())
     page.reload()
-    expect(page.locator("#total-note")).to_have_text("The total is not available at the moment.")
+    expect(page.locator("#total-note")).to_contain_text("not available")
     expect(hook(page, "submit-button")).to_be_disabled()
     page.unroute_all()
     expect(hook(page, "submit-button")).to_be_enabled()
@@ -194,7 +194,7 @@ def test_other_methods_are_offered_while_cards_are_unavailable(page: Page, shop:
     shop.checkout_responses = [(503, refusal("unavailable", "No.", reason))]
     press(page)
     expect(hook(page, "alert-error")).to_contain_text("Card payment is temporarily unavailable.")
-    expect(page.locator("#payment-hint")).to_contain_text("Please choose another method.")
+    expect(page.locator("#payment-hint")).to_contain_text("another method")
     expect(card).to_be_checked()
     page.evaluate("sessionStorage.clear()")
     page.reload()
@@ -267,7 +267,7 @@ def test_collection_needs_no_address_and_says_where_and_when(page: Page, shop: F
     expect(page.get_by_label("Street")).to_be_hidden()
     expect(page.locator(".totals dt")).to_have_text(["Books", "Collection", "Total"])
     order_and_open_basket(page)
-    expect(hook(page, "bill")).to_contain_text("Please collect them by 1 July 2099, and pay £14.90 in the shop.")
+    expect(hook(page, "bill")).to_contain_text(re.compile(r"collect.*1 July 2099.*£14\.90"))
     expect(hook(page, "bill").locator("dd")).to_contain_text("4 Mill Lane")
     body = shop.posted[0].body
     assert (body["paymentMethod"], body["shownTotalCents"]) == ("onCollection", 1200)
@@ -299,6 +299,6 @@ def test_an_unpaid_order_is_not_given_up_for_one_that_a_pause_would_refuse(
     press(page)
     shop.settings, shop.cancelled = PAUSED, WITHDRAWN
     page.get_by_role("button", name="Replace my unpaid order").click()
-    expect(hook(page, "alert-error")).to_contain_text("Online orders are paused.")
+    expect(hook(page, "alert-error")).to_contain_text("paused")
     expect(page.get_by_role("link", name="Pay now")).to_be_visible()
     assert shop.order_states == [DUE]

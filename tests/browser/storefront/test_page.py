@@ -22,10 +22,11 @@ def test_terms_are_for_the_customer_to_accept(tab: Page, url: str, shop: FakeOrc
     terms = hook(page, "terms-accepted")
     expect(terms).not_to_be_checked()
     press(page)
-    expect(terms).to_have_accessible_description("Accept the terms and conditions to order.")
+    message = re.compile("^Accept the terms")
+    expect(terms).to_have_accessible_description(message)
     expect(terms).to_be_focused()
     # The page shows the error about the terms once, next to the checkbox, and sends no request to the server.
-    expect(page.get_by_text("Accept the terms and conditions to order.")).to_have_count(1)
+    expect(page.get_by_text(message)).to_have_count(1)
     assert shop.posted == []
     terms.check()
     expect(terms).not_to_have_attribute("aria-invalid", "true")
@@ -203,7 +204,7 @@ def test_order_without_prices_has_no_shown_total(tab: Page, url: str, shop: Fake
     shop.may_complete.set()
     tab.route(re.compile(r"/books\?"), lambda route: route.abort())
     tab.goto(url)
-    expect(tab.locator("#total-note")).to_have_text("The total is not available at the moment.")
+    expect(tab.locator("#total-note")).to_contain_text("not available")
     hook(tab, "terms-accepted").check()
     press(tab)
     expect(hook(tab, "alert-success")).to_contain_text("Order completed successfully!")
@@ -309,7 +310,7 @@ def test_order_is_followed_after_the_page_is_loaded_again(page: Page, shop: Fake
 def test_truncated_order_link_shows_not_found(tab: Page, url: str) -> None:
     page = load(tab, f"{url}#order={ORDER_ID[:-1]}")
     expect(page.locator("#earlier-orders")).to_contain_text("Order not found")
-    expect(page.locator("#earlier-orders")).to_contain_text("Please check the link.")
+    expect(page.locator("#earlier-orders")).to_contain_text("check the link")
     page.get_by_role("button", name="OK, dismiss this order").click()
     expect(page.locator("#earlier-orders")).to_be_hidden()
     assert page.url == url

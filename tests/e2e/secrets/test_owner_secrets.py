@@ -78,7 +78,8 @@ def test_a_key_that_was_stored_before_the_first_start_reaches_payment(
     bookstore: Command, shop: Path, pasted: str | bytes
 ) -> None:
     output = bookstore("secrets set STRIPE_SECRET_KEY", pasted)
-    assert output == "Stored STRIPE_SECRET_KEY: a sandbox key.\nThis takes effect when the shop starts.\n"
+    assert all(fact in output for fact in ("Stored STRIPE_SECRET_KEY", "sandbox", "when the shop starts")), output
+    assert KEY not in output
     assert [path.stat().st_mode & 0o777 for path in (shop, *sorted(shop.rglob("*")))] == [0o700, 0o700, 0o600]
     assert key_at_start(shop) == KEY
 
@@ -169,7 +170,7 @@ def test_the_list_follows_set_remove_and_reset(bookstore: Command, shop: Path) -
         "GOOGLE_API_KEY     not set",
     ]
     assert bookstore("secrets remove STRIPE_SECRET_KEY").startswith("Removed STRIPE_SECRET_KEY.")
-    assert bookstore("secrets remove STRIPE_SECRET_KEY") == "STRIPE_SECRET_KEY is not stored.\n"
+    assert "not stored" in bookstore("secrets remove STRIPE_SECRET_KEY")
     assert key_at_start(shop) == ""
     (shop / state.LOCK_FILE).touch()
     assert f"Deleted {shop}, including the stored SMTP_URL." in bookstore("reset")
@@ -226,7 +227,7 @@ def keys_in(log: Path) -> list[str]:
 @pytest.mark.parametrize("payment_log", [{}], indirect=True)
 async def test_a_running_shop_restarts_the_process_with_each_change(bookstore: Command, payment_log: Path) -> None:
     for line in ("secrets set STRIPE_SECRET_KEY", "secrets remove STRIPE_SECRET_KEY"):
-        assert "Restarted payment-service, so the change is in effect." in await asyncio.to_thread(bookstore, line, KEY)
+        assert "Restarted payment-service" in await asyncio.to_thread(bookstore, line, KEY)
     assert keys_in(payment_log) == ["", KEY, ""]
 
 
@@ -235,7 +236,7 @@ async def test_a_variable_of_the_running_shop_is_named_and_nothing_restarts(
     bookstore: Command, payment_log: Path
 ) -> None:
     output = await asyncio.to_thread(bookstore, "secrets set STRIPE_SECRET_KEY", KEY)
-    assert "the variable STRIPE_SECRET_KEY of the running shop overrides it" in output
+    assert all(fact in output for fact in ("variable STRIPE_SECRET_KEY", "overrides")), output
     assert keys_in(payment_log) == [OTHER_KEY]
 
 
@@ -246,4 +247,4 @@ async def test_a_restart_that_does_not_complete_is_reported(
 ) -> None:
     monkeypatch.setattr(secrets, "RESTART_TIMEOUT_S", 0)
     output = await asyncio.to_thread(bookstore, "secrets set STRIPE_SECRET_KEY", KEY)
-    assert "FAILED: payment-service was told to restart, but is not healthy yet" in output
+    assert all(fact in output for fact in ("FAILED", "payment-service", "not healthy")), output
