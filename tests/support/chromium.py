@@ -1,6 +1,7 @@
 """Launches Chromium and locates page elements by their `data-cy` hooks."""
 
 import base64
+import logging
 import os
 import shutil
 from collections.abc import Iterator
@@ -9,9 +10,11 @@ from pathlib import Path
 from typing import Any, Final
 
 from axe_playwright_python.base import AXE_SCRIPT
-from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
+from playwright.sync_api import Browser, Locator, Page, Request, expect, sync_playwright
 
 from tests.support.needs import needs
+
+_log = logging.getLogger(__name__)
 
 # The headless shell is the same engine without the browser's own interface, and needs half the CPU time.
 _PROGRAMS: Final = (
@@ -67,7 +70,16 @@ def new_page(browser: Browser, **options: Any) -> Page:
     """Opens a page in a new browser context, with TIMEOUT_MS as the timeout of its actions."""
     context = browser.new_context(**options)
     context.set_default_timeout(TIMEOUT_MS)
+    context.on("requestfailed", _warn_of_network_change)
     return context.new_page()
+
+
+def _warn_of_network_change(request: Request) -> None:
+    """A page that has lost a script never starts, and its test would show only a timeout."""
+    if request.failure == "net::ERR_NETWORK_CHANGED":
+        _log.error(
+            "Chromium aborted %s, because the host's network changed. Did a container start or stop?", request.url
+        )
 
 
 class SharedContext:
