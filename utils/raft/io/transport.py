@@ -11,7 +11,10 @@ candidate would start meanwhile and split the vote. Followers therefore keep idl
 | works | use it immediately, and are repeated on a new connection |
 | has died silently | arrive on the new connection |
 | works, but no new one can be opened | keep using it |
-| was closed, or its certificate was renewed | wait for a new one, unless it has been reopened by then |
+| was closed | wait for a new one, unless it has been reopened by then |
+
+After a certificate is renewed, messages also use the old connection until the new one is open, and are then repeated.
+Heartbeats that waited for the handshake would cause an election on a busy machine.
 """
 
 import asyncio
@@ -244,34 +247,37 @@ class _PeerLink:
             # The messages go to the next stream. They may be a vote request to a peer that has restarted.
             await self._failed(ConnectionError(await connection.stream.details() or "the peer closed the stream"))
             connection = None
-        if connection is None or not self._is_connected():
+        if connection is None:
             connection = await self._connect()
-        elif now - self._written_at > self._silence_s_max:
-            connection, messages = await self._replace_idle(connection, messages)
+        elif not self._is_connected() or now - self._written_at > self._silence_s_max:
+            connection, messages = await self._replace(connection, messages)
         self._check_silence()
         await self._write_to(connection, messages)
         self._written_at = asyncio.get_running_loop().time()
 
-    async def _replace_idle(
-        self, idle: _Connection, messages: Sequence[RaftMessage]
+    async def _replace(
+        self, old: _Connection, messages: Sequence[RaftMessage]
     ) -> tuple[_Connection, list[RaftMessage]]:
-        """Sends on `idle` while a new connection opens. Returns the connection to use, and the messages to repeat."""
+        """Sends on `old` while a new connection opens. Returns the connection to use, and the messages to repeat."""
         sent = list(messages)
 
         async def send_meanwhile() -> None:
             with contextlib.suppress(Exception):
-                await self._write_to(idle, messages)
+                await self._write_to(old, messages)
                 while len(sent) < MESSAGES_WAITING_MAX:
                     later = await self._take()
                     sent.extend(later)
-                    await self._write_to(idle, later)
+                    await self._write_to(old, later)
 
-        connection = idle
+        connection = old
         self._unanswered_since = None
         async with background(send_meanwhile()):
-            # If both connections fail, the next write or the peer's silence reports it.
-            with contextlib.suppress(Exception):
+            try:
                 connection = await self._connect()
+            except Exception:
+                # The old connection stays if its certificate is current. If it has died, the peer's silence reports it.
+                if not self._is_connected():
+                    raise
         if connection.stream.done():
             raise ConnectionError("the connection was lost")
         return connection, sent

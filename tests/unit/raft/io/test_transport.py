@@ -374,16 +374,37 @@ class Renewed(Credentials):
     version = 1
 
 
-async def test_no_message_goes_over_a_connection_that_is_older_than_the_certificate() -> None:
+async def test_after_a_renewal_a_message_waits_for_no_handshake_and_is_repeated_with_the_new_certificate() -> None:
+    """Heartbeats that waited would cause an election. The peer may refuse the old certificate, which loses nothing."""
     inbox, credentials = Inbox(), Renewed()
     servicer = Counted(inbox, cluster_id="c", node_id="node_2")
-    async with _served(servicer) as port, _transport(port, credentials) as transport:
+    async with (
+        _served(servicer) as port,
+        Relay(port) as relay,
+        _transport(int(relay.address.rpartition(":")[2]), credentials) as transport,
+    ):
         transport.send([_message(1)])
         await inbox.next()
+        relay.accepting.clear()
         credentials.version = 2
         transport.send([_message(2)])
         assert await inbox.next() == _message(2)
+        relay.accepting.set()
+        assert await inbox.next() == _message(2)
         assert servicer.streams == 2
+
+
+async def test_a_renewed_certificate_that_opens_no_connection_is_reported() -> None:
+    inbox, credentials = Inbox(), Renewed()
+    async with _served(_servicer(inbox)) as port, _transport(port, credentials) as transport:
+        await _deliver(_message(1), transport, inbox)
+        credentials.version = 2
+        with (
+            mock.patch.object(module, "open_channel", side_effect=OSError("bad certificate")),
+            structlog.testing.capture_logs() as logs,
+        ):
+            transport.send([_message(2)])
+            await eventually_async(lambda: "bad certificate" in str(logs), "the failure is logged")
 
 
 async def test_the_receiver_learns_the_senders_address_and_that_its_stream_has_ended() -> None:
