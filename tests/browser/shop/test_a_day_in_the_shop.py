@@ -173,7 +173,7 @@ def go_live(owner: Bookseller) -> None:
     owner.press("Save", "Ready to go live?")
     expect(owner.main).not_to_contain_text("Stripe is not connected")
     owner.look("going-live")
-    owner.press("Go live", "shop is live")
+    owner.press("Go live", "Your shop is live")
 
 
 def serve_at_the_counter(owner: Bookseller) -> None:
@@ -287,7 +287,7 @@ def refund_and_erase(owner: Bookseller, number: str) -> None:
     expect(owner.page.locator("#entries")).not_to_contain_text("Stripe · Stripe")
     owner.look("order")
     owner.page.get_by_text("Erase personal data").click()
-    owner.press("Erase customer", "was erased")
+    owner.press("Erase customer", "data was erased")
     for text in (MARY, "Castle Street", "Reason for the refund"):
         expect(owner.main).not_to_contain_text(text)
 
@@ -305,6 +305,6 @@ def close_the_day(owner: Bookseller) -> None:
     rows = csv.DictReader(download.value.path().read_text(encoding="utf-8-sig").splitlines())
     assert [row["net"] for row in rows] == ["12.50", "15.40", "452.90"]
     owner.open("Activity")
-    owner.sees("shop is live", f"{MARKUP}, from 127.0.0.1")
+    owner.sees("Your shop is live", f"{MARKUP}, from 127.0.0.1")
     expect(owner.main).not_to_contain_text(MARY)
     owner.look("activity")

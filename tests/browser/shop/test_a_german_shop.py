@@ -242,7 +242,7 @@ def go_live(owner: Bookseller) -> str:
     owner.page.get_by_label("Card, through Stripe").check()
     owner.press("Save", "Ready to go live?")
     warnings = owner.page.locator(".review ul").inner_text()
-    owner.press("Go live", "shop is live")
+    owner.press("Go live", "Your shop is live")
     return warnings
 
 
