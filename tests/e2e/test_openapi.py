@@ -8,7 +8,7 @@ import pytest
 
 from bookstore.testing.running import RunningSystem
 
-# Not in CI: it sends thousands of requests. In CI, tests/unit/orchestrator checks its responses against the same file.
+# Not in CI: it takes about a minute. In CI, tests/unit/orchestrator checks its responses against the same file.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 CHECKS = (

@@ -81,6 +81,7 @@ def sell_and_refund(code: Path, system: RunningSystem) -> str:
     return order_id
 
 
+# The remaining tests are not in CI: each case needs another release from the git history, or a shop of its own.
 @pytest.mark.not_in_ci
 @pytest.mark.parametrize("commit", ["0b82a98", "64cdaf7", "237ea23", "34aec63", "62656be"])
 def test_a_stub_from_before_1_0_reads_what_a_current_one_does(

@@ -19,7 +19,7 @@ from tests.support.released import NEW_CODE, released_code
 from tests.support.waiting import eventually
 from tests.support.whole_shop.shop_http import shop_http
 
-# Not in CI: it needs the git history, and each test starts its shop several times.
+# Not in CI: it needs the git history, and its shops start several times.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(900)]
 
 RELEASES = {"1.0": "3636c48", "1.1": "a8c005e", "1.2": "73c8774", "1.3": "e243b95", "1.4": "cbb886e"}

@@ -14,6 +14,7 @@ from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually
 from tests.support.whole_shop.live_shop import SETTINGS
 
+# Not in CI: it needs Firefox or WebKit, which CI does not install.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(600)]
 
 BOOKS = """Title,Author,Price,Copies,SKU,Subjects

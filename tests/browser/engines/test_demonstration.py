@@ -12,6 +12,7 @@ from tests.support.lab.fake_lab import FakeLab, lab
 
 __all__ = ["lab", "trace"]
 
+# Not in CI: it needs Firefox or WebKit, which CI does not install.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.timeout(600)]
 
 

@@ -20,6 +20,7 @@ from tests.faults.model.scenarios import explore_without, world_without
 from tests.support.chromium import needs_chromium, new_page, save_screenshot
 from tests.support.lab.saved import opened, save, steps_of
 
+# Not in CI: it runs the course's marker for each exercise.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.slow, needs_chromium]
 
 ROOT = Path(__file__).parents[3]

@@ -21,6 +21,7 @@ from tests.support.lab.sentences import check_sentences
 from tests.support.waiting import eventually
 from utils.cluster.topology import NODE_PREFIXES
 
+# Not in CI: it needs shops of its own, and waits for the faults of every experiment.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_chromium, pytest.mark.timeout(600)]
 
 # What the participants' cards must show while a step has these words.

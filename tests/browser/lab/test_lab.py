@@ -14,6 +14,7 @@ from tests.support.secrets.marks import report, search
 from tests.support.secrets.shopper import Shopper
 from tests.support.waiting import eventually
 
+# Not in CI: its faults restart processes of the shared shop. In CI, tests/e2e/test_readme.py kills a leader in the lab.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_chromium]
 
 # The orders of earlier tests are listed too, but without their duration.

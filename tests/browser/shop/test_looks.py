@@ -10,6 +10,7 @@ from bookstore.testing.running import RunningSystem
 from tests.support.chromium import needs_chromium, save_screenshot, violations
 from tests.support.frontend.visit import expect_approved, expect_rejected, open_shop, order, shown_total
 
+# Not in CI: axe is slow. In CI, tests/browser/storefront checks the appearance with a fake orchestrator.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_chromium]
 
 SCREENS = {"desktop": (1440, 900), "phone": (390, 844)}

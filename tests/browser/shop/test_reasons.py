@@ -9,6 +9,7 @@ from bookstore.testing.running import RunningSystem
 from tests.support.chromium import hook, needs_chromium
 from tests.support.frontend.visit import expect_rejected, open_shop, order
 
+# Not in CI: it loads the page for each reason. In CI, test_ordering.py follows one reason to its field.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_chromium]
 
 
