@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 120
     env:
       # Tests with other prerequisites are skipped if the runner lacks them, and the log lists them.
-      MUST_RUN: caddy cc chromium conda-forge docker etcd git-history hub nginx pebble postgres prometheus
+      MUST_RUN: caddy cc chromium conda-forge curl docker etcd git-history hub nginx pebble postgres prometheus
       WORKER_SESSIONS: "1"
     steps:
       - uses: actions/checkout@v7
