@@ -1,14 +1,16 @@
-"""The Stripe provider on a fake account, and orders for it."""
+"""The Stripe provider on a fake account, orders for it, and the steps of their bills."""
 
 import secrets
 from collections.abc import AsyncIterator, Iterator
 
 import pytest
+from msgspec.structs import replace
 
 from payment.config import StripeConfig
 from payment.shop.provider import BilledOrder
 from payment.shop.stripe_provider import StripeProvider
-from shop_rules.billing.bill_rules import new_bill
+from shop_rules.billing.bill_events import Report
+from shop_rules.billing.bill_rules import apply, new_bill
 from tests.support.fake_stripe import FakeStripe
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, QueuedOrder
 
@@ -37,3 +39,32 @@ def new_order(amount_cents: int = 1_250, currency: str = "GBP", *, lifetime_s: i
         secrets.token_hex(16), (), 0, amount_cents, instrument, accepted_at_ms=1_000, currency=currency, terms=terms
     )
     return BilledOrder(order, "001-041", new_bill(order))
+
+
+def after(billed: BilledOrder, event: Report) -> BilledOrder:
+    return replace(billed, bill=apply(billed.order, billed.bill, event, 1))
+
+
+async def opened(provider: StripeProvider, billed: BilledOrder | None = None) -> BilledOrder:
+    billed = billed or new_order()
+    return after(billed, await provider.open(billed))
+
+
+async def paid(provider: StripeProvider, stripe: FakeStripe, billed: BilledOrder | None = None) -> BilledOrder:
+    billed = await opened(provider, billed)
+    stripe.pay(billed.bill.url)
+    return after(billed, await provider.read(billed))
+
+
+async def with_events(provider: StripeProvider, billed: BilledOrder) -> BilledOrder:
+    for _, event in (await provider.events(0)).entries:
+        billed = after(billed, event)
+    return billed
+
+
+def refunded(stripe: FakeStripe) -> list[int]:
+    return [refund["amount"] for refund in stripe.refunds()]
+
+
+def alarms(lines: list[dict]) -> list[str]:
+    return [line["event"] for line in lines if line["event"].startswith("alarm")]

@@ -1,5 +1,6 @@
 """What the owner learns when Stripe cannot be used, and what the checks cost."""
 
+import asyncio
 from types import SimpleNamespace
 
 import pytest
@@ -45,6 +46,23 @@ async def problem(provider: StripeProvider | ProviderServicer, currency: str = "
         received = from_status(to_status(error))
         return received.metadata["cause"], received.message
     return "", ""
+
+
+async def test_checks_share_one_probe_and_send_none_while_stripe_works(provider, stripe) -> None:
+    await asyncio.gather(*(provider.check(1_250, "GBP") for _ in range(5)))
+    await provider.check(0, "GBP")
+    assert len(stripe.calls) == 1
+
+
+async def test_checks_fail_during_an_outage_and_probe_only_after_a_pause(provider, stripe) -> None:
+    await provider.check(1_250, "GBP")
+    stripe.is_down = True
+    with pytest.raises(Unavailable):
+        await provider.open(new_order())
+    for _ in range(3):
+        with pytest.raises(Unavailable, match="cannot be reached"):
+            await provider.check(1_250, "GBP")
+    assert len(stripe.calls_to("events.list")) == 2
 
 
 async def test_a_caller_who_cannot_wait_for_the_probe_is_not_told_that_stripe_fails(provider, stripe) -> None:

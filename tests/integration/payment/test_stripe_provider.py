@@ -18,11 +18,23 @@ from payment.shop.provider import BilledOrder
 from payment.shop.provider_servicer import ProviderServicer
 from payment.shop.stripe_provider import StripeProvider
 from shop_rules.billing.bill_events import Expired, NotOpened, Received, Refund, RefundReported, Report
-from shop_rules.billing.bill_rules import apply
 from shop_rules.convert import event_from_proto
 from shop_rules.record.bill import BillRefund, RefundState
 from shop_rules.record.disputes import Case, Disputed, DisputeState
-from tests.integration.payment.stripe_account import DAY_S, HOUR_S, MINUTE_S, RETURN_URL, new_order, provider
+from tests.integration.payment.stripe_account import (
+    DAY_S,
+    HOUR_S,
+    MINUTE_S,
+    RETURN_URL,
+    after,
+    alarms,
+    new_order,
+    opened,
+    paid,
+    provider,
+    refunded,
+    with_events,
+)
 from tests.support.fake_stripe import FakeStripe, Fault
 from utils.pb.billing_pb2 import ListProviderEventsRequest
 from utils.retries import retry
@@ -38,29 +50,6 @@ PART, WHOLE = BillRefund("a" * 32, 500), BillRefund("b" * 32, 1_250)
 def stripe() -> Iterator[FakeStripe]:
     with FakeStripe() as fake:
         yield fake
-
-
-def after(billed: BilledOrder, event: Report) -> BilledOrder:
-    return replace(billed, bill=apply(billed.order, billed.bill, event, 1))
-
-
-async def opened(provider: StripeProvider, billed: BilledOrder | None = None) -> BilledOrder:
-    billed = billed or new_order()
-    return after(billed, await provider.open(billed))
-
-
-async def paid(provider: StripeProvider, stripe: FakeStripe, billed: BilledOrder | None = None) -> BilledOrder:
-    billed = await opened(provider, billed)
-    stripe.pay(billed.bill.url)
-    return after(billed, await provider.read(billed))
-
-
-def refunded(stripe: FakeStripe) -> list[int]:
-    return [refund["amount"] for refund in stripe.refunds()]
-
-
-def alarms(lines: list[dict]) -> list[str]:
-    return [line["event"] for line in lines if line["event"].startswith("alarm")]
 
 
 async def test_the_page_names_the_shop_and_the_order_and_takes_only_cards(provider, stripe) -> None:
@@ -277,12 +266,6 @@ async def test_a_refund_that_stripe_refuses_is_owed_with_the_cause(provider, str
     assert "has already been refunded" in report.detail
 
 
-async def with_events(provider: StripeProvider, billed: BilledOrder) -> BilledOrder:
-    for _, event in (await provider.events(0)).entries:
-        billed = after(billed, event)
-    return billed
-
-
 async def refunding(provider: StripeProvider, billed: BilledOrder) -> BilledOrder:
     billed = after(billed, Refund())
     return after(billed, await provider.refund(billed, billed.bill.refunds[0]))
@@ -493,24 +476,6 @@ async def test_old_events_are_left_out_but_none_is_lost_if_stripes_clock_is_behi
     since_ms = int((time.time() - HOUR_S) * 1_000)
     billed = await paid(provider, stripe)
     assert [order_id for order_id, _ in (await provider.events(since_ms)).entries] == [billed.order.order_id]
-
-
-async def test_checks_share_one_probe_and_send_none_while_stripe_works(provider, stripe) -> None:
-    await asyncio.gather(*(provider.check(1_250, "GBP") for _ in range(5)))
-    await provider.check(0, "GBP")
-    assert len(stripe.calls) == 1
-
-
-async def test_checks_fail_during_an_outage_and_probe_only_after_a_pause(provider, stripe, monkeypatch) -> None:
-    monkeypatch.setattr(stripe_health, "PROBE_PAUSE_S", DAY_S)
-    await provider.check(1_250, "GBP")
-    stripe.is_down = True
-    with pytest.raises(Unavailable):
-        await provider.open(new_order())
-    for _ in range(3):
-        with pytest.raises(Unavailable, match="cannot be reached"):
-            await provider.check(1_250, "GBP")
-    assert len(stripe.calls_to("events.list")) == 2
 
 
 async def test_checks_recover_by_themselves(provider, stripe, monkeypatch) -> None:

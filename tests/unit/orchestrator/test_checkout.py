@@ -1,16 +1,12 @@
 """Tests how the orchestrator accepts an order and waits for its result, without HTTP."""
 
-import dataclasses
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
 
 import msgspec
 import pytest
 
-from fraud_detection.rules import Suspect, Thresholds, assess
 from orchestrator.checkout import CheckoutLimits, Ticket
-from orchestrator.identity import Identities
 from orchestrator.model.problems import (
     ComponentUnavailable,
     KeyReused,
@@ -20,11 +16,9 @@ from orchestrator.model.problems import (
     RequestInvalid,
     TotalRaised,
 )
-from orchestrator.shop.checkout import ShopCheckout
 from orchestrator.status.recent_orders import AVAILABLE_S, REMEMBERED_MAX, RecentOrders
 from orchestrator.verification import Verdict
 from order_queue.shop import commands
-from shop_rules.convert import order_record_to_proto
 from shop_rules.record.order_record import OrderRecord, OrderState
 from tests.support.orchestrator.fakes import (
     BOOK,
@@ -35,48 +29,18 @@ from tests.support.orchestrator.fakes import (
     SEALER,
     UNAVAILABLE,
     FakePrices,
-    FakeQueue,
-    FakeVerifier,
-    body,
     fail_first,
 )
 from tests.support.order_queue import words
 from tests.support.waiting import TIMEOUT_S
+from tests.unit.orchestrator.checkout_on_fakes import CheckoutOnFakes
 from utils.clocks.vector_clock import VectorClock
 from utils.cluster.upgrades import not_finished
 from utils.domain.delivery import Delivery
-from utils.domain.order import Address, Customer, OrderItem, PricedItem, Reason
+from utils.domain.order import OrderItem, PricedItem, Reason
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, NotLeader, ResourceExhausted
-from utils.verification import rules
 
 REJECTED = Verdict((Reason("card_expired", "The card has expired."),), 9, VectorClock(), None, ())
-
-
-class CheckoutOnFakes:
-    """A Checkout with in-memory fakes and no delay between retries."""
-
-    def __init__(self, verdict: Verdict = PASSED, **limits: Any) -> None:
-        self.queue = FakeQueue()
-        self.verifier = FakeVerifier(verdict)
-        self.pauses: list[float] = []
-        self.checkout = ShopCheckout(
-            identities=Identities("a secret of some length"),
-            books=FakePrices(),
-            verifier=self.verifier,
-            queue=self.queue,
-            sealer=SEALER,
-            limits=CheckoutLimits(**{"wait_s": 5.0, "accept_s": 5.0, **limits}),
-            sleep=self.pauses.append,
-        )
-        self.checkout._recent = RecentOrders(clock=lambda: sum(self.pauses))
-
-    def order(self, key: str | None = None, **changes: Any) -> OrderRecord:
-        return self.checkout.accept(self.checkout.begin(key), body(**changes))
-
-    def order_and_wait(self, key: str | None = None, *, completes_late: bool = False) -> OrderRecord:
-        """With `completes_late`, the order is still pending when Enqueue returns."""
-        ticket = self.checkout.begin(key, waits=not completes_late)
-        return self.checkout.wait_for_completion(self.checkout.accept(ticket, body()), ticket.wait_until)
 
 
 def test_an_accepted_order_has_its_delivery_details_only_in_encrypted_form() -> None:
@@ -505,57 +469,3 @@ def test_a_ticket_records_whether_it_has_an_idempotency_key() -> None:
     shop = CheckoutOnFakes()
     tickets: list[Ticket] = [shop.checkout.begin(None), shop.checkout.begin("key")]
     assert [ticket.keyed for ticket in tickets] == [False, True]
-
-
-def quoting_reasons() -> tuple[Reason, ...]:
-    """Returns the real rules' reasons for orders that have "Estonia" in every field."""
-    address = Address(*["Estonia"] * 5)
-    reasons = [
-        *rules.check_items([OrderItem("Estonia", 0)], ["Estonia"]),
-        *rules.check_user(Customer("Estonia", "Estonia"), address, terms_accepted=False, shipping_address=address),
-    ]
-    for domain in ("estonia.test", "estonia.mailinator.com"):
-        suspect = Suspect(Customer("Estonia", f"estonia@{domain}"), address, (), 100, None)
-        reasons += assess(suspect, Thresholds(reject_score=70, review_score=40, copies_max=100)).user_reasons
-    return tuple(reasons)
-
-
-def test_a_rejection_quotes_the_request_in_every_response_to_it_but_is_stored_without_typed_text() -> None:
-    reasons = quoting_reasons()
-    assert sum("estonia" in reason.message.lower() for reason in reasons) == 5
-    shop = CheckoutOnFakes(Verdict(reasons, 9, VectorClock(), None, ()))
-    assert [shop.order("key").reasons for _ in range(2)] == [reasons] * 2
-    (stored,) = shop.queue.records.values()
-    assert b"estonia" not in msgspec.msgpack.encode(stored).lower()
-    assert [(it.code, it.field) for it in stored.reasons] == [(it.code, it.field) for it in reasons]
-    assert stored.reasons[0].message == "The basket has a book that we do not sell."
-
-    shop.verifier.verdict = PASSED
-    assert shop.order("key") == stored
-
-
-@pytest.mark.parametrize(
-    ("code", "message"),
-    [
-        ("po_box", "The order did not pass the check “po_box”."),
-        ("fraud_alias", "We suspect fraud: the order did not pass the check “alias”."),
-    ],
-)
-def test_the_message_of_a_new_rule_reaches_the_customer_but_is_not_stored(code: str, message: str) -> None:
-    known = Reason("fraud_random_name", "We suspect fraud: the name looks random.")
-    reasons = (Reason(code, "We do not serve Ada.", "/user/name"), known)
-    shop = CheckoutOnFakes(Verdict(reasons, 9, VectorClock(), None, ()))
-    assert [shop.order("key").reasons for _ in range(2)] == [reasons] * 2
-    (stored,) = shop.queue.records.values()
-    assert stored.reasons == (Reason(code, message, "/user/name"), known)
-
-
-def test_a_new_signal_that_flags_an_order_is_stored_without_its_message() -> None:
-    known = Reason("many_books", "the order has 60 books")
-    shop = CheckoutOnFakes(dataclasses.replace(PASSED, review_reasons=(Reason("alias", "Ada is an alias"), known)))
-    assert shop.order().order.review_reasons == (Reason("alias", "The order did not pass the check “alias”."), known)
-
-
-def test_an_erased_rejection_of_an_earlier_release_shows_no_typed_text() -> None:
-    record = OrderRecord(words.order_id(1), OrderState.REJECTED, 1, b"", reasons=quoting_reasons(), erased_index=2)
-    assert "estonia" not in str(order_record_to_proto(record)).lower()
