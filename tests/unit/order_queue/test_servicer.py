@@ -7,6 +7,7 @@ import psycopg
 import pytest
 import structlog
 
+from order_queue.servicer import OrderQueueServicer
 from order_queue.shop.commands import Bounds
 from order_queue.wakeups import completion_of
 from tests.support.order_queue import words
@@ -38,6 +39,15 @@ async def test_enqueue_returns_the_first_record_of_an_order() -> None:
         risk_score=12,
     )
     assert await queue.enqueue(1, 9, body=8) == first
+
+
+async def test_the_released_constructor_takes_the_arguments_of_the_replica() -> None:
+    queue = Harness()
+    first = await queue.enqueue(1)
+    await queue.complete(approved(1))
+    queue.evict(1)
+    queue.servicer = OrderQueueServicer(*queue.shared, archive=queue.archive)
+    assert (await queue.get(1)).fingerprint == first.fingerprint
 
 
 async def test_a_later_enqueue_returns_the_stored_rejection() -> None:
