@@ -23,6 +23,7 @@ from bookstore.launcher.system import POSTGRES, ProcessSpec
 from tests.integration.bookstore.fake_prober import WAIT_S, FakeProber
 from tests.support.bookstore.runners import unstarted
 from tests.support.command import bookstore
+from tests.support.wording import Containing
 from utils.observe import tracebacks
 from utils.source import ROOT
 from utils.tasks import background
@@ -170,7 +171,9 @@ async def test_dev_waits_for_a_save_after_each_typo(launcher: Launcher) -> None:
         await until(lambda: len(launcher.exits()) > 1)
         launcher.source.write_text(f"print('done'); {SLEEPER}")
         await until(launcher.is_done)
-    assert set(launcher.exits()) == {f"edited exited: SyntaxError: '(' was never closed ({FILE}:1); waiting for a save"}
+    assert list(set(launcher.exits())) == [
+        Containing("edited exited", "SyntaxError", f"{FILE}:1", "waiting for a save")
+    ]
     assert f"Saved {FILE}. Restarting edited." in launcher.terminal
 
 

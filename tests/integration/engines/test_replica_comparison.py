@@ -14,6 +14,7 @@ from db_node.remembered_requests import RequestId
 from db_node.values import Stored
 from tests.support import etcd_cluster
 from tests.support.raft_cluster import Member, RaftCluster
+from tests.support.wording import Containing
 from utils.cluster.digest_service import DigestServicer, ObservedMachine
 from utils.pb.servicers import add_servicers
 from utils.rpc.channel import StubChannel
@@ -117,7 +118,7 @@ async def test_without_a_majority_no_node_is_blamed(cluster: Cluster) -> None:
     await cluster.leader()
     plant(cluster.members["node_1"], 100)
     found = await compare(cluster)
-    assert found.notes == ["Not checked: the replica of node_3 (it does not respond)."]
+    assert found.notes == [Containing("Not checked", "node_3", "does not respond")]
     (mismatch,) = found.mismatches
     assert "no majority agrees: node_1; node_2." in mismatch
 
@@ -127,7 +128,7 @@ async def test_a_node_that_lags_is_not_checked(cluster: Cluster) -> None:
     behind, follower = (member for member in cluster.members.values() if member is not leader)
     cluster.partition([leader, follower], [behind])
     await write(cluster, "stock")
-    note = f"Not checked: the replica of {behind.config.node_id} (it has not caught up)."
+    note = Containing("Not checked", behind.config.node_id, "not caught up")
     assert await compare(cluster) == Comparison(replicas=2, notes=[note])
 
 

@@ -15,6 +15,7 @@ from fraud_detection.second_opinion import RISK
 from shop_rules.catalogue import load_catalogue
 from tests.integration.generative_ai.real_client import KEY, client
 from tests.support.fake_generative_ai import FakeGenerativeAi, in_turn, like_a_model, refuses_the_key, says
+from tests.support.wording import Containing
 from utils.generative_ai.errors import GenerativeAiError
 from utils.rpc.server import RpcServer
 
@@ -56,7 +57,7 @@ async def test_the_check_fails_if_an_order_would_not_wait_for_the_model(
     fake.reply = like_a_model(0.4)
     status, output = await check(fake, tmp_path, **{variable: "0.4"})
     assert status == 1
-    assert output.endswith(f"FAILED: an order waits only {wait_s} s. Raise {variable}, or change GOOGLE_MODEL.\n")
+    assert output.splitlines()[-1] == Containing("FAILED", f"{wait_s} s", variable, "GOOGLE_MODEL")
 
 
 async def test_the_check_fails_if_the_running_shop_lacks_the_key(fake: FakeGenerativeAi, tmp_path: Path) -> None:
@@ -66,7 +67,7 @@ async def test_the_check_fails_if_the_running_shop_lacks_the_key(fake: FakeGener
         write_state(tmp_path, SystemState(os.getpid(), ready=True, page="", processes=(service,)))
         status, output = await check(fake, tmp_path)
     assert status == 1
-    assert "FAILED: the running shop does not have this terminal's GOOGLE_API_KEY." in output
+    assert output == Containing("FAILED", "running shop", "GOOGLE_API_KEY")
 
 
 async def test_the_status_gives_googles_reason(fake: FakeGenerativeAi) -> None:

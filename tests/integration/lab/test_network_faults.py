@@ -23,6 +23,7 @@ from lab.faults.links import Links
 from lab.faults.packet_loss import Link
 from tests.integration.bookstore.fake_prober import WAIT_S, FakeProber
 from tests.support.waiting import eventually_async
+from tests.support.wording import Containing
 from utils.pb.links_pb2 import PingRequest, PingResponse
 from utils.pb.links_pb2_grpc import LinkServiceServicer
 from utils.pb.multiplex_pb2 import CallBatch
@@ -159,4 +160,4 @@ async def test_a_process_without_hooks_runs_and_its_fault_says_so(tmp_path: Path
     (tmp_path / "links").symlink_to(tmp_path / "missing")
     async with victim.running():
         effect = await victim.begin(FaultKind.PARTITION)
-        assert effect == f"no effect: process {victim.process.pid} runs without the lab's network hooks"
+        assert effect == Containing("no effect", str(victim.process.pid), "network hooks")

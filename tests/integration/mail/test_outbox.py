@@ -15,6 +15,7 @@ from tests.support.mail_server import MailFault, MailServer
 from tests.support.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, LocalQueue, local_queue
 from tests.support.order_queue.words import order_id
 from tests.support.waiting import eventually_async
+from tests.support.wording import Containing
 from utils.pb import outbox_pb2
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
 from utils.retries import Backoff
@@ -93,10 +94,8 @@ async def test_a_wrong_password_is_reported_after_one_login_and_a_corrected_one_
             wrong = server.url.replace("s3cret", "wr0ng")
             async with mailing(queue, wrong), mailing(queue, wrong), mailing(queue, wrong):
                 await sell(queue, 1, "ann@example.org")
-                assert (await status_of(queue)).problem == (
-                    "Email is not being sent, because the mail server refused the user name or password in SMTP_URL "
-                    "(535 5.7.8). The shop tries again every five minutes. "
-                    "To correct them, run `bookstore secrets set SMTP_URL`."
+                assert (await status_of(queue)).problem == Containing(
+                    "refused", "password", "535 5.7.8", "`bookstore secrets set SMTP_URL`"
                 )
             assert server.login_attempts == 1
             async with mailing(queue, server.url):

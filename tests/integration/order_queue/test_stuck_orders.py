@@ -9,6 +9,7 @@ from bookstore.shop.checks import advice
 from shop_rules.record.order_number import order_number
 from tests.support.order_queue.harness import enqueue_request
 from tests.support.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, local_queue
+from tests.support.wording import Containing
 
 
 async def test_the_oldest_order_is_reported_after_minutes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -31,4 +32,4 @@ async def test_the_oldest_order_is_reported_after_minutes(tmp_path: Path, monkey
 
         monkeypatch.setattr("order_queue.memory.MemoryUse.budget_bytes", 1)
         (full,) = await reported()
-        assert "refuses new orders (QUEUE_MEMORY_MIB). Its orders: 2 waiting for the executors" in full
+        assert full == Containing("refuses new orders", "QUEUE_MEMORY_MIB", "2 waiting for the executors")

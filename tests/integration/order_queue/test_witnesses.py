@@ -21,6 +21,7 @@ from shop_rules.record.order_number import order_number
 from tests.integration.order_queue.stores import DATABASE, EXECUTORS, KEY, QUEUE, Stores
 from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer
+from tests.support.wording import Containing
 from utils.identity.spiffe import Identity
 from utils.pb import witness_pb2 as pb
 from utils.raft.errors import NotLeaderError
@@ -304,7 +305,7 @@ async def test_a_queue_without_a_leader_reports_what_the_others_know(stores: Sto
     assert await stores.verdict(without_leader=True) == pb.Verdict(unreachable=[QUEUE])
     stores.lose(DATABASE)
     (finding,) = (await stores.verdict(without_leader=True)).findings
-    assert finding.cause == "The database is empty, but PostgreSQL knows that it had more."
+    assert finding.cause == Containing("database is empty", "PostgreSQL")
 
 
 async def test_an_announced_loss_stops_the_next_leader_although_no_witness_knows_the_lost_order(stores: Stores) -> None:

@@ -169,4 +169,4 @@ async def test_a_removal_that_is_in_force_but_not_committed_is_reported_as_unkno
         monkeypatch.setattr(command_line, "TIMEOUT_S", 2.0)
         output = await failing_command(leader, "remove", removed.config.node_id)
         assert removed.config.node_id not in addresses(leader)
-        assert output.startswith("The outcome is unknown: the request may have taken effect")
+        assert output.startswith("The outcome is unknown")

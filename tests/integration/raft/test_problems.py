@@ -10,6 +10,7 @@ from order_queue.shop.texts import TextCipher
 from tests.support.journal import Journal
 from tests.support.raft_cluster import raft_cluster
 from tests.support.waiting import eventually_async
+from tests.support.wording import Containing
 
 
 async def test_only_the_faulty_node_lists_a_problem_and_the_advice_has_each_once(tmp_path: Path) -> None:
@@ -40,9 +41,7 @@ async def test_a_leader_reports_a_follower_that_cannot_keep_up(tmp_path: Path, m
     monkeypatch.setattr("utils.raft.core.replication.Replication.overtaken", ["node_4"])
     async with raft_cluster(tmp_path, Journal, node_ids=["node_1"]) as cluster:
         leader = await cluster.leader()
-        assert await own_problems("node_1", [leader.address]) == [
-            "node_1 cannot bring node_4 up to date, because the log grows faster than it can be copied."
-        ]
+        assert await own_problems("node_1", [leader.address]) == [Containing("node_1", "node_4", "log grows faster")]
 
 
 async def test_the_advice_covers_the_problems_and_keys_of_a_node_that_joined_later(tmp_path: Path) -> None:

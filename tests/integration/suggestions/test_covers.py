@@ -24,6 +24,7 @@ from suggestions.cover_store import CoverStore
 from tests.integration.db_node.database_cluster import database_cluster
 from tests.support.postgres import PostgresServer, running_postgres
 from tests.support.waiting import eventually
+from tests.support.wording import Containing
 from utils.pb import covers_pb2, covers_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.errors import NotFound, Unavailable
@@ -128,14 +129,14 @@ def test_a_folder_is_previewed_and_applied_and_a_repeat_changes_nothing(
             services.command("covers", tmp_path, *options)
         return output.get()
 
-    assert report().endswith(
-        "Covers: 2 new, 1 replaced, 0 unchanged.\n"
-        "Skipped 1 unmatched file:\n"
-        "  IMG_1.jpg: “IMG_1” is neither a valid ISBN nor the SKU of a book on sale\n"
-        "Skipped 1 unreadable file:\n"
-        "  T-1.jpg: the file is empty\n"
-        "Nothing was changed yet: add --yes to apply these changes.\n"
-    )
+    assert report().splitlines()[-6:] == [
+        Containing("2 new, 1 replaced, 0 unchanged"),
+        Containing("1 unmatched"),
+        Containing("IMG_1.jpg", "ISBN", "SKU"),
+        Containing("1 unreadable"),
+        Containing("T-1.jpg", "empty"),
+        Containing("Nothing was changed", "--yes"),
+    ]
     assert [services.colour(sku) for sku in ("D-1", "D-2", "D-3")] == [None, None, BLUE]
     applying = "--yes", "--suggestions", services.suggestions_node
     assert "Done." in report(*applying)

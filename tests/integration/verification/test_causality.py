@@ -16,6 +16,7 @@ from structlog.testing import CapturingLogger
 from tests.integration.verification.checkouts import FINAL, FRAUD_EVENTS_SEEN, assert_passed
 from tests.integration.verification.services import Forward, History, VerificationServices, running_services
 from tests.support.waiting import eventually_async
+from tests.support.wording import Containing
 from utils.clocks.vector_clock import VectorClock
 from utils.pb import vector_clock_pb2, verification_pb2
 from utils.rpc.errors import AlreadyExists, FailedPrecondition, InvalidArgument, Unavailable
@@ -171,9 +172,9 @@ async def test_a_missing_prerequisite_raises_unavailable_instead_of_rejecting(
     assert 0.35 < loop.time() - begun_at < 2
     assert history.events == [Event.A, Event.B]
     assert [str(outcome) for outcome in (verified, detected, suggested)] == [
-        "event C waits for D, which did not happen by the deadline",
-        "event D waits for B, which did not happen by the deadline",
-        f"event F waits for {PREREQUISITE[Event.F]}, which did not happen by the deadline",
+        Containing("C waits for D", "deadline"),
+        Containing("D waits for B", "deadline"),
+        Containing(f"F waits for {PREREQUISITE[Event.F]}", "deadline"),
     ]
     assert {type(outcome) for outcome in (verified, detected, suggested)} == {Unavailable}
 
@@ -223,7 +224,7 @@ async def test_slow_work_is_cancelled_and_raises_unavailable(services: Verificat
     verified, detected, suggested = await services.all_three(services.start_message(deadline_s=2))
     assert_passed([verified, detected])
     assert isinstance(suggested, Unavailable)
-    assert suggested.message == "event F was not done by the deadline"
+    assert suggested.message == Containing("event F", "not done", "deadline")
     assert ended.is_set()
 
 

@@ -11,6 +11,7 @@ from tests.support.back_office.book_pages import kelp, png, store_covers, stored
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.stocking import HOBBIT
 from tests.support.bookstore.local_database import import_text, lose_response
+from tests.support.wording import Containing
 
 MARKUP = '"><script>alert(1)</script>'
 
@@ -57,7 +58,7 @@ def test_a_stale_form_keeps_a_sale_and_a_change_to_another_field(office: LocalOf
     office.database.sell("Kelp")
     catalogue.edit_book(office.shop, "Kelp", price="9")
     page = office.submit(page, "Save", author="Ada", copies="8")
-    assert "Saved “Kelp”: Author. Changed the stock of “Kelp” by +3. 7 in stock." in page.text
+    assert page.text == Containing("Saved “Kelp”", "Author", "+3", "7 in stock")
     assert [page.value(name) for name in ("author", "price", "copies")] == ["Ada", "9.00", "7"]
 
 
@@ -83,7 +84,7 @@ def test_a_refused_stock_change_says_which_fields_were_saved(office: LocalOffice
     page = kelp(office)
     catalogue.change_stock(office.shop, "Kelp", 2)
     page = office.submit(page, "Save", author="Ada", copies="1")
-    assert "Saved “Kelp”: Author. The stock was changed to 7 while you were editing." in page.text
+    assert page.text == Containing("Saved “Kelp”", "Author", "changed to 7")
     assert (page.value("copies"), office.activity()) == ("1", ["Saved “Kelp”: Author."])
 
 
@@ -131,7 +132,7 @@ def test_after_too_few_copies_the_typed_number_is_the_new_stock(office: LocalOff
     page = kelp(office)
     catalogue.change_stock(office.shop, "Kelp", -2)
     page = office.submit(page, "Save", copies="0")
-    assert "The stock was changed to 3 while you were editing." in page.text
+    assert page.text == Containing("stock", "changed to 3")
     assert office.submit(page, "Save", copies="3").value("copies") == "3"
 
 

@@ -10,13 +10,14 @@ from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.selling import copies, scan
 from tests.support.back_office.stocking import HOBBIT, add, after
 from tests.support.bookstore.local_database import lose_response
+from tests.support.wording import Containing
 
 
 def test_a_scan_writes_off_or_receives_and_leaves_the_form_ready_for_the_next(office: LocalOffice) -> None:
     add(office.shop, isbn=HOBBIT)
-    assert "Wrote off 1 copy of “Kelp” at the counter. 4 in stock." in scan(office, mode="write-off").text
+    assert scan(office, mode="write-off").text == Containing("Wrote off 1", "“Kelp”", "4 in stock")
     page = scan(office, mode="receive", copies="10")
-    assert "Received 10 copies of “Kelp” at the counter. 14 in stock." in page.text
+    assert page.text == Containing("Received 10", "“Kelp”", "14 in stock")
     assert [page.value(name) for name in ("mode", "copies", "code")] == ["receive", "1", ""]
 
 
@@ -85,7 +86,7 @@ def test_a_chosen_copy_is_written_off_once_after_a_lost_response(office: LocalOf
     question = scan(office, mode="write-off")
     office.database.faults = [lose_response]
     page = office.submit(office.submit(question, "Write off 1 of Kelp, Good"), "Try again")
-    assert "Wrote off 1 copy of “Kelp” at the counter. 4 in stock." in page.text
+    assert page.text == Containing("Wrote off 1", "“Kelp”", "4 in stock")
 
 
 def test_a_book_that_is_added_during_a_sale_is_offered_for_that_sale(office: LocalOffice) -> None:

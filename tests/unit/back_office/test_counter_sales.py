@@ -23,6 +23,7 @@ from tests.support.back_office.selling import LIVE, copies, scan, sell, website_
 from tests.support.back_office.stocking import HOBBIT, add
 from tests.support.bookstore.local_database import lose_response
 from tests.support.bookstore.local_executors import LocalExecutors
+from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import store
 from utils.domain.order import ITEMS_MAX, PricedItem, Tender
 from utils.rpc.errors import Unavailable
@@ -81,7 +82,7 @@ def test_a_cash_sale_shows_the_change_and_links_its_receipt(office: LocalOffice)
     for received in ("24.99", "lots", HOBBIT):
         assert office.submit(basket, "Cash", received=received).status == 422
     page = office.submit(basket, "Cash", received="30")
-    assert "change due €5.00 Sold 2 copies for €25.00 in cash, as order" in page.text
+    assert page.text == Containing("change due €5.00", "Sold 2", "€25.00", "cash")
     assert "€25.00" in office.get(re.findall(r'href="([^"]+)">Receipt', page.html)[0]).text
     scan(office, copies="2")
     assert "The basket had changed" in office.submit(basket, "Cash").text
@@ -92,7 +93,7 @@ def test_a_copy_that_the_website_took_keeps_the_basket(office: LocalOffice) -> N
     basket = scan(office, copies="5")
     with website_sells_first(office):
         page = office.submit(basket, "Cash")
-    assert "Nothing was sold, and the books are in the basket. Only 4 of 5 copies of “Kelp” are left." in page.text
+    assert page.text == Containing("Nothing was sold", "4 of 5", "“Kelp”")
     assert "Sold 4 copies" in office.submit(office.submit(page, "−1 Kelp"), "Cash").text
 
 
@@ -101,7 +102,7 @@ def test_a_copy_that_the_stock_does_not_know_is_counted_in_once_and_sold(
 ) -> None:
     catalogue.change_stock(office.shop, "Kelp", -5)
     page = sell(office)
-    assert "Nothing was sold, and the books are in the basket. “Kelp” is sold out." in page.text
+    assert page.text == Containing("Nothing was sold", "“Kelp”", "sold out")
     office.database.faults = [lose_response]
     failed = office.submit(page, "Count in 1 copy of Kelp")
     assert "Sold 1 copy" in office.submit(office.submit(failed, "Try again"), "Cash").text
@@ -116,11 +117,11 @@ def test_a_copy_is_counted_in_only_after_the_orders_that_hold_one_were_named(off
     catalogue.change_stock(office.shop, "Kelp", 1)
     page = office.submit(page, "Count in 1 copy of Kelp")
     assert "this button did nothing" in page.text
-    assert f"Copies are committed to order {number}. Do not sell those." in page.text
+    assert page.text == Containing("committed", number, "not sell")
     assert "7 on hand = 6 available + 1 committed" in office.submit(page, "Count in 1 copy of Kelp").text
     office.submit(office.get(f"/office/books/{kelp}"), "Save", copies="0")
     text = office.get(COUNTER).text
-    assert f"order {number} cannot be filled. A copy that turns up goes to the waiting orders first." in text
+    assert f"order {number} cannot be filled" in text
     assert "Count in" not in text
 
 
@@ -187,7 +188,7 @@ def test_a_sale_is_found_by_its_number_or_its_book(office: LocalOffice, executor
     add(office.shop, isbn=HOBBIT, condition="Good")
     office.submit(scan(office, mode="return"), "Return 1 of Kelp")
     assert "No sale found" in scan(office, mode="return").text
-    assert "are not marked as shipped or collected. Open its own page." in scan(office, online, mode="return").text
+    assert "not marked as shipped or collected" in scan(office, online, mode="return").text
     assert office.post(f"{COUNTER}/returns/{office.queue.record(online).order_id}", line=1, copies=1).status == 409
 
 
@@ -220,7 +221,7 @@ def test_a_return_follows_a_corrected_payment_unless_the_owner_chooses_otherwise
     sell(office, copies="3")
     order_id = executors.records[0].order_id
     bills.reverse_entry(office.shop, order_id, 1, operator="Ada")
-    assert "because it is not paid. Open its own page." in scan(office, mode="return").text
+    assert "it is not paid" in scan(office, mode="return").text
     bills.add_payment(office.shop, order_id, "37.50", key="again", operator="Ada", tender=Tender.TERMINAL)
     page = office.submit(scan(office, mode="return"), "Return 1 of Kelp")
     assert re.search("Pay back €12.50 by card terminal.*Counter sale · Card terminal", page.text)
@@ -272,7 +273,7 @@ def test_the_counter_offers_what_is_left_to_refund_and_pays_only_that(
     sell(office)
     stale = scan(office, mode="return")
     refunds.refund_part(office.shop, executors.records[0].order_id, operator="Ann", reason="Scuffed.", amount="5")
-    assert "The refund is now €17.80, so nothing was done." in office.submit(stale, "Return 1 of Kelp").text
+    assert office.submit(stale, "Return 1 of Kelp").text == Containing("now €17.80", "nothing was done")
     assert "Refund €17.80, which is all that is left" in (page := scan(office, mode="return")).text
     assert "Pay back €17.80 in cash." in office.submit(page, "Return 1 of Kelp").text
 

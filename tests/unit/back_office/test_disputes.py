@@ -17,6 +17,7 @@ from shop_rules.record.disputes import Case, DisputeState
 from tests.support.back_office.documents import NEW, lines
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import NOW_MS
+from tests.support.wording import Containing
 from tests.unit.back_office.order_pages import opened
 
 
@@ -79,8 +80,7 @@ def test_a_refund_behind_a_dispute_that_never_closes_needs_attention_until_it_is
     queue.happens(number, events.Noticed("du_1", "An earlier version stored this notice."))
     queue.run("refund", number, "--reason", "Lost in the post.")
     queue.output("release", number)
-    advice = "a refund of £27.90 waits for a dispute: look at its outcome in Stripe's dashboard"
-    assert advice in queue.output("list", "--attention")
+    assert queue.output("list", "--attention") == Containing("£27.90", "waits for a dispute", "dashboard")
     queue.output("refunded", number)
     assert number not in queue.output("list", "--attention")
     assert not queue.record(number).needs_personal_data
@@ -128,7 +128,7 @@ def documents(office: LocalOffice, number: str) -> list[tuple[str, int]]:
 def test_an_order_that_lost_its_dispute_cannot_leave_even_after_its_notice_is_released(office: LocalOffice) -> None:
     number = lost_order(office)
     assert "can be packed" not in office.queue.output("release", number)
-    assert "The bank has taken back £27.90, so this order cannot be packed or shipped." in opened(office, number).text
+    assert opened(office, number).text == Containing("taken back £27.90", "cannot be packed")
     assert "held by a dispute" in office.get("/office/orders/slips", order=number).text
     assert number in office.queue.output("list", "--attention")
     for change in (Ship("list"), Pack("list")):

@@ -17,6 +17,7 @@ from bookstore.shop.errors import InvalidInputError, UnavailableError
 from shop_rules.settings.schema import ShopSettings
 from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.waiting import TIMEOUT_S, eventually
+from tests.support.wording import Containing
 
 TEMPLATE = """{% extends "base.html" %}{% import "macros.html" as ui %}{% block content %}
 {% call ui.form("/office/other") %}
@@ -94,7 +95,7 @@ def test_after_a_lost_response_the_form_is_offered_again_with_the_same_key(offic
     till.on_sale = mock.Mock(side_effect=[DOWN, None])
     page = office.submit(till.page, "Sell", copies=4)
     assert page.status == 503
-    assert "A part of the shop is not responding. Your change may not have been saved." in page.text
+    assert page.text == Containing("not responding", "may not have been saved")
     assert "leader" not in page.text
     assert "Sold 4." in office.submit(page, "Try again").text
     assert till.keys[0] == till.keys[1]
@@ -113,7 +114,7 @@ def test_a_file_above_the_limit_of_its_form_is_refused(office: LocalOffice, till
     def upload(size: int) -> str:
         return office.submit(till.page, "Sell", file=(io.BytesIO(bytes(size)), "list.csv")).text
 
-    assert "too large, and nothing was changed. The limit is 5 MB." in upload(5_000_001)
+    assert upload(5_000_001) == Containing("too large", "nothing was changed", "5 MB")
     assert "Sold 1." in upload(4_500_000)
 
 

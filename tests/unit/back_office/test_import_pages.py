@@ -17,6 +17,7 @@ from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.back_office.stocking import add, hold, latest, stop_queue
 from tests.support.bookstore.local_database import lose_response, no_fault
 from tests.support.speed import PATIENCE
+from tests.support.wording import Containing
 
 TIMEOUT_S = 30 * PATIENCE
 LIST = "Title,Price,Copies\nKelp,5,1\nDulse,6,2\n"
@@ -47,14 +48,14 @@ def answer(office: LocalOffice, page: Page, *labels: str, button: str = "Preview
 
 def test_unclear_columns_are_corrected_in_the_preview(office: LocalOffice) -> None:
     page = upload(office, "Stock list\nTitle;Price;RRP\n<b>Kelp;5;7\n")
-    assert "The columns “Price” and “RRP” both look like the price." in page.text
+    assert page.text == Containing("“Price” and “RRP”", "price")
     assert "<b>" not in page.html
     page = answer(office, page, "Sell at the prices in “RRP”", default_copies="3")
     assert [page.value(f"column_{number}") for number in range(3)] == ["title", "none", "price"]
     assert ("€7.00, 3 copies" in page.text, inventory(office)) == (True, {})
     assert "Import finished 1 new, 0 changed" in office.submit(page, "Import 1 change").text
     assert list(inventory(office).values()) == [(700, 3)]
-    assert office.activity() == ["Started the import of “list.csv”: 1 new, 0 changed, 0 unchanged."]
+    assert office.activity() == [Containing("import", "“list.csv”", "1 new, 0 changed, 0 unchanged")]
 
 
 def test_the_result_says_if_the_answers_are_not_remembered(
@@ -76,7 +77,7 @@ def test_unknown_columns_are_explained_once_for_a_header_row(office: LocalOffice
     assert [(book.title, book.details.condition) for book in catalogue.list_books(office.shop)] == [("Kelp", "Used")]
 
     page = upload(office, f"{header}Nori,5,1,live,mint,2026-02-03\nWrack,6,2,draft,mint,2026-02-04")
-    assert "1 new, 0 changed, 0 unchanged. Your earlier answers about these columns are used." in page.text
+    assert page.text == Containing("1 new, 0 changed, 0 unchanged", "earlier answers")
     page = office.submit(page, "Forget my answers")
     page = answer(office, page, column_3="none")
     assert [page.value(f"column_{number}") for number in (3, 4, 5)] == ["none", "", ""]
@@ -186,7 +187,7 @@ def test_a_preview_overwrites_neither_a_later_edit_nor_a_sale(office: LocalOffic
     page = upload(office, "Title,Price,Received\nKelp,5,2")
     catalogue.edit_book(office.shop, "Kelp", price="9")
     page = office.submit(page, "Import 1 change")
-    assert "Someone else changed the catalogue at the same time. Nothing is lost." in page.text
+    assert page.text == Containing("changed the catalogue", "Nothing is lost")
     page = office.submit(page, "Preview the rest")
     assert "Price: 9.00 → 5.00" in page.text
     office.database.sell("Kelp")

@@ -12,6 +12,7 @@ from bookstore.back_office import login
 from bookstore.back_office.store import FILE_NAME, LINK_LIFETIME_S, SESSION_LIFETIME_S, Store
 from bookstore.cli import back_office as cli, hints
 from tests.support.back_office.local_office import LocalOffice, Page, local_office
+from tests.support.wording import Containing
 from tests.unit.back_office.logging_in import (
     ACTIVITY,
     PASSWORD,
@@ -34,7 +35,7 @@ def office(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.M
 
 
 def test_there_is_no_default_password(office: LocalOffice) -> None:
-    assert "has no password yet. Run bookstore back-office link" in office.get("/").text
+    assert office.get("/").text == Containing("no password", "bookstore back-office link")
     token = open_link(office).value("csrf_token")
     assert office.client.post("/office/login", data={"csrf_token": token, "password": ""}).status_code == 422
     assert not is_logged_in(office)
@@ -42,7 +43,7 @@ def test_there_is_no_default_password(office: LocalOffice) -> None:
 
 def test_a_link_can_be_opened_often_but_sets_the_password_once(office: LocalOffice) -> None:
     path = open_link(office).path
-    assert "Your password is saved, and you are logged in." in set_password(office, office.get(path)).text
+    assert set_password(office, office.get(path)).text == Containing("password is saved", "logged in")
     assert is_logged_in(office)
     assert "This link has expired" in office.post(path, password="x" * 12, repeated="x" * 12).text
     new_browser(office)

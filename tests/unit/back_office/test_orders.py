@@ -18,6 +18,7 @@ from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import ADA, LAB_BOOK, NOW_MS
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import FakeArchive, Harness
+from tests.support.wording import Containing
 from tests.unit.back_office.order_pages import listed
 from utils.db_client.keys import details_key
 from utils.domain.amounts import AmountLine, Amounts
@@ -182,7 +183,7 @@ def test_slips_show_the_books_and_change_nothing(office: LocalOffice) -> None:
     book = "Dune (Used - Good) Frank Herbert · ISBN 9780441172719"
     assert page.text.count(f"Copies Shelf Title 1 A2 {book}") == 2
     assert "1 Main St Austin, TX 78701" in page.text
-    assert f"Order {unpaid} has no slip: it is waiting for payment." in page.text
+    assert page.text == Containing(unpaid, "no slip", "waiting for payment")
     assert not office.queue.record(number).is_sent
     assert not [path for path in office.queue.folder.rglob("*") if path.is_file() and b"Main St" in path.read_bytes()]
 

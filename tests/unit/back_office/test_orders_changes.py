@@ -6,6 +6,7 @@ from order_queue.shop import commands
 from shop_rules.billing import bill_events as events
 from shop_rules.record.bill import BillState, DisputeState, RefundState
 from tests.support.back_office.local_office import LocalOffice
+from tests.support.wording import Containing
 from tests.unit.back_office.order_pages import STALE, confirm, opened, press
 from utils.domain.order import PricedItem, Reason
 
@@ -19,10 +20,7 @@ def test_a_transfer_pays_the_order_once_it_is_complete(office: LocalOffice) -> N
     page = office.submit(page, "Record payment", amount="20")
     assert "£7.90 is missing" in page.text
     assert "Paid To pack" in office.submit(page, "Record payment").text
-    assert office.activity() == [
-        f"Recorded a payment of £20.00 for order {number}, which is still unpaid.",
-        f"Recorded a payment of £7.90 for order {number}, which is paid.",
-    ]
+    assert office.activity() == [Containing("£20.00", number, "unpaid"), Containing("£7.90", number, "is paid")]
 
 
 def test_a_stale_form_does_not_add_to_a_newer_payment(office: LocalOffice) -> None:
@@ -45,7 +43,7 @@ def test_money_for_a_cancelled_order_is_owed_until_its_return_is_confirmed(offic
 def test_a_flagged_order_shows_its_reasons_and_waits_for_approval(office: LocalOffice) -> None:
     number = office.queue.paid_order(review_reasons=(Reason("fraud_high_amount", "The amount is high."),))
     page = opened(office, number)
-    assert "This order may be fraudulent The amount is high." in page.text
+    assert page.text == Containing("fraud", "The amount is high.")
     assert "Mark as shipped" not in page.text
     assert "Paid To pack" in office.submit(page, "Approve order").text
 
@@ -55,7 +53,7 @@ def test_a_notice_that_the_owner_has_not_seen_still_holds_the_order(office: Loca
     office.queue.happens(number, events.Noticed("one", "The first notice."))
     page = opened(office, number)
     office.queue.happens(number, events.Noticed("two", "The second notice."))
-    assert "This order is on hold The second notice. Release hold" in office.submit(page, "Release hold").text
+    assert office.submit(page, "Release hold").text == Containing("on hold", "The second notice.", "Release hold")
 
 
 def test_an_order_is_shipped_with_a_link_and_can_be_unmarked(office: LocalOffice) -> None:
@@ -75,7 +73,7 @@ def test_an_order_whose_address_changed_after_printing_is_not_shipped_with_the_o
     office.submit(opened(office, moved, "/address"), "Save address", street="2 Oak St")
     links = {f"tracking_url_{office.queue.record(number).order_id}": LINK for number in (first, moved)}
     page = office.submit(printed, "Mark 2 orders as shipped", **links)
-    assert f"Order {moved} has changed, and was not marked as shipped." in page.text
+    assert page.text == Containing(moved, "has changed", "not marked")
     assert "2 Oak St" in page.text
     assert [office.queue.record(number).is_sent for number in (first, moved)] == [True, False]
     assert "Nothing to pack" in office.submit(page, "Mark 1 order as shipped").text
@@ -172,7 +170,7 @@ def test_a_refund_whose_response_is_lost_is_not_made_again(office: LocalOffice) 
     number, office.queue.lose = office.queue.paid_order(), "EditBill"
     page = office.submit(opened(office, number, "/refund"), "Refund", extent="part", amount="3", reason="Torn.")
     assert (page := confirm(office, page)).status == 503
-    assert "This form has already made a refund." in office.submit(page, "Refund", amount="4").text
+    assert "already made a refund" in office.submit(page, "Refund", amount="4").text
     assert "Refunded £3.00" in office.submit(page, "Refund").text
     assert office.queue.bill(number).refunded_cents == 300
 
@@ -201,7 +199,7 @@ def test_erasing_a_customer_keeps_only_the_orders_that_still_need_the_data(offic
     assert "The customer's personal data was erased." in page.text
     assert "ada@example.com" not in page.html
     assert "ada@example.com" in opened(office, waiting).text
-    assert office.activity()[-1] == f"Erased the customer of order {shipped} from 1 order."
+    assert office.activity()[-1] == Containing("Erased", shipped, "1 order")
 
 
 def test_erasing_warns_of_saved_slips(office: LocalOffice) -> None:

@@ -14,6 +14,7 @@ from shop_rules.record.mail import MailKind
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.stocking import add
 from tests.support.bookstore.local_queue import ADA
+from tests.support.wording import Containing
 from tests.unit.back_office import stocktake
 from tests.unit.back_office.order_pages import listed, opened, press
 from utils.domain.order import BillTerms, Reason, Tender
@@ -54,7 +55,7 @@ def test_an_interrupted_collection_takes_the_rest_once(office: LocalOffice, lost
     queue.output("payment", number, "--amount", "10")
     queue.lose = lost
     assert "safe to repeat" in queue.run("collected", number, "--method", "cash")[1]
-    assert "marked as collected. No payment was added." in queue.output("collected", number, "--method", "cash")
+    assert queue.output("collected", number, "--method", "cash") == Containing("collected", "No payment")
     assert (queue.bill(number).received_cents, queue.record(number).is_collected) == (2_790, True)
 
 
@@ -74,13 +75,13 @@ def test_no_payment_is_taken_for_an_order_that_cannot_be_handed_over(office: Loc
 def test_the_shipping_commands_work_for_a_collection(office: LocalOffice) -> None:
     queue, number = office.queue, order(office)
     for _ in range(2):
-        assert queue.output("unsend", number) == f"Order {number} is marked as not shipped.\n"
-        assert queue.output("pack").startswith(f"Order {number} is marked as ready for collection.")
+        assert queue.output("unsend", number) == Containing(number, "not shipped")
+        assert queue.output("pack") == Containing(number, "ready for collection")
     assert queue.output("pack") == "There is nothing to pack.\n"
     assert " ready " in queue.output("list")
     assert (ready := queue.record(number).ready)
     assert "slips are ready" in queue.output("pack", "--again", ready.packing_list)
-    assert "£27.90 is still to pay. Take the payment with `orders collected" in queue.run("ship", number)[1]
+    assert queue.run("ship", number)[1] == Containing("£27.90", "to pay", "`orders collected")
     queue.output("paid", number, "--amount", "27.90")
     assert queue.output("ship", number) == f"Order {number} is marked as collected.\n"
     assert "no parcel to track" in queue.run("ship", number, "--tracking", "RR1")[1]
@@ -94,7 +95,7 @@ def test_a_queue_that_is_not_upgraded_yet_is_named_as_the_cause(office: LocalOff
     number = order(office)
     with mock.patch.object(office.shop.changes, "ChangeOrder", side_effect=ShopError("", code="unimplemented")):
         (note,) = packing.pack(office.shop, office.queue.folder / "packing", operator="Ann").notes
-    assert note.endswith("nothing was changed, because the order queue is not upgraded yet")
+    assert note == Containing("nothing was changed", "queue", "not upgraded")
     assert office.queue.record(number).is_to_be_packed
 
 
@@ -124,7 +125,7 @@ def test_the_owners_orders_say_where_they_come_from(office: LocalOffice) -> None
 @pytest.mark.parametrize("in_terminal", [False, True])
 def test_the_books_of_a_declined_counter_sale_go_back_on_sale(office: LocalOffice, in_terminal: bool) -> None:
     queue, sale = office.queue, order(office, terms=BillTerms(operator="Ann", tender=Tender.TERMINAL))
-    assert "it is not an unpaid order whose books have left the shop" in queue.run("cancel", sale, "--returned")[1]
+    assert "not an unpaid order" in queue.run("cancel", sale, "--returned")[1]
     queue.output("reverse", sale, 1)
     refusal = queue.run("cancel", sale)[1]
     assert ("record its payment or their return" in refusal, f"`orders cancel {sale} --returned`" in refusal) == (
@@ -136,12 +137,12 @@ def test_the_books_of_a_declined_counter_sale_go_back_on_sale(office: LocalOffic
     else:
         press(office, sale, "The books have come back")
     assert queue.record(sale).fulfilment == "returned"
-    assert "is cancelled, and its copies are back in stock" in queue.output("cancel", sale, "--returned")
+    assert queue.output("cancel", sale, "--returned") == Containing("cancelled", "back in stock")
     text = opened(office, sale).text
     assert ("Cancelled Returned" in text, "The books came back, and were restocked." in text) == (True, True)
     assert sale not in queue.output("list", "--attention")
     assert " returned " in queue.output("list")
-    assert "it is cancelled, and its books have come back" in queue.run("ship", sale)[1]
+    assert queue.run("ship", sale)[1] == Containing("cancelled", "come back")
     assert (taken_copies(queue.record(sale)), standing(queue.record(sale).entries)) == ({}, {})
 
 

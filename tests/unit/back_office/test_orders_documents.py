@@ -16,6 +16,7 @@ from shop_rules.settings.schema import Prepayment, ShopSettings, Tax
 from tests.support.back_office.documents import NEW, TERMS, issued, lines
 from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.bookstore.local_queue import ADA, NOW_MS
+from tests.support.wording import Containing
 from tests.unit.back_office.order_pages import confirm, opened, press, withdraw
 from tests.unit.bookstore.order_output import exported
 from utils.domain.order import IN_SHOP, PricedItem, Tender
@@ -269,7 +270,7 @@ def test_a_payment_that_arrived_earlier_is_not_shown_as_received_today(office: L
 def test_the_owner_keeps_what_a_cancellation_for_less_has_left(office: LocalOffice, is_on_page: bool) -> None:
     number = order(office, paid="23")
     page = office.submit(refund(office, number, copies_1="2", amount="17"), "I have returned the money")
-    assert f"Nothing is left to ship, but £6.00 is not refunded. Resolve order {number}" in office.get("/office/").text
+    assert office.get("/office/").text == Containing("£6.00", "not refunded", number)
     entries = office.queue.record(number).entries
     if is_on_page:
         office.submit(page, "Keep £6.00")

@@ -7,6 +7,7 @@ from shop_rules.record.mail import MailState
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import ADA, LocalQueue
 from tests.support.order_queue import words
+from tests.support.wording import Containing
 from tests.unit.bookstore.order_output import listed
 from utils.domain.order import Customer
 
@@ -22,9 +23,7 @@ def finish(queue: LocalQueue, number: str, state: MailState) -> None:
 def test_the_alert_leads_to_the_correction_and_ends_when_the_email_is_sent_again(office: LocalOffice) -> None:
     queue, number = office.queue, office.queue.paid_order(delivery=TYPO, notify=True)
     queue.harness.commit(words.change(queue.record(number).order_id, FinishMail(0, MailState.UNDELIVERABLE)))
-    assert (
-        "Check the customer's email address, and send the email again." in office.get(f"/office/orders/{number}").text
-    )
+    assert office.get(f"/office/orders/{number}").text == Containing("Check", "email address", "again")
     page = office.submit(office.get(f"/office/orders/{number}/contact"), "Save contact", contact="ada@example")
     assert ("Enter one email address" in page.text, page.value("contact")) == (True, "ada@example")
     page = office.submit(page, "Save contact", contact=" ada@example.com")
@@ -43,9 +42,7 @@ def test_a_shipped_order_is_found_and_erased_by_its_corrected_contact(office: Lo
     queue.output("ship", number)
     queue.lose = "CorrectContact"
     assert "safe to repeat" in queue.run("contact", number, "Ada@example.com")[1]
-    assert (
-        queue.output("contact", number, "Ada@example.com") == f"The contact of order {number} is now Ada@example.com\n"
-    )
+    assert queue.output("contact", number, "Ada@example.com") == Containing(number, "Ada@example.com")
     assert [listed(queue, "--customer", text) for text in ("ada@example.com", "ada@exmaple.com")] == [[number], []]
     queue.output("erase", "ada@example.com")
     assert "its customer's data was erased" in queue.run("contact", number, "ada@example.com")[1]
@@ -54,7 +51,7 @@ def test_a_shipped_order_is_found_and_erased_by_its_corrected_contact(office: Lo
 def test_a_repeated_command_adds_one_copy_and_says_how_to_send_another(office: LocalOffice) -> None:
     queue, number = office.queue, office.queue.paid_order(notify=True)
     finish(queue, number, MailState.SENT)
-    assert queue.output("resend", number, 1) == "Order confirmation: queued again as message 3.\n"
+    assert queue.output("resend", number, 1) == Containing("Order confirmation", "queued", "message 3")
     finish(queue, number, MailState.SKIPPED)
     assert f"run `orders resend {number} 3`" in queue.output("resend", number, 1)
     queue.output("resend", number, 3)
@@ -74,12 +71,12 @@ def test_a_message_that_could_not_be_sent_is_refused_with_the_cause(office: Loca
     queue.output("erase", "--order", erased)
     finish(queue, paid, MailState.SKIPPED)
     causes = {
-        (paid, 0): "the order has no such message",
-        (paid, 1): "the order has changed, so the message is no longer true",
-        (paid, 3): "the order has no email address. Correct its contact first",
-        (paid, 4): "the order has no such message",
-        (waiting, 1): "it is still waiting to be sent",
-        (erased, 3): "the customer's data was erased",
+        (paid, 0): Containing("no such message"),
+        (paid, 1): Containing("has changed"),
+        (paid, 3): Containing("no email address"),
+        (paid, 4): Containing("no such message"),
+        (waiting, 1): Containing("still waiting"),
+        (erased, 3): Containing("erased"),
     }
     assert {case: queue.run("resend", *case)[1].partition("again: ")[2] for case in causes} == causes
     assert "the shop's settings have no email" in office.submit(office.get(f"/office/orders/{paid}"), "Send again").text

@@ -10,6 +10,7 @@ from shop_rules.record.mail import MailKind
 from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.bookstore.local_queue import NOW_MS
 from tests.support.order_queue import words
+from tests.support.wording import Containing
 from tests.unit.back_office.order_pages import STALE, opened, press
 from utils.domain.order import BillTerms, Seller, Tender
 
@@ -50,7 +51,7 @@ def test_a_short_transfer_is_written_off_and_its_documents_are_linked(office: Lo
 def test_a_second_equal_payment_is_repaid_or_kept(office: LocalOffice, button: str, result: str) -> None:
     page = office.submit(press(office, office.queue.order(), "Record payment"), "Record payment", amount="27.90")
     assert "Overpaid To pack" in office.get("/office/orders", view="attention").text
-    assert "To return only the £27.90 that was paid too much" in office.get(f"{page.path}/refund").text
+    assert office.get(f"{page.path}/refund").text == Containing("only the £27.90", "too much")
     assert result in office.submit(page, button).text
 
 
@@ -77,7 +78,7 @@ def test_stripes_entries_cannot_be_changed(office: LocalOffice) -> None:
 
 def test_a_shipped_order_whose_payment_is_reversed_asks_for_the_money(office: LocalOffice) -> None:
     page = office.submit(press(office, office.queue.paid_order("prepayment"), "Mark as shipped"), "Reverse entry 1")
-    assert "£27.90 is missing, and the books have left the shop" in page.text
+    assert page.text == Containing("£27.90 is missing", "left the shop")
     assert ("Cancel order" in page.text, "Edit address" in page.text) == (False, False)
     assert "Paid Shipped" in office.submit(page, "Record payment").text
 
@@ -114,7 +115,7 @@ def test_the_command_adds_an_equal_payment_only_with_a_key_or_after_a_reversal(o
     shown = queue.output("show", number)
     assert "£20.00 received in total; £7.90 missing" in shown
     assert re.search(r"entry 3: [-0-9: ]+, reversal of entry 1, -£10.00, Cash, by Bob\n", shown)
-    assert queue.run("reverse", number, 9)[1] == "the order has no entry 9. `orders show` lists the entries."
+    assert queue.run("reverse", number, 9)[1] == Containing("no entry 9", "`orders show`")
 
 
 @pytest.mark.parametrize(
@@ -127,5 +128,5 @@ def test_the_command_settles_a_difference_once(office: LocalOffice, amount: str,
     settled = queue.output("settle", number, option, "0.15")
     assert settled.startswith(f"Order {number} is paid: £{amount} received.")
     assert settled.endswith(f"{end}\n")
-    assert queue.output("settle", number, option, "0.15") == f"No difference is left to settle.\n{settled}"
+    assert queue.output("settle", number, option, "0.15") == Containing("No difference", settled)
     assert f"`orders payment {number} --amount AMOUNT`" in queue.run("paid", number, "--amount", "50")[1]

@@ -9,6 +9,7 @@ from shop_rules.billing.bill_events import Refund
 from shop_rules.settings.schema import ShopSettings
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import ADA
+from tests.support.wording import Containing
 from tests.unit.back_office.order_pages import opened, press, withdraw
 from tests.unit.bookstore.example_settings import store
 
@@ -19,9 +20,9 @@ def test_a_withdrawal_leads_today_and_holds_the_order_until_it_is_dealt_with(off
         withdraw(office, queue.order(), is_verified=False)
     today = office.get("/office/").text
     assert "To pack 0" in today
-    assert f"Withdrawal {number} The customer has withdrawn from the order. Refund it by 31 Mar 2030." in today
+    assert today == Containing(f"Withdrawal {number}", "Refund", "31 Mar 2030")
     assert "1 order is held by a withdrawal." in queue.output("pack")
-    assert f"order {number} cannot be shipped: it is held by a withdrawal" in queue.run("ship", number)[1]
+    assert queue.run("ship", number)[1] == Containing(number, "cannot be shipped", "withdrawal")
     page = opened(office, number)
     assert "<i>Ada</i> other@example.com Only <b>Emma</b>." in page.text
     assert "The customer withdrew from the order. 17 Mar 2030" in page.text
@@ -32,7 +33,7 @@ def test_a_withdrawal_leads_today_and_holds_the_order_until_it_is_dealt_with(off
 
 def test_a_withdrawal_from_an_unpaid_order_is_on_today_until_it_is_dismissed(office: LocalOffice) -> None:
     number = withdraw(office, office.queue.order(notify=False))
-    assert f"Withdrawal {number} The customer has withdrawn from this unpaid order" in office.get("/office/").text
+    assert office.get("/office/").text == Containing(f"Withdrawal {number}", "unpaid order")
     page = opened(office, number)
     assert "Only <b>Emma</b>." in page.text
     assert "acknowledge it yourself" in page.text

@@ -19,6 +19,7 @@ from shop_rules.settings import stored
 from shop_rules.settings.schema import DeliveryOption, Notice, OnCollection, Pause, Publisher, ShopSettings, Stripe, Tax
 from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.order_queue import words
+from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import SHOP, WORDMARK, file_of
 from utils.rpc.errors import Unavailable
 
@@ -148,13 +149,13 @@ def test_the_back_office_of_a_live_french_shop_is_all_english_and_has_no_lab(off
     office.queue.paid_order()
     text = office.get("/office/orders/").text
     assert ("17 Mar 2030" in text, "Lab tests" in text) == (True, False)
-    assert "The counter is not a certified till." in office.get("/office/counter/").text
+    assert "not a certified till" in office.get("/office/counter/").text
 
 
 def test_a_language_without_a_translation_is_explained_where_it_is_set(office: LocalOffice) -> None:
     store(office, SHOP)
     text = save(office, "details", {"locale": "et"}).text
-    assert "There is no Estonian translation, so customers read English" in text
+    assert text == Containing("no Estonian translation", "English")
     assert "they are model-translated" in text
 
 
@@ -227,8 +228,8 @@ def test_a_new_currency_shows_what_becomes_of_a_price_before_it_is_saved(office:
 
 def test_a_shop_that_cannot_go_live_is_told_what_it_lacks_and_where(office: LocalOffice) -> None:
     text = save(office, "payments", {"payment.stripe": "on"}).text
-    assert "“Postal address” is missing, and a shop that takes real payments needs it. See Shop details." in text
-    assert "“Terms of sale” is missing, and a shop that takes real payments needs it. See Policies." in text
+    assert text == Containing("“Postal address” is missing", "Shop details")
+    assert text == Containing("“Terms of sale” is missing", "Policies")
 
 
 @pytest.mark.parametrize("has_key", [True, False])

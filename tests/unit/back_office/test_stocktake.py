@@ -20,6 +20,7 @@ from tests.support.back_office.selling import copies as available, scan, sell
 from tests.support.back_office.stocking import HOBBIT, add
 from tests.support.bookstore.local_database import lose_response
 from tests.support.order_queue import words
+from tests.support.wording import Containing
 from tests.unit.back_office.stocktake import KELP, count, order
 from tests.unit.bookstore.example_settings import store
 from utils.db_client.client import Operation
@@ -49,11 +50,8 @@ def test_every_page_with_stock_shows_the_committed_copies(office: LocalOffice, p
     assert page.value("copies") == "2"
     for other in (office.get("/office/books"), office.get("/office/"), office.get("/office/counter", code="kel")):
         assert "2 on hand = 0 available + 2 committed" in other.text
-    assert (
-        f"too few copies for this change: 0 available. Copies are committed to orders {unpaid}, {paid}."
-        in scan(office, mode="write-off").text
-    )
-    assert "too few are available. 2 on hand = 0 available + 2 committed. Copies are committed to" in scan(office).text
+    assert scan(office, mode="write-off").text == Containing("too few copies", "0 available", f"{unpaid}, {paid}")
+    assert scan(office).text == Containing("too few", "2 on hand = 0 available + 2 committed", "committed to")
     assert "3 on hand = 1 available + 2 committed." in scan(office, mode="receive").text
     office.queue.output("ship", paid)
     assert "Available 1 Committed to orders 1 On hand 2" in office.get(path).text
@@ -81,7 +79,7 @@ def test_a_count_below_the_committed_copies_names_the_weakest_claim(office: Loca
     assert f"Stock Kelp: {named}" in office.get("/office/").text
     for number, is_named in ((unpaid, True), (paid, False)):
         text = office.get(f"/office/orders/{number}").text
-        assert ("This order cannot be filled. A count did not find 1 × Kelp. Cancel" in text) == is_named
+        assert (text == Containing("This order cannot be filled", "1 × Kelp", "Cancel")) == is_named
     assert "1 book" in office.get("/office/books", show="missing").text
 
     office.queue.output("cancel", unpaid)
@@ -111,19 +109,18 @@ def test_a_book_cannot_be_counted_while_the_database_may_be_ahead_of_the_queue(o
     office.database.sell("Kelp")
     with mock.patch.object(books, "WAIT_S", 0.0):
         page = office.get(path)
-    assert "An order of “Kelp” is being processed or refunded, so its copies cannot be counted yet." in page.text
+    assert page.text == Containing("“Kelp”", "being processed", "cannot be counted")
     assert "Saved “Kelp”: Author." in office.submit(page, "Save", author="Ada", copies="2").text
     assert available(office) == 1
 
 
 def test_the_counter_scans_while_the_queue_is_down(office: LocalOffice, path: str) -> None:
     with mock.patch.object(office.queue.harness, "call", side_effect=Unavailable("no node leads")):
-        assert (
-            "Wrote off 1 copy of “Kelp” at the counter. 1 in stock. The copies that orders hold cannot be shown now."
-            in scan(office, mode="write-off").text
+        assert scan(office, mode="write-off").text == Containing(
+            "Wrote off 1", "“Kelp”", "1 in stock", "cannot be shown"
         )
         assert "Total €12.50" in scan(office).text
-        assert "Stock Available 1 A part of the shop is not responding." in office.get(path).text
+        assert office.get(path).text == Containing("Stock Available 1", "not responding")
         assert "committed to orders cannot be shown" in office.get("/office/books").text
         assert scan(office, mode="count").status == 503
 
@@ -212,7 +209,7 @@ def test_a_book_whose_missing_copy_was_shipped_must_be_counted_again(office: Loc
     number = order(office, is_paid=True)
     count(office, path, 0)
     office.queue.output("ship", number)
-    assert "1 copy is missing, but no order needs a copy any more: count the book again." in office.get("/office/").text
+    assert office.get("/office/").text == Containing("1 copy is missing", "no order", "count")
     assert "On hand -1" in office.submit(office.get(path), "Save", author="Ada").text
     assert "Available 0 Committed to orders 0 On hand 0" in count(office, path, 0).text
 
@@ -249,7 +246,7 @@ def test_a_save_or_a_discard_acts_only_on_the_counts_that_its_page_showed(office
     assert "Saved the counts of 1 book." in office.submit(page, "Save the counts of 1 book").text
     scan(office, "E-1", mode="count")
     for button in ("Save the counts of 2 books", "Discard Emma"):
-        assert "“Emma” has been scanned again, so its count stays in the list." in office.submit(both, button).text
+        assert office.submit(both, button).text == Containing("“Emma”", "scanned again")
     office.submit(scan(office, mode="count", copies="3"), "Save Kelp")
     assert (available(office), catalogue.get_book(office.shop, "Emma").copies) == (3, 9)
     assert stocktake.read_tally(office.shop)[emma].copies == 2

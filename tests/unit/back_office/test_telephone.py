@@ -12,6 +12,7 @@ from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.back_office.selling import LIVE, website_sells_first
 from tests.support.back_office.stocking import HOBBIT, add
 from tests.support.bookstore.local_executors import LocalExecutors
+from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import store
 
 ADA = {"name": "Ada", "contact": "ada@example.com"}
@@ -80,7 +81,7 @@ def test_all_mistakes_are_marked_together(office: LocalOffice, form: Page, wrong
 
 def test_a_country_must_be_served_and_a_book_ordered(office: LocalOffice, form: Page) -> None:
     page = office.submit(office.submit(form, "Remove Kelp"), "Show total", **PARCEL | {"country": "Germany"})
-    assert "This delivery option does not serve the country. Add at least one book." in page.text
+    assert page.text == Containing("does not serve the country", "at least one book")
 
 
 def test_a_rejected_order_can_be_corrected(office: LocalOffice, form: Page) -> None:

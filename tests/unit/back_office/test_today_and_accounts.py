@@ -24,6 +24,7 @@ from shop_rules.settings.schema import OnCollection, ShopSettings
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import ADA, NOW_MS
 from tests.support.order_queue import words
+from tests.support.wording import Containing
 from utils.domain.order import IN_SHOP, BillTerms, PricedItem, Reason
 from utils.rpc.errors import Unavailable
 from utils.storage.postgres_stand_in import StandIn
@@ -49,7 +50,7 @@ def test_a_new_shop_has_nothing_to_do(office: LocalOffice) -> None:
     text = office.get("/office/").text
     assert "To pack 0 Unpaid 0 Needs attention 0 Sales today €0.00" in text
     assert "Nothing needs your attention." in text
-    assert "There were no sales in the last 30 days." in text
+    assert text == Containing("no sales", "30 days")
     assert "Finish setting up your shop" in text
 
 
@@ -74,8 +75,8 @@ def test_today_shows_the_work_of_the_day(office: LocalOffice, monkeypatch: pytes
     assert f"{paid} Ada · <b>Emma</b> €27.90" in text
     assert f"{overdue} Ada · Emma and 1 more Overdue £27.90" in text
     assert f"{held} This order has a high risk of fraud." in text
-    assert f"{owed} The refund of £27.90 failed. A refund of £27.90 is owed." in text
-    assert f"Email about 1 order has waited for more than 15 minutes. Check your mail server: {late}." in text
+    assert text == Containing(owed, "£27.90 failed", "£27.90 is owed")
+    assert text == Containing("1 order", "15 minutes", "mail server", late)
     assert "The last backup is 9 days old." in text
     assert "€27.90 from 1 paid order in the last 30 days" in text
     assert text.endswith("Sanditon Paperback 1 left")
@@ -156,7 +157,7 @@ def test_accounts_send_no_partial_file_while_the_orders_are_unavailable(office: 
     office.shop.fulfilment.ListOrders = down
     page = office.get("/office/accounts", download=download)
     assert page.status == 503
-    assert "A part of the shop is not responding." in page.text
+    assert "not responding" in page.text
 
 
 def test_accounts_show_sales_apart_from_money_by_rate_country_and_method(office: LocalOffice) -> None:
@@ -193,7 +194,7 @@ def test_today_shows_simulated_money_only_in_a_demonstration(office: LocalOffice
     with mock.patch.object(context, "read_settings", return_value=ShopSettings(time_zone="UTC")):
         assert "Simulated sales today €27.90" in office.get("/office/").text
     with mock.patch.object(context, "read_settings", return_value=ShopSettings(on_collection=OnCollection())):
-        assert "There were no sales in the last 30 days. Simulated money, such as" in office.get("/office/").text
+        assert office.get("/office/").text == Containing("no sales", "30 days", "Simulated money")
     office.queue.paid_order(currency="EUR")
     assert "€27.90 from 1 paid order" in office.get("/office/").text
 

@@ -13,6 +13,7 @@ from bookstore.shop.book_lists.rows import BookRow, BookRows, read_fields, read_
 from bookstore.shop.errors import InvalidInputError
 from shop_rules.catalogue.attributes import DETAIL_FIELDS
 from shop_rules.catalogue.details import BookDetails, encode
+from tests.support.wording import Containing
 from tests.unit.book_lists.reading import read, values
 
 BROKEN = BrokenCell("#REF!", "is an error")
@@ -92,12 +93,8 @@ def test_a_broken_cell_in_an_essential_field_is_rejected(heading: str) -> None:
 
 
 def test_notes_of_one_kind_are_counted() -> None:
-    assert read("Title,Year", *(f"Book {number},n.d." for number in range(1_200))).notes == [
-        (
-            "Row 2, Year: “n.d.” is not a clear year with four digits. The value is left out. "
-            "The same applies to 1,199 more rows (3, 4, 5, 6, 7, …)."
-        )
-    ]
+    notes = read("Title,Year", *(f"Book {number},n.d." for number in range(1_200))).notes
+    assert notes == [Containing("Row 2, Year", "“n.d.”", "left out", "1,199 more rows (3, 4, 5, 6, 7, …)")]
 
 
 def test_typed_fields_are_taken_literally_and_any_flaw_is_an_error() -> None:

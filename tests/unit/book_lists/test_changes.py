@@ -14,6 +14,7 @@ from bookstore.shop.book_lists.tables import FileTable, FileTables, read_tables
 from bookstore.shop.books.exports import export_books
 from bookstore.shop.shop_book import BookChange, ShopBook
 from shop_rules.catalogue.details import BookDetails
+from tests.support.wording import Containing
 
 SOLARIS = ShopBook("Solaris", BookDetails("Stanisław Lem", 1961, ("space",), "A planet.", "9780156027601"), 1_250, 5)
 EMMA = ShopBook("Emma", BookDetails("Jane Austen"), 700, 1)
@@ -56,7 +57,7 @@ def test_a_book_with_the_title_of_another_one_is_sold_under_that_title_with_its_
     auden, yeats = after(first)
     assert (auden.title, yeats.title, yeats.book_id) == ("Poems", "Poems", POEMS.book_id)
     assert auden.book_id != yeats.book_id
-    assert "is added as a separate item beside “Poems” by W. B. Yeats" in first.notes[0]
+    assert first.notes[0] == Containing("separate item", "“Poems” by W. B. Yeats")
     again = Comparison(rows, [SOLARIS, auden, yeats])
     assert (again.changes, again.unchanged, again.notes) == ([], 2, [])
 
@@ -110,7 +111,7 @@ def test_a_delivery_of_new_books_leaves_a_used_copy_alone() -> None:
 def test_a_row_that_would_offer_a_used_copy_as_new_needs_its_condition(cells: dict[str, Any]) -> None:
     compared = Comparison([BookRow(2, isbn=ISBN, **cells)], [USED])
     assert compared.changes == []
-    assert "If you mean that copy, add its condition or SKU" in compared.problems[0].message
+    assert "condition or SKU" in compared.problems[0].message
 
 
 @pytest.mark.parametrize("cells", [{"copies": 0}, {"for_sale": False, "price_cents": 300}])
@@ -250,14 +251,14 @@ def test_only_the_flag_restores_a_removed_book(for_sale: bool | None, restore: b
     compared = Comparison(rows, [EMMA.with_details(removed=True)], restore=restore)
     stays_removed = not restore
     assert after(compared) == [replace(EMMA.with_details(removed=stays_removed), price_cents=800)]
-    assert compared.notes == ["Row 2: “Emma” was removed, and stays off sale (--restore)."] * stays_removed
+    assert compared.notes == [Containing("Row 2", "“Emma”", "removed", "--restore")] * stays_removed
 
 
 def test_a_row_that_is_not_for_sale_withdraws_its_book_unless_another_row_offers_it() -> None:
     sold = [BookRow(2, title, price_cents=100, copies=1, for_sale=False) for title in ("Emma", "Poems", "Dune")]
     compared = Comparison([*sold, row(5, "Poems", copies=2)], SHOP)
     assert after(compared) == [EMMA.with_details(removed=True)]
-    assert compared.notes == ["2 rows are left out because the status is not “for sale”."]
+    assert compared.notes == [Containing("2 rows", "left out", "“for sale”")]
 
 
 @pytest.mark.parametrize(

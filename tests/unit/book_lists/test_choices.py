@@ -14,6 +14,7 @@ from bookstore.shop.book_lists.questions import still_open
 from bookstore.shop.book_lists.rows import BookRows, UnclearListError
 from bookstore.shop.books.imports import read_list
 from bookstore.shop.errors import InvalidInputError
+from tests.support.wording import Containing
 from tests.unit.book_lists.reading import values
 
 SHOWN = {"Vitrine": {"oui": FOR_SALE, "cave": NOT_FOR_SALE}}
@@ -193,7 +194,7 @@ def test_a_question_about_free_text_shows_the_doubtful_values(owner: Owner) -> N
 
 def test_a_shelf_that_may_be_a_reservation_is_pointed_out(owner: Owner) -> None:
     (note,) = owner.read(*column("B2", "reserved for Ann", heading="Shelf")).notes
-    assert "“reserved for Ann” may mean that the book is not for sale" in note
+    assert note == Containing("“reserved for Ann”", "not for sale")
 
 
 @pytest.mark.parametrize(

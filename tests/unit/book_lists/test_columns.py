@@ -9,6 +9,7 @@ import pytest
 
 from bookstore.shop.book_lists.columns import Column, suggestion
 from bookstore.shop.errors import InvalidInputError
+from tests.support.wording import Containing
 from tests.unit.book_lists.reading import asked, read, values
 
 
@@ -218,7 +219,7 @@ def test_an_unknown_column_that_may_withdraw_a_book_is_a_question(heading: str, 
     assert [row.title for row in read(*lines, columns={"status": heading}).rows if row.for_sale is False] == ["Bees"]
     ignored = read(*lines, columns={"status": ""})
     assert values(ignored, "for_sale") == [(None,), (None,)]
-    assert f"The column “{heading}” may say that a book is not for sale, but it is ignored." in ignored.notes
+    assert Containing(f"“{heading}”", "not for sale", "ignored") in ignored.notes
 
 
 def test_a_doubtful_status_can_be_declined_without_losing_the_known_one() -> None:

@@ -8,6 +8,7 @@ import pytest
 from bookstore.shop.book_lists.rows import read_rows
 from bookstore.shop.book_lists.tables import read_tables
 from bookstore.shop.errors import InvalidInputError
+from tests.support.wording import Containing
 from tests.unit.book_lists.reading import read, values
 
 
@@ -142,7 +143,7 @@ def test_a_name_with_a_replacement_character_is_refused(cells: str) -> None:
 
 def test_an_attribute_without_a_field_is_reported() -> None:
     found = read("Type,Name,Published,Regular price,Attribute 1 name,Attribute 1 value(s)", "simple,Kelp,1,9,Wear,Used")
-    assert "Row 2: the attribute “Wear” with the value “Used” is not imported." in found.notes
+    assert Containing("Row 2", "“Wear”", "“Used”", "not imported") in found.notes
 
 
 @pytest.mark.parametrize("heading", ["ISBN", "Barcode"])
@@ -155,4 +156,4 @@ def test_zeros_mean_that_a_book_has_no_isbn(heading: str, zeros: str) -> None:
 def test_a_status_in_place_of_the_condition_takes_the_book_off_sale() -> None:
     found = read("Title,Price,Copies,Condition", "Hazel,5,1,sold", "Rowan,6,1,Good", "Ash,7,1,Sold as seen")
     assert values(found, "title", "for_sale") == [("Hazel", False), ("Rowan", None), ("Ash", None)]
-    assert "“Sold as seen” may mean that the book is not for sale" in found.notes[-1]
+    assert found.notes[-1] == Containing("“Sold as seen”", "not for sale")

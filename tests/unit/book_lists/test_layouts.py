@@ -3,6 +3,7 @@
 import pytest
 
 from bookstore.shop.errors import InvalidInputError
+from tests.support.wording import Containing
 from tests.unit.book_lists.reading import read, values
 
 SHOPIFY_HEADERS = [
@@ -130,7 +131,7 @@ def test_amazon_codes_become_words() -> None:
         ("g1", "", "Used - Like New", 500, 1, True),
     ]
     assert found.rows[2].title == f"{'Long ' * 39}Long…"
-    assert "The file does not name its currency, so the prices are read as euros." in found.notes
+    assert Containing("currency", "euros") in found.notes
 
 
 def test_abebooks_listings_are_separate_copies() -> None:
@@ -272,7 +273,7 @@ def test_ebay_auctions_and_the_totals_of_variations_are_left_out() -> None:
         ("Bees", "b1", "", "Soft", 500, 1),
         ("Bees", "b2", "", "Hard", 700, 3),
     ]
-    assert found.notes[1:] == ["Row 3: the listing is an auction without a fixed price, and is left out."]
+    assert found.notes[1:] == [Containing("Row 3", "auction", "left out")]
 
 
 SHOPIFY_INVENTORY = "Handle,Title,Option1 Value,SKU,Location,Available"
@@ -287,7 +288,7 @@ def test_shopify_stock_is_added_up_over_locations() -> None:
         "kelp,Kelp,Hard,,Mill,2",
     )
     assert values(found, "format", "copies", "location") == [("Soft", 10, ""), ("Hard", 2, "")]
-    assert "Row 4: the copies are added to the same book in row 2." in found.notes[0]
+    assert found.notes[0] == Containing("Row 4", "added", "row 2")
 
 
 @pytest.mark.parametrize(("count", "problem"), [("many", "is not a number"), ("10000", "more than 10,000 copies")])

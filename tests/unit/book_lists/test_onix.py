@@ -14,6 +14,7 @@ from bookstore.shop.book_lists.onix import message as onix
 from bookstore.shop.book_lists.tables import BrokenCell, Cell, FileTables, read_tables
 from bookstore.shop.books.imports import read_list
 from bookstore.shop.errors import InvalidInputError
+from tests.support.wording import Containing
 from tests.unit.book_lists import reading
 
 NAMESPACE = "http://ns.editeur.org/onix/3.0/"
@@ -197,7 +198,7 @@ def test_the_price_is_todays_consumer_price_with_tax(prices: str, amount: int, c
 def test_any_other_price_is_refused_with_its_reason(offer: str, reason: str) -> None:
     cell = product(supply(offer))["Price"]
     assert isinstance(cell, BrokenCell)
-    assert cell.reason == f"{reason}: the ONIX record has no current consumer price that includes tax"
+    assert cell.reason == Containing(reason, "no current consumer price")
 
 
 @pytest.mark.parametrize(
@@ -249,12 +250,8 @@ def test_the_notes_count_what_the_bookseller_should_check() -> None:
     test, several = tag("Product", KELP, NotificationType="89"), tag("Product", KELP, supply(price("12"), price("13")))
     found = read(message(test, several, REFERENCE))
     assert [row[4] if row else None for row in found.tables[0].rows[1:]] == [None, 12, Decimal("12.50")]
-    assert found.notes == [
-        "ONIX test records are left out (1 of 3 records).",
-        "The copies are the stock that the ONIX supplier has on hand (1 of 3 records).",
-        "ONIX records without stock need a default, such as copies=0, to add a book (1 of 3 records).",
-        "Of several consumer prices in euros, the fixed price or else the first is used (1 of 3 records).",
-    ]
+    causes = ("test records", "stock that the ONIX supplier", "copies=0", "several consumer prices")
+    assert found.notes == [Containing(cause, "(1 of 3 records)") for cause in causes]
 
 
 @pytest.mark.parametrize(

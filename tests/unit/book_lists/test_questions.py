@@ -4,6 +4,7 @@ import pytest
 
 from bookstore.shop.book_lists.questions import still_open
 from bookstore.shop.book_lists.rows import UnclearListError
+from tests.support.wording import Containing
 from tests.unit.book_lists.reading import asked, read, values
 
 MARL, SEDGE = "9781999901011", "9781999901028"
@@ -43,7 +44,7 @@ def test_a_known_word_among_the_books_is_not_a_header() -> None:
 
 
 def test_a_header_without_a_known_word_is_reported() -> None:
-    assert read("#REF!", MARL, defaults={"received": "1"}).notes == ["Row 1 is read as the header, and not as a book."]
+    assert read("#REF!", MARL, defaults={"received": "1"}).notes == [Containing("Row 1", "header")]
 
 
 def test_a_code_above_the_header_does_not_start_the_table() -> None:

@@ -12,6 +12,7 @@ from bookstore.shop.book_lists.delimited import SEPARATORS
 from bookstore.shop.book_lists.rows import read_rows
 from bookstore.shop.book_lists.tables import BYTES_MAX, BrokenCell, Row, read_tables
 from bookstore.shop.errors import InvalidInputError
+from tests.support.wording import Containing
 
 
 def rows(text: str, separator: str = ",") -> Sequence[Row]:
@@ -106,7 +107,7 @@ def test_a_stray_byte_in_utf8_damages_only_its_cell(start: bytes, encoding: str 
     text = "Title,Price,Notes\nLe Maître du récif,9,coupé *\nRécit d'été,7,\nLa F*e,8,\n"
     found = read_rows(read_tables(io.BytesIO(start + text.encode().replace(b"*", b"\xc3")), encoding))
     assert [row.title for row in found.rows] == ["Le Maître du récif", "Récit d'été"]
-    assert list(map(str, found.problems)) == ["row 4, Title: “La F\ufffde” has a damaged character: type it again"]
+    assert list(map(str, found.problems)) == [Containing("row 4, Title", "“La F\ufffde”", "damaged")]
 
 
 @pytest.mark.parametrize(

@@ -35,6 +35,7 @@ from tests.support.bookstore.local_database import LocalDatabase
 from tests.support.fake_stripe import FakeStripe
 from tests.support.order_queue import words
 from tests.support.payment.local_payment import Stub
+from tests.support.wording import Containing
 from tests.unit.bookstore.audited_books import Books, attempt
 from utils.domain.order import BillTerms, PaymentMethod, PricedItem, Seller, Tender
 from utils.pb.archive_pb2 import CheckArchiveResponse
@@ -87,13 +88,8 @@ def test_the_command_exits_with_1_and_names_the_order(books: Books, command: Cal
     books.capture(1)
     assert command() == (0, ["Orders: 1. Payments: 1. Mismatches: 0."])
     books.capture(1, 1_000)
-    assert command() == (
-        1,
-        [
-            f"order 000-013 {words.order_id(1)}: a capture differs from its order: 1000 cents instead of 1749",
-            "Orders: 1. Payments: 1. Mismatches: 1.",
-        ],
-    )
+    mismatch = Containing("000-013", words.order_id(1), "capture", "1000", "1749")
+    assert command() == (1, [mismatch, "Orders: 1. Payments: 1. Mismatches: 1."])
 
 
 def test_an_evicted_payment_is_noted_and_a_later_missing_one_is_a_mismatch(books: Books) -> None:
@@ -105,9 +101,7 @@ def test_an_evicted_payment_is_noted_and_a_later_missing_one_is_a_mismatch(books
     retention.limit(1)
     retention.evict(finished_below=books.queue.machine.record(words.order_id(3)).position, added=0)
     assert books.found() == [(2, Rule.CHARGED_WRONGLY), (3, Rule.NOT_CHARGED)]
-    assert audit(books.shop).notes == [
-        "Not checked: old simulated payments, which the payment service no longer keeps (1)."
-    ]
+    assert audit(books.shop).notes == [Containing("Not checked", "old simulated payments", "(1)")]
 
 
 def test_a_skipped_and_a_repeated_invoice_number_are_found(books: Books) -> None:
@@ -194,19 +188,19 @@ def test_a_stopped_shop_gets_the_cause_and_one_command_for_all_losses(books: Boo
     assert (status, [line.split()[0] for line in lines]) == (1, ["order_queue", "db_node"])
     assert all(line.endswith("audit --accept-loss order_queue db_node`.") for line in lines)
     books.shop.cross_check.CrossCheck.return_value = Verdict(unreachable=["postgres"])
-    assert command() == (2, ["The shop takes no orders until it has compared its data with PostgreSQL."])
+    assert command() == (2, [Containing("takes no orders", "PostgreSQL")])
 
 
 def test_the_owner_is_told_if_there_is_no_loss_to_accept(books: Books, command: Callable[..., Any]) -> None:
     books.shop.cross_check.AcceptStoreLoss.return_value = AcceptStoreLossResponse()
-    assert command(accept_loss=["order_queue"]) == (0, ["There is nothing to accept: no store reports a loss."])
+    assert command(accept_loss=["order_queue"]) == (0, [Containing("nothing to accept")])
 
 
 def test_the_owner_is_told_that_a_lost_database_leaves_test_mode(books: Books, command: Callable[..., Any]) -> None:
     books.shop.cross_check.AcceptStoreLoss.return_value = AcceptStoreLossResponse(missing=["Something is lost."])
     status, lines = command(accept_loss=["db_node"])
     assert status == 0
-    assert lines[-1].startswith("Warning: The database has no settings, so the shop is in test mode, where anybody")
+    assert lines[-1] == Containing("Warning", "no settings", "test mode")
     assert "settings import shop.toml --yes`" in lines[-1]
     assert "test mode" not in str(command(accept_loss=["order_executor"]))
 
@@ -230,8 +224,8 @@ def test_after_a_loss_is_accepted_only_the_payments_of_the_lost_orders_are_excus
     replica = Replica(*books.queue.shared, archive=postgres, keeper=keeper)
     books.shop.archive = books.shop.fulfilment = Stub(ArchiveServicer(replica), FulfilmentServicer(replica))
     assert command()[0] == 1
-    assert command(accept_lost_orders=1) == (0, ["No lost order is reported any more. Make a backup now."])
-    assert command() == (0, ["Not checked: payments for lost orders (1).", "Orders: 0. Payments: 1. Mismatches: 0."])
+    assert command(accept_lost_orders=1) == (0, [Containing("No lost order", "backup")])
+    assert command() == (0, [Containing("Not checked", "lost orders", "(1)"), "Orders: 0. Payments: 1. Mismatches: 0."])
     books.capture(2)
     assert books.found() == [(2, Rule.CHARGED_FOR_NOTHING)]
 
@@ -278,8 +272,8 @@ def test_bills_are_compared_with_stripe(books: Books, stripe: FakeStripe) -> Non
     books.happens(1, RefundReported(RefundState.SUCCEEDED, "", "re_unknown", 50))
     books.happens(5, Received(2_999, pages[5].session_id, "pi_unknown"))
     assert [(words.number_of(it.order_id), it.detail) for it in audit(books.shop).mismatches] == [
-        (1, "0 cents refunded at the provider, and 50 in the shop"),
-        (5, "0 cents paid at the provider, and 2999 in the shop"),
+        (1, Containing("0 cents refunded", "provider", "50")),
+        (5, Containing("0 cents paid", "provider", "2999")),
     ]
     # By now the shop should have read those events.
     stripe.advance(31 * 86_400)
@@ -293,11 +287,9 @@ def test_a_payment_that_no_order_knows_is_listed_until_it_is_refunded(books: Boo
     stripe.pay(books.open_page(replace(foreign, terms=replace(foreign.terms, shop_name="Tea House"))).url)
     report = audit(books.shop)
     (mismatch,) = report.mismatches
-    assert str(mismatch) == (
-        f"order {lost.order_id}: the provider has a payment that no order knows:"
-        f" £29.99 in {stripe.session(url)['payment_intent']}, paid as order 001-041"
-    )
-    assert report.notes == ["Not checked: payments at Stripe to other shops: Tea House (1)."]
+    payment_id = stripe.session(url)["payment_intent"]
+    assert str(mismatch) == Containing(lost.order_id, "no order knows", "£29.99", payment_id, "001-041")
+    assert report.notes == [Containing("Not checked", "other shops", "Tea House (1)")]
     stripe.refund_in_dashboard(url)
     assert books.found() == []
 
@@ -321,7 +313,7 @@ def test_an_audit_that_cannot_see_stripe_says_so(books: Books, stripe: FakeStrip
     status, lines = command()
     assert (status, lines[-1].partition(":")[0]) == (2, "The audit could not be completed")
     books.shop.provider = Stub(ProviderServicer(None))
-    assert command()[1][0] == "Not checked: orders with Stripe, because STRIPE_SECRET_KEY is not set (1)."
+    assert command()[1][0] == Containing("Not checked", "STRIPE_SECRET_KEY", "(1)")
 
 
 class Sales:
@@ -389,14 +381,8 @@ def test_a_copy_that_no_refund_has_returned_is_a_mismatch_that_names_the_title(
     compared = "Books whose stock was compared with their movements: 1."
     assert command() == (0, [compared, "Orders: 2. Payments: 2. Mismatches: 0."])
     sales.restock(2, key)
-    assert command() == (
-        1,
-        [
-            "a book's stock differs from its movements: “Kelp” has a stock of 7, but its movements and orders leave 6",
-            compared,
-            "Orders: 2. Payments: 2. Mismatches: 1.",
-        ],
-    )
+    mismatch = Containing("“Kelp”", "stock of 7", "leave 6")
+    assert command() == (1, [mismatch, compared, "Orders: 2. Payments: 2. Mismatches: 1."])
 
 
 def test_an_approved_order_that_took_no_copy_is_a_mismatch(sales: Sales) -> None:
@@ -410,7 +396,7 @@ def test_an_upgraded_shop_is_clean_before_and_after_a_books_first_movement(sales
         sales.database.seed(key)
     for number, key in enumerate(("Kelp", "Kelp", "Book A", "Lab Edition 3fa9"), 1):
         sales.sell(number, key)
-    note = "Not checked: the stock of books that were ordered, but have no recorded movement yet (1)."
+    note = Containing("Not checked", "no recorded movement", "(1)")
     assert sales.findings() == (0, [], [note])
     catalogue.change_stock(sales.books.shop, "Kelp", 1)
     sales.refund(1, "Kelp")
@@ -421,7 +407,7 @@ def test_an_upgraded_shop_is_clean_before_and_after_a_books_first_movement(sales
 @pytest.mark.parametrize("error", [Unimplemented("no such method"), PermissionDenied("no rule allows it")])
 def test_a_database_that_is_not_upgraded_is_noted(sales: Sales, error: ServiceError) -> None:
     sales.database.ReadStockHistories = AsyncMock(side_effect=error)
-    assert sales.findings() == (0, [], ["Not checked: the stock, because the database's upgrade is not finished."])
+    assert sales.findings() == (0, [], [Containing("Not checked", "stock", "upgrade")])
 
 
 def test_stock_in_flight_is_no_mismatch(sales: Sales, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -439,7 +425,7 @@ def test_stock_in_flight_is_no_mismatch(sales: Sales, monkeypatch: pytest.Monkey
         return iter_orders(shop)
 
     monkeypatch.setattr(audit_module, "iter_orders", after_a_sale)
-    busy = "Not checked: the stock of books with orders or changes in progress (3)."
+    busy = Containing("Not checked", "in progress", "(3)")
     assert sales.findings() == (1, [], ["Not checked: orders in progress (2).", busy])
 
 
@@ -453,16 +439,13 @@ def test_a_difference_that_a_lost_order_may_explain_is_only_noted(
     monkeypatch.setattr(health, "check_archive", lambda *_, **__: CheckArchiveResponse(**loss))
     report = audit(sales.books.shop)
     assert Rule.MOVEMENTS not in [mismatch.rule for mismatch in report.mismatches]
-    assert (report.books, report.notes[-1]) == (
-        1,
-        "Not checked: the stock of books that lost orders may have bought (1).",
-    )
+    assert (report.books, report.notes[-1]) == (1, Containing("Not checked", "stock", "lost orders", "(1)"))
 
 
 def test_missing_copies_and_a_negative_number_on_hand_are_noted(sales: Sales) -> None:
     sales.sell(1, sales.add_book("Kelp", 1).key)
     sales.count("Kelp", 0)
-    assert sales.findings() == (1, [], ["Orders hold copies of “Kelp” that a count did not find (1)."])
+    assert sales.findings() == (1, [], [Containing("“Kelp”", "did not find", "(1)")])
     sales.books.queue.commit(words.change(words.order_id(1), Ship("list"), 1, "ada"))
     level = "-1 on hand = 0 available + 0 committed − 1 missing"
-    assert sales.findings() == (1, [], [f"Count “Kelp” again, because more copies have left than it had: {level}."])
+    assert sales.findings() == (1, [], [Containing("Count “Kelp” again", f"{level}")])

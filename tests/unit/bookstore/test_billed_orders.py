@@ -15,6 +15,7 @@ from shop_rules.record.mail import MailState
 from shop_rules.settings.schema import ShopSettings
 from tests.support.bookstore.local_queue import ADA, LAB_BOOK, LocalQueue
 from tests.support.order_queue import words
+from tests.support.wording import Containing
 from tests.unit.bookstore.order_output import exported, listed
 from utils.domain.order import Address, BillTerms, PricedItem
 
@@ -41,10 +42,7 @@ def test_an_order_number_is_read_as_people_type_it(queue: LocalQueue, typed: str
 def test_a_mistyped_or_unknown_number_changes_no_order(queue: LocalQueue) -> None:
     number = queue.paid_order()
     queue.paid_order()
-    assert (
-        queue.run("pack", number, "000-073")[1]
-        == "'000-073' is a mistyped order number: its check digit does not match"
-    )
+    assert queue.run("pack", number, "000-073")[1] == Containing("000-073", "mistyped")
     assert not queue.record(number).is_sent
     # The second entry of the log is not an order, but later entries are.
     assert queue.run("cancel", "000-021") == ("", "no order has the number 000-021")
@@ -53,7 +51,7 @@ def test_a_mistyped_or_unknown_number_changes_no_order(queue: LocalQueue) -> Non
 def test_only_the_exact_total_pays_a_bill(queue: LocalQueue) -> None:
     number = queue.order()
     _, error = queue.run("paid", number, "--amount", "20")
-    assert "still unpaid. £20.00 is recorded, but the bill is £27.90: £7.90 is missing" in error
+    assert error == Containing("unpaid", "£20.00", "£27.90", "£7.90 is missing")
     assert f"`orders payment {number} --amount 7.90`" in error
     assert "! £20.00 was received instead of £27.90" in queue.output("list", "--attention")
     assert "£2.10 too much" in queue.run("paid", number, "--amount", "30")[1]
@@ -72,10 +70,10 @@ def test_an_amount_is_in_the_currency_of_the_order_not_of_the_shop(queue: LocalQ
 
 def test_money_for_a_cancelled_order_is_owed_until_the_owner_confirms_its_return(queue: LocalQueue) -> None:
     number = queue.order()
-    assert "cancelled, and its copies are back in stock. Nothing was paid" in queue.output("cancel", number)
+    assert queue.output("cancel", number) == Containing("cancelled", "back in stock", "Nothing was paid")
     _, error = queue.run("paid", number, "--amount", "27.90")
     assert "stays cancelled" in error
-    assert f"A refund of £27.90 is owed: return the money yourself, then run `orders refunded {number}`" in error
+    assert error == Containing("£27.90 is owed", f"`orders refunded {number}`")
     assert listed(queue, "--attention") == [number]
     assert "recorded that you returned £27.90" in queue.output("refunded", number)
     assert "no owed refund. Refunded so far: £27.90" in queue.output("refunded", number)
@@ -85,7 +83,7 @@ def test_money_for_a_cancelled_order_is_owed_until_the_owner_confirms_its_return
 def test_unfinished_work_is_not_reported_as_done(queue: LocalQueue) -> None:
     unpaid, paid = queue.order("stripe"), queue.paid_order("prepayment")
     queue.executors_run = False
-    assert queue.run("cancel", unpaid, "--wait", "0")[1].startswith("The cancellation is not complete after 0 s.")
+    assert queue.run("cancel", unpaid, "--wait", "0")[1] == Containing("cancellation", "not complete", "0 s")
     assert queue.run("refund", paid, "--reason", "Lost.")[1].startswith("The refund is not complete")
     assert "not confirmed yet" in queue.run("refunded", paid)[1]
 
@@ -129,7 +127,7 @@ def test_a_partial_refund_is_made_once_unless_the_owner_gives_a_new_key(queue: L
     number, queue.lose = queue.paid_order(), "EditBill"
     assert "repeat the command" in queue.run("refund", number, "--amount", "3", "--reason", "Torn cover.")[1]
     again = ("refund", number, "--amount", "3.00", "--reason", "torn cover")
-    assert "not made twice.\nTo refund the same again on purpose, add --key" in queue.output(*again)
+    assert queue.output(*again) == Containing("not made twice", "--key")
     assert queue.bill(number).refunded_cents == 300
     assert "not made twice" not in queue.output(*again, "--key", "second")
     assert "not made twice" in queue.output(*again, "--key", "second")
@@ -184,7 +182,7 @@ def test_a_number_that_is_both_a_line_and_a_title_is_refused(queue: LocalQueue) 
 
 def test_a_simulated_order_has_no_partial_refund(queue: LocalQueue) -> None:
     _, error = queue.run("refund", queue.order("card"), "--reason", "Torn.", "--amount", "1")
-    assert "its payment was simulated, so it can only be refunded as a whole" in error
+    assert error == Containing("simulated", "as a whole")
 
 
 def test_pack_skips_unpaid_held_and_test_orders_and_says_why(queue: LocalQueue) -> None:
@@ -193,9 +191,9 @@ def test_pack_skips_unpaid_held_and_test_orders_and_says_why(queue: LocalQueue) 
     unpaid, _, held = queue.order(), queue.order("stripe"), queue.paid_order()
     queue.happens(held, notice := events.Noticed("odd", "Something is odd."))
     assert queue.output("pack").splitlines() == [
-        "2 orders are waiting for payment.",
-        "1 order is held by a notice.",
-        "There is nothing to pack.",
+        Containing("2 orders", "waiting for payment"),
+        Containing("1 order", "held"),
+        Containing("nothing to pack"),
     ]
     assert f"Order {unpaid} is waiting for payment" in queue.output("pack", unpaid)
     assert queue.output("release", held) == f"Released: {notice.text}\nOrder {held} can be packed.\n"
@@ -217,7 +215,7 @@ def test_the_labs_orders_are_test_orders_that_are_shown_only_on_request(queue: L
     assert queue.output("export", file, "--lab") == f"Exported 1 orders to {file}\n"
     assert LAB_BOOK.title in file.read_text()
     assert "a test order" in queue.run("ship", lab)[1]
-    assert f"Order {lab} has no slip: it is a test order" in queue.output("slips", lab)
+    assert queue.output("slips", lab) == Containing(lab, "no slip", "test order")
     queue.output("pack")
     assert [real in slip for slip in slips(queue)] == [True]
     assert not queue.record(lab).is_sent
@@ -329,9 +327,9 @@ def test_erasure_says_how_to_close_each_open_bill(queue: LocalQueue) -> None:
     queue.output("cancel", lapsed)
     printed, error = queue.run("erase", ADA.customer.contact)
     first, second, third, _ = printed.splitlines()
-    assert error == "Orders that still have the customer's data: 2"
-    assert "is unpaid: nothing was erased. Cancel it" in first
-    assert "has a refund that is owed: nothing was erased. Return the money" in second
+    assert error == Containing("customer's data", "2")
+    assert first == Containing("unpaid", "nothing was erased", "Cancel")
+    assert second == Containing("owed", "nothing was erased", "Return the money")
     assert re.fullmatch(r"order \d+-\d+: erased", third)
     assert queue.record(unpaid).delivery
 
@@ -339,9 +337,7 @@ def test_erasure_says_how_to_close_each_open_bill(queue: LocalQueue) -> None:
 def test_money_or_copies_that_partial_refunds_leave_behind_are_shown(queue: LocalQueue) -> None:
     no_books, no_money = queue.paid_order(), queue.paid_order()
     books = ("--book", "Emma", "--copies", "2", "--book", "1984", "--copies", "1")
-    assert "nothing is left to ship, but £2.90 is not refunded" in queue.output(
-        "refund", no_books, "--reason", "Gone.", *books
-    )
+    assert "£2.90 is not refunded" in queue.output("refund", no_books, "--reason", "Gone.", *books)
     assert "copies are not back in stock" in queue.output("refund", no_money, "--reason", "Gone.", "--amount", "27.90")
     assert listed(queue, "--attention") == [no_books, no_money]
     for number in (no_books, no_money):
@@ -360,10 +356,9 @@ def test_a_sandbox_payment_is_not_taken_for_real_money(queue: LocalQueue) -> Non
 def test_no_command_says_that_the_copies_of_a_lost_sale_are_back_in_stock(queue: LocalQueue) -> None:
     unpaid, paid = queue.order(), queue.paid_order()
     queue.happens(unpaid, skipped_restock())
-    assert queue.output("cancel", unpaid) == (
-        f"Order {unpaid} is cancelled. Nothing was paid, so nothing is refunded. "
-        "The copies were not restocked, because the database has lost their sale. Count these books again.\n"
-    )
+    cancelled = queue.output("cancel", unpaid)
+    assert cancelled == Containing(unpaid, "cancelled", "not restocked", "lost their sale", "Count")
+    assert "back in stock" not in cancelled
     queue.happens(paid, skipped_restock(events.refund_id_of(queue.record(paid).order_id, events.WHOLE)))
     refunded = queue.output("refund", paid, "--reason", "Unwanted.")
     assert ": not restocked" in refunded

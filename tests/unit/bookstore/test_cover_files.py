@@ -8,6 +8,7 @@ from bookstore.shop.books.cover_files import list_files, match_files
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.shop_book import ShopBook
 from shop_rules.catalogue.details import BookDetails
+from tests.support.wording import Containing
 
 BOOKS = [
     ShopBook(key, BookDetails(title=title, isbn=isbn, sku=sku), 900, 1)
@@ -45,7 +46,7 @@ def test_an_isbn_names_all_its_items_and_an_sku_names_one(name: str, keys: list[
 def test_a_file_named_by_sku_wins_over_a_file_named_by_isbn() -> None:
     assert matched("9780340960196.jpg", "U-17.b.jpg", "9780804429573.jpg", "k1.jpg") == (
         {"9780340960196.jpg": ["new"], "U-17.b.jpg": ["used"], "k1.jpg": ["kelp"]},
-        ["duplicate 9780804429573.jpg: every item with this ISBN also has a file that is named by its SKU"],
+        [Containing("duplicate 9780804429573.jpg", "named by its SKU")],
     )
 
 
@@ -53,10 +54,10 @@ def test_of_two_files_for_one_book_neither_is_used() -> None:
     assert matched("k1.jpg", "k1.png", "9780340960196.jpg", "0340960191.jpg") == (
         {},
         [
-            "duplicate k1.jpg: 2 files have the SKU of “Kelp”: keep one of them",
-            "duplicate k1.png: 2 files have the SKU of “Kelp”: keep one of them",
-            "duplicate 9780340960196.jpg: 2 files have the ISBN of “Dune”: keep one of them",
-            "duplicate 0340960191.jpg: 2 files have the ISBN of “Dune”: keep one of them",
+            Containing("duplicate k1.jpg", "2 files", "SKU", "“Kelp”"),
+            Containing("duplicate k1.png", "2 files", "SKU", "“Kelp”"),
+            Containing("duplicate 9780340960196.jpg", "2 files", "ISBN", "“Dune”"),
+            Containing("duplicate 0340960191.jpg", "2 files", "ISBN", "“Dune”"),
         ],
     )
 

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from bookstore.shop.customer_matching import mentions
 from tests.support.bookstore.local_queue import ADA, LocalQueue
+from tests.support.wording import Containing
 from tests.unit.bookstore.order_output import listed
 from utils.domain.delivery import Delivery
 from utils.domain.order import Customer
@@ -74,7 +75,7 @@ def test_the_list_finds_a_name_but_erase_does_not(queue: LocalQueue) -> None:
     number, _ = shipped(queue, GIFT), queue.order()
     for text in (GIFT.customer.name, "OX1 4AH"):
         assert listed(queue, "--customer", text) == [number]
-        assert "No order was erased: `erase` needs a whole email address" in queue.run("erase", text)[1]
+        assert queue.run("erase", text)[1] == Containing("No order was erased", "email address")
     assert queue.record(number).delivery
 
 

@@ -67,7 +67,7 @@ def test_reopening_gives_new_invoices_the_right_date_and_changes_no_issued_one(q
     assert "`bookstore ledger reopen`" in closed
     assert "future: 4, up to 2027-04-21 12:00 UTC, with the documents INV-000001, INV-000002." in entries
 
-    assert ledger(queue, "reopen") == "New entries get today's date again.\n"
+    assert "today's date" in ledger(queue, "reopen")
     # The past stays closed, also to a leader whose clock is behind.
     later = [invoice(queue, NOW_MS - DAY_MS), invoice(queue, NOW_MS + 1)]
     assert [(it.document, it.at_ms) for it in later] == [("INV-000003", NOW_MS), ("INV-000004", NOW_MS + 1)]

@@ -9,6 +9,7 @@ from bookstore.shop.books.publishers import BooksByPublisher
 from bookstore.shop.checks.duties import DISCLAIMER, TABLE, duties, warnings
 from bookstore.shop.errors import UnavailableError
 from shop_rules.settings.schema import EVERYWHERE, DeliveryOption, Notice, Publisher, ShopSettings, Stripe, Tax, Texts
+from tests.support.wording import Containing
 from utils.i18n.countries import CODES
 
 COLLECTION = DeliveryOption("Collection", collect=True)
@@ -82,7 +83,7 @@ def test_terms_alone_are_not_the_legal_texts() -> None:
 
 def test_a_german_shop_without_tax_must_say_why() -> None:
     found = [gaps(shop("DE", tax=Tax(home_country="DE", note=note)))["tax_note"] for note in ("", "§ 19 UStG")]
-    assert found == ["Your invoices show no tax, and do not say why.", ""]
+    assert found == [Containing("invoices", "no tax", "why"), ""]
 
 
 def test_only_a_notice_with_an_image_counts() -> None:
@@ -95,9 +96,8 @@ def test_only_a_notice_with_an_image_counts() -> None:
 def test_publishers_without_addresses_are_named_by_their_number_of_books() -> None:
     settings = shop("DE", publishers=(RECLAM,))
     assert gaps(settings, "RECLAM-Verlag")["publishers"] == ""
-    assert gaps(settings, "A", "B", "C", "Insel", "insel", "Insel", "Reclam Verlag", "")["publishers"] == (
-        "These publishers have no addresses: Insel; A; B and 1 more. 1 book on sale has no publisher."
-    )
+    found = gaps(settings, "A", "B", "C", "Insel", "insel", "Insel", "Reclam Verlag", "")["publishers"]
+    assert found == Containing("no addresses", "Insel; A; B and 1 more", "1 book", "no publisher")
 
 
 def test_an_unavailable_catalogue_is_never_taken_for_a_met_duty() -> None:

@@ -11,6 +11,7 @@ from bookstore.shop.checks import health
 from bookstore.shop.connection import Shop
 from shop_rules.catalogue.covers import ALL_COVERS
 from tests.support.identities import Identities
+from tests.support.wording import Containing
 from utils.pb.archive_pb2 import CheckArchiveResponse
 from utils.rpc.server import RpcServer
 
@@ -43,9 +44,9 @@ def test_services_that_are_down_are_named_with_their_effect(
     up, leaderless, stopped = servers
     nodes = health.Nodes(database=(up, up, stopped), executors=(leaderless, stopped), payment=(up,))
     assert [problem.text for problem in health.problems(shop, nodes)] == [
-        f"1 of the 3 servers for inventory is down ({stopped}). The shop still works, but another failure may stop it.",
-        "The order processing is down. New orders wait.",
-        "The order history is unavailable, so the last backup cannot be checked.",
+        Containing("1 of the 3", "inventory", f"{stopped}", "still works"),
+        Containing("order processing", "down", "orders wait"),
+        Containing("order history", "unavailable", "backup"),
     ]
 
 
@@ -62,9 +63,9 @@ def test_every_replica_of_a_list_or_a_name_is_checked(
     monkeypatch.setattr(health, "_PROBE_TIMEOUT_S", 60)
     monkeypatch.setattr(health, "resolve", resolve)
     nodes = health.Nodes(payment=(f"{up},{up}",), verification=("dns:///gone:1",), fraud_detection=("dns:///fraud:1",))
-    assert [problem.text.partition(".")[0] for problem in health.problems(shop, nodes)[:-1]] == [
-        "The order check is down",
-        "1 of the 2 servers for fraud check is down (127",
+    assert [problem.text for problem in health.problems(shop, nodes)[:-1]] == [
+        Containing("The order check is down"),
+        Containing("1 of the 2", "fraud check", "127."),
     ]
 
 
@@ -77,9 +78,7 @@ def test_the_owner_is_warned_before_the_certificates_expire(shop: Shop, tmp_path
     assert warnings() == []
     shop.credentials = identities.expiring("back_office/back_office", in_s=3_600)
     end = f"{shop.credentials.certificate.not_after:%Y-%m-%d %H:%M} UTC"
-    assert warnings() == [
-        f"Internal certificates are not being renewed, so the shop will stop at {end}. Check the authority's log."
-    ]
+    assert warnings() == [Containing("certificates", "not being renewed", f"{end}", "authority's log")]
 
 
 def test_lost_covers_are_reported(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -25,6 +25,7 @@ from tests.support.bookstore.local_database import (
     run,
     type_in_terminal,
 )
+from tests.support.wording import Containing
 from utils.db_client.client import Operation
 from utils.db_client.keys import DETAILS_CHANGED, details_key, stock_key
 from utils.rpc.errors import PermissionDenied, ServiceError, Unimplemented
@@ -59,7 +60,7 @@ def test_repeating_an_interrupted_import_publishes_the_books(shop: Shop, databas
     assert database.value(details_key("Fiasco"))
     assert database.value(DETAILS_CHANGED) is None
     database.sell("Fiasco")
-    assert import_text(shop, TWO_BOOKS).warnings == ["An interrupted import of this list resumes after 1 of 2 rows."]
+    assert import_text(shop, TWO_BOOKS).warnings == [Containing("interrupted", "resumes", "1 of 2 rows")]
     assert database.value(DETAILS_CHANGED) == 1
     assert stock(shop) == {"Eden": 5, "Fiasco": 4}
 

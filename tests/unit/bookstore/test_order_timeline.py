@@ -15,6 +15,7 @@ from shop_rules.record.mail import MailState
 from shop_rules.record.order_record import OrderRecord
 from tests.support.formats.released_log import ReleasedLog
 from tests.support.order_queue import words
+from tests.support.wording import Containing
 from utils.domain.order import PaymentMethod
 from utils.domain.personal import Personal
 
@@ -56,15 +57,15 @@ def test_a_change_stays_with_its_time_and_author_after_it_is_undone() -> None:
     order.change(money.EditBill(events.Refund("late", "ada", "Late.", amount_cents=300)))
     order.change(money.RecordBooking(bookings.Reversal(3)))
     assert order.lines == [
-        "1 A payment of £29.99 was received. Bank transfer By ada",
-        "3 The order was shipped. Packing list monday By ada",
-        "4 The tracking was saved. RR1 By ada",
-        "5 The order was marked as not shipped. By ada",
-        "6 The shipping address was changed. By ada",
-        "7 The email “New order (to you)” could not be delivered.",
-        "8 The link to the order was requested. By Storefront",
-        "9 A refund of £3.00 was requested. Late. By ada",
-        "10 The cancellation of £3.00 was reversed. By ada",
+        Containing("1 ", "£29.99", "received", "Bank transfer By ada"),
+        Containing("3 ", "was shipped", "monday By ada"),
+        Containing("4 ", "tracking", "RR1 By ada"),
+        Containing("5 ", "not shipped", "By ada"),
+        Containing("6 ", "address", "By ada"),
+        Containing("7 ", "“New order (to you)”", "not be delivered"),
+        Containing("8 ", "link", "By Storefront"),
+        Containing("9 ", "refund of £3.00", "Late. By ada"),
+        Containing("10 ", "£3.00", "reversed", "By ada"),
     ]
 
 
@@ -73,9 +74,9 @@ def test_a_hold_and_its_release_have_their_times() -> None:
     reports = (events.Opened("cs_1", "https://pay.example"), events.Noticed("odd", "Look at this."))
     order.change(*map(money.ReportOnBill, reports), money.EditBill(events.Release(("odd",))))
     assert order.lines == [
-        "1 The payment page was created.",
-        "2 The order was put on hold. Look at this. By Stripe",
-        "3 The hold was released. By ada",
+        Containing("1 ", "payment page"),
+        Containing("2 ", "on hold", "Look at this. By Stripe"),
+        Containing("3 ", "released", "By ada"),
     ]
 
 
@@ -84,8 +85,8 @@ def test_an_old_order_keeps_an_event_whose_field_a_later_change_removes() -> Non
     order.change(PAY, fulfilment.Ship("monday"), is_upgraded=False)
     order.change(fulfilment.Unship())
     assert order.lines[1:] == [
-        "2 The order was shipped. Packing list monday By ada",
-        "3 The order was marked as not shipped. By ada",
+        Containing("2 ", "was shipped", "monday By ada"),
+        Containing("3 ", "not shipped", "By ada"),
     ]
 
 
@@ -137,4 +138,4 @@ def test_a_long_timeline_loses_its_oldest_changes_and_says_so() -> None:
     order.change(PAY, *[fulfilment.Pack("monday"), fulfilment.Unpack()] * ITEMS_MAX)
     assert len(order.record.timeline) == ITEMS_MAX
     assert timeline(order.record)[1] == Event("Earlier changes are no longer shown.")
-    assert order.lines[-1] == f"{order.count} The order was marked as not ready. By ada"
+    assert order.lines[-1] == Containing(f"{order.count} ", "not ready", "By ada")

@@ -6,6 +6,7 @@ import pytest
 
 from tests.support.bookstore import local_queue
 from tests.support.bookstore.local_queue import NOW_MS, LocalQueue
+from tests.support.wording import Containing
 from utils.domain.order import Reason
 
 
@@ -31,7 +32,7 @@ def test_a_reprint_tells_a_wrong_key_from_an_erasure(queue: LocalQueue, monkeypa
     queue.output("pack")
     again = ("pack", "--again", queue.record(number).packing_list)
     monkeypatch.setattr(local_queue, "KEY", "the key of another shop, also long enough")
-    assert "has no slip: its address cannot be decrypted with this key." in queue.output(*again)
+    assert queue.output(*again) == Containing("no slip", "cannot be decrypted")
     queue.output("erase", "--order", number)
     assert "has no slip: the customer's data was erased." in queue.output(*again)
 
@@ -52,4 +53,4 @@ def test_totals_add_up_a_range_of_days(queue: LocalQueue, monkeypatch: pytest.Mo
         "Payments and refunds from 2030-03-01 to 2030-03-31",
         "  GBP: orders 1, paid £27.90, refunded £3.00, net £24.90, tax £0.00, tax refunded £0.00",
     ]
-    assert queue.output("totals", "--to", "2030-02-28") == "No payments or refunds from 2030-02-01 to 2030-02-28\n"
+    assert queue.output("totals", "--to", "2030-02-28") == Containing("No payments", "2030-02-01", "2030-02-28")

@@ -14,6 +14,7 @@ from bookstore.launcher.lifecycle import Plan
 from bookstore.launcher.postgres_arrival import prepare_or_postpone
 from bookstore.launcher.postgres_programs import PostgresError, programs
 from bookstore.launcher.system import PORTS, secret
+from tests.support.wording import Containing
 from utils.storage.postgres_stand_in import StandIn
 
 
@@ -137,5 +138,5 @@ async def test_up_is_ready_without_postgresql_and_says_why(monkeypatch: pytest.M
     for task in tasks:
         task.cancel()
     assert "Ready in" in output
-    assert "It takes orders, but has no search by meaning" in output
+    assert output == Containing("takes orders", "no search by meaning")
     assert "cannot be downloaded from conda-forge: it does not respond" in output

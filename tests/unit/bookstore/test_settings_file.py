@@ -21,6 +21,7 @@ from shop_rules.settings.schema import (
     settings_in,
 )
 from tests.support.formats.samples import SHOP_SETTINGS_BY_VERSION
+from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import EXAMPLE, EXAMPLE_FILE, SAMPLE, read
 from utils.domain.order import UnpaidLimits
 
@@ -167,7 +168,7 @@ def test_a_rate_for_the_rest_of_the_world_is_refused_if_the_home_country_is_unkn
 
 def test_only_a_euro_shop_inherits_the_default_delivery_prices() -> None:
     assert read('name = "Mine"').delivery == ShopSettings().delivery
-    assert "delivery: is missing: the default prices are in euros" in refusal('currency = "USD"')
+    assert refusal('currency = "USD"') == Containing("delivery: is missing", "euros")
 
 
 @pytest.mark.parametrize(

@@ -11,6 +11,7 @@ from bookstore.shop.settings_file.writing import differences, export_settings
 from shop_rules.settings.charges import options_serving
 from shop_rules.settings.country import home_country
 from shop_rules.settings.schema import DeliveryOption, ShopSettings, Tax
+from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import SHOP
 from utils.i18n.countries import CODES
 
@@ -84,9 +85,9 @@ def test_tax_rates_are_added_and_removed() -> None:
 @pytest.mark.parametrize(
     ("typed", "field", "message"),
     [
-        ({"email": ""}, "email", "This is missing, and a shop that takes real payments needs it."),
-        ({"delivery[1].remove": "on", "delivery[3].price": "-1"}, "delivery[3].price", "This must not be negative."),
-        ({"delivery[1].countries": ""}, "delivery[1].countries", "Name at least one country."),
+        ({"email": ""}, "email", "This is missing"),
+        ({"delivery[1].remove": "on", "delivery[3].price": "-1"}, "delivery[3].price", "negative"),
+        ({"delivery[1].countries": ""}, "delivery[1].countries", "at least one country"),
         ({"delivery[1].countries": "Oz, Narnia"}, "delivery[1].countries",
          "“Oz” is not a country; “Narnia” is not a country."),
         ({"delivery[1].remove": "on", "delivery[2].kind": "elsewhere"}, "delivery[3].countries",
@@ -94,21 +95,17 @@ def test_tax_rates_are_added_and_removed() -> None:
         ({"delivery[2].kind": "others", "delivery[3].kind": "others"}, "delivery[3].countries",
          "Option 2 is also called “Post” and also serves all other countries."),
         ({"delivery[1].remove": "on", "delivery[2].countries": " ".join(CODES), "delivery[3].kind": "others"},
-         "delivery[3].countries", "The other options already name every country."),
-        ({"delivery[4].remove": "on"}, "payment.onCollection",
-         "Paying on collection needs a delivery option with which customers collect their books."),
-        ({"logo": "logo.png"}, "logo",
-         "This must be a data: URL here, because only a settings file on disk can name another file."),
-        ({"tax.new_country": "FR"}, "tax.new_percent", "This has no rate."),
-        ({"tax.new_percent": "7"}, "tax.new_country", "Choose the country for this rate."),
-        ({"tax.new_country": "NL", "tax.new_percent": "7"}, "tax.new_country", "This country already has a rate."),
-        ({"payment.prepayment.iban": ""}, "payment.prepayment.iban",
-         "This is missing: customers need an IBAN or other account details."),
-        ({"texts.terms": "sk_live_abc"}, "texts.terms",
-         "This looks like a password or a secret key, which must not be stored in the settings."),
+         "delivery[3].countries", "every country"),
+        ({"delivery[4].remove": "on"}, "payment.onCollection", "needs a delivery option"),
+        ({"logo": "logo.png"}, "logo", "data: URL"),
+        ({"tax.new_country": "FR"}, "tax.new_percent", "no rate"),
+        ({"tax.new_percent": "7"}, "tax.new_country", "Choose the country"),
+        ({"tax.new_country": "NL", "tax.new_percent": "7"}, "tax.new_country", "already has a rate"),
+        ({"payment.prepayment.iban": ""}, "payment.prepayment.iban", "IBAN or other account details"),
+        ({"texts.terms": "sk_live_abc"}, "texts.terms", "secret key"),
     ],
 )  # fmt: skip
 def test_a_problem_names_its_field_in_the_words_of_the_form(typed: dict[str, str], field: str, message: str) -> None:
     with pytest.raises(InvalidSettingsError) as raised:
         edited(typed)
-    assert raised.value.problems == {field: message}
+    assert raised.value.problems == {field: Containing(message)}

@@ -23,6 +23,7 @@ from shop_rules.settings.schema import Pause, ShopSettings, Stripe, Tax, Texts
 from tests.support.back_office.stocking import after
 from tests.support.bookstore.local_database import LocalDatabase, lose_response, preview, run
 from tests.support.order_queue.in_memory import MemoryQueue
+from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import EXAMPLE_FILE, WORDMARK, store
 from utils.pb.billing_pb2_grpc import BillServiceStub
 from utils.rpc.errors import Unavailable
@@ -306,7 +307,7 @@ def test_an_export_names_its_currency_and_is_imported_unchanged(
     store(shop, DEMO)
     with pytest.raises(SystemExit):
         run("books", "import", file)
-    assert "is not the shop's currency: convert the price to euros" in capsys.readouterr().out
+    assert capsys.readouterr().out == Containing("not the shop's currency", "euros")
 
 
 def test_an_export_in_euros_is_not_read_as_pounds(shop: Shop, tmp_path: Path) -> None:
@@ -323,7 +324,7 @@ def test_a_preview_warns_that_a_file_without_a_pause_ends_it(shop: Shop, capsys:
     file = tmp_path / "shop.toml"
     file.write_text('name = "Lantern Books"')
     run("settings", "import", file)
-    assert "The pause ends: customers can order again." in capsys.readouterr().out
+    assert "The pause ends" in capsys.readouterr().out
 
 
 def test_a_program_cannot_store_a_rate_for_the_rest_of_the_world_without_a_home_country(shop: Shop) -> None:

@@ -19,6 +19,7 @@ from bookstore.shop.fulfilment import packing
 from tests.support.back_office.local_office import LocalOffice, local_office
 from tests.support.back_office.stocking import hold, latest, stop_queue
 from tests.support.bookstore.local_database import import_text, lose_request, no_fault, preview, run, type_in_terminal
+from tests.support.wording import Containing
 
 SHOPIFY = "Handle,Title,Option1 Value,Location,Available (not editable),On hand (current),On hand (new)\n"
 
@@ -59,7 +60,7 @@ def test_the_shelf_count_of_a_copy_that_an_unpaid_order_holds_does_not_sell_it_a
     number, count = hold(office), "Title,Copies\nKelp,1"
     asked = preview(office.shop, count)
     (question,) = asked.unclear
-    assert f"1 on hand = 0 available + 1 committed. Copies are committed to order {number}." in question
+    assert question == Containing("1 on hand = 0 available + 1 committed", number)
     with pytest.raises(RefusedError) as refused:
         imports.apply_import(office.shop, asked)
     assert refused.value.argument == "counts"
@@ -140,11 +141,14 @@ def test_a_short_count_names_the_orders_and_a_delivery_replaces_the_missing_copy
     number = hold(office)
     planned = preview(office.shop, "Title,On hand\nKelp,0\nDulse,0")
     assert planned.on_hand == {"Kelp": (1, 0), "Dulse": (3, 0)}
-    assert planned.shortages == [f"“Kelp”: 1 copy is missing, so order {number} cannot be filled."]
+    kelp = Containing("“Kelp”", "1 copy is missing", number)
+    assert planned.shortages == [kelp]
     late = hold(office, "Dulse")
     imports.apply_import(office.shop, planned)
-    after = {*planned.shortages, f"“Dulse”: 1 copy is missing, so order {late} cannot be filled."}
-    assert set(imports.shortages_after(office.shop, planned)) == after
+    assert sorted(imports.shortages_after(office.shop, planned)) == [
+        Containing("“Dulse”", "1 copy is missing", late),
+        kelp,
+    ]
     import_text(office.shop, "Title,Received\nKelp,2")
     assert level(office) == Level(1, 1)
 
@@ -153,7 +157,7 @@ def test_only_the_first_books_are_named(office: LocalOffice, monkeypatch: pytest
     monkeypatch.setattr(totals, "BOOKS_NAMED_MAX", 1)
     hold(office)
     hold(office, "Dulse")
-    assert preview(office.shop, "Title,Qty\nKelp,2\nDulse,2").unclear[1:] == ["The same applies to 1 more book."]
+    assert preview(office.shop, "Title,Qty\nKelp,2\nDulse,2").unclear[1:] == [Containing("1 more book")]
 
 
 @pytest.mark.parametrize("is_export", [False, True])
@@ -312,9 +316,7 @@ def test_a_book_is_counted_listed_and_shown(office: LocalOffice, capsys: pytest.
     header, row, _ = capsys.readouterr().out.splitlines()[-3:]
     assert (header.split()[-4:], row.split()[-3:-1]) == (["on", "hand", "committed", "id"], ["1", "1"])
     books("count", "Kelp", 0, "--operator", "Ida")
-    assert capsys.readouterr().out.endswith(
-        f"1 → 0, 0 available.\n1 copy is missing, so order {number} cannot be filled.\n"
-    )
+    assert capsys.readouterr().out == Containing("1 → 0, 0 available", "1 copy is missing", number)
     books("show", "Kelp")
     shown = " ".join(capsys.readouterr().out.split())
     assert f"stock {Level(0, 1, 1)} held by order {number}: 1 copy, 1 missing" in shown

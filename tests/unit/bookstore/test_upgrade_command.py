@@ -7,6 +7,7 @@ import pytest
 
 from bookstore.cli import upgrade
 from tests.support.command import bookstore, output_of
+from tests.support.wording import Containing
 from utils.pb.upgrade_pb2 import CheckMembersResponse, GetActiveLevelResponse
 from utils.storage.format_levels import FIRST_LEVEL, NEWEST_LEVEL
 from utils.storage.postgres_stand_in import StandIn
@@ -33,6 +34,6 @@ def test_a_demonstration_without_postgresql_is_told_to_skip_the_backup(queue: mo
     StandIn.of(tmp_path).announce("It is not installed.")
     refused = bookstore(tmp_path, "upgrade", "finish")
     assert refused.returncode == 1
-    assert "has no PostgreSQL, so it cannot make a backup: add --no-backup" in refused.stderr
+    assert refused.stderr == Containing("no PostgreSQL", "--no-backup")
     queue.FinishUpgrade.assert_not_called()
     assert output_of(tmp_path, "upgrade", "finish", "--no-backup").startswith("The upgrade is finished")

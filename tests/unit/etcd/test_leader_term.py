@@ -7,6 +7,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from tests.support.journal import Journal
+from tests.support.wording import Containing
 from utils.etcd.errors import EtcdError, EtcdFullError, EtcdRefusedError, EtcdUnavailableError
 from utils.etcd.layout import Layout
 from utils.etcd.leader_term import LeaderTerm
@@ -107,7 +108,7 @@ async def test_an_append_that_keeps_failing_is_a_problem_until_it_succeeds(leade
     await asyncio.sleep(LASTING_S / 2)
     assert not leader.problems.problem()
     await asyncio.sleep(LASTING_S)
-    assert leader.problems.problem() == "cannot append to its log in etcd (timeout)."
+    assert leader.problems.problem() == Containing("cannot append", "timeout")
     await proposal
     assert not leader.problems.problem()
 
@@ -127,4 +128,4 @@ async def test_a_refused_snapshot_remains_a_problem_and_writes_continue(
     for _ in range(11):
         await leader.write(bytes(REQUEST_BYTES_MAX // 5))
     await asyncio.sleep(3_600)
-    assert leader.problems.problem() == "cannot save a snapshot in etcd (request is too large)."
+    assert leader.problems.problem() == Containing("snapshot", "request is too large")

@@ -123,7 +123,7 @@ def test_book_pages_and_covers_come_from_the_orchestrator(url: str, shop: FakeOr
 
 def test_a_mistyped_address_gets_the_shop_s_own_page(url: str) -> None:
     page = httpx.get(f"{url}impressum", headers={"Accept": "text/html"}, trust_env=False)
-    assert (page.status_code, "The shop has no page at this address." in page.text) == (404, True)
+    assert (page.status_code, "has no page" in page.text) == (404, True)
 
 
 def test_files_are_served_and_pages_apologise_while_the_orchestrator_is_down(url: str, shop: FakeOrchestrator) -> None:

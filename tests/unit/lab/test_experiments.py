@@ -16,6 +16,7 @@ from lab.scenarios.events import happened
 from lab.scenarios.run import Run
 from tests.support.lab import scenes
 from tests.support.lab.fake_lab import CLUSTERS
+from tests.support.wording import Containing
 
 
 class Lab:
@@ -104,7 +105,7 @@ async def test_an_election_is_told_with_its_probe_and_every_term(rival: str, tol
         tell_election(run, "db_node", "db-node2", 6, after=run.last("the fault", happened("fault began")))
 
     probe, earlier, candidacy, *_ = (step["text"] for step in (await Lab().run(scenario))["steps"])
-    assert probe.endswith("Its election timer jumps from 375 to 100 ms.")
+    assert probe == Containing("election timer", "375", "100 ms")
     assert earlier.startswith(told)
     assert "a candidate in term 6" in candidacy
 

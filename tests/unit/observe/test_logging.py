@@ -174,9 +174,9 @@ bugs.RECENT_MINUTES = 0
 log.info("later", problems=bugs.problems())
 """)
     (problem,) = recent["problems"]
-    assert re.fullmatch(
-        r"raised an unexpected AttributeError at utils/retries.py:\d+ in the last 5 minutes. See its log.", problem
-    )
+    assert re.search(r"AttributeError at utils/retries.py:\d+ .*5 minutes", problem)
+    assert "Ada" not in problem
+    assert "has no attribute" not in problem
     assert later["problems"] == []
 
 

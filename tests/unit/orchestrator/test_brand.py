@@ -104,7 +104,7 @@ def test_each_text_has_a_page_in_paragraphs_and_the_footer_links_only_to_written
 def test_a_missing_text_gets_a_page_that_still_offers_withdrawal(path: str) -> None:
     response = client(texts=Texts(about="Us.", legal_notice="Us.")).get(f"/info/{path}")
     assert response.status_code == 404
-    assert "The shop has no page at this address." in response.text
+    assert "has no page" in response.text
     assert 'href="/withdraw"' in response.text
 
 

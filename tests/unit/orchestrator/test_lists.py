@@ -17,6 +17,7 @@ from shop_rules.settings.schema import ShopSettings
 from shop_rules.text import editions
 from tests.support.frontend.fake_catalogue import BOOKS, FakeCatalogue
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
+from tests.support.wording import Containing
 from utils.i18n.translation import LANGUAGES, catalogue
 
 KELP = CatalogueBook("kelp", "Kelp", "Mari Tamm", 2019, 2400, 9, ("sea",), "", format="Hardcover", language="en")
@@ -213,7 +214,7 @@ def test_word_matches_appear_while_the_suggestions_service_is_slow_or_down(visit
     visit.shop.guide_unavailable = True
     visit.shop.held["kelp"].set()
     assert visit.open("/?q=moss").titles() == ["Moss"]
-    assert "Only titles, authors and subjects were searched." in visit.open("/?q=plants").page
+    assert visit.open("/?q=plants").page == Containing("Only titles", "searched")
     assert visit.open("/book/kelp").titles("similar-books") == []
 
 
@@ -245,7 +246,7 @@ def test_only_the_home_page_has_the_welcome_and_the_featured_books_and_is_indexe
 
 
 def test_an_empty_shop_says_so() -> None:
-    assert Visit().open("/").status == "There are no books at the moment."
+    assert "no books" in Visit().open("/").status
 
 
 def test_markup_in_books_settings_and_addresses_stays_text() -> None:

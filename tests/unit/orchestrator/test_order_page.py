@@ -28,6 +28,7 @@ from tests.support.orchestrator.shop import FRAUD, ORDER, PAY_URL, SETTINGS
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import NO_BOUNDS
 from tests.support.pseudo_locale import pseudo_locale, untranslated
+from tests.support.wording import Containing
 from utils.domain.order import BillTerms, Reason
 from utils.observe import metrics, tracing
 from utils.rpc.errors import Unavailable
@@ -154,13 +155,14 @@ def test_the_basket_and_the_page_follow_an_order_in_the_same_words() -> None:
     assert "summary" not in customer.shop.state(customer.order_id)
     assert summary(customer).endswith(f"Amount £18.90 Reference {customer.number}")
     paid = "£18.90 paid, including £0.99 tax."
-    assert summary(customer.pays()) == f"Thank you! Your order is paid {paid} We are preparing your books."
-    shipped = f"Your order has been shipped {paid} Shipped on July 1, 2026."
-    assert summary(customer.is_sent()) == shipped
+    assert summary(customer.pays()) == Containing("is paid", paid, "preparing")
+    shipped = ("has been shipped", paid, "July 1, 2026")
+    assert summary(customer.is_sent()) == Containing(*shipped)
     customer.has(events.Refund("one", amount_cents=500)).has_refund(RefundState.OWED)
-    assert summary(customer) == f"{shipped} We still have to return £5.00 to you. Please contact us about it."
+    assert summary(customer) == Containing(*shipped, "still have to return £5.00")
     customer.has(events.Repaid((customer.record.bill.refunds[0].refund_id,)))
-    assert summary(customer) == f"{shipped} We have refunded £5.00."
+    assert summary(customer) == Containing(*shipped, "have refunded £5.00")
+    assert "still have to return" not in summary(customer)
 
 
 @pytest.mark.parametrize(

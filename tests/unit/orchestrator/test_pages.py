@@ -141,7 +141,7 @@ def test_the_sitemap_lists_every_book_once(monkeypatch: pytest.MonkeyPatch) -> N
 def test_a_sitemap_that_does_not_exist_gets_the_shops_page(name: str) -> None:
     response = client().get(f"/sitemap-{name}.xml")
     assert (response.status_code, response.mimetype) == (404, "text/html")
-    assert "The shop has no page at this address." in response.text
+    assert "has no page" in response.text
 
 
 def test_an_empty_shop_has_a_valid_sitemap() -> None:

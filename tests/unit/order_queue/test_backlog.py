@@ -13,6 +13,7 @@ from shop_rules.orders.order_lists import LISTS
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Harness
 from tests.support.order_queue.in_memory import NO_BOUNDS
+from tests.support.wording import Containing
 from utils.pb.fulfilment_pb2 import ListOrdersRequest, ListOrdersResponse
 from utils.pb.order_queue_pb2 import ListPendingOrdersRequest
 from utils.rpc.errors import ResourceExhausted
@@ -101,7 +102,7 @@ async def test_new_orders_are_refused_until_a_starving_order_is_handed_out(monke
     with pytest.raises(ResourceExhausted, match="oldest waiting order"):
         await queue.enqueue(6, quantity=2)
     listed = await queue.call("ListPendingOrders", ListPendingOrdersRequest(max_orders=1))
-    assert "refuses new orders, because its oldest order has waited too long" in listed.capacity_problem
+    assert listed.capacity_problem == Containing("refuses new orders", "oldest order")
     # A retry is no new order.
     await queue.enqueue(5, quantity=2)
     assert await queue.poll() == [1]

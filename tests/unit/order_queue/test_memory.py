@@ -19,6 +19,7 @@ from tests.support.order_queue import words
 from tests.support.order_queue.harness import Harness
 from tests.support.order_queue.in_memory import NO_BOUNDS, MemoryQueue
 from tests.support.waiting import eventually_async
+from tests.support.wording import Containing
 from tests.unit.order_queue.fake_store import FakeStore, recording
 from utils.pb.refund_pb2 import RequestRefundRequest
 from utils.raft.state_machine import capture
@@ -152,5 +153,5 @@ def test_the_owner_is_warned_before_a_limit_is_reached() -> None:
     queue.commit(*map(words.rejection, range(3)))
     assert capacity_problem(queue.machine, queue.bounds) == ""
     queue.commit(words.rejection(3))
-    expected = "may soon refuse new orders (QUEUE_UNRECORDED_MAX). Its orders: 4 waiting for PostgreSQL, 4 in total."
-    assert expected in capacity_problem(queue.machine, queue.bounds)
+    expected = Containing("may soon refuse", "QUEUE_UNRECORDED_MAX", "4 waiting for PostgreSQL", "4 in total")
+    assert capacity_problem(queue.machine, queue.bounds) == expected

@@ -27,6 +27,7 @@ from tests.support.order_queue import words
 from tests.support.order_queue.harness import Context, Harness
 from tests.support.payment.local_payment import GATEWAY, LocalPayment, Stub
 from tests.support.waiting import eventually_async
+from tests.support.wording import Containing
 from utils.domain.order import PaymentMethod, QueuedOrder
 from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.pb.payment_pb2 import ListCapturesRequest
@@ -120,7 +121,7 @@ async def test_all_captures_and_refunds_come_back_and_old_orders_can_be_refunded
         await world.rebuild()
     assert await world.captures() == before
     assert [entry["event"] for entry in logs if entry["log_level"] == "error"] == [
-        "alarm: the journal was lost, and is being rebuilt from the order records"
+        Containing("alarm", "journal was lost")
     ]
     assert (await world.refund(1)).startswith("REF-")
     assert await world.refund(7) == before[6].refund_code

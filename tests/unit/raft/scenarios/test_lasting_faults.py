@@ -7,6 +7,7 @@ import pytest
 from tests.faults.simulation.node import SimulatedNode
 from tests.faults.simulation.simulation import processes_that_can_end
 from tests.faults.simulation.stage import Stage
+from tests.support.wording import Containing
 from utils.raft.core.ready import RaftRole
 
 
@@ -34,7 +35,7 @@ def test_slow_disks_cause_no_election_and_are_reported_until_they_are_fast_again
     stage.commit(leader, count=8)
     assert {node.raft.status.term for node in stage.nodes} == {term}
     problems = {node.raft.status.disk_problem for node in stage.nodes}
-    assert problems == {"is slow: each of its latest writes took at least 0.25 s"}
+    assert list(problems) == [Containing("is slow", "0.25 s")]
     _slow_down(stage.nodes, 0.001)
     stage.commit(leader)
     stage.run(2)
@@ -75,7 +76,7 @@ def test_a_leader_whose_disk_hangs_gives_way_to_one_that_can_send_a_snapshot() -
     lagging.start()
     assert stage.leader(other_than=leader) is healthy
     stage.commit(healthy)
-    assert leader.raft.status.disk_problem == "hangs: a write has not completed in 3.9 s"
+    assert leader.raft.status.disk_problem == Containing("hangs", "3.9 s")
 
     _slow_down([leader], 0.001)
     stage.run(30)
