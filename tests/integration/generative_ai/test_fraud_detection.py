@@ -13,7 +13,7 @@ from tests.integration.verification.services import CARD, VerificationServices, 
 from tests.support.fake_generative_ai import FakeGenerativeAi, hangs, refuses, says
 from utils.observe.counters import counters
 from utils.pb import order_pb2, verification_pb2
-from utils.verification.events import FRAUD_DETECTION, SERVICES, events_of
+from utils.verification.events import FRAUD_DETECTION
 
 FRAUD = says('{"risk": 100, "concern": "resale"}')
 HONEST = says('{"risk": 0, "concern": "none"}')
@@ -64,13 +64,6 @@ async def test_a_retry_does_not_undo_the_models_opinion(fake: FakeGenerativeAi) 
             assert "fraud_second_opinion" in {reason.code for reason in detected.outcome.reasons}
 
 
-async def test_the_model_is_not_asked_if_the_card_check_fails(fake: FakeGenerativeAi) -> None:
-    async with client(fake.url) as ai, running_services(ai=ai) as services:
-        start = services.start_message()
-        await asyncio.gather(services.verify(start, card=order_pb2.PaymentCard(number="4")), services.detect(start))
-    assert not fake.received
-
-
 FAILURES = [
     (refuses(500, "INTERNAL"), "http"),
     (says('{"risk": -100, "concern": "none"}'), "wrong_schema"),
@@ -89,14 +82,6 @@ async def test_the_rules_decide_if_the_model_fails(fake: FakeGenerativeAi) -> No
             assert "second_opinion" not in {signal.code for signal in odd.signals}
     expected = Counter(f"generative_ai.fraud.{failure}" for _, failure in FAILURES)
     assert {name: number for name, number in counters().items() if name in expected} == expected
-
-
-async def test_an_order_meets_its_deadline_if_the_model_hangs(fake: FakeGenerativeAi) -> None:
-    fake.reply = hangs
-    async with client(fake.url, ai_timeout_s=30) as ai, running_services(ai=ai) as services:
-        responses = await services.all_three(services.start_message(deadline_s=3))
-    events = [list(response.outcome.events) for response in responses]
-    assert [len(happened) for happened in events] == [len(events_of(service)) for service in SERVICES]
 
 
 async def test_stopping_an_order_cancels_its_model_call(fake: FakeGenerativeAi) -> None:

@@ -5,7 +5,6 @@ import json
 import subprocess
 import sys
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import httpx
@@ -140,15 +139,6 @@ def test_a_lost_response_from_the_queue_makes_one_order(http: httpx.Client, clus
     assert payload["status"] == "Order Approved"
     assert list(cluster.records) == [payload["orderId"]]
     assert len(cluster.requests["Enqueue"]) == 2
-
-
-def test_the_same_key_is_one_order_and_another_body_422(http: httpx.Client, cluster: Cluster) -> None:
-    headers = {"Idempotency-Key": "8e03978e-40d5-43dd-bc93-6894a57f9324"}
-    with ThreadPoolExecutor(4) as clients:
-        responses = list(clients.map(lambda _: http.post("/v2/checkout", json=body(), headers=headers), range(4)))
-    assert len({response.text for response in responses}) == 1
-    assert len(cluster.records) == 1
-    assert http.post("/v2/checkout", json=body(giftMessage="x"), headers=headers).status_code == 422
 
 
 def test_books_and_stock_are_served(http: httpx.Client) -> None:

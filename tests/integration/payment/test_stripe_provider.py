@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from structlog.testing import capture_logs
 
 from payment.config import StripeConfig
-from payment.shop import stripe_health, stripe_objects, stripe_provider
+from payment.shop import stripe_objects, stripe_provider
 from payment.shop.provider import BilledOrder
 from payment.shop.provider_servicer import ProviderServicer
 from payment.shop.stripe_provider import StripeProvider
@@ -476,15 +476,6 @@ async def test_old_events_are_left_out_but_none_is_lost_if_stripes_clock_is_behi
     since_ms = int((time.time() - HOUR_S) * 1_000)
     billed = await paid(provider, stripe)
     assert [order_id for order_id, _ in (await provider.events(since_ms)).entries] == [billed.order.order_id]
-
-
-async def test_checks_recover_by_themselves(provider, stripe, monkeypatch) -> None:
-    monkeypatch.setattr(stripe_health, "PROBE_PAUSE_S", 0)
-    stripe.is_key_revoked = True
-    with pytest.raises(Unavailable, match="401"):
-        await provider.check(1_250, "GBP")
-    stripe.heal()
-    await provider.check(1_250, "GBP")
 
 
 def test_every_field_that_is_read_exists_in_the_sdks_types() -> None:

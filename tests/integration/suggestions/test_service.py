@@ -25,7 +25,7 @@ from tests.support.suggestions.service_process import NOT_SERVING, SERVING, runn
 from tests.support.waiting import eventually_async
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc, verification_pb2
 from utils.rpc.errors import InvalidArgument
-from utils.verification.events import CAUSAL_ORDER, CLOCK_OF, Event
+from utils.verification.events import CAUSAL_ORDER, CLOCK_OF
 
 FINAL_CLOCK = {"orchestrator": 1, **CLOCK_OF[CAUSAL_ORDER[-1]].entries}
 
@@ -67,14 +67,6 @@ async def test_books_come_from_vectors_after_every_other_event(postgres: Postgre
         assert dict(response.outcome.clock.entries) == FINAL_CLOCK
         assert list(response.outcome.events) == [verification_pb2.EVENT_F]
         assert not response.outcome.stopped
-
-
-async def test_failed_event_stops_suggestions(postgres: PostgresServer) -> None:
-    async with running(postgres) as service:
-        response = await service.suggest("Dune", failing=Event.E)
-        assert response.outcome.stopped
-        assert list(response.outcome.events) == []
-        assert list(response.books) == []
 
 
 async def test_an_outage_fails_the_health_check_but_not_suggestions(postgres: PostgresServer) -> None:

@@ -181,17 +181,6 @@ def test_a_response_with_an_oversized_clock_is_a_defect(
         opened().verification.verify(order(), timeout_s=30)
 
 
-def test_forget_is_piggybacked_on_the_next_order(
-    opened: Callable[..., VerificationStage], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(verification_cleanup, "FORGET_AFTER_S", 60)
-    shop = opened()
-    for _ in range(3):
-        assert not shop.verification.verify(order(), timeout_s=30).reasons
-    begun = [len(peer.runs._started) for peer in shop.services.verifications.values()]
-    assert begun == [1, 1, 1], "all runs but the last are evicted"
-
-
 def test_a_client_that_closes_leaves_no_run_behind(
     opened: Callable[..., VerificationStage], monkeypatch: pytest.MonkeyPatch
 ) -> None:

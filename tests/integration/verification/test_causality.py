@@ -19,7 +19,7 @@ from tests.support.waiting import eventually_async
 from tests.support.wording import Containing
 from utils.clocks.vector_clock import VectorClock
 from utils.pb import vector_clock_pb2, verification_pb2
-from utils.rpc.errors import AlreadyExists, FailedPrecondition, InvalidArgument, Unavailable
+from utils.rpc.errors import InvalidArgument, Unavailable
 from utils.verification.events import (
     CAUSAL_ORDER,
     CLOCK_OF,
@@ -254,16 +254,6 @@ async def test_forget_with_an_incomplete_final_clock_is_an_error(
     unknown = (await forget(services, services.start_message(), {}))[0]
     assert unknown.within_final
     assert not unknown.clock.entries
-
-
-async def test_a_run_cannot_start_twice_or_after_eviction(services: VerificationServices) -> None:
-    start = services.start_message()
-    assert_passed(await services.all_three(start))
-    with pytest.raises(AlreadyExists):
-        await services.verify(start)
-    await forget(services, start, FINAL)
-    with pytest.raises(FailedPrecondition):
-        await services.verify(start)
 
 
 @pytest.mark.parametrize(

@@ -117,25 +117,6 @@ async def test_too_many_unknown_titles_are_refused(services: VerificationService
         await services.verify(services.start_message(), unknown_titles=["x"] * 101)
 
 
-async def test_the_same_card_and_customer_hundreds_of_times_raise_the_score_and_pass(
-    services: VerificationServices,
-) -> None:
-    scores = []
-    for _ in range(120):
-        start = services.start_message(deadline_s=30)
-        detected, verified = await asyncio.gather(services.detect(start), services.verify(start))
-        assert not detected.outcome.stopped
-        assert not verified.outcome.stopped
-        scores.append(detected.risk_score)
-    assert scores == sorted(scores)
-    assert (scores[0], scores[-1]) == (0, 10)
-    assert [signal.code for signal in detected.signals] == [
-        "customer_velocity",
-        "quick_repeat",
-        "payment_velocity",
-    ]
-
-
 async def test_the_retries_of_an_order_do_not_raise_its_fraud_score(services: VerificationServices) -> None:
     async def score_of(order_id: str) -> int:
         start = services.start_message()

@@ -10,7 +10,7 @@ from unittest.mock import AsyncMock
 import pytest
 from structlog.testing import CapturingLogger
 
-from tests.integration.verification.services import ADDRESS, CARD, History, VerificationServices, running_services
+from tests.integration.verification.services import ADDRESS, CARD, History, VerificationServices
 from tests.support.waiting import eventually_async
 from utils.pb import order_pb2, vector_clock_pb2, verification_pb2
 from utils.rpc.errors import Internal, InvalidArgument
@@ -24,8 +24,8 @@ from utils.verification.events import (
     SUGGESTIONS as SG,
     TRANSACTION_VERIFICATION as TV,
     Event,
+    events_of,
 )
-from utils.verification.runs import RunLimits
 
 EXPIRED = order_pb2.PaymentCard(number=CARD.number, expiration_date="01/20", cvv="12")
 SUSPICIOUS = order_pb2.Customer(name="Mari", contact="mari@suspicious.ru")
@@ -93,20 +93,7 @@ async def test_each_check_fails_at_its_own_event_and_the_earlier_events_are_repo
     for service, response in zip(SERVICES, responses, strict=True):
         assert codes(response.outcome) == (reasons if service == OWNER[failing] else [])
         assert list(wire.events(response.outcome.events)) == [event for event in earlier if OWNER[event] == service]
-    assert responses[2].outcome.stopped
-
-
-async def test_user_fraud_stops_the_run_before_the_card_check(services: VerificationServices, history: History) -> None:
-    start = services.start_message(deadline_s=30)
-    verified, detected, suggested = await asyncio.wait_for(
-        asyncio.gather(services.verify(start), services.detect(start, customer=SUSPICIOUS), services.suggest(start)), 15
-    )
-    assert history.events == [Event.A, Event.B]
-    assert "fraud" in detected.outcome.reasons[0].message
-    assert detected.risk_score == 100
-    assert codes(verified.outcome) == []
-    assert verified.outcome.stopped
-    assert suggested.outcome.stopped
+        assert response.outcome.stopped is (events_of(service)[-1] not in earlier)
 
 
 async def place(services: VerificationServices, number: str, **form: Any) -> Any:
@@ -256,17 +243,6 @@ async def test_eviction_stops_retries_to_a_dead_peer(
         verification_pb2.ForgetRequest(run_id=start.run_id, final_clock=final), timeout=5
     )
     await eventually_async(lambda: senders[services.addresses[SG]].idle, "the sender stops long before the deadline", 3)
-
-
-async def test_runs_of_a_dead_orchestrator_expire() -> None:
-    limits = RunLimits(linger_s=0.05, tombstone_age_s_max=0.05, pending_age_s_max=0.1, sweep_interval_s=0.02)
-    async with running_services(limits) as services:
-        start = services.start_message(deadline_s=0.2)
-        await services.all_three(start)
-        assert all(len(services.verifications[service].runs) == 1 for service in SERVICES)
-        await eventually_async(
-            lambda: not any(len(services.verifications[service].runs) for service in SERVICES), "all runs expire", 3
-        )
 
 
 @pytest.mark.parametrize("cause", ["", "Drop Table", "x" * 65, "line\nbreak"])

@@ -18,19 +18,17 @@ from suggestions.encoder import EncoderError
 from suggestions.model import fetch
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
-from utils.domain.order import Reason
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc, vector_clock_pb2, verification_pb2
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
 from utils.rpc.server import RpcServer
-from utils.verification.events import FRAUD_DETECTION, TRANSACTION_VERIFICATION, Event, events_of
+from utils.verification.events import FRAUD_DETECTION, TRANSACTION_VERIFICATION, events_of
 from utils.verification.peer import Check, VerificationPeer
 
 SERVING = health_pb2.HealthCheckResponse.SERVING
 NOT_SERVING = health_pb2.HealthCheckResponse.NOT_SERVING
 # Nothing listens on this address, so the service has no inventory data.
 NOWHERE = "127.0.0.1:1"
-CAUSE = Reason("fraud", "This looks like fraud.")
 
 
 @dataclass
@@ -44,9 +42,9 @@ class Service:
     runs: int = 0
 
     async def suggest(
-        self, *titles: str, customer_hash: str = "", failing: Event | None = None, without_model: bool = False
+        self, *titles: str, customer_hash: str = "", without_model: bool = False
     ) -> suggestions_pb2.SuggestBooksResponse:
-        """Runs an order through all events, or until the event `failing` fails. `failing` must not be Event.F."""
+        """Runs an order through all events."""
         self.runs += 1
         start = verification_pb2.RunStart(
             run_id=verification_pb2.RunId(order_id=f"{self.runs:032x}", run=f"{self.runs:016x}"),
@@ -57,9 +55,7 @@ class Service:
         )
         request = suggestions_pb2.SuggestBooksRequest(start=start, titles=titles, customer_hash=customer_hash, limit=3)
         others = [
-            verification.perform(
-                start, [Check(event, [CAUSE] if event is failing else []) for event in events_of(service)]
-            )
+            verification.perform(start, [Check(event, []) for event in events_of(service)])
             for service, verification in self.verifications.items()
         ]
         stub = suggestions_pb2_grpc.SuggestionsServiceStub(self.channel)

@@ -9,7 +9,7 @@ from hypothesis import given, strategies as st
 from fraud_detection.config import FraudDetectionConfig
 from fraud_detection.detector import Detector
 from fraud_detection.fingerprint import Fingerprints
-from fraud_detection.rules import Assessment, Instrument, OrderFacts, Signal, SignalKind
+from fraud_detection.rules import CAPS, Assessment, Instrument, OrderFacts, Signal, SignalKind
 from utils.config import ConfigError, from_environment
 from utils.domain.order import Address, Customer, OrderItem, Reason
 
@@ -57,6 +57,16 @@ def test_somebody_who_tests_stolen_cards_is_soon_rejected() -> None:
 
 def codes(assessment: Assessment) -> set[str]:
     return {signal.reason.code for signal in assessment.signals}
+
+
+def test_the_same_card_and_customer_over_a_hundred_times_raise_the_score_and_pass() -> None:
+    ours = detector()
+    assessments = [ours.judge(facts(), number / 20) for number in range(120)]
+    scores = [assessment.score for assessment in assessments]
+    assert not any(map(rejected, assessments))
+    assert scores == sorted(scores)
+    assert (scores[0], scores[-1]) == (0, CAPS[SignalKind.PACE])
+    assert codes(assessments[-1]) == {"customer_velocity", "quick_repeat", "payment_velocity"}
 
 
 @pytest.mark.parametrize("contact", ["joe+{}@example.com", "JOE+shop{}@Example.com", "j{dots}oe@googlemail.com"])

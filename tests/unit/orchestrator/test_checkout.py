@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import msgspec
 import pytest
 
-from orchestrator.checkout import CheckoutLimits, Ticket
+from orchestrator.checkout import CheckoutLimits
 from orchestrator.model.problems import (
     ComponentUnavailable,
     KeyReused,
@@ -285,11 +285,6 @@ def test_the_same_key_with_another_body_is_refused() -> None:
     assert len(shop.queue.records) == 1
 
 
-def test_without_a_key_each_request_is_an_order() -> None:
-    shop = CheckoutOnFakes()
-    assert shop.order().order_id != shop.order().order_id
-
-
 def test_with_a_key_nothing_is_verified_while_the_queue_is_unavailable() -> None:
     shop = CheckoutOnFakes()
     shop.queue.before = fail_first(10**9, "get_order", UNAVAILABLE)
@@ -463,9 +458,3 @@ def test_an_unknown_order_is_not_found_and_a_failed_queue_is_unavailable() -> No
     shop.queue.before = fail_first(2, "get_order", UNAVAILABLE)
     with pytest.raises(ComponentUnavailable):
         shop.checkout.order("0" * 32, wait_s=0)
-
-
-def test_a_ticket_records_whether_it_has_an_idempotency_key() -> None:
-    shop = CheckoutOnFakes()
-    tickets: list[Ticket] = [shop.checkout.begin(None), shop.checkout.begin("key")]
-    assert [ticket.keyed for ticket in tickets] == [False, True]

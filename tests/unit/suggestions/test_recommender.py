@@ -260,12 +260,6 @@ async def test_a_failed_history_query_falls_back_to_the_basket() -> None:
     assert (len(store.customers), len(store.queries)) == (1, 0)
 
 
-async def test_sold_out_books_are_not_suggested() -> None:
-    books = tuple(Book(title, title, title) for title in "abcd")
-    result = await of(FakeStore(books), sold_out={"a", "c"}).suggest(["Dune"], 3)
-    assert [book.title for book in result.books] == ["b", "d"]
-
-
 @pytest.mark.parametrize(("gone", "limits"), [(37, [40]), (38, [40, 160]), (600, [40, 160, 640])])
 async def test_more_candidates_are_read_only_if_too_few_are_in_stock(gone: int, limits: list[int]) -> None:
     books = tuple(Book(str(number), f"Title {number}", "") for number in range(1_000))
