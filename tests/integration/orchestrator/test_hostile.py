@@ -233,7 +233,7 @@ def test_pipelined_requests_are_answered_in_their_order(server: Orchestrator) ->
     assert [status for status, _ in received] == [200, 404, 404] * 20 + [200]
 
 
-# Origins, spoofed headers and other clients' idempotency keys
+# Origins and spoofed headers
 
 
 @pytest.mark.parametrize("origin", ["http://evil.example", "http://localhost:8080@evil.example", "null"])
@@ -262,17 +262,3 @@ def test_spoofed_host_headers_are_not_reflected(http: httpx.Client) -> None:
         http.post("/checkout", content=b"{", headers=spoofed),
     ):
         assert "evil" not in f"{response.headers} {response.text}"
-
-
-@hostile
-@given(key=st.text("abcXYZ019-_.:", min_size=1, max_size=8), changed=orders())
-def test_another_customer_s_key_reveals_nothing_about_their_order(http: httpx.Client, key: str, changed: Any) -> None:
-    theirs = body(user={"name": "Ada", "contact": f"{key}@example.com"})
-    headers = {"Idempotency-Key": f"shared-{key}"}
-    first = http.post("/v2/checkout", json=theirs, headers=headers)
-    assert first.status_code == 200
-    text = json.dumps(changed).encode("utf-8", "surrogatepass")
-    other = http.post("/v2/checkout", content=text, headers=headers)
-    assert other.status_code in {400, 422}
-    assert first.json()["orderId"] not in f"{other.headers} {other.text}"
-    assert http.post("/v2/checkout", json=theirs, headers=headers).json() == first.json()

@@ -157,6 +157,11 @@ def test_a_retry_gets_the_same_response_after_the_order_has_completed(shop: AppO
     assert shop.post("/checkout", headers=headers).get_json()["status"] == "Order Approved"
     reused = shop.post("/v2/checkout", headers=headers, giftMessage="Another")
     assert (reused.status_code, reused.get_json()["error"]["code"]) == (422, "idempotency_key_reused")
+    invalid = shop.post("/v2/checkout", headers=headers, items=1)
+    assert invalid.status_code in {400, 422}
+    for refusal in (reused, invalid):
+        assert first.get_json()["orderId"] not in f"{refusal.headers} {refusal.text}", "the key may be a stranger's"
+    assert shop.post("/v2/checkout", headers=headers).get_json() == first.get_json()
 
 
 def test_a_lost_response_is_recovered_by_its_key_alone(shop: AppOnFakes) -> None:
