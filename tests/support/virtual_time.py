@@ -26,3 +26,7 @@ class VirtualTimeLoop(asyncio.SelectorEventLoop):
 
     def time(self) -> float:
         return self._clock.now
+
+    def stall(self, seconds: float) -> None:
+        """Lets time pass while nothing runs, as in a paused process."""
+        self._clock.now += seconds

@@ -130,6 +130,16 @@ async def test_the_silence_limit_grows_only_if_the_peer_turns_out_to_be_alive(
             await echo(channel, "a")
 
 
+async def test_the_callers_own_pause_does_not_count_as_the_peers_silence(
+    network: MemoryNetwork, channel: Channel
+) -> None:
+    network.delays["payment", "caller"] = 0.1
+    call = asyncio.create_task(echo(channel, "small", timeout_s=60))
+    await asyncio.sleep(0.01)
+    asyncio.get_running_loop().stall(2 * SILENCE_S_MAX)
+    assert await call == "small"
+
+
 async def test_a_starved_caller_waits_longer_for_a_response(network: MemoryNetwork, channel: Channel) -> None:
     while starvation().factor < 4:
         starvation().add_mistake()
