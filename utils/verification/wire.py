@@ -79,12 +79,12 @@ def cause(text: str) -> str:
 def notification(run: LocalRun) -> verification_pb2.Notification:
     """Builds a notification. It also names this service's events, because older versions wait for the names."""
     message = verification_pb2.Notification(
-        run_id={"order_id": run.run_id.order_id, "run": run.run_id.run},
         sender=run.service,
         events=[_EVENTS_TO_PROTO[event] for event in run.own_events],
         stop_cause=(run.stop_cause or "") if run.has_failed else "",
         uses_model=run.uses_model,
     )
+    message.run_id.order_id, message.run_id.run = run.run_id.order_id, run.run_id.run
     write_clock(message.clock, run.clock)
     return message
 
