@@ -23,6 +23,8 @@ from tests.support.waiting import eventually
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 
 TITLE = "A Year among the Whales"
+# A book with only a title gives no reason to suggest another, but a sample book has enough candidates.
+SAMPLE_TITLE = "The Great Gatsby"
 GOOGLE_PORT = 8099
 
 # The images contain no tests, so this script includes the fake's source. It runs until its input ends.
@@ -100,9 +102,11 @@ def worker_after_embedding(container: str, books: int) -> str:
 
 
 def nearest_by_vectors() -> list[dict[str, str]]:
-    query = {"title": TITLE, "limit": str(CANDIDATES)}
+    query = {"title": SAMPLE_TITLE, "limit": str(CANDIDATES)}
     body = httpx.get(f"{ORCHESTRATOR_URL}/books/recommendations", params=query, trust_env=False).json()
-    return list(body["books"]) if body.get("source") == "vectors" else []
+    books = body["books"] if body.get("source") == "vectors" else []
+    # An order does not store the reasons.
+    return [{field: value for field, value in book.items() if field != "reason"} for book in books]
 
 
 def test_an_order_shows_the_models_choice_among_books_that_sentence_transformers_embedded(
@@ -120,7 +124,7 @@ def test_an_order_shows_the_models_choice_among_books_that_sentence_transformers
     script = ("python", "-c", LIBRARIES_WITH_THE_STORED_VECTOR, TITLE)
     assert compose("run", "--rm", "--no-deps", "-T", "suggestions", *script).split() == ["sentence-transformers"]
 
-    order: dict[str, Any] = checkout(TITLE)
+    order: dict[str, Any] = checkout(SAMPLE_TITLE)
 
     assert order["status"] == "Order Approved"
     candidates = eventually(nearest_by_vectors, "pgvector finds the nearest books")
