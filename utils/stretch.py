@@ -108,9 +108,13 @@ class Starvation(Stretch):
         return self.factor > 1 and asyncio.get_running_loop().time() - self._mistaken_at < _FORGET_S
 
     def woke(self, due_at: float) -> None:
+        late_s = asyncio.get_running_loop().time() - due_at
         # One pause delays many timers, but is one mistake.
-        if due_at > self._mistaken_at and asyncio.get_running_loop().time() - due_at > LATE_WAKE_UP_S:
+        if due_at > self._mistaken_at and late_s > LATE_WAKE_UP_S:
             self.add_mistake()
+        elif self.factor > 1:
+            # The stretch itself has reduced the delays. If it shrank now, the machine would be overloaded again.
+            self.note_response(late_s, LATE_WAKE_UP_S)
 
 
 _starvations: "weakref.WeakKeyDictionary[Hashable, Starvation]" = weakref.WeakKeyDictionary()

@@ -39,7 +39,10 @@ class Pace:
     def leader_factor(self) -> int:
         """A leader's ticks also space its heartbeats, so they stay well below those of enough followers."""
         factors = self._followers.values()
-        if not factors or max(factors) == 1:
+        if not factors:
+            # A new leader would otherwise step down before its starved followers could report their factors.
+            return max(self._late_peers.factor, self._starvation.factor // 2)
+        if max(factors) == 1:
             return self._late_peers.factor
         tolerated = min(self._starvation.factor, statistics.median_high(factors))
         # The quorum check waits for half of the followers, however fast this node is.

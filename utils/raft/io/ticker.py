@@ -41,7 +41,7 @@ class Ticker:
         """
         now = asyncio.get_running_loop().time()
         # A busy node gets here before its overdue timer has fired, and then cancels that timer.
-        if now - self._due_at > LATE_WAKE_UP_S:
+        if now - self._due_at > LATE_WAKE_UP_S / 2:
             starvation().woke(self._due_at)
         # A timer may fire a little early.
         ticks = round((min(now, self._due_at) - self._counted_until) / self._interval_s)
