@@ -81,6 +81,19 @@ def test_only_repeated_late_wake_ups_count_as_starvation(pauses: int, late_s: fl
     assert in_virtual_time(scenario) == factor
 
 
+@pytest.mark.parametrize(("late_s", "factor"), [(0.15, 4), (0.05, 1)])
+def test_starvation_ends_only_once_the_wake_ups_are_well_in_time(late_s: float, factor: int) -> None:
+    async def scenario() -> int:
+        while starvation().factor < 4:
+            starvation().add_mistake()
+        for _ in range(30):
+            await asyncio.sleep(1)
+            starvation().woke(asyncio.get_running_loop().time() - late_s)
+        return starvation().factor
+
+    assert in_virtual_time(scenario) == factor
+
+
 @pytest.mark.parametrize(("every_s", "pause_s"), [(1, 4), (5, 10), (60, 60)])
 def test_a_starved_process_repeats_short_background_work_less_often(every_s: float, pause_s: float) -> None:
     async def scenario() -> float:

@@ -39,8 +39,15 @@ async def test_a_leader_slows_down_only_together_with_a_majority(
     pace = Pace()
     pace.received([RaftMessage(str(node), "a", RESPONSE, stretch=stretch) for node, stretch in enumerate(followers)])
     assert pace.leader_factor == factor
+
+
+@pytest.mark.parametrize(("own", "factor"), [(1, 1), (16, 8)])
+async def test_a_new_leader_assumes_that_its_followers_are_as_starved_as_it_is(own: int, factor: int) -> None:
+    starve(own)
+    pace = Pace()
+    pace.received([RaftMessage("b", "a", RESPONSE, stretch=4)])
     pace.elected()
-    assert pace.leader_factor == 1
+    assert pace.leader_factor == factor
 
 
 @pytest.mark.parametrize(("own", "ago_s", "factor"), [(1, 0, 1), (2, 0, 8), (2, 5, 2)])
