@@ -40,7 +40,8 @@ class Ticker:
         election even though the leader's heartbeats are waiting to be read.
         """
         now = asyncio.get_running_loop().time()
-        # A busy node gets here before its overdue timer has fired, and then cancels that timer.
+        # A busy node gets here before its overdue timer has fired, and then cancels that timer. Half of a late
+        # wake-up is enough to keep a stretch.
         if now - self._due_at > LATE_WAKE_UP_S / 2:
             starvation().woke(self._due_at)
         # A timer may fire a little early.
