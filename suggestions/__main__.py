@@ -1,6 +1,7 @@
 """Runs suggestions: `python -m suggestions`."""
 
 import asyncio
+import os
 from contextlib import AsyncExitStack, suppress
 from functools import partial
 
@@ -130,3 +131,5 @@ async def main(stopping: asyncio.Event) -> None:
 
 if __name__ == "__main__":
     run_service(main)
+    # A normal exit would wait for the thread that loads the model, and unload torch. Docker allows a stop only 10 s.
+    os._exit(0)

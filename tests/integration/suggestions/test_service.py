@@ -8,6 +8,7 @@ import asyncio
 import os
 import signal
 import sys
+from pathlib import Path
 from typing import Any
 
 import httpx
@@ -133,6 +134,17 @@ async def test_signal_ends_the_process_cleanly(postgres: PostgresServer, paused:
         finally:
             if paused:
                 postgres.resume()
+
+
+async def test_signal_ends_the_process_while_the_model_is_loading(postgres: PostgresServer, tmp_path: Path) -> None:
+    weights = tmp_path / "model.safetensors"
+    os.mkfifo(weights)
+    async with running(postgres, EMBEDDER_DIR=str(tmp_path)) as service:
+        # Opening the pipe waits for the service to open it. The service then waits for the weights.
+        with await asyncio.to_thread(weights.open, "wb"):
+            service.process.send_signal(signal.SIGTERM)
+            async with asyncio.timeout(30):
+                assert await service.process.wait() == 0
 
 
 async def test_missing_variable_is_named() -> None:
