@@ -82,7 +82,7 @@ def message_from_proto(proto: raft_pb2.Message) -> messages.RaftMessage:
 
 def _entry_from_proto(entry: raft_pb2.Entry) -> messages.LogEntry:
     if (kind := _KINDS.get(entry.kind)) is None:
-        raise ValueError(f"entry {entry.index} is of the unknown kind {entry.kind}")
+        raise ValueError(f"{entry.kind} is not a valid EntryKind")
     return messages.LogEntry(entry.index, entry.term, kind, entry.data)
 
 
