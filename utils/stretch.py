@@ -1,8 +1,8 @@
 """Lets timeouts grow while they keep proving too short, and shrink again afterwards.
 
 Delays have no known bound, so a protocol with fixed timeouts can fail for ever. It is live only if they grow with each
-mistake (Chandra and Toueg 1996). A peer that stays silent proves nothing, so a crash slows no later failover. Only
-a connection cannot tell a late peer from one that returns after a power cut, and counts both as mistakes.
+mistake (Chandra and Toueg 1996). A peer that stays silent proves nothing, so a crash slows no later failover.
+Connections are an exception: to them, a peer that returns after a power cut looks late, so it counts as a mistake.
 
 A timeout that ends too early also causes work: an election, a handshake or a retry. On a starved machine, that work
 causes more timeouts. A process that keeps waking up late therefore stretches all its timeouts and its periodic work.

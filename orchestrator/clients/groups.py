@@ -10,7 +10,7 @@ the services, and both cores have work.
 | fault | the waiting orders |
 |---|---|
 | the other group is stuck, for example in an election | leave for verification after WAIT_S_MAX |
-| a member's verification is slow, hangs or is retried | wait as long again as their own took, at most WAIT_S_MAX |
+| a member's verification is slow, hangs or is retried | wait for the duration of their own, at most WAIT_S_MAX |
 | a member is rejected, or fails | stop waiting for it when its checkout ends |
 """
 

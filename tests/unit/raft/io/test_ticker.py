@@ -99,6 +99,15 @@ def test_a_busy_node_notices_that_it_is_starved_although_its_timer_never_fires(c
     assert starvation().factor == 2
 
 
+@pytest.mark.parametrize(("late_s", "factor"), [(0.15, 2), (0.05, 1)])
+def test_a_node_keeps_its_stretch_while_it_is_a_little_late(clock: Clock, late_s: float, factor: int) -> None:
+    node = Node()
+    for now in (3.0, 6.0, 9.0, *(second + late_s for second in range(10, 40))):
+        clock.now = now
+        node.work()
+    assert starvation().factor == factor
+
+
 def test_a_node_that_has_stopped_is_not_woken(clock: Clock) -> None:
     node = Node()
     node.ticker.stop()
