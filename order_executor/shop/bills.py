@@ -26,7 +26,7 @@ from msgspec.structs import replace
 from order_executor.failing_steps import FailingSteps
 from order_executor.retry_policy import OPERATION_TIMEOUT_S, REFUND_POLL_WAIT_S, until_answered
 from order_executor.shop.unread_events import UnreadEvents
-from shop_rules.billing.bill_events import BillEvent, NotOpened, Restocked
+from shop_rules.billing.bill_events import PROVIDER_EVENTS_KEPT_MS, BillEvent, NotOpened, Restocked
 from shop_rules.billing.bill_steps import Step, StepKind
 from shop_rules.billing.lost_sales import skipped_restock
 from shop_rules.convert import event_from_proto, event_to_proto, order_record_from_proto
@@ -49,7 +49,6 @@ log = get_logger()
 # Stripe allows 25 calls per second to one endpoint, and a call takes about half a second.
 STEPS_MAX: Final = 8
 _PROVIDER_TIMEOUT_S: Final = 16.0
-_EVENTS_KEPT_MS: Final = 30 * 86_400_000
 # Each listing overlaps the previous one, because an event can be listed late and clocks differ.
 _EVENTS_OVERLAP_MS: Final = 5 * 60_000
 # In a busy shop, that overlap holds too many events to report them one at a time.
@@ -171,7 +170,7 @@ class Bills:
             loop = asyncio.get_running_loop()
             next_at = loop.time() + self._events_interval_s
             began_at_ms = _now_ms()
-            since_ms = max(min(read_to_ms, began_at_ms) - _EVENTS_OVERLAP_MS, began_at_ms - _EVENTS_KEPT_MS)
+            since_ms = max(min(read_to_ms, began_at_ms) - _EVENTS_OVERLAP_MS, began_at_ms - PROVIDER_EVENTS_KEPT_MS)
             with self._unread.listing(had_events=read_to_ms > 0):
                 moves_mark = await self._report_events(since_ms)
             # A shop without events writes nothing, so older nodes can still read the log of a demonstration shop.

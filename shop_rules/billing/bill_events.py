@@ -18,6 +18,8 @@ from utils.domain.personal import Personal
 
 # The key of a request to refund everything that is left.
 WHOLE: Final = "whole"
+# Stripe lists an event for this long.
+PROVIDER_EVENTS_KEPT_MS: Final = 30 * 86_400_000
 
 
 class BillRefusedError(ChangeRefusedError):

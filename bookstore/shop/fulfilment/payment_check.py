@@ -3,6 +3,7 @@
 | what happens | the result |
 |---|---|
 | Stripe has a refund or a dispute that the bill lacks. | The order is refused until the shop has read that event. |
+| The same, but the order is older than Stripe's events. | The shop may never read it, so the owner is only warned. |
 | Stripe or the payment service is slow, down or too old. | The owner is warned, and goes on. A batch waits only once. |
 | The key does not know the payment. | The same, but the other orders of the batch are still checked. |
 
@@ -11,13 +12,14 @@ Nothing is recorded here, because only the executors may report Stripe's events 
 
 import asyncio
 import contextlib
+import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError, RefusedError
-from shop_rules.billing.bill_events import BillEvent, RefundReported
+from shop_rules.billing.bill_events import PROVIDER_EVENTS_KEPT_MS, BillEvent, RefundReported
 from shop_rules.convert import event_from_proto
 from shop_rules.record.bill import Bill, RefundState
 from shop_rules.record.dispute_keys import marked
@@ -42,6 +44,7 @@ class PaymentCheck:
     cause: str = "Stripe did not respond in time."
     # Says why an order must stay in the shop, by its id.
     obstacles: dict[str, str] = field(default_factory=dict)
+    warnings: list[str] = field(default_factory=list)
 
     def require_standing(self, record: OrderRecord) -> None:
         """Raises RefusedError."""
@@ -54,6 +57,8 @@ def check_payments(shop: Shop, records: Iterable[OrderRecord], warn: Warn) -> Pa
     check = PaymentCheck({it.order_id: it for it in records if it.bill and it.bill.payment_id and not it.is_sent})
     if check.unchecked:
         shop.run(_ask_all, shop, check)
+    for warning in check.warnings:
+        warn(warning)
     if numbers := [record.number for record in check.unchecked.values()]:
         orders = f"order{'s' * (len(numbers) > 1)} {', '.join(numbers)}"
         advice = f"Look for a new refund or dispute of {orders} in Stripe's dashboard. The shop could not check."
@@ -91,11 +96,18 @@ async def _ask(shop: Shop, record: OrderRecord, check: PaymentCheck) -> None:
     request = ReadPaymentRequest(payment_id=record.bill.payment_id)
     response = await shop.provider.ReadPayment(request, timeout=_TIMEOUT_S)
     del check.unchecked[record.order_id]
-    for event in response.events:
-        if news := _news(record.bill, event_from_proto(event)):
-            check.obstacles[record.order_id] = (
-                f"Stripe has a new {news} of its payment. The order's page will show it, usually within an hour"
-            )
+    news = next(filter(None, (_news(record.bill, event_from_proto(event)) for event in response.events)), None)
+    if news is None:
+        return
+    if time.time() * 1_000 - record.accepted_at_ms > PROVIDER_EVENTS_KEPT_MS:
+        check.warnings.append(
+            f"Stripe has a {news} that order {record.number} does not show. "
+            "Look at the payment in Stripe's dashboard before the books leave."
+        )
+    else:
+        check.obstacles[record.order_id] = (
+            f"Stripe has a new {news} of its payment. The order's page will show it, usually within an hour"
+        )
 
 
 def _news(bill: Bill, event: BillEvent | None) -> str:

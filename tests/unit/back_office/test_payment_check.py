@@ -1,5 +1,6 @@
 """Before a card order leaves the shop, Stripe is asked for refunds and disputes that the shop has not read yet."""
 
+import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
@@ -29,11 +30,12 @@ class CardShop:
     stripe: FakeStripe
     provider: StripeProvider
 
-    def sell(self, delivery: Delivery = ADA) -> tuple[str, str]:
+    def sell(self, delivery: Delivery = ADA, age_days: int = 0) -> tuple[str, str]:
         """Returns the number and the payment page of a paid order."""
         queue, run = self.office.queue, self.office.shop.run
-        terms = BillTerms(due_at_ms=3_600_000, shop_name="Quay Books", return_url="https://shop.example/")
-        number = queue.order("stripe", delivery, page="", terms=terms, accepted_at_ms=1)
+        at_ms = int(time.time() - age_days * 86_400) * 1_000
+        terms = BillTerms(due_at_ms=at_ms + 3_600_000, shop_name="Quay Books", return_url="https://shop.example/")
+        number = queue.order("stripe", delivery, page="", terms=terms, accepted_at_ms=at_ms)
         page = run(self.provider.open, BilledOrder(queue.record(number).order, number, queue.bill(number)))
         queue.happens(number, page)
         self.stripe.pay(page.url)
@@ -77,6 +79,17 @@ def test_an_order_waits_until_the_shop_has_read_its_refund_or_dispute(
     cards.read_events_and_release(number)
     assert WARNING not in press(cards.office, number, SHIP).text
     assert cards.is_sent(number)
+
+
+@pytest.mark.parametrize(("age_days", "is_sent"), [(29, False), (31, True)])
+def test_an_order_does_not_wait_for_an_event_that_stripe_may_have_deleted(
+    cards: CardShop, age_days: int, is_sent: bool
+) -> None:
+    number, page = cards.sell(age_days=age_days)
+    cards.stripe.refund_in_dashboard(page, 100)
+    text = press(cards.office, number, SHIP).text
+    assert (f"Stripe has a refund that order {number} does not show" in text) is is_sent
+    assert cards.is_sent(number) is is_sent
 
 
 def test_a_known_inquiry_that_has_become_a_chargeback_is_news_until_it_is_won(cards: CardShop) -> None:
