@@ -131,5 +131,7 @@ def test_an_order_shows_the_models_choice_among_books_that_sentence_transformers
     assert len(candidates) == CANDIDATES
     # The fake prefers the last candidates, and the fallback would take the first.
     assert order["suggestedBooks"] == candidates[::-1][:SUGGESTIONS_MAX]
-    (assessment,) = logged(compose.container("fraud_detection"), "order assessed")
+    # An order's lines are written in batches.
+    fraud_detection = compose.container("fraud_detection")
+    (assessment,) = eventually(lambda: logged(fraud_detection, "order assessed"), "the assessment is logged")
     assert "second_opinion" in assessment["signals"]
