@@ -80,7 +80,7 @@ class Witness:
             candidates = [self._acknowledged] if self._attempted is None else [self._acknowledged, self._attempted]
             found = (state.hard_state, tuple(entry for entry in state.entries if entry.index > snapshot_index))
             expected = [
-                (hard_state, self._kept(log, state.snapshot))
+                (_in_term_of(state.snapshot, hard_state), self._kept(log, state.snapshot))
                 for log in candidates
                 for hard_state in _after_restart(log.hard_state)
             ]
@@ -107,6 +107,12 @@ def _after_restart(stored: HardState) -> list[HardState]:
         # This doubt is not on the disk, so it depends on the node's RAFT_RECOVERY.
         return [HardState(), HardState(doubt=Doubt.EMPTY)]
     return [stored, replace(stored, doubt=max(stored.doubt, Doubt.UNCONFIRMED))]
+
+
+def _in_term_of(snapshot: RaftSnapshot, stored: HardState) -> HardState:
+    """A node may crash between a leader's snapshot and that leader's term."""
+    term = snapshot.last_included_term
+    return stored if stored.current_term >= term else replace(stored, current_term=term, voted_for=None)
 
 
 class WitnessedStorage:

@@ -280,6 +280,9 @@ class FileStorage:
             log.warning("the snapshot replaces the log", index=self._snapshot_index, entries=len(entries))
             base, entries = LogBase(snapshot.last_included_index, snapshot.last_included_term), []
             self.begin_log(base, None, entries)
+        if self._hard_state.current_term < snapshot.last_included_term:
+            # A leader's snapshot is saved before its term. Peers refuse a candidate whose log is newer than its term.
+            self.append(replace(self._hard_state, current_term=snapshot.last_included_term, voted_for=None), ())
         return StoredState(self._hard_state, snapshot, base, tuple(entries))
 
     def _check_end(self, last_record: LastRecord, base: LogBase, entries: Sequence[LogEntry], *, is_torn: bool) -> None:

@@ -3,6 +3,8 @@
 import asyncio
 from collections.abc import Callable, Collection, Sequence
 
+from msgspec.structs import replace
+
 from utils.raft.core.log import continues_from
 from utils.raft.core.messages import LogBase, LogEntry, RaftMessage, RaftSnapshot
 from utils.raft.core.ready import HardState
@@ -28,6 +30,8 @@ class MemoryStorage:
         if not continues_from(self.snapshot, self.base, self.entries):
             self.base = LogBase(self.snapshot.last_included_index, self.snapshot.last_included_term)
             self.entries = []
+        if self.hard_state.current_term < self.snapshot.last_included_term:
+            self.hard_state = replace(self.hard_state, current_term=self.snapshot.last_included_term, voted_for=None)
         return StoredState(self.hard_state, self.snapshot, self.base, tuple(self.entries))
 
     def append(self, hard_state: HardState | None, entries: Sequence[LogEntry]) -> None:

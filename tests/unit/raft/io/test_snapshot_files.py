@@ -90,6 +90,16 @@ def test_a_log_that_the_snapshot_was_to_replace_is_gone_after_a_power_cut(storag
     storage.close()
 
 
+def test_a_power_cut_between_a_snapshot_and_its_term_leaves_the_node_in_that_term(storage: Storage) -> None:
+    storage.open()
+    storage.append(HardState(1, "node_2"), entries(1, 3))
+    storage.save_snapshot(RaftSnapshot(5, 2, b"", b"of a later leader"))
+    for _ in range(2):
+        storage.close()
+        assert storage.open().hard_state == HardState(2)
+    storage.close()
+
+
 def test_obsolete_files_are_removed_after_an_interrupted_clean_up(tmp_path: Path) -> None:
     storage = storage_in(tmp_path, file_bytes_max=1)
     storage.open()
