@@ -84,10 +84,12 @@ class Operators:
     def _remove(self, node_id: str) -> None:
         """The operator names any member, so only the leader's guard keeps a dead machine from stopping the cluster.
 
-        The guard cannot know of data that was lost a moment ago, so the operator allows for that loss.
+        The guard cannot know of data that was lost a moment ago, nor that a learner has died just before its promotion.
+        The operator allows for both.
         """
-        has_lost_data = any(node.has_lost_data for node in self._nodes)
-        if not has_lost_data or self._membership.survives(self._world.faulty, removed=[node_id]):
+        learners = self._membership.committed.learners
+        is_unknown = any(node.has_lost_data or (node.is_dead and node.node_id in learners) for node in self._nodes)
+        if not is_unknown or self._membership.survives(self._world.faulty, removed=[node_id]):
             self._send(commands.remove, node_id)
 
     def _add(self) -> None:

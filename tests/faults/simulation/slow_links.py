@@ -138,8 +138,15 @@ class SlowLinks:
         sent_before = {node: self._network.bytes_sent(leader.node_id, node.node_id) for node in followers}
         proposed_before = world.commands.total_bytes
         steps_between_requests = allowed_us // _STEP_US // _REQUESTS_MAX
+        from_the_log = [node for node in followers if not _needs_snapshot(node, leader)]
         steps = 0
         while any(node.status.last_applied < index for node in followers):
+            # A leader keeps its log only for a follower that restores, so a compaction can add one snapshot.
+            if overtaken := [node for node in from_the_log if _needs_snapshot(node, leader)]:
+                from_the_log = []
+                snapshot_bytes = max(_missing_bytes(node, leader) for node in overtaken)
+                needed_bytes += snapshot_bytes
+                allowed_us += _TIME_FACTOR * self._ideal_us(leader, snapshot_bytes)
             assert steps * _STEP_US < allowed_us, f"{transfer} takes more than {allowed_us / 1e6:.1f} s"
             self._step(leader, during=transfer)
             steps += 1
