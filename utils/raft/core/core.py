@@ -197,12 +197,13 @@ class RaftCore:
 
     # Input
 
-    def tick(self) -> None:
+    def tick(self, *, quorum_checks: int = 1) -> None:
+        """A leader steps down after `quorum_checks` election timeouts in a row without responses from a majority."""
         timer = self._state.timer
         timer.tick()
         self._follower_reads.tick()
         if self._state.leader_state is not None:
-            self._tick_as_leader(self._state.leader_state)
+            self._tick_as_leader(self._state.leader_state, quorum_checks)
         elif timer.is_over and self._campaign.start():
             self._become_leader()
 
@@ -428,14 +429,14 @@ class RaftCore:
             self._state.events.append(PeerLostLog(peer=sender))
         self._step_down_if_removed(leader_state)
 
-    def _tick_as_leader(self, leader_state: LeaderState) -> None:
+    def _tick_as_leader(self, leader_state: LeaderState, quorum_checks: int) -> None:
         state = self._state
         target = leader_state.tick()
         if target is not None:
             state.events.append(TransferTimedOut(target=target))
         if state.timer.is_minimum_over:
             state.timer.restart()
-            if not leader_state.replication.take_majority_activity():
+            if leader_state.check_quorum() >= quorum_checks:
                 state.become_follower(state.current_term, None, "a majority did not respond")
 
     def _step_down_if_removed(self, leader_state: LeaderState) -> None:

@@ -289,7 +289,7 @@ class Owner:
             # A vote or a request for votes may be waiting for the disk, so no response to it is overdue yet.
             if core.role is RaftRole.LEADER or not self._is_delayed:
                 term, role = core.current_term, core.role
-                core.tick()
+                core.tick(quorum_checks=self._pace.quorum_checks)
                 if core.role is not role:
                     self._pace.gave_up(term)
             self._ticks += 1

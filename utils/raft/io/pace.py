@@ -1,8 +1,9 @@
-"""Decides how much longer than usual a node's ticks are (utils/stretch.py). The core knows nothing of that.
+"""Decides how much longer than usual a node's ticks are (utils/stretch.py).
 
 | what happens repeatedly | effect |
 |---|---|
 | a peer that this node had given up on turns out to be alive | this node's timeouts grow |
+| that happens only to the leader | it waits longer for a majority, but sends its heartbeats as usual |
 | this node gets too little CPU time | its election timeout grows |
 | a majority gets too little CPU time | the leader waits longer, and sends fewer heartbeats |
 | only the leader is slow | its followers keep their timeouts, and replace it |
@@ -37,17 +38,23 @@ class Pace:
 
     @property
     def leader_factor(self) -> int:
-        """A leader's ticks also space its heartbeats, so they stay well below those of enough followers."""
+        """A leader's ticks also space its heartbeats, so they never outgrow those of half of its followers."""
         factors = self._followers.values()
         if not factors:
             # A new leader would otherwise step down before its starved followers could report their factors.
             return max(self._late_peers.factor, self._starvation.factor // 2)
         if max(factors) == 1:
-            return self._late_peers.factor
-        tolerated = min(self._starvation.factor, statistics.median_high(factors))
+            return 1
         # The quorum check waits for half of the followers, however fast this node is.
-        needed = statistics.median_low(factors)
-        return max(self._late_peers.factor, max(tolerated, needed) // 2)
+        needed = statistics.median_low(factors) // 2
+        tolerated = statistics.median_high(factors)
+        return max(needed, min(self._late_peers.factor, tolerated), min(self._starvation.factor, tolerated) // 2)
+
+    @property
+    def quorum_checks(self) -> int:
+        """The failed checks in a row after which a leader steps down. They make up for ticks that may not grow."""
+        wanted = self._late_peers.factor
+        return 1 if wanted == 1 else max(1, wanted // self.leader_factor)
 
     def gave_up(self, term: int) -> None:
         """Records that a timeout has made this node give up on its leader, its election or its followers."""

@@ -41,6 +41,18 @@ async def test_a_leader_slows_down_only_together_with_a_majority(
     assert pace.leader_factor == factor
 
 
+@pytest.mark.parametrize(("followers", "factor", "checks"), [((1, 1), 1, 8), ((1, 2), 2, 4), ((16, 16), 8, 1)])
+async def test_a_leader_that_saw_late_peers_waits_longer_but_keeps_its_heartbeats_within_their_timeouts(
+    followers: tuple[int, ...], factor: int, checks: int
+) -> None:
+    pace = Pace()
+    while pace.follower_factor < 8:
+        pace.gave_up(3)
+        pace.received([RaftMessage("b", "a", HEARTBEAT)])
+    pace.received([RaftMessage(str(node), "a", RESPONSE, stretch=stretch) for node, stretch in enumerate(followers)])
+    assert (pace.leader_factor, pace.quorum_checks) == (factor, checks)
+
+
 @pytest.mark.parametrize(("own", "factor"), [(1, 1), (16, 8)])
 async def test_a_new_leader_assumes_that_its_followers_are_as_starved_as_it_is(own: int, factor: int) -> None:
     starve(own)

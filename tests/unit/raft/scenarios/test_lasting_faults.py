@@ -28,6 +28,23 @@ def _slow_down(nodes: list[SimulatedNode], write_s: float) -> None:
         node.process.disk_delay_us = lambda: round(write_s * 1e6)
 
 
+def test_a_leader_with_longer_timeouts_than_its_followers_stays_and_waits_longer_for_them() -> None:
+    stage, leader = _settled()
+    term = leader.raft.status.term
+
+    async def make_mistakes(raft) -> None:
+        for _ in range(6):
+            raft._owner._pace._late_peers.add_mistake()
+
+    stage.ask(leader, make_mistakes)
+    stage.run(3)
+    assert {node.raft.status.term for node in stage.nodes} == {term}
+    stage.drop_incoming(leader)
+    stage.run(5)
+    assert leader.leads
+    stage.leader(other_than=leader)
+
+
 def test_slow_disks_cause_no_election_and_are_reported_until_they_are_fast_again() -> None:
     stage, leader = _settled()
     term = leader.raft.status.term

@@ -84,7 +84,7 @@ def test_a_removal_goes_ahead_as_soon_as_a_late_voter_responds(monkeypatch: pyte
 def test_a_removal_does_not_wait_for_the_next_heartbeat(monkeypatch: pytest.MonkeyPatch) -> None:
     stage, leader = _settled()
     for node in stage.nodes:
-        monkeypatch.setattr(node.core, "tick", lambda: None)
+        monkeypatch.setattr(node.core, "tick", lambda **_: None)
     assert _remove(stage, leader, stage.others(leader)[0]) is None
 
 
