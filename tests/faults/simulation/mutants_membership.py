@@ -113,7 +113,7 @@ def campaigns_without_being_a_voter(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_SCENARIOS}a_leader_that_crashes_with_the_only_copy_of_its_removal_is_elected_again_4_2_2")
 def never_campaigns_after_its_removal(patch: pytest.MonkeyPatch) -> None:
     """Mutant: no leader is ever elected if only the removed node has its removal (dissertation, figure 4.6)."""
-    patch.setattr(Campaign, "_must_finish_its_removal", lambda *_: False)
+    patch.setattr(Campaign, "_blocks_an_election", lambda *_: False)
 
 
 @mutant(killer=f"{_SCENARIOS}a_learner_votes_when_it_is_a_voter_by_a_configuration_that_it_has_not_seen_4_2_2")

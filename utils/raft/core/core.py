@@ -442,13 +442,15 @@ class RaftCore:
     def _step_down_if_removed(self, leader_state: LeaderState) -> None:
         """Steps down if this leader has been removed and the removal is committed (dissertation, section 4.2.2).
 
-        Also tells the most up-to-date voter to start an election.
+        A learner leads only until a majority has its log. Both tell the most up-to-date voter to start an election.
         """
         state = self._state
         if not leader_state.is_removing_itself or self.configuration_index > self.commit_index:
             return
+        if not leader_state.has_committed:
+            return
         successor = leader_state.replication.most_caught_up()
-        state.become_follower(state.current_term, None, "removed from the cluster")
+        state.become_follower(state.current_term, None, "it is not a voter")
         if successor is not None:
             state.send(successor, TimeoutNowRequest(state.current_term))
 

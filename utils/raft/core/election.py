@@ -70,7 +70,7 @@ class Campaign:
         self._recovery_ids: dict[str, int] = {}
 
     def start(self) -> bool:
-        """Handles an election timeout: a voter starts a pre-vote, and a removed node ends its campaign.
+        """Handles an election timeout: a voter starts a pre-vote, and any other node ends its campaign.
 
         A lost pre-vote does not change the term (dissertation, section 9.6).
         """
@@ -95,8 +95,8 @@ class Campaign:
             candidate_recovery_id=request.recovery_id,
         )
         state.send(sender, response)
-        if self._must_finish_its_removal(request):
-            self._start_pre_vote("its uncommitted removal blocks an election")
+        if self._blocks_an_election(request):
+            self._start_pre_vote("it is not a voter, but its log blocks an election")
 
     def count_pre_vote(self, sender: str, response: PreVoteResponse) -> bool:
         state = self._state
@@ -135,19 +135,22 @@ class Campaign:
             return False
         return self._start_election("the leader hands over to it", leadership_transfer=True)
 
-    def _must_finish_its_removal(self, request: PreVoteRequest) -> bool:
-        """Returns True if this removed node may be the only one that can win an election (dissertation, figure 4.6).
+    def _blocks_an_election(self, request: PreVoteRequest) -> bool:
+        """Returns True if this non-voter may be the only node that can win an election (dissertation, figure 4.6).
 
         A candidate that lacks the removal still counts this node as a voter. But this node must refuse its vote,
         because the candidate's log is behind. The dissertation lets a removed node campaign until it knows that its
         removal is committed. Here the node may never learn that, so it campaigns only after such a refusal.
+
+        A learner is in the same position if the candidate has an uncommitted promotion that a later leader dropped.
         """
         state = self._state
         log = state.log
         is_being_removed = state.node_id not in log.configuration.members and log.configuration_index > log.commit_index
+        is_learner = state.node_id in log.configuration.learners and not state.doubt
         is_ahead = not log.is_candidate_up_to_date(request.last_log_index, request.last_log_term)
         has_no_leader = state.role is RaftRole.FOLLOWER and not state.hears_leader
-        return is_being_removed and is_ahead and has_no_leader
+        return (is_being_removed or is_learner) and is_ahead and has_no_leader
 
     def _start_pre_vote(self, why: str) -> bool:
         state = self._state
@@ -197,7 +200,7 @@ class Campaign:
         return self._has_won()
 
     def _vote_for_itself(self) -> None:
-        """A removed node's own vote does not count, because the tally counts only voters."""
+        """A non-voter's own vote does not count, because the tally counts only voters."""
         self._tally = VoteTally(self._state.voters)
         self._tally.add(self._state.node_id, self._state.doubt)
 

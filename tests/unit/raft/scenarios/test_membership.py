@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.unit.raft.core.support import HEARTBEAT_TICKS
 from tests.unit.raft.scenarios.table import Table
 from utils.raft.core.configuration import AddLearner, Change, Promote, Remove
 from utils.raft.core.messages import RequestVoteRequest
@@ -107,6 +108,32 @@ def test_a_follower_with_the_only_surviving_copy_of_its_removal_is_elected_4_2_2
     table.deliver(lambda message: message.recipient == "d")
     table.crash("a")
     _finishes_removal(table, "d", "bc")
+
+
+def test_a_learner_whose_log_blocks_every_voter_leads_until_they_have_it() -> None:
+    """Only node a has the promotion of d, so it needs d's vote, but d's log is newer. Node c's is older than a's."""
+    table = _led_by_a("a", "b", "c", "d")
+    for change in (Remove("d"), AddLearner("d", "host:4")):
+        _change(table, "a", change)
+        for _ in range(3):
+            table.heartbeat("a")
+    _change(table, "a", Promote("d"))
+    table.crash("a")
+    table.elect("b")
+    table.tick("b", ticks=HEARTBEAT_TICKS)
+    table.deliver(lambda message: "c" not in {message.sender, message.recipient})
+    assert table["d"].core.last_term > table["c"].core.last_term
+    table.crash("b")
+    table.restart("a")
+
+    table.time_out("a")
+    table.deliver()
+
+    [leader] = [node for node in table.nodes.values() if node.leads() and not node.is_down]
+    assert leader.node_id in {"a", "c"}
+    index = table.propose(leader.node_id)
+    table.deliver()
+    assert leader.core.commit_index == index
 
 
 def test_a_removed_node_that_returns_with_a_high_term_does_not_depose_the_leader_4_2_3() -> None:
