@@ -45,7 +45,7 @@ class Pace:
             return max(self._late_peers.factor, self._starvation.factor // 2)
         if max(factors) == 1:
             return 1
-        # The quorum check waits for half of the followers, however fast this node is.
+        # Starved followers need fewer heartbeats, however fast this node is.
         needed = statistics.median_low(factors) // 2
         tolerated = statistics.median_high(factors)
         return max(needed, min(self._late_peers.factor, tolerated), min(self._starvation.factor, tolerated) // 2)
@@ -53,7 +53,8 @@ class Pace:
     @property
     def quorum_checks(self) -> int:
         """The failed checks in a row after which a leader steps down. They make up for ticks that may not grow."""
-        wanted = self._late_peers.factor
+        # The check waits for half of the followers, however fast this node is.
+        wanted = max(self._late_peers.factor, statistics.median_low(self._followers.values() or (1,)))
         return 1 if wanted == 1 else max(1, wanted // self.leader_factor)
 
     def gave_up(self, term: int) -> None:

@@ -41,7 +41,7 @@ async def test_a_leader_slows_down_only_together_with_a_majority(
     assert pace.leader_factor == factor
 
 
-@pytest.mark.parametrize(("followers", "factor", "checks"), [((1, 1), 1, 8), ((1, 2), 2, 4), ((16, 16), 8, 1)])
+@pytest.mark.parametrize(("followers", "factor", "checks"), [((1, 1), 1, 8), ((1, 2), 2, 4), ((16, 16), 8, 2)])
 async def test_a_leader_that_saw_late_peers_waits_longer_but_keeps_its_heartbeats_within_their_timeouts(
     followers: tuple[int, ...], factor: int, checks: int
 ) -> None:
@@ -51,6 +51,15 @@ async def test_a_leader_that_saw_late_peers_waits_longer_but_keeps_its_heartbeat
         pace.received([RaftMessage("b", "a", HEARTBEAT)])
     pace.received([RaftMessage(str(node), "a", RESPONSE, stretch=stretch) for node, stretch in enumerate(followers)])
     assert (pace.leader_factor, pace.quorum_checks) == (factor, checks)
+
+
+@pytest.mark.parametrize(("followers", "timeouts"), [((1, 8), 1), ((1, 8, 8, 8), 8)])
+async def test_a_fast_leader_waits_as_long_as_the_followers_that_it_needs(
+    followers: tuple[int, ...], timeouts: int
+) -> None:
+    pace = Pace()
+    pace.received([RaftMessage(str(node), "a", RESPONSE, stretch=stretch) for node, stretch in enumerate(followers)])
+    assert pace.leader_factor * pace.quorum_checks == timeouts
 
 
 @pytest.mark.parametrize(("own", "factor"), [(1, 1), (16, 8)])
