@@ -131,6 +131,7 @@ class Owner:
         write("this node has read its log", term=self.core.current_term, last_log_index=self.core.last_index)
         if self.core.doubt:
             write("this node counts in no majority until its peers confirm its data", doubt=self.core.doubt.name)
+        self._pace.set_voters(self.core.configuration.voters)
         self._addresses.configured = self.core.configuration.members
         self._recorder.started(self.core)
         self._writer.start()
@@ -368,6 +369,7 @@ class Owner:
             case ConfigurationChanged(configuration, index):
                 voters, learners = list(configuration.voters), list(configuration.learners)
                 log.info("the configuration changed", voters=voters, learners=learners, index=index)
+                self._pace.set_voters(configuration.voters)
                 self._addresses.configured = configuration.members
                 self._transport.keep(configuration.members)
             case LogTruncated(first_index, last_index, term):

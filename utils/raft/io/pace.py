@@ -10,7 +10,7 @@
 """
 
 import statistics
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from functools import cached_property
 
 from msgspec.structs import replace
@@ -25,7 +25,8 @@ _SIGNS_OF_LIFE = (AppendEntriesRequest, AppendEntriesResponse, RequestVoteRespon
 class Pace:
     def __init__(self) -> None:
         self._late_peers = Stretch("this node's peers keep responding late")
-        # The factor that each follower has last reported to this leader.
+        self._voters: Collection[str] = ()
+        # The factor that each other voter has last reported to this leader.
         self._followers: dict[str, int] = {}
 
     @cached_property
@@ -61,6 +62,11 @@ class Pace:
         """Records that a timeout has made this node give up on its leader, its election or its followers."""
         self._late_peers.gave_up(term)
 
+    def set_voters(self, voters: Collection[str]) -> None:
+        """Only voters count, because fast learners would hide a starved voter that the leader needs."""
+        self._voters = voters
+        self._followers = {node_id: factor for node_id, factor in self._followers.items() if node_id in voters}
+
     def elected(self) -> None:
         self._followers.clear()
 
@@ -68,7 +74,8 @@ class Pace:
         for message in messages:
             body = message.body
             if isinstance(body, AppendEntriesResponse):
-                self._followers[message.sender] = message.stretch
+                if message.sender in self._voters:
+                    self._followers[message.sender] = message.stretch
             elif message.stretch > 1 and message.stretch > self.follower_factor and self._starvation.is_ongoing:
                 # A follower does less work than its leader, so it notices less of a starvation that both share.
                 self._late_peers.add_mistake()

@@ -15,6 +15,12 @@ def starve(factor: int) -> None:
         starvation().add_mistake()
 
 
+def report(pace: Pace, factors: tuple[int, ...]) -> None:
+    """The voters "0", "1" and so on respond to their leader."""
+    pace.set_voters([str(node) for node in range(len(factors))])
+    pace.received([RaftMessage(str(node), "a", RESPONSE, stretch=stretch) for node, stretch in enumerate(factors)])
+
+
 @pytest.mark.parametrize(
     ("later", "factor"),
     [(HEARTBEAT, 4), (RESPONSE, 4), (AppendEntriesRequest(4, 0, 0, (), 0), 1), (PreVoteRequest(3, 0, 0), 1)],
@@ -37,7 +43,7 @@ async def test_a_leader_slows_down_only_together_with_a_majority(
 ) -> None:
     starve(own)
     pace = Pace()
-    pace.received([RaftMessage(str(node), "a", RESPONSE, stretch=stretch) for node, stretch in enumerate(followers)])
+    report(pace, followers)
     assert pace.leader_factor == factor
 
 
@@ -49,7 +55,7 @@ async def test_a_leader_that_saw_late_peers_waits_longer_but_keeps_its_heartbeat
     while pace.follower_factor < 8:
         pace.gave_up(3)
         pace.received([RaftMessage("b", "a", HEARTBEAT)])
-    pace.received([RaftMessage(str(node), "a", RESPONSE, stretch=stretch) for node, stretch in enumerate(followers)])
+    report(pace, followers)
     assert (pace.leader_factor, pace.quorum_checks) == (factor, checks)
 
 
@@ -58,15 +64,23 @@ async def test_a_fast_leader_waits_as_long_as_the_followers_that_it_needs(
     followers: tuple[int, ...], timeouts: int
 ) -> None:
     pace = Pace()
-    pace.received([RaftMessage(str(node), "a", RESPONSE, stretch=stretch) for node, stretch in enumerate(followers)])
+    report(pace, followers)
     assert pace.leader_factor * pace.quorum_checks == timeouts
+
+
+async def test_fast_learners_and_removed_nodes_do_not_hide_a_starved_voter() -> None:
+    pace = Pace()
+    report(pace, (8, 1))
+    pace.set_voters(["0"])
+    pace.received([RaftMessage("learner", "a", RESPONSE)])
+    assert pace.leader_factor * pace.quorum_checks == 8
 
 
 @pytest.mark.parametrize(("own", "factor"), [(1, 1), (16, 8)])
 async def test_a_new_leader_assumes_that_its_followers_are_as_starved_as_it_is(own: int, factor: int) -> None:
     starve(own)
     pace = Pace()
-    pace.received([RaftMessage("b", "a", RESPONSE, stretch=4)])
+    report(pace, (4,))
     pace.elected()
     assert pace.leader_factor == factor
 
