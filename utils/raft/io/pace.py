@@ -54,8 +54,9 @@ class Pace:
     @property
     def quorum_checks(self) -> int:
         """The failed checks in a row after which a leader steps down. They make up for ticks that may not grow."""
-        # The check waits for half of the followers, however fast this node is.
-        wanted = max(self._late_peers.factor, statistics.median_low(self._followers.values() or (1,)))
+        # The check waits for the fastest majority, however fast this node is. A dead voter reports no factor.
+        needed = sorted(self._followers.values())[: len(self._voters) // 2]
+        wanted = max([self._late_peers.factor, *needed])
         return 1 if wanted == 1 else max(1, wanted // self.leader_factor)
 
     def gave_up(self, term: int) -> None:

@@ -15,9 +15,9 @@ def starve(factor: int) -> None:
         starvation().add_mistake()
 
 
-def report(pace: Pace, factors: tuple[int, ...]) -> None:
-    """The voters "0", "1" and so on respond to their leader."""
-    pace.set_voters([str(node) for node in range(len(factors))])
+def report(pace: Pace, factors: tuple[int, ...], dead: int = 0) -> None:
+    """The voters "0", "1" and so on respond to their leader "a"."""
+    pace.set_voters(["a", *(str(node) for node in range(len(factors) + dead))])
     pace.received([RaftMessage(str(node), "a", RESPONSE, stretch=stretch) for node, stretch in enumerate(factors)])
 
 
@@ -59,19 +59,19 @@ async def test_a_leader_that_saw_late_peers_waits_longer_but_keeps_its_heartbeat
     assert (pace.leader_factor, pace.quorum_checks) == (factor, checks)
 
 
-@pytest.mark.parametrize(("followers", "timeouts"), [((1, 8), 1), ((1, 8, 8, 8), 8)])
+@pytest.mark.parametrize(("followers", "dead", "timeouts"), [((1, 8), 0, 1), ((1, 8, 8, 8), 0, 8), ((1, 8), 1, 8)])
 async def test_a_fast_leader_waits_as_long_as_the_followers_that_it_needs(
-    followers: tuple[int, ...], timeouts: int
+    followers: tuple[int, ...], dead: int, timeouts: int
 ) -> None:
     pace = Pace()
-    report(pace, followers)
+    report(pace, followers, dead)
     assert pace.leader_factor * pace.quorum_checks == timeouts
 
 
 async def test_fast_learners_and_removed_nodes_do_not_hide_a_starved_voter() -> None:
     pace = Pace()
     report(pace, (8, 1))
-    pace.set_voters(["0"])
+    pace.set_voters(["a", "0"])
     pace.received([RaftMessage("learner", "a", RESPONSE)])
     assert pace.leader_factor * pace.quorum_checks == 8
 
