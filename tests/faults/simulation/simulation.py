@@ -38,7 +38,8 @@ from utils.raft.io import (
 SAFETY_PHASE_US = 5_500_000
 SAFETY_PHASE_US_MAX = 15_000_000
 LIVENESS_PHASE_US = 3_000_000
-_JOINING_US_MAX = 10_000_000
+# After three failed elections, the only node that can win may wait for 16 of its timeouts, which is 13 s.
+_JOINING_US_MAX = 20_000_000
 _LONGEST_BETWEEN_REQUESTS_US = 50_000
 # A run with slow links or slow CPUs in its liveness phase costs three times as much as another.
 _LASTING_SLOWNESS_CHANCE = 0.16
