@@ -39,7 +39,7 @@ class Pace:
 
     @property
     def leader_factor(self) -> int:
-        """A leader's ticks also space its heartbeats, so they never outgrow those of half of its followers."""
+        """A leader's ticks also space its heartbeats, so they stay within what half of its followers report."""
         factors = self._followers.values()
         if not factors:
             # A new leader would otherwise step down before its starved followers could report their factors.
