@@ -12,7 +12,9 @@ from typing import Any, Final
 from axe_playwright_python.base import AXE_SCRIPT
 from playwright.sync_api import Browser, Locator, Page, Request, expect, sync_playwright
 
+from tests.support.docker_interfaces import interfaces_without_address
 from tests.support.needs import needs
+from tests.support.waiting import eventually
 
 _log = logging.getLogger(__name__)
 
@@ -68,6 +70,8 @@ def launched_chromium(*arguments: str) -> Iterator[Browser]:
 
 def new_page(browser: Browser, **options: Any) -> Page:
     """Opens a page in a new browser context, with TIMEOUT_MS as the timeout of its actions."""
+    # Chromium aborts its requests whenever the host gains an address.
+    eventually(lambda: not interfaces_without_address(), "Docker's new interfaces have their IPv6 addresses")
     context = browser.new_context(**options)
     context.set_default_timeout(TIMEOUT_MS)
     context.on("requestfailed", _warn_of_network_change)
