@@ -68,6 +68,8 @@ class Campaign:
         self._tally = VoteTally(state.voters)
         # The recovery id of each node that has granted this pre-vote.
         self._recovery_ids: dict[str, int] = {}
+        # The last pre-vote that this node has ended as a non-voter.
+        self._timed_out_request: PreVoteRequest | None = None
 
     def start(self) -> bool:
         """Handles an election timeout: a voter starts a pre-vote, and any other node ends its campaign.
@@ -77,6 +79,8 @@ class Campaign:
         state = self._state
         if state.is_voter:
             return self._start_pre_vote("the election timeout elapsed")
+        if state.role is RaftRole.PRE_CANDIDATE:
+            self._timed_out_request = self._pre_vote_request()
         if state.role is not RaftRole.FOLLOWER:
             state.become_follower(state.current_term, None, "the election timeout elapsed")
         return False
@@ -101,7 +105,7 @@ class Campaign:
     def count_pre_vote(self, sender: str, response: PreVoteResponse) -> bool:
         state = self._state
         is_for_this_pre_vote = response.term == state.current_term + 1 and not self._is_from_before_restart(response)
-        if state.role is not RaftRole.PRE_CANDIDATE or not is_for_this_pre_vote:
+        if not (is_for_this_pre_vote and self._counts_pre_votes()):
             return False
         self._tally.add(sender, response.doubt)
         self._recovery_ids[sender] = response.recovery_id
@@ -158,14 +162,24 @@ class Campaign:
         state.timer.restart_with_new_timeout()
         self._vote_for_itself()
         self._recovery_ids = {}
-        request = PreVoteRequest(
+        state.send_to_voters(self._pre_vote_request())
+        return self._continue_after_pre_vote()
+
+    def _pre_vote_request(self) -> PreVoteRequest:
+        state = self._state
+        return PreVoteRequest(
             term=state.current_term + 1,
             last_log_index=state.log.last_index,
             last_log_term=state.log.last_term,
             recovery_id=state.recovery_id,
         )
-        state.send_to_voters(request)
-        return self._continue_after_pre_vote()
+
+    def _counts_pre_votes(self) -> bool:
+        """A non-voter also counts them after its timeout, because a starved voter may always respond that late."""
+        state = self._state
+        if state.role is RaftRole.FOLLOWER and state.leader_id is None:
+            return self._timed_out_request == self._pre_vote_request()
+        return state.role is RaftRole.PRE_CANDIDATE
 
     def _continue_after_pre_vote(self) -> bool:
         if self._has_won() and not self._may_be_non_member():

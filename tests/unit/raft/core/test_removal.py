@@ -84,6 +84,27 @@ def test_a_removed_server_keeps_its_pre_votes_when_it_refuses_another_candidate_
     assert (bench.role(), bench.core.current_term) == (RaftRole.CANDIDATE, 2)
 
 
+def _removed_server_whose_pre_vote_has_timed_out() -> Bench:
+    bench = Bench(term=1, log=(configuration_entry(1, 1, "bcd"),))
+    bench.receive("b", PreVoteRequest(2, 0, 0))
+    bench.receive("b", PreVoteResponse(2, granted=True))
+    bench.tick(10 * ELECTION_TICKS)
+    return bench
+
+
+def test_a_removed_server_counts_a_pre_vote_that_arrives_after_its_timeout_4_2_2() -> None:
+    bench = _removed_server_whose_pre_vote_has_timed_out()
+    bench.receive("c", PreVoteResponse(2, granted=True))
+    assert (bench.role(), bench.core.current_term) == (RaftRole.CANDIDATE, 2)
+
+
+def test_a_removed_server_ignores_a_late_pre_vote_once_it_has_heard_a_leader_4_2_2() -> None:
+    bench = _removed_server_whose_pre_vote_has_timed_out()
+    bench.receive("d", AppendEntriesRequest(term=1, prev_log_index=1, prev_log_term=1, entries=(), leader_commit=0))
+    bench.receive("c", PreVoteResponse(2, granted=True))
+    assert (bench.role(), bench.core.current_term) == (RaftRole.FOLLOWER, 1)
+
+
 def test_an_unknown_candidate_gets_a_vote_4_2_2() -> None:
     """The unknown candidate may have joined in a configuration that this node has not received yet.
 
