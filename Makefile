@@ -88,7 +88,7 @@ test-all-variants: setup ## Part of test-all: Compose with the other elections, 
 
 ##@ Check and generate code
 
-check: setup ## Checks style, types, import rules, dependencies, generated code, the public Python API and the manual's links
+check: setup ## Checks style, types, import rules, dependencies, generated code and the manual's links
 	@$(VENV)/bin/ruff format --check .
 	@$(VENV)/bin/ruff check .
 	@$(MAKE) --no-print-directory -j 2 check-types check-interfaces
@@ -103,7 +103,6 @@ check-interfaces: setup
 	@$(VENV)/bin/lint-imports --config tests/import_rules.toml
 	@$(VENV)/bin/deptry .
 	@$(PYTHON) -m utils.pb.generate --check
-	@$(PYTHON) -m tests.support.public_api
 	@$(PYTHON) -m docs.builder --check
 
 format: setup ## Formats the code

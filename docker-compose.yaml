@@ -37,9 +37,9 @@ x-service: &service
   <<: *contained
   image: ${IMAGE_PREFIX:-bookstore}-services
   mem_limit: 256m
+  # `certificates` waits for `secrets`. Some versions of Compose stop the direct dependants of a job whose variables
+  # have changed, so a direct dependency would leave the shop down when `secrets` refuses a variable.
   depends_on: &after-secrets
-    secrets:
-      condition: service_completed_successfully
     certificates:
       condition: service_completed_successfully
 
@@ -93,6 +93,7 @@ x-addresses: &addresses
 
 x-generative-ai: &generative-ai
   GOOGLE_API_KEY_FILE: /run/secrets/google_api_key
+  GOOGLE_IN_LIVE_SHOP: ${GOOGLE_IN_LIVE_SHOP:-}
   GOOGLE_API_BASE_URL: ${GOOGLE_API_BASE_URL:-}
   GOOGLE_MODEL: ${GOOGLE_MODEL:-gemini-flash-lite-latest}
   # An empty value selects the service's default.
@@ -102,9 +103,10 @@ x-generative-ai: &generative-ai
 # The volume on which services record their events for the lab (docs/learn/lab.md).
 x-recording: &recording recording:/run/recording
 
-# A node whose volume is empty or damaged recovers from its peers. RAFT_JOIN is only for an additional member.
 x-raft: &raft
+  # This is the default, but not in the images of 1.x, to which Swarm rolls back by their tag alone.
   RAFT_RECOVERY: "on"
+  # Only for an additional member. A node whose volume is empty or damaged recovers from its peers by itself.
   RAFT_JOIN: ${RAFT_JOIN:-}
 
 services:
@@ -122,14 +124,15 @@ services:
       TRUSTED_PROXIES: ${TRUSTED_PROXIES:-}
       # The others are for docker/announce.sh.
       LOG_FORMAT: ${LOG_FORMAT:-json}
-      PAGE_ADDRESS: ${PAGE_ADDRESS:-8080}
+      PAGE_ADDRESS: ${PAGE_ADDRESS:-127.0.0.1:8080}
       SHOP_URL: ${SHOP_URL:-}
       BACK_OFFICE_URL: http://localhost:${BACK_OFFICE_PORT:-8083}
       MODEL_MISSING_PATH: /run/model/missing
       LAB_LINK_PATH: /run/lab/link
     volumes: [lab:/run/lab:ro, model:/run/model:ro]
     networks: [page]
-    ports: ["${PAGE_ADDRESS:-8080}:80"]
+    # Not on [::1] too, which would fail the start on a host without IPv6. Clients of `localhost` try both addresses.
+    ports: ["${PAGE_ADDRESS:-127.0.0.1:8080}:80"]
     # The storefront waits for the orchestrator by itself, so `up frontend` works without the other services.
     depends_on:
       orchestrator:
@@ -158,10 +161,11 @@ services:
       TRUSTED_PROXIES: ${TRUSTED_PROXIES:-}
       WEB_SERVER: frontend
       VERIFICATION_TIMEOUT_S: ${VERIFICATION_TIMEOUT_S:-}
+      GOOGLE_IN_LIVE_SHOP: ${GOOGLE_IN_LIVE_SHOP:-}
     volumes: [orchestrator_secrets:/run/secrets:ro, orchestrator_identity:/run/identity:ro]
     # The orchestrator calls the payment service only for /readyz, an order's event history and Stripe's status.
     networks: [page, verification, core, payments]
-    ports: ["${API_ADDRESS:-8081}:5000"]
+    ports: ["${API_ADDRESS:-127.0.0.1:8081}:5000"]
     healthcheck:
       <<: *healthcheck
       interval: 5s
@@ -401,6 +405,8 @@ services:
       NODE_ID: back_office
       PORT: 8083
       ORDER_ID_KEY_FILE: /run/secrets/order_id_key
+      # For the emails about faults.
+      SMTP_URL_FILE: /run/secrets/smtp_url
       BACK_OFFICE_URL: http://localhost:${BACK_OFFICE_PORT:-8083}
       SHOP_URL: ${SHOP_URL:-http://localhost:8080}
       TRUSTED_PROXIES: ${TRUSTED_PROXIES:-}
@@ -608,7 +614,7 @@ services:
       orchestrator:
         condition: service_healthy
 
-  # Grafana and its data stores. `--env-file docker/observability.env` starts it and sends all telemetry to it.
+  # Grafana and its data stores. The settings in docker/observability.env start it and send all telemetry to it.
   grafana:
     profiles: [observability]
     image: grafana/otel-lgtm:0.31.0

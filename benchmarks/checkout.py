@@ -23,9 +23,9 @@ from benchmarks.drive import FINAL_STATUSES, REQUEST_TIMEOUT_S, LoadPhase, drive
 from benchmarks.processes import cpu_ms
 from benchmarks.shops import running_plain_shop
 from benchmarks.steps import step_times_ms
-from bookstore.launcher.system import ORCHESTRATOR
 from bookstore.testing.shop_client import CLUSTERS
 from tests.support.environment import isolate
+from utils.cluster.topology import ORCHESTRATOR
 
 CLUSTER_SIZES = (1, 3, 5)
 CLIENTS = (1, 8, 32)

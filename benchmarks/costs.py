@@ -8,9 +8,10 @@ from collections import Counter
 from typing import Any, Final
 
 from benchmarks.processes import cpu_ms
-from bookstore.launcher.system import BACK_OFFICE, ORCHESTRATOR, PAGE, POSTGRES, VERIFICATION_SERVICES
+from bookstore.launcher.system import PAGE, POSTGRES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import CLUSTERS, runtime
+from utils.cluster.topology import BACK_OFFICE, ORCHESTRATOR, VERIFICATION_SERVICES
 from utils.pb import introspection_pb2, introspection_pb2_grpc
 from utils.rpc.channel import Channel
 

@@ -16,8 +16,8 @@ from typing import Any, Final, Literal
 import msgspec
 
 from benchmarks.drive import APPROVED, CUSTOMERS, FINAL_STATUSES, REQUEST_TIMEOUT_S, TITLES
-from bookstore.launcher.system import HOST
-from bookstore.testing.shop_client import order_body
+from utils.api.sample_order import order_body
+from utils.cluster.topology import HOST
 
 # "page" asks for the result in the checkout's response, and polls only if that has none. "polling" always polls, as the
 # page of release 1.0 did. "blocking" uses the only route that the rivals have.

@@ -19,9 +19,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from bookstore.launcher.system import HOST
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body, set_stock
+from bookstore.testing.shop_client import set_stock
+from utils.api.sample_order import order_body
+from utils.cluster.topology import HOST
 
 TITLES = ("Harry Potter", "The Great Gatsby", "To Kill a Mockingbird", "1984", "Pride and Prejudice")
 CUSTOMERS = tuple(

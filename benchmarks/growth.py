@@ -24,9 +24,10 @@ from benchmarks.costs import settle
 from benchmarks.drive import drive, running_bookstore
 from benchmarks.processes import cpu_ms, running, wait_until
 from bookstore.launcher import postgres
-from bookstore.launcher.system import HOST, ORCHESTRATOR, POSTGRES, VERIFICATION_SERVICES, free_ports, processes
+from bookstore.launcher.system import POSTGRES, free_ports, processes
 from bookstore.testing.running import RunningSystem
 from tests.support.environment import isolate
+from utils.cluster.topology import HOST, ORCHESTRATOR, VERIFICATION_SERVICES
 
 CLIENTS = (8, 32, 128)
 CELLS = (1, 2)

@@ -18,9 +18,9 @@ from typing import Final
 import httpx2
 
 from benchmarks.drive import drive, running_bookstore
-from bookstore.launcher.system import ORCHESTRATOR
 from bookstore.testing.running import RunningSystem
 from tests.support.environment import isolate
+from utils.cluster.topology import ORCHESTRATOR
 
 CLIENTS: Final = 32
 WARM_UP_S: Final = 5.0

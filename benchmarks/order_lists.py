@@ -34,7 +34,7 @@ from msgspec.structs import replace
 from psycopg.sql import SQL, Composable, Identifier
 
 from benchmarks.processes import running, running_postgres, wait_until
-from bookstore.launcher.system import HOST, free_ports
+from bookstore.launcher.system import free_ports
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.sales import accounts, ledger_export
@@ -43,9 +43,10 @@ from order_queue.shop.records.record_store import RecordStore
 from shop_rules.accounts.ledger import entries_of
 from shop_rules.record.bill import REVIEW, Bill, Closing, Notice
 from shop_rules.record.mail import Mail, MailKind
-from shop_rules.record.order_record import OrderRecord, OrderState, Sent
+from shop_rules.record.order_record import OrderRecord, Sent
 from shop_rules.settings.schema import ShopSettings
 from tests.support.environment import isolate
+from utils.cluster.topology import HOST
 from utils.domain.delivery import Delivery
 from utils.domain.order import (
     Address,
@@ -57,6 +58,7 @@ from utils.domain.order import (
     QueuedOrder,
     Reason,
 )
+from utils.domain.order_result import OrderState
 
 Days = tuple[date, date]
 

@@ -30,8 +30,8 @@ from benchmarks.figures import CLIENTS
 from benchmarks.plot import Point, line_chart
 from benchmarks.shops import Shop, our_shop
 from benchmarks.turns import WARM_UP_S
-from bookstore.launcher.system import HOST
 from tests.support.environment import isolate
+from utils.cluster.topology import HOST
 from utils.portability import allow_open_files
 
 # A load is a multiple of the calm rate.

@@ -23,9 +23,10 @@ from benchmarks.drive import APPROVED, FINAL_STATUSES, REQUEST_TIMEOUT_S, TITLES
 from benchmarks.figures import CLIENTS, Meter
 from benchmarks.shops import our_shop
 from benchmarks.turns import WARM_UP_S
-from bookstore.launcher.system import HOST
-from bookstore.testing.shop_client import order_body, set_stock
+from bookstore.testing.shop_client import set_stock
 from tests.support.environment import isolate
+from utils.api.sample_order import order_body
+from utils.cluster.topology import HOST
 from utils.portability import allow_open_files
 
 BUYERS: Final = 1_000

@@ -20,9 +20,10 @@ from benchmarks.processes import running, running_postgres, wait_until
 from benchmarks.standbys import running_standbys
 from benchmarks.store import create_tables
 from bookstore.launcher import postgres
-from bookstore.launcher.system import HOST, ORCHESTRATOR, POSTGRES, QUEUE_NODES, free_ports
+from bookstore.launcher.system import POSTGRES, QUEUE_NODES, free_ports
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import RPC_TIMEOUT_S, database_of, runtime, with_channel
+from utils.cluster.topology import HOST, ORCHESTRATOR
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import stock_key
 from utils.pb.fulfilment_pb2 import SumSalesRequest

@@ -26,10 +26,10 @@ import psutil
 from benchmarks.against import CHECKOUT, code_of
 from benchmarks.drive import APPROVED, CUSTOMERS, REQUEST_TIMEOUT_S, TITLES, drive, running_bookstore
 from benchmarks.processes import cpu_ms, process_tree
-from bookstore.launcher.system import ORCHESTRATOR
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.support.environment import isolate
+from utils.api.sample_order import order_body
+from utils.cluster.topology import ORCHESTRATOR
 from utils.portability import is_linux
 
 _SHARES: Final = (12.0, 10.0, 8.0, 7.0, 6.0, 5.0, 4.0, 3.0, 2.5, 2.0)

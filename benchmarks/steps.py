@@ -7,7 +7,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Final
 
-from bookstore.launcher.system import ORCHESTRATOR
+from utils.cluster.topology import ORCHESTRATOR
 
 _BEGINNING: Final = "request received"
 # Maps log events to step names. If several services log an event, the latest timestamp counts.

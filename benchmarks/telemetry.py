@@ -17,10 +17,10 @@ from typing import Final
 
 from benchmarks.costs import cpu_total_ms, settle
 from benchmarks.drive import drive, running_bookstore
-from bookstore.launcher.system import ORCHESTRATOR
 from bookstore.testing.running import RunningSystem
 from tests.support.environment import isolate
 from tests.support.otlp import OtlpReceiver
+from utils.cluster.topology import ORCHESTRATOR
 
 CLIENTS: Final = 32
 WARM_UP_S: Final = 2.0

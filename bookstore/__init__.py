@@ -2,8 +2,6 @@
 
 import os
 
-import utils.moved  # noqa: F401 it registers the released module paths, such as bookstore.system
-
 # The supervisor uses gRPC while it starts processes, and gRPC's fork handlers sometimes abort a child. Children that
 # only call exec do not need these handlers. gRPC reads the variable when it is first imported.
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"

@@ -7,5 +7,3 @@ Read in this order:
 3. servicer.py serves reads and writes, and replicated_participant.py serves two-phase commit.
 4. node.py connects these parts.
 """
-
-import utils.moved  # noqa: F401 it registers the released module paths

@@ -10,7 +10,7 @@ from typing import Final
 from db_node.database_machine import ClientWrite, Transact, Write, WriteAll
 from db_node.keyspace import Keyspace
 from db_node.values import Stored, Value, footprint
-from utils.db_client.keys import OFFICE_PREFIX
+from utils.db_client.keys import OFFICE_PREFIX, SETTINGS_PREFIX
 from utils.rpc.errors import ResourceExhausted
 
 MEMORY_MIB: Final = 1_024
@@ -19,7 +19,7 @@ _PROCESS_MIB: Final = 100
 # Stands for the entry that a change of stock adds to the book's history.
 _MOVEMENT: Final = bytes(32)
 # In a full database, the owner can still log in, change the settings, and count or remove a book.
-_EXEMPT_PREFIXES: Final = (OFFICE_PREFIX, "settings:")
+_EXEMPT_PREFIXES: Final = (OFFICE_PREFIX, SETTINGS_PREFIX)
 _SMALL_WRITE_BYTES: Final = 1_024
 
 

@@ -10,6 +10,7 @@ from db_node.capacity import MEMORY_MIB
 from utils.cluster.engines import ENGINES, RAFT
 from utils.config import ConfigError, variable
 from utils.etcd.config import EtcdConfig
+from utils.raft.config import is_on_loopback
 
 # The node with DB_ROLE=primary has a shorter election timeout than the replicas, so it becomes a candidate first. The
 # node must still win the election. It cannot depose a primary whose heartbeats reach the other nodes.
@@ -23,7 +24,8 @@ _DEFAULT_DATA_DIR = str(user_data_path("bookstore-db", appauthor=False) / "<id>-
 class DatabaseConfig(EtcdConfig):
     node_id: str = variable("DB_NODE_ID")  # The node's name in its cluster.
     port: int = variable("DB_PORT", default=50052, minimum=1, maximum=65535)  # The gRPC port.
-    # The initial members, as name=host:port. If this node is omitted, its id is used as its host name.
+    # The initial members, as name=host:port. If this node is omitted, its id is used as its host name, or 127.0.0.1 if
+    # all the others are on loopback.
     peers: dict[str, str] = variable("DB_PEERS")
     cluster_id: str = variable("CLUSTER_ID", default="db_node")
     data_dir: str = variable("DATA_DIR", default=_DEFAULT_DATA_DIR)
@@ -35,7 +37,7 @@ class DatabaseConfig(EtcdConfig):
     node_count: int = variable("DB_NODE_COUNT", default=3, minimum=1, maximum=9)
     # host:port of every executor. Without them, a reservation stays in doubt until an executor sends the decision.
     order_executor: tuple[str, ...] = variable("ORDER_EXECUTOR", default=())
-    # With RAFT_RECOVERY=on, an empty database asks the queue whether it is new or has lost its data.
+    # An empty database asks the queue whether it is new or has lost its data.
     order_queue: tuple[str, ...] = variable("ORDER_QUEUE", default=())
     # How long a reservation may stay in doubt before the primary asks the executors for the decision.
     in_doubt_s: float = variable("IN_DOUBT_S", default=5.0, minimum=0.05, maximum=3_600)
@@ -47,7 +49,9 @@ class DatabaseConfig(EtcdConfig):
             object.__setattr__(self, "data_dir", str(Path(self.data_dir).parent / f"{self.node_id}-{self.port}"))
         # Add this node to `peers` if it is the only node missing. Any other mismatch is a configuration error.
         if self.node_id not in self.peers and len(self.peers) == self.node_count - 1:
-            object.__setattr__(self, "peers", {**self.peers, self.node_id: f"{self.node_id}:{self.port}"})
+            is_local = self.peers and all(is_on_loopback(address) for address in self.peers.values())
+            host = "127.0.0.1" if is_local else self.node_id
+            object.__setattr__(self, "peers", {**self.peers, self.node_id: f"{host}:{self.port}"})
         super().__post_init__()
         self.check_engine("STORE", self.engine)
         if not self.join and len(self.peers) != self.node_count:

@@ -6,12 +6,11 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from utils.db_client.keys import DETAILS_PREFIX
+from utils.db_client.keys import DETAILS_PREFIX, IDENTITY_KEY, refusal_of_plain_write
 from utils.domain.order import TITLE_LENGTH_MAX
 from utils.domain.shop_identity import Identity
 
 _T = TypeVar("_T")
-IDENTITY_KEY: Final = "identity:1"
 # The decoder recurses. Its own limit depends on the stack and on Python's version, so replicas would disagree about it.
 _READ_DEPTH_MAX: Final = 32
 # Releases up to 1.4 decode a book's details at any depth, and crash near Python's recursion limit of 1,000.
@@ -42,11 +41,12 @@ def accepted_losses_in(identity: str) -> dict[str, int]:
 
 
 def why_refused(key: str, text: str) -> str:
-    """Returns "" unless writing the text would crash the queue, or a replica of an earlier release."""
+    """Returns "" unless a client's write of the text would stop the shop, or crash a replica of an earlier release."""
     if key.startswith(DETAILS_PREFIX) and _depth(text) > _RELEASED_DEPTH_MAX:
         return f"{key} holds JSON that is nested at most {_RELEASED_DEPTH_MAX} deep"
-    if key == IDENTITY_KEY and not is_identity(text):
-        return f"{key} holds the shop's identity, as the queue writes it"
+    # The queue writes the identity through the witness, so not even a client's transaction may.
+    if key == IDENTITY_KEY:
+        return refusal_of_plain_write(key)
     return ""
 
 

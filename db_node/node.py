@@ -22,7 +22,7 @@ from utils.cluster.engines import claim, consensus_node
 from utils.cluster.leadership import whenever_leading
 from utils.cluster.upgrades import MemberServicer
 from utils.config import ConfigError
-from utils.db_client.keys import price_key, stock_key
+from utils.db_client.keys import IDENTITY_KEY, price_key, stock_key
 from utils.identity.permissions import DB_NODE
 from utils.observe.logging import get_logger
 from utils.pb.servicers import add_servicers
@@ -66,6 +66,7 @@ class DatabaseNode(Service):
         measures.watch(self.consensus, self.machine)
         self._freshness = Freshness(self.consensus)
         self._server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
+        self._server.report_problem(partial(_sample_problem, self.machine, books))
         add_servicers(self._server, DigestServicer(self.consensus, observed, COMMAND.version))
         self._links = Links(
             self._server,
@@ -120,10 +121,24 @@ class DatabaseNode(Service):
                 await stub.CrossCheck(CrossCheckRequest(fresh=True), timeout=VERDICT_TIMEOUT_S)
 
 
+def _was_created_without(machine: DatabaseMachine, books: Sequence[CatalogueBook]) -> bool:
+    """A shop gets its sample books before its identity. If it got none, adding them later would sell them for real."""
+    stored = machine.keyspace.stored
+    return bool(books) and IDENTITY_KEY in stored and not any(price_key(book.title) in stored for book in books)
+
+
+def _sample_problem(machine: DatabaseMachine, books: Sequence[CatalogueBook]) -> str:
+    is_wrong = _was_created_without(machine, books)
+    return "belongs to a shop without the sample books: start all services with SAMPLE_BOOKS=off." if is_wrong else ""
+
+
 def _unseeded(machine: DatabaseMachine, books: Sequence[CatalogueBook]) -> dict[str, int]:
+    if _was_created_without(machine, books):
+        return {}
+    stored = machine.keyspace.stored
     integers = {stock_key(book.title): book.stock for book in books}
     integers |= {price_key(book.title): book.price_cents for book in books}
-    return {key: value for key, value in integers.items() if key not in machine.keyspace.stored}
+    return {key: value for key, value in integers.items() if key not in stored}
 
 
 async def seed(node: Consensus, machine: DatabaseMachine, books: Sequence[CatalogueBook]) -> None:

@@ -10,7 +10,7 @@ from db_node.freshness import Freshness
 from db_node.keyspace import RELEASED_KEYS_MAX
 from db_node.remembered_requests import RequestId
 from db_node.values import Entry, Operation, Refusal, RefusalReason, StockLeft, Value, WriteResult, Written
-from utils.db_client.keys import LAB_EDITION, OFFICE_PREFIX, STOCK_PREFIX, price_key, stock_key
+from utils.db_client.keys import LAB_EDITION, OFFICE_PREFIX, STOCK_PREFIX, price_key, refusal_of_plain_write, stock_key
 from utils.domain.movements import Cause
 from utils.domain.order import TITLE_LENGTH_MAX
 from utils.identity.permissions import BACK_OFFICE, LAB, OPERATOR
@@ -150,6 +150,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
     async def Write(self, request: pb.WriteRequest, context: CallContext) -> pb.WriteResponse:
         _check_key(request.key)
         _check_writer(context.caller, request.key)
+        _check_plain_write(request.key)
         expected_version = request.expected_version if request.HasField("expected_version") else None
         value, request_id = _value(request.key, request.value), self._request_id(request)
         command: ClientWrite = Write(request.key, value, expected_version, request_id)
@@ -165,6 +166,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             raise InvalidArgument(f"a call writes at least one value, and at most {WRITTEN_BYTES_MAX} bytes")
         for key in request.values:
             _check_key(key)
+            _check_plain_write(key)
         values = {key: _value(key, value) for key, value in request.values.items()}
         request_id = self._request_id(request)
         command: ClientWrite = WriteAll(values, request_id)
@@ -314,6 +316,12 @@ def _operation(message: pb.Operation) -> Operation:
 def _check_key(key: str) -> None:
     if not 1 <= len(key) <= KEY_LENGTH_MAX:
         raise InvalidArgument(f"a key has from 1 to {KEY_LENGTH_MAX} characters")
+
+
+def _check_plain_write(key: str) -> None:
+    """The state machine does not check this, because earlier releases have logged such writes."""
+    if refusal := refusal_of_plain_write(key):
+        raise InvalidArgument(refusal)
 
 
 def _is_hidden(key: str, caller: Identity | None) -> bool:

@@ -6,9 +6,11 @@ from itertools import count
 from typing import Any
 
 from db_node.database_machine import Command, DatabaseMachine, OrderedCopies, Prepare, Seed, Transact, encode
-from db_node.json_values import IDENTITY_KEY, accepted_losses_in, is_identity
+from db_node.json_values import accepted_losses_in, is_identity
 from db_node.remembered_requests import RequestId
 from db_node.values import Operation, Refusal
+from shop_rules.settings import stored as stored_settings
+from utils.db_client.keys import IDENTITY_KEY
 from utils.identity.permissions import DB_NODE
 from utils.pb import witness_pb2 as pb, witness_pb2_grpc
 from utils.raft.consensus import Consensus
@@ -81,8 +83,12 @@ class DatabaseWitness(witness_pb2_grpc.WitnessServiceServicer):
         ]
         if votes:
             await self._propose(Prepare(tuple(votes), 0))
-        write = Operation(IDENTITY_KEY, request.identity, None, stored.version if stored else 0)
-        result = await self._propose(Transact((write,), RequestId(self._client_id, next(self._sequence))))
+        writes = [Operation(IDENTITY_KEY, request.identity, None, stored.version if stored else 0)]
+        if request.must_catch_up:
+            header = self._machine.keyspace.get(stored_settings.HEADER_KEY)
+            flags = stored_settings.after_loss(header.value if header else None)
+            writes += [Operation(key, value, None, None) for key, value in flags.items()]
+        result = await self._propose(Transact(tuple(writes), RequestId(self._client_id, next(self._sequence))))
         if isinstance(result, Refusal):
             raise FailedPrecondition(result.message)
 

@@ -13,12 +13,17 @@ ROOT: Final = Path(__file__).resolve().parent.parent
 def read_compose(*, on_etcd: bool = False) -> dict[str, Any]:
     """Returns the parsed compose file. `${NAME}` is expanded only in the names of images, to its default.
 
-    Services that have a profile are omitted, and so are the back office, the backups and the lab, which
-    Swarm lacks. With `on_etcd`, docker/etcd.yaml is merged in, as Compose would merge it.
+    Services that have a profile are omitted, and so are the backups and the lab, which Swarm lacks. With `on_etcd`,
+    docker/etcd.yaml is merged in, as Compose would merge it.
     """
     compose: dict[str, Any] = yaml.safe_load((ROOT / "docker-compose.yaml").read_text())
     services = {name: service for name, service in compose["services"].items() if "profiles" not in service}
-    del services["back_office"], services["backups"], services["lab"]
+    del services["backups"], services["lab"]
+    # Swarm does not publish the back office, which only emails faults there. Without a volume, it can move to another
+    # machine, and report the loss of its own.
+    del services["back_office"]["ports"]
+    services["back_office"]["volumes"].remove("back_office:/data")
+    services["back_office"]["environment"] |= {"BACK_OFFICE_STATE": "database", "DATA_DIR": "/tmp/back_office"}  # noqa: S108
     # Without these, the frontend does not print Compose's addresses and commands.
     for variable in ("PAGE_ADDRESS", "LAB_LINK_PATH", "MODEL_MISSING_PATH"):
         del services["frontend"]["environment"][variable]
@@ -67,7 +72,12 @@ class Process:
 def processes() -> tuple[Process, ...]:
     """Returns the Compose services that have a NODE_ID, in file order."""
     return tuple(
-        Process(name, service["command"].removeprefix("python -m "), service["environment"]["NODE_ID"])
+        Process(name, _module(service["command"]), service["environment"]["NODE_ID"])
         for name, service in read_compose()["services"].items()
         if "NODE_ID" in service.get("environment", {})
     )
+
+
+def _module(command: str) -> str:
+    """Returns the name by which the permission table knows the program."""
+    return command.removeprefix("python -m ").removeprefix("bookstore.")

@@ -23,6 +23,8 @@ from utils.storage.durable_files import write_file
 # With this lifetime, an operator needs to renew the certificates of Swarm only once a month.
 _CERTIFICATE_LIFETIME: Final = timedelta(days=90)
 _AUTHORITY_OVERLAP: Final = timedelta(days=1)
+# A directory belongs to a deployed shop if they share one of these keys. The other may have been restored or replaced.
+SHOP_KEYS: Final = ("order_id_key", "fraud_key")
 
 
 class SecretFiles:
@@ -37,7 +39,7 @@ class SecretFiles:
     def make(self, members: Iterable[CertificateOwner]) -> None:
         """Creates any missing secrets. Also issues or renews certificates for `members` and for the operator.
 
-        Stores the owner's secrets from the variables that are set, and keeps the others. Warns if one is invalid.
+        Stores the owner's secrets from the variables that are set. Exits if one differs from the stored value.
         """
         self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         secrets = self._directory / "secrets"
@@ -71,6 +73,9 @@ class SecretFiles:
             path.parent.mkdir(exist_ok=True)
             write_file(path, key, mode=0o600)
         return None
+
+    def shop_keys(self) -> list[bytes]:
+        return [(self._directory / "secrets" / name).read_bytes().strip() for name in SHOP_KEYS]
 
     def granted(self, holder: str) -> list[Path]:
         """Returns the secrets that docker/make-secrets.sh grants to a service."""

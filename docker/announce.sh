@@ -4,7 +4,7 @@ set -eu
 
 # PAGE_ADDRESS is the published `port` or `host:port`.
 case $PAGE_ADDRESS in
-0.0.0.0:* | "[::]:"*) address=localhost:${PAGE_ADDRESS##*:} ;;
+127.0.0.1:* | 0.0.0.0:* | "[::]:"*) address=localhost:${PAGE_ADDRESS##*:} ;;
 *:*) address=$PAGE_ADDRESS ;;
 *) address=localhost:$PAGE_ADDRESS ;;
 esac

@@ -44,8 +44,6 @@ services:
       start_period: 180s
       test: ["CMD", "timeout", "--signal=KILL", "8", "check-served-certificate.sh"]
 
-  # An override cannot remove a port. The two ports are repeated so that Compose refuses to start while they are public
-  # by default.
   orchestrator:
     environment:
       <<: *trusted
@@ -53,7 +51,6 @@ services:
       CORS_ORIGINS: https://${SHOP_DOMAIN}
       SHOP_URL: https://${SHOP_DOMAIN}
     networks: [proxy]
-    ports: ["${API_ADDRESS:?set it to 127.0.0.1:8081, as in docker/https.env}:5000"]
 
   frontend:
     environment:
@@ -62,7 +59,6 @@ services:
       SHOP_URL: https://${SHOP_DOMAIN}
       LAB_LINK_PATH: ""
     networks: [proxy]
-    ports: ["${PAGE_ADDRESS:?set it to 127.0.0.1:8080, as in docker/https.env}:80"]
 
   back_office:
     environment:

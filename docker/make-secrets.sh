@@ -35,18 +35,24 @@ case ${QUEUE_READS_OLD_TEXTS:-} in
 esac
 [ ! -s "$secrets/old_text_key" ] || cp "$secrets/order_id_key" "$secrets/old_text_key"
 
-# Stores a setting of the owner's PostgreSQL. The arguments are its name, its file, and its value if that file is empty.
-# A run without the setting keeps the stored one: an unnoticed switch to the empty built-in server would hide all orders.
+# Stores a setting of the owner's PostgreSQL. The arguments are its name, its variable, that variable's file, and its
+# value if that file is empty. Only deleting the stored setting changes it: an unnoticed switch would hide all orders.
 keep() {
-    value=$(cat "$2")
-    [ -n "${value:=$3}" ] || return 0
+    value=$(cat "$3")
+    variable=$2${value:+_FILE}
+    [ -n "${value:=$4}" ] || return 0
+    if [ -s "$secrets/$1" ] && [ "$value" != "$(cat "$secrets/$1")" ]; then
+        echo "The variable $variable differs from the stored value. To keep that, run \`unset $variable\`." \
+            "To replace it, delete $secrets/$1." >&2
+        exit 1
+    fi
     printf '%s\n' "$value" >"$secrets/$1.partial"
     sync "$secrets/$1.partial"
     mv "$secrets/$1.partial" "$secrets/$1"
 }
 # DATABASE_URL is not read, because it may be left in the shell from another command.
-keep external_database_url "${EXTERNAL_DATABASE_URL_FILE:-/dev/null}" "${EXTERNAL_DATABASE_URL:-}"
-keep database_ca "${DATABASE_CA_FILE:-/dev/null}" ""
+keep external_database_url EXTERNAL_DATABASE_URL "${EXTERNAL_DATABASE_URL_FILE:-/dev/null}" "${EXTERNAL_DATABASE_URL:-}"
+keep database_ca DATABASE_CA "${DATABASE_CA_FILE:-/dev/null}" ""
 if [ -s "$secrets/external_database_url" ]; then
     echo "Using your PostgreSQL. To use the built-in one, delete $secrets/external_database_url." >&2
     cp "$secrets/external_database_url" "$secrets/database_url"
@@ -54,31 +60,21 @@ else
     echo "postgresql://bookstore:$(cat "$secrets/postgres_password")@postgres:5432/postgres" >"$secrets/database_url"
 fi
 
-# `bookstore secrets` checks a value with its service's parser, so a bad value never replaces a good one.
-mkdir -p "$granted"
-owner_secrets() {
-    REMOTE_SHOP=off "${PYTHON:-python}" -m bookstore --data-dir "$(dirname "$secrets")" secrets "$@"
-}
-requested=$(printf '%s %s' "${1:-}" "${2:-}" | tr '[:lower:]' '[:upper:]')
-# Stores a secret of the owner's from a variable. The arguments are its name, its file, and its value if that file is
-# empty. Without either, the stored secret stays, because Compose passes an empty string for a variable that is not set.
-take() {
+# Sets the variable NAME_FILE only if its file has a value, because Compose mounts /dev/null if the owner names no file.
+use_file() {
     value=$(cat "$2")
-    [ -n "${value:=$3}" ] || return 0
-    if [ "$requested" = "SET $1" ] || [ "$requested" = "REMOVE $1" ]; then
-        echo "Nothing was changed, because the variable $1 or $1_FILE would undo it at the next start." \
-            "Remove the variable from .env and from this terminal, and run the command again." >&2
-        exit 1
-    fi
-    # Python takes seconds to start, so skip it if the value is stored already.
-    stored=$secrets/$(echo "$1" | tr '[:upper:]' '[:lower:]')
-    [ "$value" = "$(cat "$stored" 2>/dev/null)" ] || printf %s "$value" | owner_secrets set "$1" >/dev/null ||
-        echo "Warning: the variable $1 is ignored, and any stored value stays. Correct or remove the variable." >&2
+    if [ -n "$value" ]; then export "$1=$2"; else unset "$1"; fi
 }
-take GOOGLE_API_KEY "${GOOGLE_API_KEY_FILE:-/run/google_api_key}" "${GOOGLE_API_KEY:-}"
-take STRIPE_SECRET_KEY "${STRIPE_SECRET_KEY_FILE:-/run/stripe_secret_key}" "${STRIPE_SECRET_KEY:-}"
-take SMTP_URL "${SMTP_URL_FILE:-/run/smtp_url}" "${SMTP_URL:-}"
-[ $# -eq 0 ] || owner_secrets "$@"
+use_file GOOGLE_API_KEY_FILE "${GOOGLE_API_KEY_FILE:-/run/google_api_key}"
+use_file STRIPE_SECRET_KEY_FILE "${STRIPE_SECRET_KEY_FILE:-/run/stripe_secret_key}"
+use_file SMTP_URL_FILE "${SMTP_URL_FILE:-/run/smtp_url}"
+mkdir -p "$granted"
+if [ $# -gt 0 ]; then
+    REMOTE_SHOP=off "${PYTHON:-python}" -m bookstore --data-dir "$(dirname "$secrets")" secrets "$@"
+# Python takes seconds to start, so skip it if no variable is set.
+elif env | grep -qE '^(GOOGLE_API_KEY|STRIPE_SECRET_KEY|SMTP_URL)(_FILE)?=.'; then
+    "${PYTHON:-python}" -m deploy.secret_variables "$(dirname "$secrets")"
+fi
 # A service needs its file even if the secret is not set.
 (cd "$secrets" && touch google_api_key stripe_secret_key smtp_url old_text_key)
 chmod 0600 "$secrets"/*
@@ -96,7 +92,7 @@ grant fraud_detection fraud_key google_api_key
 grant suggestions database_url google_api_key
 grant order_queue database_url text_key old_text_key
 grant postgres postgres_password
-grant back_office order_id_key
+grant back_office order_id_key smtp_url
 grant operator order_id_key fraud_key database_url
 if [ -s "$secrets/database_ca" ]; then
     for holder in suggestions order_queue operator; do

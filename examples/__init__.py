@@ -1,1 +1,1 @@
-"""Small programs that use only the public Python API. tests/integration/examples runs them."""
+"""Small programs that use only documented Python names. tests/integration/examples runs them."""

@@ -6,5 +6,3 @@ Read in this order:
 2. detector.py collects those counts, in the bounded windows of velocity.py and links.py.
 3. servicer.py performs both events, and may ask a generative model (second_opinion.py).
 """
-
-import utils.moved  # noqa: F401 it registers the released module paths

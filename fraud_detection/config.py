@@ -10,7 +10,7 @@ from utils.generative_ai.config import GenerativeAiConfig
 @dataclass(frozen=True, kw_only=True)
 class FraudDetectionConfig(GenerativeAiConfig):
     node_id: str = variable("NODE_ID", default="fraud_detection")
-    bind_host: str = variable("BIND_HOST", default="0.0.0.0")
+    bind_host: str = variable("BIND_HOST", default="127.0.0.1")
     port: int = variable("PORT", default=50051, minimum=1, maximum=65_535)
     # Customers and cards are hashed with this key. If the key is empty, the process generates a random key.
     fraud_key: str = variable("FRAUD_KEY", default="", secret=True)

@@ -6,6 +6,8 @@ card's position among the cards of its contact and address, the customer's highe
 A contact counts at an address from its order's check, so that concurrent orders see each other. It is retracted if the
 order is refused. Otherwise a stranger could put a resident's order on hold without ordering anything.
 
+Real and simulated orders are counted apart, because a shop that returns to test mode publishes its scores.
+
 This module does no I/O: the caller passes the time, which must be monotonic.
 """
 
@@ -85,7 +87,7 @@ class Detector:
         has_tester = False
         if not _has_test_card(facts):
             customer_position = self._customer_links.observe(self._customer(facts), instrument, now_s)
-            if place := self._place(facts.billing_address):
+            if place := self._place(facts, facts.billing_address):
                 address_position = self._address_links.observe(place, instrument, now_s)
                 has_tester = self._has_tester(place, min(customer_position, address_position), now_s)
         suspect = Suspect(
@@ -129,9 +131,9 @@ class Detector:
         return signal
 
     def _customer(self, facts: OrderFacts) -> bytes:
-        return self._fingerprints.of("customer", mailbox(facts.customer.contact))
+        return self._fingerprints.of(_counted_as(facts, "customer"), mailbox(facts.customer.contact))
 
-    def _place(self, address: Address | None) -> bytes | None:
+    def _place(self, facts: OrderFacts, address: Address | None) -> bytes | None:
         """Identifies an address by its street, door and postal code, or its city if it has no code.
 
         Punctuation is ignored, and so are the words of the second line: "Flat 3" is the same door as "Apt. 3".
@@ -142,14 +144,14 @@ class Detector:
         door = "".join(_DOOR_MARKS.findall(address.street2))
         house = "".join(filter(str.isalnum, f"{address.street} {address.zip or address.city}"))
         # The slash keeps flat 2 of house 1 apart from house 12.
-        return self._fingerprints.of("address", f"{house}/{door}")
+        return self._fingerprints.of(_counted_as(facts, "address"), f"{house}/{door}")
 
     def _new_contacts(self, facts: OrderFacts, now_s: float, order_id: str) -> int:
         """Counts the contact at both addresses, because a fraudster may vary the billing address."""
         # Here each +tag counts as a new contact. A live shop sees no cards, and would otherwise miss a burst of tags.
         contact = self._fingerprints.of("contact", facts.customer.contact)
         addresses = () if _has_test_card(facts) else (facts.billing_address, facts.shipping_address)
-        pairs = [(place, contact) for address in addresses if (place := self._place(address))]
+        pairs = [(place, contact) for address in addresses if (place := self._place(facts, address))]
         self._counted[order_id] = pairs
         if len(self._counted) > RECENT_ORDERS_MAX:
             self._counted.popitem(last=False)
@@ -177,6 +179,10 @@ class Detector:
                 if len(self._recent) > 2 * RECENT_ORDERS_MAX:
                     self._recent.popitem(last=False)
         return pace
+
+
+def _counted_as(facts: OrderFacts, kind: str) -> str:
+    return f"real {kind}" if facts.instrument is None else kind
 
 
 def _has_test_card(facts: OrderFacts) -> bool:

@@ -15,7 +15,6 @@ from typing import Any, Final
 from shop_rules.settings import stored
 from utils.db_client.client import DatabaseClient
 from utils.rpc.errors import ServiceError
-from utils.storage.formats import FormatTooNewError
 from utils.tasks import background
 
 POLL_INTERVAL_S: Final = 1.0
@@ -52,7 +51,4 @@ async def _wait_for_mode(database: DatabaseClient, awaited: Sequence[bool]) -> b
 
 async def _is_live(database: DatabaseClient) -> bool:
     entries = await database.read_all(stored.PREFIX, timeout_s=_TIMEOUT_S)
-    try:
-        return stored.decode({entry.key: entry.value for entry in entries}).is_live
-    except (FormatTooNewError, ValueError):
-        return True
+    return stored.may_be_live({entry.key: entry.value for entry in entries})

@@ -10,5 +10,3 @@ It keeps no durable state, so any number of replicas can run. To follow an order
 
 composition.py connects these to the gRPC clients in clients/, and to the catalogue, prices, pages and email in shop/.
 """
-
-import utils.moved  # noqa: F401 it registers the released module paths

@@ -92,7 +92,7 @@ async def main(stopping: asyncio.Event) -> None:
 
 def _server(edge: Edge, config: OrchestratorConfig) -> Server:
     server = http_server(
-        with_problem_list(edge, problem=edge.problem),
+        with_problem_list(edge, config.launcher_token, problem=edge.problem),
         address=config.bind_host,
         port=config.port,
         http1_settings=HTTP1Settings(header_read_timeout=HEADER_TIMEOUT_MS, max_buffer_size=HEADER_BYTES_MAX),

@@ -21,13 +21,14 @@ from orchestrator.status.order_lookup import (
     CALL_TIMEOUT_S,
     FLIGHT_WAIT_S,
     TRANSIENT,
-    CheckoutLimits as CheckoutLimits,  # noqa: PLC0414
+    CheckoutLimits,
     OrderLookup,
 )
 from orchestrator.status.recent_orders import RecentOrders
 from orchestrator.verification import Verdict
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from utils.domain.order import QueuedOrder, UnpaidLimits
+from utils.domain.order_result import OrderState
 from utils.domain.reasons import may_quote_request, without_typed_text
 from utils.observe.logging import get_logger
 from utils.rpc.errors import FailedPrecondition, NotFound, ResourceExhausted, ServiceError

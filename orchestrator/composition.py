@@ -5,7 +5,6 @@ from contextlib import ExitStack, closing
 from flask import Flask
 
 from orchestrator.app import create_app
-from orchestrator.checkout import CheckoutLimits
 from orchestrator.clients.cross_check import CrossCheckClient
 from orchestrator.clients.database import BlockingDatabase
 from orchestrator.clients.groups import OrderGroups
@@ -36,6 +35,7 @@ from orchestrator.shop.storefront.customer_area import customer_area
 from orchestrator.shop.storefront.info import info_pages
 from orchestrator.shop.storefront.pages import catalogue_pages
 from orchestrator.shop.storefront.site import Site
+from orchestrator.status.order_lookup import CheckoutLimits
 from orchestrator.verification import Verification
 from shop_rules.catalogue import sample_books
 from utils.clocks.history import DATABASE, ORDER_EXECUTOR, ORDER_QUEUE
@@ -68,7 +68,12 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     catalogue = CatalogueCache(follower)
     finder = BookFinder(database, follower)
 
-    verification = Verification(verification_client, node_id=config.node_id, timeout_s=config.verification_timeout_s)
+    verification = Verification(
+        verification_client,
+        node_id=config.node_id,
+        timeout_s=config.verification_timeout_s,
+        live_shop_uses_model=config.live_shop_uses_model,
+    )
     stack.callback(verification.close)
     identities = Identities(config.order_id_key)
     sealer = Sealer([*config.delivery_key.split(), config.order_id_key])

@@ -5,6 +5,7 @@ from orchestrator.web.origins import check_origin
 from orchestrator.web.proxies import check_trusted_proxies
 from utils.cluster.topology import split_addresses
 from utils.config import ConfigError, variable
+from utils.generative_ai.config import LiveShopAiConfig
 from utils.rpc.replicas import DNS_PREFIX
 
 # ORDER_ID_KEY must be hard to guess, because anyone who knows it can compute order ids and fingerprints.
@@ -12,7 +13,7 @@ ORDER_ID_KEY_LENGTH_MIN = 16
 
 
 @dataclass(frozen=True, kw_only=True)
-class VerificationConfig:
+class VerificationConfig(LiveShopAiConfig):
     """The part of the orchestrator's settings that `bookstore ai check` reads too."""
 
     # The timeout for one attempt to verify an order.
@@ -41,7 +42,7 @@ class OrchestratorConfig(VerificationConfig):
     order_executor: tuple[str, ...] = variable("ORDER_EXECUTOR")
     db_nodes: tuple[str, ...] = variable("DB_NODES")
     node_id: str = variable("NODE_ID", default="orchestrator")
-    bind_host: str = variable("BIND_HOST", default="0.0.0.0")
+    bind_host: str = variable("BIND_HOST", default="127.0.0.1")
     port: int = variable("PORT", default=5000, minimum=1, maximum=65535)
     # The origins of the pages that may call this service from a browser.
     cors_origins: tuple[str, ...] = variable("CORS_ORIGINS", default=("http://localhost:8080", "http://127.0.0.1:8080"))

@@ -7,9 +7,9 @@ import msgspec
 from orchestrator.model.history import DECISIONS, VOTES, AttemptKey, OrderHistory, attempt_of
 from orchestrator.shop.responses import STATUSES, non_empty, refund_response
 from orchestrator.status.shiviz import in_causal_order
-from shop_rules.record.order_record import OrderState
 from utils.clocks.history import ORDER_EXECUTOR, HistoryEvent
 from utils.clocks.vector_clock import VectorClock
+from utils.domain.order_result import OrderState
 from utils.verification.events import STEPS
 
 _TEXTS: Final = {

@@ -32,8 +32,9 @@ from orchestrator.status.shiviz import shiviz_log
 from orchestrator.web.admission import LEASE_S, SLOT, Slot
 from orchestrator.web.json_body import decode_object
 from orchestrator.web.origins import ALIAS
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from utils.domain.order import ORDER_ID
+from utils.domain.order_result import OrderState
 from utils.observe import tracing
 
 WAIT_S_MAX: Final = 20
@@ -46,7 +47,7 @@ _WAIT = re.compile(r"wait=([0-9]{1,9})")
 _CLOCK_FORMATS: Final = ("json", "shiviz")
 # Just after a start, a response about an order waits this long for the settings, which decide what it may show.
 _SETTINGS_WAIT_S: Final = 1.0
-# An idempotency key such as "order-1" can be guessed, so it must not reveal an address without the request's body.
+# An idempotency key such as "order-1" can be guessed, so it must not reveal a real order without the request's body.
 _SECRET_KEY_LENGTH: Final = 32
 
 # Returns the readiness of each cluster and service that an order needs.
@@ -164,9 +165,15 @@ class Routes:
         key = request.headers.get("Idempotency-Key")
         if key is None:
             raise problems.KeyInvalid("Idempotency-Key is required: send the key of the checkout to look up.")
+        is_secret = len(key) >= _SECRET_KEY_LENGTH
+        if not is_secret:
+            self._refuse_short_key()
         record = self.checkout.outcome(key)
         g.order_id = record.order_id
-        return self._order(record, **(self._page_link(record) if len(key) >= _SECRET_KEY_LENGTH else {}))
+        if is_secret:
+            return self._order(record, **self._page_link(record))
+        self._refuse_short_key(record)
+        return self._order(record)
 
     def get_order(self, order_id: str) -> Response:
         return self._order(self.checkout.order(order_id, wait_s=_wait_s()))
@@ -264,6 +271,14 @@ class Routes:
         if record.state is OrderState.APPROVED and settings and "summary" in _preferences():
             body["summary"] = summary_of(record, settings)
         return json_response(body)
+
+    def _refuse_short_key(self, record: OrderRecord | None = None) -> None:
+        """Raises KeyInvalid unless the shop is a demonstration, and `record` is no real order."""
+        if not responses.shows_internals(self.cache.settings(), record):
+            raise problems.KeyInvalid(
+                f"This shop looks up only an Idempotency-Key of {_SECRET_KEY_LENGTH} or more characters, because a "
+                "shorter one can be guessed. Repeat the checkout with the same key and body instead."
+            )
 
     def _problem(self, problem: problems.Problem) -> Response:
         return responses.problem_response(problem, self.cache.known_settings())

@@ -64,10 +64,14 @@ class Verdict:
 class Verification:
     """Runs an order through the three verification services, and merges their findings into a Verdict. Thread-safe."""
 
-    def __init__(self, client: VerificationClient, *, node_id: str, timeout_s: float) -> None:
+    def __init__(
+        self, client: VerificationClient, *, node_id: str, timeout_s: float, live_shop_uses_model: bool = False
+    ) -> None:
+        """Without `live_shop_uses_model`, the services send a generative model nothing about a real order."""
         self._client = client
         self._node_id = node_id
         self._timeout_s = timeout_s
+        self._live_shop_uses_model = live_shop_uses_model
         self._pool = ThreadPoolExecutor(ORDERS_MAX * len(Service), thread_name_prefix="verification")
         self._reservations = threading.BoundedSemaphore(ORDERS_MAX)
 
@@ -133,13 +137,15 @@ class Verification:
             raise ComponentUnavailable(_NO_TIME)
         clock = VectorClock(tracing.clock_entry()).tick(self._node_id)
         recording.happened("received", order_id=order.order_id)
+        request = order.request
+        may_use_model = self._live_shop_uses_model if request.is_real else not request.is_simulated_customer
         return VerificationRun(
             order_id=order.order_id,
             run=secrets.token_hex(8),
             clock=clock,
             timeout_s=timeout_s,
             suggestions_wait_s=SUGGESTIONS_S,
-            without_model=order.request.is_simulated_customer,
+            without_model=not may_use_model,
         )
 
 

@@ -13,5 +13,3 @@ Read in this order:
 
 shop/ has the leader's background work: refunds and bills.
 """
-
-import utils.moved  # noqa: F401 it registers the released module paths

@@ -15,5 +15,3 @@ capacity.py, memory.py and starvation.py say when the queue refuses orders.
 status_servicer.py and lab_reports.py show its state to operators and the lab.
 shop/ has all that happens to an order after its completion. witnesses/ stops the shop if a store has lost data.
 """
-
-import utils.moved  # noqa: F401 it registers the released module paths

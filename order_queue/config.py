@@ -17,7 +17,7 @@ class QueueConfig(EtcdConfig):
     database_url: str = variable("DATABASE_URL", default="", secret=True)
     # The launcher sets this folder, with which a new demonstration can run before it has PostgreSQL.
     postgres_stand_in: str = variable("POSTGRES_STAND_IN", default="")
-    # With RAFT_RECOVERY=on, the queue compares its data with these clusters (docs/operate/runbook.md).
+    # The queue compares its data with these clusters (docs/operate/runbook.md).
     db_nodes: tuple[str, ...] = variable("DB_NODES", default=())
     order_executor: tuple[str, ...] = variable("ORDER_EXECUTOR", default=())
     # With this many pending orders, new ones get 503.

@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 
 from order_queue.node_state import NodeState
-from shop_rules.record.order_record import OrderRecord, OrderState
-from utils.domain.order_result import OrderResult
+from shop_rules.record.order_record import OrderRecord
+from utils.domain.order_result import OrderResult, OrderState
 from utils.observe import recording
 from utils.pb import order_queue_pb2 as pb
 

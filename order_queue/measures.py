@@ -4,7 +4,8 @@ import time
 
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records.totals import CountingMachine, Outcome, outcome_of
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
+from utils.domain.order_result import OrderState
 from utils.observe import metrics
 from utils.observe.metrics import Figure
 from utils.raft.consensus import Consensus

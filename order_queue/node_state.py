@@ -7,6 +7,11 @@ from order_queue.memory import MemoryUse
 from order_queue.queue_commands import Bounds, Full
 from order_queue.queue_machine import QueueCore
 from shop_rules.record.order_record import OrderRecord
+from utils.domain.order import QueuedOrder, UnpaidLimits
+
+
+class UnpaidOrders(Protocol):
+    def exceeds_own_limit(self, order: QueuedOrder, limits: UnpaidLimits) -> bool: ...
 
 
 class NodeState(Protocol):
@@ -16,6 +21,8 @@ class NodeState(Protocol):
     skipped: int
     test_below: int
 
+    @property
+    def work(self) -> UnpaidOrders: ...
     @property
     def completed_count(self) -> int: ...
     @property

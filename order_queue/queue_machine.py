@@ -31,10 +31,10 @@ from order_queue.queue_commands import (
     ResultAlarm,
     TooManyUnpaid,
 )
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from utils.clocks.history import ORDER_QUEUE, append_event, last_clock, unpack_clock
 from utils.clocks.vector_clock import VectorClock
-from utils.domain.order_result import OrderResult
+from utils.domain.order_result import OrderResult, OrderState
 
 
 class Shop(Protocol):

@@ -3,6 +3,9 @@
 import asyncio
 import contextlib
 from collections.abc import Callable, Iterable, Sequence
+from typing import Final
+
+from msgspec.structs import replace
 
 from order_queue import queue_commands as commands
 from order_queue.lab_reports import record_for_lab, record_results_for_lab
@@ -12,7 +15,8 @@ from order_queue.shop import validation
 from order_queue.starvation import starvation
 from order_queue.status_servicer import StatusServicer
 from order_queue.wakeups import WORK, completion_of
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
+from utils.domain.order_result import OrderState
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import order_queue_pb2 as pb
@@ -21,6 +25,8 @@ from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotLeader, ResourceExhausted
 
 log = get_logger()
+
+_UNLIMITED: Final = 2**32 - 1
 
 
 class QueueServicer(StatusServicer):
@@ -180,6 +186,8 @@ class QueueServicer(StatusServicer):
             full = self._machine.full(self._bounds) or self._machine.out_of_memory() or starvation(self._replica)
             if full is not None:
                 raise queue_full(full)
+        if isinstance(command, commands.Enqueue):
+            command = self._within_own_limit(command)
         poll = self._claims.latest_poll
         result: commands.Registration = await self._replica.propose(command, context)
         # A majority stored this entry after the poll had arrived, which is all that a read barrier would prove.
@@ -195,8 +203,20 @@ class QueueServicer(StatusServicer):
             case commands.InArchive():
                 return await self._replica.read_archived(order_id)
             case commands.TooManyUnpaid(limit):
-                raise ResourceExhausted(f"too many copies are unpaid ({limit})", unpaid=limit)
+                raise _too_many_unpaid(limit)
         raise queue_full(result)
+
+    def _within_own_limit(self, command: commands.Enqueue) -> commands.Enqueue:
+        """Applies the limit for one customer, and returns the command without it. Raises ResourceExhausted.
+
+        The log's rule for that limit would count other people's orders, and cannot change. Concurrent orders may pass
+        this check together, but the log still applies the limit for their client address.
+        """
+        if (limits := command.unpaid_limits) is None:
+            return command
+        if self._machine.work.exceeds_own_limit(command.order, limits):
+            raise _too_many_unpaid("per_contact")
+        return replace(command, unpaid_limits=replace(limits, per_contact=_UNLIMITED))
 
     def _poll_response(self, records: Sequence[OrderRecord]) -> pb.DequeueResponse:
         """Builds the response to a poll. Its `ended_below` field says that all orders at lower positions are completed.
@@ -259,3 +279,7 @@ def _claimed_orders(records: Iterable[OrderRecord]) -> Iterable[pb.ClaimedOrder]
             position=record.position,
             clock=onward_clock_to_proto(record.story),
         )
+
+
+def _too_many_unpaid(limit: str) -> ResourceExhausted:
+    return ResourceExhausted(f"too many copies are unpaid ({limit})", unpaid=limit)

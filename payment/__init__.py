@@ -8,5 +8,3 @@ Read in this order:
 
 The subpackage `shop` collects real money through Stripe, after the commit.
 """
-
-import utils.moved  # noqa: F401 it registers the released module paths

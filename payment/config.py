@@ -31,6 +31,7 @@ class PaymentNodeConfig(PaymentConfig, EtcdConfig):
     """A node of a payment cluster. It always uses Raft, and ignores the settings of etcd."""
 
     node_id: str = variable("NODE_ID")
+    bind_host: str = variable("BIND_HOST", default="")
     cluster_id: str = variable("CLUSTER_ID", default="payment")
 
 

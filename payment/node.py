@@ -32,15 +32,8 @@ class _PeerServicer(payment_pb2_grpc.PaymentPeerServiceServicer):
         return payment_pb2.GetFormatResponse(command_version=COMMAND.version)
 
 
-async def serve_node(config: PaymentNodeConfig, server: RpcServer, stopping: asyncio.Event) -> None:
-    """Serves until `stopping` is set. Raises LogDamagedError, and RuntimeError if the port is in use."""
-    async with contextlib.AsyncExitStack() as stack:
-        await start_node(config, server, stack)
-        await stopping.wait()
-
-
 async def start_node(config: PaymentNodeConfig, server: RpcServer, stack: contextlib.AsyncExitStack) -> None:
-    """Like `serve_node`, for a `Service`: everything runs until `stack` closes."""
+    """Serves until `stack` closes. Raises LogDamagedError, and RuntimeError if the port is in use."""
     machine = PaymentMachine()
     stack.callback(machine.journal.close)
     observed = ObservedMachine(machine, machine)

@@ -10,5 +10,3 @@ Read the packages in this order:
 
 docs/develop/shop.md explains the design.
 """
-
-import utils.moved  # noqa: F401 it registers the released module paths

@@ -9,8 +9,9 @@ from msgspec.structs import fields, replace
 from shop_rules.billing.bill_events import WHOLE, BillEvent, refund_id_of
 from shop_rules.billing.bookings import Booking
 from shop_rules.record.bill import RETURNED
-from shop_rules.record.order_record import OrderRecord, OrderState, WholeRefund
+from shop_rules.record.order_record import OrderRecord, WholeRefund
 from utils.domain.lab_orders import is_lab_order
+from utils.domain.order_result import OrderState
 from utils.domain.reasons import without_typed_text
 from utils.pb import bill_pb2, ledger_pb2, order_queue_pb2
 from utils.rpc.convert import queued_order_from_proto, queued_order_to_proto, reason_from_proto, reason_to_proto
@@ -112,11 +113,6 @@ def event_to_proto(event: BillEvent) -> bill_pb2.BillEvent:
 def event_from_proto(message: bill_pb2.BillEvent) -> BillEvent | None:
     """Returns None for an empty message. Raises InvalidArgument."""
     return _chosen(message, "event", BillEvent)  # type: ignore[no-any-return]
-
-
-def booking_to_proto(booking: Booking) -> ledger_pb2.Booking:
-    fields = fields_of(booking)
-    return ledger_pb2.Booking(**{fields.pop("type"): fields})
 
 
 def booking_from_proto(message: ledger_pb2.Booking) -> Booking | None:

@@ -5,7 +5,7 @@ key. The queue may lack that key, so clients still pass each record through `ope
 """
 
 import base64
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -15,7 +15,6 @@ from utils.domain.delivery import Delivery
 from utils.domain.personal import SEALED_PREFIX, is_sealed, with_personal_texts
 from utils.storage.sealing import CannotOpenError, Sealer
 
-_T = TypeVar("_T")
 # This is shown in place of a text that no key decrypts. The stored text stays.
 UNREADABLE: Final = "(encrypted with a missing key)"
 
@@ -39,13 +38,8 @@ def may_have_sealed_texts(value: object) -> bool:
     return SEALED_PREFIX.encode() in msgspec.msgpack.encode(value)
 
 
-def seal_texts(change: _T, order_id: str, sealer: Sealer) -> _T:
-    """Encrypts the `Personal` texts as a client of release 1.1 does."""
-    return with_personal_texts(change, lambda text: seal_text(text, order_id, sealer))
-
-
 def open_texts(record: OrderRecord, sealer: Sealer) -> OrderRecord:
-    """Decrypts what `seal_texts` encrypted. A plain text stays as it is."""
+    """Decrypts the texts that a client of release 1.1 encrypted. A plain text stays as it is."""
 
     def opened(text: str) -> str:
         try:

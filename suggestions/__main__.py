@@ -70,6 +70,7 @@ class Suggestions(Service):
         server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
         if ai is not None:
             server.report_problem(ai.problem)
+            server.report_problem(partial(ai.missing_choice, catalogue.is_shop_live))
         searcher = Searcher(
             store, encoder, stock.sold_out, partial(server.set_serving, part=SEMANTIC_SEARCH), model.distance_max
         )

@@ -106,7 +106,7 @@ class BookStore(Postgres):
         return tuple(name for row in rows for name in row)
 
     async def bought(self, customer_hash: str, *, timeout_s: float) -> frozenset[str]:
-        """Returns the keys of the books in a customer's latest approved orders.
+        """Returns the keys of the books in a customer's latest approved orders with a simulated payment.
 
         Orders that are not in PostgreSQL yet are left out.
         """

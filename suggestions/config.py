@@ -8,7 +8,7 @@ from utils.generative_ai.config import GenerativeAiConfig
 @dataclass(frozen=True, kw_only=True)
 class SuggestionsConfig(GenerativeAiConfig):
     node_id: str = variable("NODE_ID", default="suggestions")
-    bind_host: str = variable("BIND_HOST", default="0.0.0.0")
+    bind_host: str = variable("BIND_HOST", default="127.0.0.1")
     port: int = variable("PORT", default=50053, minimum=0, maximum=65535)
     database_url: str = variable("DATABASE_URL", secret=True)
     # host:port of each database node. The service reads the catalogue and the inventory from them.

@@ -159,11 +159,12 @@ NAMES_NEAR: Final = f"""
 """
 
 # The order queue creates and writes the table order_records. An item's `title` is the book's key.
+# Anybody can type a customer's contact, so only simulated orders count, also in a shop that has returned to test mode.
 BOUGHT: Final = """
     SELECT DISTINCT item ->> 'title'
     FROM (
         SELECT items FROM order_records
-        WHERE customer_hash = %(customer_hash)s AND state = 'approved'
+        WHERE customer_hash = %(customer_hash)s AND state = 'approved' AND terms IS NULL
         ORDER BY ended_index DESC
         LIMIT %(orders)s
     ) AS latest, jsonb_array_elements(items) AS item

@@ -14,7 +14,6 @@ _MOVED = {
     "model": "tests/faults/model",
     "orders": "tests/faults/mutants",
     "page": "tests/browser/shop",
-    "public_api": "tests/support/public_api",
     "simulation": "tests/faults/simulation",
 }
 

@@ -7,5 +7,3 @@ the protocol that orders their events. Read in this order:
 2. utils/verification/rules.py: what A and B reject. payment_rules.py: what C rejects.
 3. __main__.py: how the process starts and stops.
 """
-
-import utils.moved  # noqa: F401 it registers the released module paths

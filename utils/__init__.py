@@ -1,1 +1,1 @@
-from utils import moved  # noqa: F401 it registers the released module paths, such as utils.pb.convert
+"""What the services share: the protocols, their types, and the plumbing for RPC, storage and telemetry."""

@@ -64,8 +64,8 @@ def from_environment(config_type: type[_T], environment: Mapping[str, str] | Non
         if text is None and alias is not None:
             name = alias
             text = _text(alias, environment)
-        # An empty variable counts as unset, unless the field is a string with no fixed choices.
-        is_text = hints[field.name] is str and not field.metadata["choices"]
+        # An empty variable counts as unset, unless the field is free text.
+        is_text = hints[field.name] is str and not field.metadata["choices"] and name != "BIND_HOST"
         if text is None or (text == "" and not is_text):
             if field.default is dataclasses.MISSING:
                 raise ConfigError(f"{name} is not set")
@@ -143,7 +143,7 @@ def _node(name: str, text: str) -> tuple[str, str]:
 
 def _bind_host(text: str) -> str:
     """Resolves BIND_HOST to an IP address, which is the only form that all our servers accept."""
-    host = text.strip().removeprefix("[").removesuffix("]") or "0.0.0.0"
+    host = text.strip().removeprefix("[").removesuffix("]")
     try:
         # Prefer IPv4 if the name has both an IPv4 and an IPv6 address.
         found = sorted(socket.getaddrinfo(host, None, type=socket.SOCK_STREAM), key=lambda entry: entry[0])

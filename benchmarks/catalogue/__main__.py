@@ -19,9 +19,9 @@ from benchmarks.catalogue.large_shop import fill
 from benchmarks.costs import cpu_total_ms, settle
 from benchmarks.drive import drive, running_bookstore
 from bookstore.launcher.memory import memory_by_process
-from bookstore.launcher.system import ORCHESTRATOR
 from bookstore.testing.running import RunningSystem
 from tests.support.environment import isolate
+from utils.cluster.topology import ORCHESTRATOR
 
 SIZES: Final = (2_000, 20_000, 200_000)
 IDLE_S: Final = 20.0

@@ -9,9 +9,10 @@ from google.protobuf.message import Message
 
 from shop_rules.convert import order_record_to_proto
 from shop_rules.record.entries import Entry, EntryKind
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from utils.clocks.history import ORCHESTRATOR
 from utils.db_client.keys import price_key, stock_key
+from utils.domain.order_result import OrderState
 from utils.pb import database_pb2, order_pb2, order_queue_pb2, verification_pb2, witness_pb2
 from utils.pb.fraud_detection_pb2 import DetectFraudRequest, DetectFraudResponse
 from utils.pb.suggestions_pb2 import SuggestBooksRequest, SuggestBooksResponse

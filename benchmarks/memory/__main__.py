@@ -15,8 +15,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from benchmarks.processes import running_postgres
-from bookstore.launcher.system import HOST, free_ports
+from bookstore.launcher.system import free_ports
 from tests.support.environment import isolate
+from utils.cluster.topology import HOST
 
 
 def play(scenario: str, data: Path, port: int, items: int, **settings: str) -> None:

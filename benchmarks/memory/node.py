@@ -53,7 +53,7 @@ class Scenarios:
             while machine.unrecorded_count + _GROUP < self._config.unrecorded_max and not machine.memory.is_full:
                 await self._order(completes=True)
         async with self._step("the executors are down too"):
-            while machine.pending_count < self._config.pending_max and not machine.memory.is_full:
+            while machine.queue.pending_count < self._config.pending_max and not machine.memory.is_full:
                 await self._order(completes=False)
 
     async def restart(self) -> None:
@@ -113,7 +113,7 @@ class Scenarios:
         await asyncio.sleep(0)
         yield
         watching.cancel()
-        orders = self._machine.remembered_count + self._machine.pending_count
+        orders = self._machine.remembered_count + self._machine.queue.pending_count
         row = f"{name:<28} {orders:>8,} {_peak_mib():>9} {time.process_time() - began_s:>6.1f}"
         if is_serving:
             row += f" {pauses.wall_s * 1_000:>9.0f} {pauses.cpu_s * 1_000:>13.0f}"

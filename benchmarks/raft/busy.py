@@ -7,7 +7,7 @@ import sys
 from collections.abc import AsyncIterator
 
 from benchmarks.drive import drive, running_bookstore
-from bookstore.launcher.system import ORCHESTRATOR
+from utils.cluster.topology import ORCHESTRATOR
 
 _CLIENTS = 8
 _ROUND_S = 1.0

@@ -1,10 +1,10 @@
-"""`python -m bookstore.back_office`: serves the back office."""
+"""`python -m bookstore.back_office`: serves the back office, and emails the owner about faults."""
 
 import asyncio
 import os
 import threading
 from collections.abc import Callable
-from typing import Final
+from typing import TYPE_CHECKING, Final
 from wsgiref.types import WSGIApplication
 
 from utils.imports import no_garbage_collection
@@ -16,11 +16,14 @@ with no_garbage_collection():
     from bookstore.back_office.gateway import Gateway
     from bookstore.back_office.store import Store
     from utils.api.http_server import http_server
-    from utils.config import from_environment
+    from utils.config import ConfigError, from_environment
     from utils.observe.logging import configure_logging, get_logger
     from utils.rpc.service import run_service
     from utils.rpc.transport import listen
     from utils.tasks import background
+
+if TYPE_CHECKING:
+    from bookstore.back_office.database_store import DatabaseStore
 
 log = get_logger()
 
@@ -30,16 +33,37 @@ HEADER_TIMEOUT_MS: Final = 15_000
 STOP_S_MAX: Final = 5.0
 
 
-def _loader(config: BackOfficeConfig) -> Callable[[], WSGIApplication]:
-    """The pages and their libraries take most of the process's memory and startup time, so they are imported late."""
-    shared = None
-    if config.state == "database":
-        from bookstore.back_office.database_store import DatabaseStore  # noqa: PLC0415
-        from bookstore.shop.connection import Shop  # noqa: PLC0415
+def _follow_database(config: BackOfficeConfig) -> "DatabaseStore":
+    from bookstore.back_office.database_store import DatabaseStore  # noqa: PLC0415
+    from bookstore.shop.connection import Shop  # noqa: PLC0415
 
-        # The login is copied now, because the owner's first visit may be during an outage of the database.
-        shared = DatabaseStore(Shop(database_nodes=config.db_nodes), config.order_id_key)
-        threading.Thread(target=shared.rings.follow, name="state", daemon=True).start()
+    # The login is copied now, because the owner's first visit may be during an outage of the database.
+    shared = DatabaseStore(Shop(database_nodes=config.db_nodes), config.order_id_key)
+    threading.Thread(target=shared.rings.follow, name="state", daemon=True).start()
+    return shared
+
+
+def _watch(config: BackOfficeConfig, shared: "DatabaseStore | None") -> None:
+    """Runs until the process ends. A shop without a mail server does not load the checks and the email libraries."""
+    from orchestrator.shop.mail.smtp_url import is_off  # noqa: PLC0415
+
+    if is_off(config.smtp_url):
+        return
+    from bookstore.back_office.alerts.memory import Memory  # noqa: PLC0415
+    from bookstore.back_office.alerts.watcher import Watcher  # noqa: PLC0415
+    from bookstore.back_office.app import connect  # noqa: PLC0415
+
+    try:
+        watcher = Watcher(config, connect(config), Memory(config.directory, shared))
+    except ConfigError as error:
+        # The orchestrator cannot start either, and the owner needs the pages to see that.
+        log.error("alarm: faults cannot be reported by email", why=str(error))  # noqa: TRY400
+    else:
+        watcher.run()
+
+
+def _loader(config: BackOfficeConfig, shared: "DatabaseStore | None") -> Callable[[], WSGIApplication]:
+    """The pages and their libraries take most of the process's memory and startup time, so they are imported late."""
 
     def load() -> WSGIApplication:
         from bookstore.back_office.app import connect, create_app  # noqa: PLC0415
@@ -56,8 +80,11 @@ async def main(stopping: asyncio.Event) -> None:
     config.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     # Granian would silently share a port that is in use.
     listen(config.bind_host, config.port).close()
+    shared = _follow_database(config) if config.state == "database" else None
+    if config.smtp_url:
+        threading.Thread(target=_watch, args=(config, shared), name="alerts", daemon=True).start()
     server = http_server(
-        Gateway(_loader(config), config.trusted_proxies),
+        Gateway(_loader(config, shared), config.trusted_proxies),
         address=config.bind_host,
         port=config.port,
         http1_settings=HTTP1Settings(header_read_timeout=HEADER_TIMEOUT_MS),

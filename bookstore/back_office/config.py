@@ -47,6 +47,7 @@ class BackOfficeConfig(SiteConfig):
 
     order_id_key: str = variable("ORDER_ID_KEY", secret=True)
     delivery_key: str = variable("DELIVERY_KEY", default="", secret=True)
+    smtp_url: str = variable("SMTP_URL", default="", secret=True)
     db_nodes: tuple[str, ...] = variable("DB_NODES")
     order_queue: tuple[str, ...] = variable("ORDER_QUEUE")
     order_executor: tuple[str, ...] = variable("ORDER_EXECUTOR", default=())

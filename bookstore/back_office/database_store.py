@@ -12,11 +12,16 @@ from collections.abc import Callable
 from itertools import islice
 from typing import Final
 
+import msgspec
+
 from bookstore.back_office.rings import Record, Ring, Rings
 from bookstore.back_office.store import LINK_LIFETIME_S, SESSION_LIFETIME_S, Activity, token_hash
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import UnavailableError
 from utils.db_client.keys import OFFICE_PREFIX, OFFICE_TOKENS_PREFIX
+from utils.observe.logging import get_logger
+
+log = get_logger()
 
 # The comments list the texts of a record. The keys and the sizes are part of the stored format.
 _PASSWORD: Final = Ring(f"{OFFICE_PREFIX}1:password:", 1)  # hash
@@ -25,6 +30,9 @@ _LINK: Final = Ring(f"{OFFICE_TOKENS_PREFIX}link:", 1)  # password id
 _SESSIONS: Final = Ring(f"{OFFICE_TOKENS_PREFIX}session:", 1_000)  # password id, name; none for a logout
 _FORMS: Final = Ring(f"{OFFICE_PREFIX}1:form:", 2_000)  # location
 _ACTIVITY: Final = Ring(f"{OFFICE_PREFIX}1:activity:", 10_000)  # who, what, link
+_ALERTS: Final = Ring(f"{OFFICE_PREFIX}1:alerts:", 1)  # the state of `alerts.memory`
+# A longer text would not fit into a value of the database once it is encrypted, and would block every later record.
+_ALERTS_BYTES_MAX: Final = 11_000
 # Three texts of this length fit into a value of the database, even if JSON escapes every character.
 _TEXT_LENGTH_MAX: Final = 600
 _OTHER_KEY: Final = (
@@ -39,7 +47,7 @@ class DatabaseStore:
     def __init__(self, shop: Shop, order_id_key: str, clock: Callable[[], float] = time.time) -> None:
         # DELIVERY_KEY is not used, because removing one of its keys would lock the owner out.
         self._key, self._clock = order_id_key, clock
-        self.rings = Rings(shop, order_id_key, (_PASSWORD, _LINK, _SESSIONS, _FORMS, _ACTIVITY))
+        self.rings = Rings(shop, order_id_key, (_PASSWORD, _LINK, _SESSIONS, _FORMS, _ACTIVITY, _ALERTS))
 
     def cookie_key(self) -> str:
         """The key is derived, so every instance has it. A signed cookie is worthless without a session's token."""
@@ -99,6 +107,17 @@ class DatabaseStore:
         entries = (Activity(each.id, each.at_ms, *each.texts) for each in reversed(self.rings.records(_ACTIVITY)))
         wanted = (entry for entry in entries if (not before or entry.id < before) and link in ("", entry.link))
         return list(islice(wanted, count))
+
+    def alerts(self) -> str:
+        """Returns the latest text of `set_alerts` on any instance, or ""."""
+        self.rings.refresh()
+        return next((record.texts[0] for record in self.rings.records(_ALERTS)), "")
+
+    def set_alerts(self, text: str) -> None:
+        if len(msgspec.json.encode(text)) > _ALERTS_BYTES_MAX:
+            log.warning("there are too many faults to store in the database, so an email may be repeated")
+            return
+        self.rings.add(_ALERTS, Record(secrets.token_hex(8), self._now_ms(), (text,)))
 
     def _copied_hash(self) -> str:
         return next((record.texts[0] for record in self.rings.records(_PASSWORD)), "")

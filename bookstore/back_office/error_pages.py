@@ -8,6 +8,7 @@ from flask_wtf.csrf import CSRFError
 from werkzeug.exceptions import HTTPException, RequestEntityTooLarge
 
 from bookstore.back_office import forms
+from bookstore.shop.confirmation import UnconfirmedError
 from bookstore.shop.errors import ShopError
 from utils.observe import bugs
 from utils.observe.logging import get_logger
@@ -18,9 +19,18 @@ _MESSAGES: Final = {404: "This page does not exist.", 405: "This address cannot 
 
 
 def install(app: Flask) -> None:
+    app.register_error_handler(UnconfirmedError, _ask_for_confirmation)
     app.register_error_handler(ShopError, _shop_error)
     app.register_error_handler(HTTPException, _http_error)
     app.register_error_handler(Exception, _defect)
+
+
+def _ask_for_confirmation(error: UnconfirmedError) -> ResponseReturnValue:
+    """The page sends the same form again, with the field `confirm`."""
+    g.errors, g.is_error_page = [], True
+    fields = [(name, value) for name, value in request.form.items(multi=True) if name != "confirm"]
+    page = render_template("confirmation.html", error=error, message=forms.error_text(error), fields=fields)
+    return page, forms.status_of(error)
 
 
 def _shop_error(error: ShopError) -> ResponseReturnValue:

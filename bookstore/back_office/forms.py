@@ -7,6 +7,7 @@ Every form carries a random token. A POST that ends in a redirect has succeeded,
 | The form is sent twice, even concurrently. | The second request waits, and is sent where the first one led. |
 | Two buttons of a list are pressed. | With `once_for_each`, each button has a token of its own, so both act. |
 | The shop refuses the input. | The page shows the error and the typed values. The token stays valid. |
+| The shop needs a confirmation. | A page asks for it, and sends the form again with the field `confirm`. |
 | The shop's response is lost, or this process dies. | The form keeps its token, which is also the idempotency key. |
 """
 
@@ -26,6 +27,7 @@ from werkzeug import Response
 
 from bookstore.back_office.context import office, record
 from bookstore.shop import owner_money
+from bookstore.shop.confirmation import UnconfirmedError
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, ShopError, UnavailableError
 
 UNAVAILABLE: Final = "A part of the shop is not responding."
@@ -73,7 +75,12 @@ def done(message: str, location: str, *, link: str = "") -> Response:
 
 
 def show_error(error: ShopError | str, field: str = "") -> None:
-    """Makes the page that is rendered next show the error: at the top, and beside `field` or `error.argument`."""
+    """Makes the page that is rendered next show the error: at the top, and beside `field` or `error.argument`.
+
+    Raises an UnconfirmedError again, because it has a page of its own.
+    """
+    if isinstance(error, UnconfirmedError):
+        raise error
     if isinstance(error, str):
         error = InvalidInputError(error)
     g.setdefault("errors", []).append((field or error.argument, error_text(error)))

@@ -164,6 +164,13 @@ def is_encrypted(path: Path) -> bool:
         return file.read(len(_AGE_PREFIX)) == _AGE_PREFIX
 
 
+def is_backup(path: Path) -> bool:
+    """Returns True for any file that is encrypted with age, too. Raises OSError."""
+    with contextlib.suppress(InvalidInputError), reading(path, identities=()):
+        return True
+    return is_encrypted(path)
+
+
 @contextlib.contextmanager
 def reading(path: Path, identities: Sequence[Any]) -> Iterator[tuple[Manifest, Iterator[tuple[str, Iterator[bytes]]]]]:
     """Yields the manifest, and the name and the pieces of each other part. `identities` are age secret keys.

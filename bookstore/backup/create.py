@@ -1,41 +1,38 @@
-"""Writes a backup of a running shop, and removes old backups."""
+"""Writes a backup of a running shop."""
 
 import asyncio
-import bisect
 import contextlib
 import functools
-import glob
 import sqlite3
 import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import IO, Any, Final
 
-from bookstore.backup import archive, report, tables
+from bookstore.backup import archive, ownership, report, tables
 from bookstore.backup.concurrency import concurrently
 from bookstore.backup.connections import Connections
 from bookstore.backup.cut import find_leader, take_cut
 from bookstore.backup.downloads import download_all, release
+from bookstore.backup.ownership import ORDER_ID_KEY, Owner
+from bookstore.backup.report import FileInTheWayError
+from bookstore.backup.series import dated
 from bookstore.backup.turn import keep_turn, take_turn
 from bookstore.shop.checks import health
-from bookstore.shop.checks.dates import SKEW
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError, UnavailableError
 from utils.identity.permissions import ORDER_EXECUTOR, ORDER_QUEUE
-from utils.witnesses import fingerprint
 
 # These files are copied from the data directory. A part has the name of its file.
-ORDER_ID_KEY: Final = "secrets/order_id_key"
 KEYS: Final = (ORDER_ID_KEY, "secrets/fraud_key")
 BACK_OFFICE: Final = "back_office/back_office.sqlite"
 ATTEMPTS: Final = 4
 # The orders that waited for a failed attempt run during this time, so no order waits for two attempts.
 RETRY_AFTER_S: Final = 3.0
 _LEADER_TIMEOUT_S: Final = 60.0
-_STAMP: Final = "%Y%m%dT%H%M%SZ"
-_STAMP_PATTERN: Final = f"{'[0-9]' * 8}T{'[0-9]' * 6}Z"
+_REMEDY: Final = "choose another name, or move that file away"
 
 
 @dataclass(frozen=True)
@@ -55,6 +52,8 @@ class Backup:
     missing_orders: int
     # Why the shop could not be told about this backup, or "".
     not_recorded: str = ""
+    # The new name of the file that was at `path`, if it may be another shop's.
+    set_aside: Path | None = None
 
 
 def back_up(
@@ -62,12 +61,17 @@ def back_up(
 ) -> Backup:
     """Replaces the file atomically. Raises ShopError or OSError, and the file is then unchanged.
 
+    Only this shop's backup is replaced. An encrypted file whose shop is unknown is kept under another name, and any
+    other file is a reason to refuse.
+
     With `is_dated`, or if the existing file may have orders that PostgreSQL has lost, the time is added to the file's
     name. `recipients` are the public keys to encrypt for. `shop` is a connection to the queue that stays open.
     """
     if shop is None:
         with Shop(queue_nodes=source.addresses[ORDER_QUEUE]) as own:
             return back_up(source, path, recipients, is_dated=is_dated, shop=own)
+    if recipients:
+        recipients = [*recipients, ownership.label(ownership.shop_id(source.data_directory))]
     with _connecting(source, shop) as connections:
         write = functools.partial(_write, source, connections, recipients)
         return _check_and_write(source, path, write, is_dated=is_dated, shop=shop)
@@ -87,13 +91,14 @@ def _check_and_write(
 ) -> Backup:
     partial = path.with_name(f"{path.name}.partial")
     # A backup of a shop that has lost data, or with the wrong key, would replace the good ones.
-    key = fingerprint((source.data_directory / ORDER_ID_KEY).read_text())
-    shop.require_intact(key, fresh=True, timeout_s=_LEADER_TIMEOUT_S)
+    shop_id = ownership.shop_id(source.data_directory)
+    shop.require_intact(shop_id, fresh=True, timeout_s=_LEADER_TIMEOUT_S)
     # This call waits for a leader by itself, so it is not repeated.
     status = health.check_archive(shop)
     if is_dated or (status.missing and path.is_file()):
-        path = _dated(path, datetime.now(UTC))
+        path = dated(path, datetime.now(UTC))
     with archive.replacing(path, partial) as file:
+        set_aside = _check_replaceable(path, shop_id)
         for attempt in range(1, ATTEMPTS + 1):
             is_loss_new = False
             try:
@@ -109,50 +114,33 @@ def _check_and_write(
             file.seek(0)
             file.truncate()
             time.sleep(RETRY_AFTER_S)
+        if set_aside:
+            path.rename(set_aside)
     try:
         report.record_backup(shop, status.recorded_up_to, path.absolute())
     except ShopError as error:
-        return Backup(path, status.missing, str(error))
-    return Backup(path, status.missing)
+        return Backup(path, status.missing, str(error), set_aside)
+    return Backup(path, status.missing, set_aside=set_aside)
 
 
-def dated_backups(path: Path) -> list[Path]:
-    """Returns the files that `back_up` wrote for `path` with `is_dated`, oldest first, without `future_backups`."""
-    return _split_by_date(path)[0]
-
-
-def future_backups(path: Path) -> list[Path]:
-    """Returns the files whose age is unknown, because the clock was ahead when they were written, or is behind now."""
-    return _split_by_date(path)[1]
-
-
-def _split_by_date(path: Path) -> tuple[list[Path], list[Path]]:
-    files = sorted(path.parent.glob(f"{glob.escape(path.stem)}-{_STAMP_PATTERN}{glob.escape(path.suffix)}"))
-    count = bisect.bisect(files, _dated(path, datetime.now(UTC) + SKEW))
-    return files[:count], files[count:]
-
-
-def _dated(path: Path, moment: datetime) -> Path:
-    return path.with_stem(f"{path.stem}-{moment.strftime(_STAMP)}")
-
-
-def is_newest_encrypted(path: Path, *, is_dated: bool) -> bool:
-    """Returns whether the last file that `back_up` wrote for `path` is encrypted. Raises OSError."""
-    # Either of these two may be the last one.
-    newest = dated_backups(path)[-1:] + future_backups(path)[-1:] if is_dated else [path]
-    return any(file.is_file() and archive.is_encrypted(file) for file in newest)
-
-
-def remove_old(path: Path, keep: int, newest: Path, at_most: int | None = None) -> list[Path]:
-    """Removes dated backups until `keep` are left or `at_most` are removed, oldest first, and returns them.
-
-    `newest` stays even if the clock was set back. `future_backups` are neither counted nor removed.
-    """
-    others = [other for other in dated_backups(path) if other != newest]
-    old = others[: max(0, len(others) + 1 - keep)][:at_most]
-    for file in old:
-        file.unlink()
-    return old
+def _check_replaceable(path: Path, shop_id: str) -> Path | None:
+    """Returns the name under which the existing file must be kept, if any. Raises RefusedError or OSError."""
+    # A script may have created the file with mktemp.
+    if not path.exists() or not path.stat().st_size:
+        return None
+    match ownership.owner_of(path, shop_id):
+        case Owner.THIS_SHOP:
+            return None
+        case Owner.OTHER_SHOP:
+            raise FileInTheWayError(f"{path} is a backup of another shop: {_REMEDY}")
+        case Owner.NOT_A_BACKUP:
+            raise FileInTheWayError(f"{path} exists, and is not a backup: {_REMEDY}")
+        case Owner.UNKNOWN:
+            # A refusal would stop the nightly backup of a shop that has just been upgraded.
+            moment = datetime.fromtimestamp(path.stat().st_mtime, UTC)
+            while dated(path, moment).exists():
+                moment += timedelta(seconds=1)
+            return dated(path, moment)
 
 
 def _run_to_its_end(shop: Shop, call: Callable[[], Awaitable[None]]) -> None:

@@ -6,12 +6,15 @@ A backup needs only the public key, so the secret key can stay away from the sho
 import contextlib
 import sys
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import pyrage
 
 from bookstore.shop.errors import InvalidInputError
 from utils.storage.durable_files import create_file
+
+_IDENTITY_PREFIX: Final = "AGE-SECRET-KEY-"
+_FILE_BYTES_MAX: Final = 64 * 1024
 
 
 def create_key(path: Path) -> str:
@@ -30,11 +33,19 @@ def parse_recipients(text: str) -> list[Any]:
         raise InvalidInputError("a public key starts with age1 and has 62 characters", argument="encrypt_to") from None
 
 
+def is_key_file(path: Path) -> bool:
+    """Raises OSError."""
+    with path.open("rb") as file:
+        lines = file.read(_FILE_BYTES_MAX).decode(errors="replace").splitlines()
+    without_comments = (line for line in lines if line and not line.startswith("#"))
+    return next(without_comments, "").startswith(_IDENTITY_PREFIX)
+
+
 def read_identities(path: Path) -> list[Any]:
     """Reads the secret keys in a key file. The path "-" means standard input. Raises InvalidInputError or OSError."""
     with contextlib.nullcontext(sys.stdin.buffer) if path == Path("-") else path.open("rb") as file:
-        words = file.read(64 * 1024).decode(errors="replace").split()
+        words = file.read(_FILE_BYTES_MAX).decode(errors="replace").split()
     with contextlib.suppress(pyrage.IdentityError):
-        if keys := [pyrage.x25519.Identity.from_str(word) for word in words if word.startswith("AGE-SECRET-KEY-")]:
+        if keys := [pyrage.x25519.Identity.from_str(word) for word in words if word.startswith(_IDENTITY_PREFIX)]:
             return keys
     raise InvalidInputError(f"{path} has no valid secret key", argument="identity")

@@ -3,6 +3,7 @@
 import errno
 import os
 import socket
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
@@ -19,6 +20,10 @@ _TIMEOUT_S: Final = 60.0
 
 class KeyForgottenError(RefusedError):
     """A schedule that used to encrypt its backups has no public key."""
+
+
+class FileInTheWayError(RefusedError):
+    """The file that a backup would replace is not one of this shop's backups."""
 
 
 def record_backup(shop: Shop, recorded_up_to: int, path: Path) -> None:
@@ -46,9 +51,22 @@ def problem_of(error: ShopError | OSError, path: Path) -> str:
     return _as_utf8(_explain(error, path))
 
 
+def problem_of_left_over(files: Sequence[Path]) -> str:
+    """Returns what to do about the absolute paths of `Series.left_over`, or "" if there are none."""
+    if not files:
+        return ""
+    names = files[0].name if len(files) == 1 else f"{len(files)} files, from {files[0].name} to {files[-1].name}"
+    return _as_utf8(
+        f"The shop cannot tell whether some expired backups in {location(files[0].parent)} are its own, so it does not "
+        f"remove them: {names}. They hold customers' data. Delete them, or move them to another folder."
+    )
+
+
 def _explain(error: ShopError | OSError, path: Path) -> str:
     if isinstance(error, KeyForgottenError):
         return _about_forgotten_key(error, path.parent)
+    if isinstance(error, FileInTheWayError):
+        return f"The last backup failed, because {error}."
     if isinstance(error, ShopError):
         return _about_shop(error)
     if error.filename:

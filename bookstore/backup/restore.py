@@ -14,7 +14,8 @@ from msgspec.structs import replace
 from psycopg.sql import SQL, Identifier
 
 from bookstore.backup import archive, tables
-from bookstore.backup.create import BACK_OFFICE, KEYS, ORDER_ID_KEY
+from bookstore.backup.create import BACK_OFFICE, KEYS
+from bookstore.backup.ownership import ORDER_ID_KEY
 from bookstore.backup.target import Target
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from db_node.database_machine import DatabaseMachine
@@ -25,9 +26,11 @@ from shop_rules.billing.bill_rules import new_bill
 from shop_rules.billing.bill_steps import Step, StepKind, next_step
 from shop_rules.changes.outbox import FinishMail
 from shop_rules.record.mail import MailState
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.settings import stored
 from utils.cluster.topology import NODE_PREFIXES, PARTICIPANTS, PAYMENT
 from utils.db_client.keys import OFFICE_TOKENS_PREFIX
+from utils.domain.order_result import OrderState
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.raft.core.founding import FOUNDING_ID_MAX
 from utils.raft.core.messages import LogBase, RaftSnapshot
@@ -227,13 +230,21 @@ def _write_cluster(target: Target, cluster: str, state: bytes, restored: Restore
 
 
 def restored_database(state: bytes) -> bytes:
-    """Ends the back office's sessions and login link, because they may have ended since the backup."""
+    """Returns the snapshot with which the new shop's database starts.
+
+    The back office's sessions and login link end, because they may have ended since the backup. A live shop waits until
+    its owner has caught up with what happened since.
+    """
     machine = DatabaseMachine()
     machine.restore(state)
-    tokens = [key for key in machine.keyspace.stored if key.startswith(OFFICE_TOKENS_PREFIX)]
-    for key in tokens:
-        machine.keyspace.write(key, "", None)
-    return machine.snapshot() if tokens else state
+    entries = machine.keyspace.stored
+    writes: dict[str, int | str] = {key: "" for key in entries if key.startswith(OFFICE_TOKENS_PREFIX)}
+    settings = {key: entry.value for key, entry in entries.items() if key.startswith(stored.PREFIX)}
+    if stored.may_be_live(settings):
+        writes |= stored.after_loss(settings.get(stored.HEADER_KEY))
+    for key, value in writes.items():
+        machine.keyspace.write(key, value, None)
+    return machine.snapshot() if writes else state
 
 
 def restored_queue(state: bytes, index: int, restored: Restored) -> tuple[bytes, int]:

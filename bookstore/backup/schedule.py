@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 from bookstore.backup import create, report
+from bookstore.backup.series import Series
 from bookstore.shop.checks import dates, health
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
@@ -36,9 +37,9 @@ MODES: Final = {"always": (True, False), "live": (True,), "demonstration": (Fals
 class Job:
     """Both functions raise ShopError or OSError."""
 
-    # The absolute path. With `is_dated`, each backup adds the time to this name.
+    # The absolute path. With `keep`, each backup adds the time to this name, and that many files stay.
     path: Path
-    is_dated: bool
+    keep: int | None
     # Returns the shop's current addresses, which can change when it restarts.
     find_source: Callable[[], create.Source]
     # Writes a backup and returns its file. The last argument says whether old backups may be removed.
@@ -55,6 +56,7 @@ class Schedule:
         # The Unix time of the next attempt, or None if the folder has yet to be read.
         self._due_at: float | None = None
         self._newest: Path | None = None
+        self._left_over: list[Path] = []
         self._has_written = False
         self._failures = 0
         self._problem = self._reported = self._last_warning = ""
@@ -75,14 +77,16 @@ class Schedule:
             status = health.check_archive(shop)
             has_written = False
             if status.is_live in self._is_live_values:
-                has_written = self._check_folder(status) and self._back_up_if_due(source, shop, status)
+                has_written = self._check_folder(source, status) and self._back_up_if_due(source, shop, status)
             else:
-                self._due_at, self._problem = None, ""
+                self._due_at, self._problem, self._left_over = None, "", []
+            problem = self._problem or self._problem_of_left_over()
             # Another schedule's problem is not cleared. This one's is repeated if a backup by hand has cleared it.
             shown = "" if has_written else status.backup_problem
-            if self._problem != shown and (self._problem or shown == self._reported):
-                report.set_problem(shop, self._problem)
-            self._reported = self._problem
+            # Left-over files matter less than another schedule's failure.
+            if problem != shown and (self._problem or shown in ("", self._reported)):
+                report.set_problem(shop, problem)
+            self._reported = problem
         except (ShopError, OSError) as error:
             self._warn_once(f"The backups cannot reach the shop, and keep trying: {error}")
         else:
@@ -101,7 +105,7 @@ class Schedule:
             self._connection[1].close()
         self._connection = None
 
-    def _check_folder(self, status: CheckArchiveResponse) -> bool:
+    def _check_folder(self, source: create.Source, status: CheckArchiveResponse) -> bool:
         """Returns whether the folder is usable. Plans the next backup if the folder is new or has returned."""
         folder = self._job.path.parent
         try:
@@ -109,17 +113,18 @@ class Schedule:
             if not (self._newest and os.access(self._newest, os.F_OK) and os.access(folder, os.W_OK)):
                 tempfile.TemporaryFile(dir=folder).close()
             if self._due_at is None:
-                self._plan(status)
+                self._plan(source, status)
         except OSError as error:
             self._due_at, self._problem = None, report.problem_of(error, self._job.path)
             self._warn_once(self._problem)
             return False
         return True
 
-    def _plan(self, status: CheckArchiveResponse) -> None:
+    def _plan(self, source: create.Source, status: CheckArchiveResponse) -> None:
         # A schedule that is restarted again and again must not replace all older backups with new ones.
-        earlier = create.dated_backups(self._job.path) if self._job.is_dated else []
+        earlier = Series(self._job.path, source.data_directory).own() if self._job.keep else []
         self._newest = earlier[-1] if earlier else None
+        self._find_left_over(source)
         if self._newest and not self._must_prove_itself(status):
             self._wait(min(self._every_s, self._newest.stat().st_mtime + self._every_s - time.time()))
             self._problem = ""
@@ -129,7 +134,15 @@ class Schedule:
     def _must_prove_itself(self, status: CheckArchiveResponse) -> bool:
         """Returns whether the shop has an alert that only a new backup clears, as after a restore or a restart."""
         is_known = status.last_backup_ms and not dates.is_future(status.last_backup_ms)
-        return not self._has_written and (not is_known or bool(status.backup_problem))
+        has_failed = status.backup_problem not in ("", self._problem_of_left_over())
+        return not self._has_written and (not is_known or has_failed)
+
+    def _find_left_over(self, source: create.Source) -> None:
+        if self._job.keep:
+            self._left_over = Series(self._job.path, source.data_directory).left_over(self._job.keep)
+
+    def _problem_of_left_over(self) -> str:
+        return report.problem_of_left_over([file for file in self._left_over if os.access(file, os.F_OK)])
 
     def _back_up_if_due(self, source: create.Source, shop: Shop, status: CheckArchiveResponse) -> bool:
         """Returns whether a backup was written."""
@@ -149,6 +162,7 @@ class Schedule:
             return False
         self._has_written, self._failures, self._problem = True, 0, ""
         self._wait(self._every_s)
+        self._find_left_over(source)
         return True
 
     def _wait(self, wait_s: float) -> None:

@@ -14,7 +14,7 @@ from psycopg.sql import SQL, Identifier, Literal
 
 from bookstore.backup.archive import Table
 from bookstore.shop.errors import InvalidInputError, UnavailableError
-from order_queue.shop.records import record_store
+from order_queue.shop.records import record_schema
 from suggestions import cover_store
 from utils.storage import postgres
 from utils.storage.schema import migrate
@@ -22,7 +22,7 @@ from utils.storage.schema import migrate
 Connection: TypeAlias = psycopg.AsyncConnection[Any]
 
 # Each table has the same name as its component in utils.storage.schema.
-_STEPS: Final = {record_store.COMPONENT: record_store.STEPS, cover_store.COMPONENT: cover_store.STEPS}
+_STEPS: Final = {record_schema.COMPONENT: record_schema.STEPS, cover_store.COMPONENT: cover_store.STEPS}
 _TIMEOUT_S: Final = 10
 # The server gets this long to work on a whole table. A COPY gets it again whenever its data moves.
 _TABLE_TIMEOUT_S: Final = 3_600
@@ -140,7 +140,7 @@ def _restart(timeout: asyncio.Timeout) -> None:
 
 def _on_conflict(name: str, table: Table) -> Any:
     # A cover never changes.
-    if name != record_store.COMPONENT:
+    if name != record_schema.COMPONENT:
         return SQL("DO NOTHING")
     changes = SQL(", ").join(SQL("{0} = EXCLUDED.{0}").format(Identifier(column)) for column in table.columns)
     return SQL("(order_id) DO UPDATE SET {} WHERE order_records.changed_index < EXCLUDED.changed_index").format(changes)

@@ -3,7 +3,8 @@
     python -m bookstore ai check
 
 It uses the shop's stored GOOGLE_API_KEY, or that variable. The prompts describe a made-up order of sample books.
-It passes only if orders would use the model. It needs no running shop, but a running one must have the same settings.
+It passes only if orders would wait for the model. It needs no running shop, but a running one must have the
+same settings. A live shop also needs GOOGLE_IN_LIVE_SHOP=on.
 """
 
 import argparse
@@ -22,7 +23,6 @@ from bookstore.cli import hints
 from bookstore.cli.nodes import Commands, add_described, exit_on
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.state import read_state
-from bookstore.launcher.system import ORCHESTRATOR
 from fraud_detection.rules import Suspect, Thresholds, assess
 from fraud_detection.second_opinion import RISK, features
 from orchestrator.clients.verification import SUGGESTIONS_MAX
@@ -31,10 +31,11 @@ from orchestrator.status.order_lookup import CheckoutLimits
 from shop_rules.catalogue import load_catalogue
 from suggestions.chooser import Chooser
 from suggestions.recommender import CANDIDATES, RESERVE_S
+from utils.cluster.topology import ORCHESTRATOR
 from utils.config import ConfigError, from_environment
 from utils.domain.order import Address, Book, Customer, OrderItem
 from utils.generative_ai.client import GenerativeAi
-from utils.generative_ai.config import AI_SHARE, GenerativeAiConfig
+from utils.generative_ai.config import AI_SHARE, NEEDS_CHOICE, GenerativeAiConfig
 from utils.generative_ai.errors import GenerativeAiError
 from utils.verification.events import FRAUD_DETECTION, SUGGESTIONS
 from utils.verification.wire import DEADLINE_SHARE
@@ -68,6 +69,8 @@ def run(data_directory: Path, _: argparse.Namespace) -> None:
     _require_settings(data_directory, SUGGESTIONS, config)
     _require_settings(data_directory, ORCHESTRATOR, verification)
     print(f"{config.google_model} responded to both prompts in time.")
+    if not config.live_shop_uses_model:
+        print(f"Only a shop that is not live will use it, because {NEEDS_CHOICE}.")
 
 
 def _require_in_time(latency_s: float, config: GenerativeAiConfig, verification: VerificationConfig) -> None:

@@ -16,13 +16,12 @@ from typing import Final, NoReturn
 
 from bookstore.cli import warnings
 from bookstore.cli.nodes import Commands, add_described, addressed_nodes, error_text
-from bookstore.launcher.system import PAYMENT
 from bookstore.shop.checks import health, replicas, witnesses
 from bookstore.shop.checks.audit import audit
 from bookstore.shop.checks.clusters import FormatCommand
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
-from utils.identity.permissions import DB_NODE
+from utils.cluster.topology import PAYMENT
 from utils.witnesses import ACCEPTABLE
 
 _MISMATCH: Final = 1
@@ -94,10 +93,9 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
 
 
 def _accept_loss(shop: Shop, stores: list[str], command: FormatCommand) -> None:
-    if missing := witnesses.accept_loss(shop, stores):
-        print(*missing, "The shop takes orders again. Run the audit, and then make a backup.", sep="\n")
-        if DB_NODE in stores:
-            print(shop.run(witnesses.mode_after_loss, shop.database, command))
+    accepted = witnesses.accept_loss(shop, stores)
+    if accepted.missing:
+        print(*accepted.missing, witnesses.next_steps(accepted, command), sep="\n")
     else:
         print("There is nothing to accept: no store reports a loss.")
 

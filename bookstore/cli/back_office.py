@@ -12,9 +12,9 @@ from bookstore.back_office.store import FILE_NAME, LINK_LIFETIME_S, Store
 from bookstore.cli import hints
 from bookstore.cli.nodes import Commands, exit_on, is_remote
 from bookstore.launcher.state import read_state
-from bookstore.launcher.system import BACK_OFFICE
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
+from utils.cluster.topology import BACK_OFFICE
 from utils.config import ConfigError, from_environment
 from utils.identity.config import TlsConfig
 from utils.rpc.transport import credentials_from, use_credentials

@@ -4,7 +4,8 @@
     python -m bookstore backup /mnt/backup/shop.backup --every 6h --keep 28 --encrypt-to age1...
     python -m bookstore --data-dir NEW restore /mnt/backup/shop.backup
 
-A live shop already makes such backups every 6 hours, into BACKUP_DIR.
+A live shop already makes such backups every 6 hours, into BACKUP_DIR. Only this shop's own backups are ever
+replaced or removed.
 A backup includes the key to your customers' addresses. Encrypt it, or store it where nobody else can read it.
 """
 
@@ -21,14 +22,16 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
-from bookstore.backup import create, keys, report, restore
+from bookstore.backup import archive, create, keys, report, restore
 from bookstore.backup.schedule import MODES, REMOVED_MAX, Job, Schedule
+from bookstore.backup.series import BEFORE_UPGRADE, Series, dated
 from bookstore.backup.target import Target
 from bookstore.cli import hints
 from bookstore.cli.nodes import Commands, add_described, addressed_nodes, error_text, exit_on, is_remote
 from bookstore.launcher import backups, postgres
 from bookstore.launcher.state import read_state
 from bookstore.launcher.system import POSTGRES
+from bookstore.shop import catching_up
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
 from utils.cluster.topology import CLUSTER_NODES, CLUSTER_NODES_MAX, NODE_PREFIXES, PARTICIPANTS
@@ -116,14 +119,14 @@ def _back_up(data_directory: Path, arguments: argparse.Namespace) -> None:
             # A container that exits is restarted.
             threading.Event().wait()
         find_source = functools.partial(_source_of_schedule, data_directory, arguments)
-        job = Job(path, bool(arguments.keep), find_source, functools.partial(_write, path, arguments))
+        job = Job(path, arguments.keep, find_source, functools.partial(_write, path, arguments))
         Schedule(job, arguments.every, arguments.when or "always").run()
 
 
 def before_upgrade(shop: Shop, data_directory: Path, file: Path | None, encrypt_to: str | None) -> None:
-    """Writes a backup, by default under a name that no schedule removes. Raises ShopError, ConfigError or OSError."""
+    """Writes a backup, by default under a name that later expires. Raises ShopError, ConfigError or OSError."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    file = file or _backup_folder(data_directory) / f"before-upgrade-{datetime.now(UTC):%Y%m%dT%H%M%SZ}.backup"
+    file = file or _backup_folder(data_directory) / dated(BEFORE_UPGRADE, datetime.now(UTC))
     if file.is_dir() or not file.parent.is_dir():
         raise InvalidInputError(f"{file} is not a file in an existing directory")
     arguments = argparse.Namespace(file=file, encrypt_to=encrypt_to, every=None, keep=None)
@@ -183,16 +186,27 @@ def _write(path: Path, arguments: argparse.Namespace, source: create.Source, sho
         recipients = _recipients(source.data_directory, arguments)
     except ConfigError as error:
         raise InvalidInputError(str(error), argument="encrypt_to") from error
+    series = Series(path, source.data_directory)
     # Compose forgets a variable that was set only in another terminal.
-    if arguments.every and not recipients and create.is_newest_encrypted(path, is_dated=bool(arguments.keep)):
-        raise report.KeyForgottenError("the last one is encrypted and no public key is set now")
+    if arguments.every and not recipients:
+        was_encrypted = (
+            series.is_newest_encrypted() if arguments.keep else path.is_file() and archive.is_encrypted(path)
+        )
+        if was_encrypted:
+            raise report.KeyForgottenError("the last one is encrypted and no public key is set now")
     backup = create.back_up(source, path, recipients, is_dated=bool(arguments.keep), shop=shop)
     size = f"{max(0.1, backup.path.stat().st_size / 1e6):,.1f} MB"
     written = arguments.file.with_name(backup.path.name)
     print(f"Wrote {written} ({size}, {'encrypted' if recipients else 'not encrypted'}).", flush=True)
     if backup.not_recorded:
         print(f"The shop does not know of this backup: {backup.not_recorded}", file=sys.stderr)
-    if arguments.keep and (future := create.future_backups(path)):
+    if backup.set_aside:
+        print(
+            "The earlier file is encrypted, and may be another shop's backup, so it is kept as "
+            f"{backup.set_aside.name}. Delete it if no shop needs it.",
+            file=sys.stderr,
+        )
+    if arguments.keep and (future := series.future()):
         print(
             f"Backups that are dated in the future are neither counted nor removed: {len(future)}, from "
             f"{future[0].name} on. If this machine's clock is right, they are older than they look, so delete them.",
@@ -206,16 +220,22 @@ def _write(path: Path, arguments: argparse.Namespace, source: create.Source, sho
             file=sys.stderr,
         )
     elif arguments.keep and may_remove_old:
-        try:
-            for old in create.remove_old(path, arguments.keep, backup.path, REMOVED_MAX if arguments.every else None):
-                print(f"Removed {arguments.file.with_name(old.name)}.", flush=True)
-        except OSError as error:
-            failure = f"An old backup was not removed: {error_text(error)}"
-            if not arguments.every:
-                sys.exit(failure)
-            # The backup was written, and early retries would fill the disk.
-            print(failure, file=sys.stderr, flush=True)
+        _remove_old(series, arguments, backup.path)
     return backup.path
+
+
+def _remove_old(series: Series, arguments: argparse.Namespace, newest: Path) -> None:
+    try:
+        for old in series.remove_old(arguments.keep, newest, REMOVED_MAX if arguments.every else None):
+            print(f"Removed {arguments.file.with_name(old.name)}.", flush=True)
+        if left_over := series.left_over(arguments.keep):
+            print(report.problem_of_left_over(left_over), file=sys.stderr, flush=True)
+    except OSError as error:
+        failure = f"An old backup was not removed: {error_text(error)}"
+        if not arguments.every:
+            sys.exit(failure)
+        # The backup was written, and early retries would fill the disk.
+        print(failure, file=sys.stderr, flush=True)
 
 
 def _restore(data_directory: Path, arguments: argparse.Namespace) -> None:
@@ -230,6 +250,16 @@ def _restore(data_directory: Path, arguments: argparse.Namespace) -> None:
             print(f"Restored {counts.get('order_records', 0)} orders and {counts.get('covers', 0)} covers.")
         else:
             _show(data_directory, restore.restore(arguments.file, _target(data_directory), identities))
+            if identities and not is_remote() and archive.is_encrypted(arguments.file):
+                _go_on_encrypting(data_directory, identities)
+
+
+def _go_on_encrypting(data_directory: Path, identities: list[Any]) -> None:
+    """No backup has the BACKUP_ variables, so the restored shop's backups would otherwise be unencrypted."""
+    public_keys = ",".join(str(identity.to_public()) for identity in identities)
+    with exit_on(OSError, prefix="Set BACKUP_ENCRYPT_TO before you start the shop, because it was not stored: "):
+        backups.remember_encryption(data_directory, public_keys)
+    print(f"The shop's new backups will be encrypted for {public_keys}.")
 
 
 def _target(data_directory: Path) -> Target:
@@ -256,18 +286,19 @@ def _show(data_directory: Path, restored: restore.Restored) -> None:
 def _show_next_steps(data_directory: Path, *, is_live: bool) -> None:
     if not is_remote():
         start = hints.command(data_directory, "up")
-        audit = hints.command(data_directory, "audit")
+        program = hints.command(data_directory).strip()
     elif "KUBERNETES_SERVICE_HOST" in os.environ:
         # deploy.kubernetes.restore starts the shop.
         start = ""
-        audit = "kubectl --namespace bookstore exec deployment/operator -- bookstore audit"
+        program = "kubectl --namespace bookstore exec deployment/operator -- bookstore"
     else:
         start = "docker compose up -d"
-        audit = "docker compose run --rm operator audit"
+        program = "docker compose run --rm operator"
     if start:
         print(f"Stop the old shop if it still runs, and then start this one: {start}")
     if is_live:
-        print(f"Customers may have paid since the backup. This command then lists those payments: {audit}")
+        print(f"Customers may have paid since the backup. This command then lists those payments: {program} audit")
+        print(f"{catching_up.WAITING} The back office lists the steps, and so does: {program} settings reopen")
 
 
 def _database_url(data_directory: Path) -> str:

@@ -25,7 +25,8 @@ def add_action(actions: Commands) -> None:
     parser.add_argument("file", type=Path)
     for flag, summary in (
         ("--yes", "apply the changes instead of only previewing them"),
-        ("--strict", "change nothing until every column with data has a meaning or is ignored"),
+        ("--strict", "remember the answers in these options, so that a later file is checked against them"),
+        ("--ignore-rest", "ignore the unknown columns, unless one may say that a book is not for sale"),
         ("--forget", "do not use the answers that are remembered for this header row"),
         ("--all", f"show all changes, notes and problems instead of the first {SHOWN_MAX}"),
         ("--skip-problems", "skip the rows that have a problem"),
@@ -44,6 +45,10 @@ def add_action(actions: Commands) -> None:
         parser.add_argument(flag, action="append", default=[], type=_assignment, metavar=metavar, help=summary)
     parser.add_argument("--ignore", action="append", default=[], metavar="HEADER", help="ignore a column; repeatable")
     book_stock.add_counts_option(parser)
+    delivery = parser.add_mutually_exclusive_group()
+    delivery.add_argument("--corrects", metavar="ID", help="apply only the difference from this earlier delivery")
+    summary = "add all the copies, even if the list resembles an earlier delivery"
+    delivery.add_argument("--new-delivery", dest="corrects", action="store_const", const="", help=summary)
     parser.add_argument("--sheet", help="the sheet of a workbook, if several contain books")
     parser.add_argument("--encoding", help="the encoding of a text file, such as cp1252")
 
@@ -56,10 +61,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
         _check_without_shop(arguments, choices)
         raise
     with Shop(database_nodes=nodes, queue_nodes=book_stock.queue_nodes(data_directory, arguments)) as shop:
-        rows, has_asked = _clear_rows(shop, arguments, choices)
-        preview = imports.preview_import(
-            shop, rows, again=arguments.again, restore=arguments.restore, counts=rows.choices.counts
-        )
+        rows, preview, has_asked = _clear_preview(shop, arguments, choices)
         _show_sources(rows)
         _show_preview(rows, preview, limit=None if arguments.all else SHOWN_MAX)
         _check_preview(preview, skip_problems=arguments.skip_problems)
@@ -141,8 +143,14 @@ def _choices(arguments: argparse.Namespace) -> Choices:
         for name, value in getattr(arguments, meaning.replace(" ", "_")):
             if values.setdefault(name, {}).setdefault(value.strip(), meaning) != meaning:
                 sys.exit(f"“{value}” in “{name}” can have only one meaning")
-    ignored = tuple(arguments.ignore)
-    return Choices(columns=columns, defaults=defaults, ignored=ignored, values=values, counts=arguments.counts)
+    return Choices(
+        columns=columns,
+        defaults=defaults,
+        ignored=tuple(arguments.ignore),
+        values=values,
+        counts=arguments.counts,
+        corrects=arguments.corrects,
+    )
 
 
 def _read(arguments: argparse.Namespace, **options: Any) -> BookRows:
@@ -154,13 +162,14 @@ def _read(arguments: argparse.Namespace, **options: Any) -> BookRows:
         sys.exit(f"{arguments.file} cannot be read: {error.strerror}")
 
 
-def _clear_rows(shop: Shop, arguments: argparse.Namespace, choices: Choices) -> tuple[BookRows, bool]:
+def _clear_preview(
+    shop: Shop, arguments: argparse.Namespace, choices: Choices
+) -> tuple[BookRows, imports.ImportPreview, bool]:
     """Reads the list and asks questions until it is clear. Exits if there is nobody to ask.
 
-    Returns the rows, and whether the user had to answer a question.
+    Returns the rows, their preview, and whether the user had to answer a question.
     """
-    may_ask = (arguments.strict or not arguments.yes) and sys.stdin.isatty() and sys.stdout.isatty()
-    is_strict = arguments.strict or may_ask
+    is_strict = not arguments.ignore_rest
     settings = read_settings(shop)
     read = partial(
         _read,
@@ -175,38 +184,50 @@ def _clear_rows(shop: Shop, arguments: argparse.Namespace, choices: Choices) -> 
     while True:
         try:
             rows = read(choices=choices)
-            is_clear = True
         except UnclearListError as error:
-            rows = error.guessed
-            is_clear = False
-        if is_clear and not has_asked:
-            return rows, has_asked
+            rows, held_books, with_counts = _doubts_of_guess(shop, error.guessed, arguments)
+        else:
+            preview = _preview(shop, rows, arguments)
+            held_books = preview.unclear
+            with_counts = preview.needs_meaning and bool(rows.questions)
+            if preview.delivery_question:
+                rows = rows.asking(preview.delivery_question)
+            elif not with_counts:
+                return rows, preview, has_asked
 
-        rows, held_books = _try_preview(shop, rows, again=arguments.again)
-        if is_clear and not (held_books and rows.questions):
-            return rows, has_asked
         _show_lines(_HELD, held_books, "yellow")
-        if not may_ask:
-            lines = book_questions.as_options(rows, with_counts=bool(held_books), is_strict=is_strict)
+        if not (sys.stdin.isatty() and sys.stdout.isatty()):
+            lines = book_questions.as_options(rows, with_counts=with_counts, is_strict=is_strict)
             sys.exit("\n".join([*lines, "Nothing was changed. Repeat the command with one answer to each question."]))
-        answers = book_questions.ask(rows, with_counts=bool(held_books))
-        choices = choices.updated(answers)
+        choices = choices.updated(book_questions.ask(rows, with_counts=with_counts, is_strict=is_strict))
         has_asked = True
 
 
-def _try_preview(shop: Shop, rows: BookRows, *, again: bool) -> tuple[BookRows, Sequence[str]]:
-    """Finds the doubts that only the catalogue reveals.
+def _preview(shop: Shop, rows: BookRows, arguments: argparse.Namespace) -> imports.ImportPreview:
+    return imports.preview_import(
+        shop,
+        rows,
+        again=arguments.again,
+        restore=arguments.restore,
+        counts=rows.choices.counts,
+        corrects=rows.choices.corrects,
+    )
 
-    Returns the rows with any question about titles, and the books whose quantity is unclear because orders hold copies.
+
+def _doubts_of_guess(shop: Shop, rows: BookRows, arguments: argparse.Namespace) -> tuple[BookRows, Sequence[str], bool]:
+    """Finds the doubts that only the catalogue reveals, so that they are asked together with the list's own.
+
+    Returns the rows with any question about titles, the books whose quantity is unclear because orders hold copies, and
+    whether the quantities need a meaning.
     """
     try:
-        preview = imports.preview_import(shop, rows, again=again, counts=rows.choices.counts)
+        preview = _preview(shop, rows, arguments)
     except ShopError:
-        # The rows may be only a guess, so the error may disappear once the questions are answered.
-        return rows, ()
+        # The rows are only a guess, so the error may disappear once the questions are answered.
+        return rows, (), False
     if preview.lacks_titles:
         rows = rows.asking_for_titles()
-    return rows, preview.unclear
+    return rows, preview.unclear, preview.needs_meaning
 
 
 def _show_sources(rows: BookRows) -> None:
@@ -240,7 +261,3 @@ def _show_preview(rows: BookRows, preview: imports.ImportPreview, limit: int | N
     if count := len({problem.row for problem in preview.problems}):
         console.print("1 row has a problem:" if count == 1 else f"{count:,} rows have a problem:", style="red")
         print_first(preview.problems, limit, "problems")
-    if columns := rows.open_columns():
-        for column in columns:
-            warn(f"Warning: a column is ignored. {book_questions.describe_column(column)}")
-        warn(book_questions.COLUMN_ADVICE)

@@ -13,9 +13,10 @@ from bookstore.shop.book_lists.questions import Question, still_open
 from bookstore.shop.book_lists.rows import BookRows
 
 VALUE_FLAGS: Final = {meaning: f"--{meaning.replace(' ', '-')}" for meaning in VALUE_MEANINGS}
-COLUMN_ADVICE: Final = (
+_COLUMN_ADVICE: Final = (
     "Read a column with --column FIELD=HEADER, or leave it out with --ignore HEADER. "
-    f"Or give each of its values a meaning with {', '.join(VALUE_FLAGS.values())} HEADER=VALUE."
+    f"Or give each of its values a meaning with {', '.join(VALUE_FLAGS.values())} HEADER=VALUE. "
+    "--ignore-rest leaves out all unknown columns, unless one may say that a book is not for sale."
 )
 
 
@@ -27,17 +28,19 @@ def as_options(rows: BookRows, *, with_counts: bool, is_strict: bool) -> Iterato
             flags = [f"--column {field}={shlex.quote(name)}" for field, name in answer.columns.items()]
             flags += [f"--default {field}={value}" for field, value in answer.defaults.items()]
             flags += [f"--counts {answer.counts}"] if answer.counts else []
-            flags += [f"--ignore {shlex.quote(name)}" for name in answer.ignored if is_strict]
+            if answer.corrects is not None:
+                flags.append(f"--corrects {answer.corrects}" if answer.corrects else "--new-delivery")
+            flags += [f"--ignore {shlex.quote(name)}" for name in answer.ignored]
             yield f"    {' '.join(flags):<40}  {answer.effect}"
     if columns := rows.open_columns(is_strict=is_strict):
-        yield from ("What do these columns mean?", *(f"  {describe_column(each)}" for each in columns), COLUMN_ADVICE)
+        yield from ("What do these columns mean?", *(f"  {_describe_column(each)}" for each in columns), _COLUMN_ADVICE)
 
 
-def describe_column(column: OutlineColumn) -> str:
+def _describe_column(column: OutlineColumn) -> str:
     return ". ".join(filter(None, (f"“{column.name}” has: {column.listing}", column.news)))
 
 
-def ask(rows: BookRows, *, with_counts: bool) -> Choices:
+def ask(rows: BookRows, *, with_counts: bool, is_strict: bool) -> Choices:
     choices = Choices()
     for question in still_open(rows.questions, needs_meaning=with_counts):
         answers = question.answers(with_counts=with_counts)
@@ -47,8 +50,8 @@ def ask(rows: BookRows, *, with_counts: bool) -> Choices:
         lines = (f"  {number}  {answer.effect}" for number, answer in numbered.items())
         console.print(*_introduction(question, rows), *lines, sep="\n")
         choices = choices.updated(numbered[_prompt("Your answer", {number: number for number in numbered})])
-    if columns := rows.open_columns():
-        console.print("What do these columns mean?", *(f"  {describe_column(each)}" for each in columns), sep="\n")
+    if columns := rows.open_columns(is_strict=is_strict):
+        console.print("What do these columns mean?", *(f"  {_describe_column(each)}" for each in columns), sep="\n")
         console.print(f"A column can be one of the fields {', '.join((*FIELDS, *QUALIFYING))}.")
     ignores_rest = False
     for column in columns:

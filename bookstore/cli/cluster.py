@@ -333,7 +333,6 @@ async def _recover(
     witnesses: witness_pb2_grpc.CrossCheckServiceStub | None,
 ) -> None:
     state = cluster.state
-    nodes = list(state.addresses.values())
     if state.down and not state.has_leader:
         sys.exit(cluster.with_advice("Nothing was changed, because every voter must take part in a recovery."))
     if not state.has_lost_majority:
@@ -341,7 +340,7 @@ async def _recover(
         if not (witnesses and state.has_leader and await cluster_loss.show_unaccepted(witnesses, state.name, command)):
             sys.exit(cluster.with_advice(cluster_loss.why_nothing_is_done(state.name, command)))
         _require_consent(arguments)
-        await cluster_loss.accept(witnesses, state.name, nodes, command, arguments.wait)
+        await cluster_loss.accept(witnesses, state.name, command, arguments.wait)
         return
     for node in state.voters:
         status = state.nodes[node].status
@@ -362,7 +361,7 @@ async def _recover(
         sys.exit(cluster.with_advice(too_late))
     print(f"{cluster.status.leader_id} leads now.")
     if witnesses:
-        await cluster_loss.accept(witnesses, state.name, nodes, command, arguments.wait)
+        await cluster_loss.accept(witnesses, state.name, command, arguments.wait)
     elif state.name in CLUSTERS:
         print("Now run the audit, which says what is missing.")
     if not await cluster.until(lambda: cluster.state.is_whole, arguments.wait):
@@ -411,7 +410,7 @@ async def _until_voter(cluster: _Cluster, node: str, wait_s: float, meanwhile: _
 
     def is_voter() -> bool:
         found = cluster.state.nodes.get(node)
-        # A voter that has lost its disk is in doubt or, without RAFT_RECOVERY, knows no members.
+        # A voter that has lost its disk is in doubt or, with RAFT_RECOVERY=off, knows no members.
         lacks_data = found is not None and (found.status.doubt or not found.members)
         return node in cluster.state.voters and not lacks_data
 

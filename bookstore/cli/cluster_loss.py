@@ -1,15 +1,12 @@
 """The witnesses' part of `cluster recover`: what they know to be missing, and the acceptance of that loss."""
 
 import asyncio
-import contextlib
 import sys
 import time
-from collections.abc import Sequence
 from typing import Final
 
 from bookstore.shop.checks import witnesses
 from bookstore.shop.checks.clusters import FormatCommand
-from utils.db_client.client import DatabaseClient
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR
 from utils.pb.witness_pb2 import AcceptStoreLossRequest, AnnounceQueueLossRequest
 from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
@@ -53,10 +50,8 @@ def why_nothing_is_done(store: str, command: FormatCommand) -> str:
     return text
 
 
-async def accept(
-    queue: CrossCheckServiceStub, store: str, nodes: Sequence[str], command: FormatCommand, wait_s: float
-) -> None:
-    """Exits with the command that is left to run, if there is another problem. `nodes` are those of `store`."""
+async def accept(queue: CrossCheckServiceStub, store: str, command: FormatCommand, wait_s: float) -> None:
+    """Exits with the command that is left to run, if there is another problem."""
     if store not in ACCEPTABLE:
         return
     deadline = time.monotonic() + wait_s
@@ -86,7 +81,4 @@ async def accept(
         print(*accepted.missing, sep="\n")
     else:
         print("The other stores know of nothing that is missing.")
-    print("The shop takes orders again. Run the audit, and then make a backup.")
-    if store == DB_NODE:
-        async with contextlib.aclosing(DatabaseClient(nodes)) as database:
-            print(await witnesses.mode_after_loss(database, command))
+    print(witnesses.next_steps(accepted, command))

@@ -34,7 +34,7 @@ def add_parser(commands: Commands) -> None:
     list_keys.add_argument("prefix", nargs="?", default="", help=f"such as {STOCK_PREFIX} or {PRICE_PREFIX}")
     for read in (get, list_keys):
         read.add_argument("--stale", action="store_true", help="read from any node, and show the maximum staleness")
-    write = actions.add_parser("set", help="write a key")
+    write = actions.add_parser("set", help="write a stock level, a price in cents, or a key of your own")
     write.add_argument("key")
     write.add_argument("value", help="an integer or a string")
     write.add_argument(

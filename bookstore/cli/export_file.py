@@ -2,6 +2,7 @@
 
 import contextlib
 import errno
+import os
 import secrets
 import shutil
 import sys
@@ -19,12 +20,25 @@ _NOT_ALLOWED: Final = (errno.EACCES, errno.EPERM, errno.EROFS, errno.EBUSY)
 def export_file(path: Path) -> Iterator[IO[bytes]]:
     """If the block fails, an earlier file at `path` stays as it was. Exits if the file cannot be written."""
     try:
+        _refuse_backup_or_key(path)
         # A pipe or a device, such as /dev/stdout, must not be replaced.
         is_special = path.exists() and not path.is_file()
         with path.open("wb") if is_special else _replacement_of(path.resolve()) as file:
             yield file
     except OSError as error:
         sys.exit(f"{path} cannot be written: {error.strerror}")
+
+
+def _refuse_backup_or_key(path: Path) -> None:
+    """These files cannot be made again, and the shell completes their names as readily as an earlier export's."""
+    if not path.is_file() or not os.access(path, os.R_OK):
+        return
+    from bookstore.backup import archive, keys  # noqa: PLC0415 - every command imports this module
+
+    if archive.is_backup(path):
+        sys.exit(f"{path} is a backup, so nothing was exported: choose another name.")
+    if keys.is_key_file(path):
+        sys.exit(f"{path} has the secret key of backups, so nothing was exported: choose another name.")
 
 
 @contextlib.contextmanager

@@ -12,11 +12,11 @@ from typing import Final, TypeAlias
 
 from bookstore.cli import hints
 from bookstore.cli.export_file import export_file
-from bookstore.launcher.certificates import call_as
+from bookstore.launcher.certificates import operator_credentials
 from bookstore.launcher.state import read_state
-from bookstore.launcher.system import PAYMENT
 from bookstore.shop.errors import ShopError
 from bookstore.shop.owner_money import with_amounts
+from utils.cluster.topology import PAYMENT
 from utils.config import ConfigError, from_environment, variable
 from utils.identity.config import TlsConfig
 from utils.rpc.transport import credentials_from, use_credentials
@@ -95,7 +95,7 @@ def addressed_nodes(data_directory: Path, arguments: argparse.Namespace, cluster
             sys.exit(f"No bookstore runs here: `{start}` starts one, or use --nodes for a remote one.")
         if not system.processes:
             sys.exit("The bookstore is starting: try again in a moment.")
-        call_as(system.tls_dir)
+        use_credentials(operator_credentials(data_directory))
     return system.addresses(cluster)
 
 

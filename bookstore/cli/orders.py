@@ -32,10 +32,12 @@ ORDER is an order number such as 001-041, an invoice number or an order id. Amou
 command never refunds twice. The customer sees the reason only while payments are simulated.
 
 `pack` writes a page of packing slips, and marks their orders as shipped, or as ready for collection. `slips` writes the
-same page without marking them. `erase` removes a customer's personal data from their orders.
+same page without marking them. Both leave out a card order whose payment Stripe does not confirm. `ship`, `ready` and
+`collected` can override that for one order. `erase` removes a customer's personal data from their orders.
 
 The command connects to the local shop, or to the order_queue nodes given by --nodes. Under Compose, the nodes are at
-127.0.0.1:50071 to 50073. With --nodes, add --database-nodes to use the shop's time zone, name and address.
+127.0.0.1:50071 to 50073. With --nodes, add --database-nodes to use the shop's time zone, name and address, and
+set PAYMENT_SERVICE to pack card orders.
 """
 
 import argparse
@@ -48,7 +50,7 @@ from pathlib import Path
 from bookstore.cli import orders_emails, orders_lists, orders_money, orders_shipping
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, is_remote, operator_of
 from bookstore.cli.orders_output import read_settings_or_warn, show_delivery, show_note, show_order, show_withdrawals
-from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, PORTS
+from bookstore.launcher.system import PORTS
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
@@ -56,6 +58,7 @@ from bookstore.shop.fulfilment import packing, privacy
 from bookstore.shop.sales import order_history, orders
 from bookstore.shop.sales.order_search import could_be_contact
 from bookstore.shop.sales.orders import OrderOutcome
+from utils.cluster.topology import ORCHESTRATOR, PAYMENT
 from utils.config import ConfigError, from_environment, variable
 
 _RESUME = " Repeat the command to resume."
@@ -129,7 +132,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
 
 
 def _payment_service(data_directory: Path, arguments: argparse.Namespace) -> str:
-    """Returns "" if its address is not known. Packing then warns that it cannot ask Stripe."""
+    """Returns "" if its address is not known. Stripe then confirms no payment."""
     if arguments.nodes or is_remote():
         return os.environ.get("PAYMENT_SERVICE", "")
     return ",".join(addressed_nodes(data_directory, arguments, PAYMENT))

@@ -34,13 +34,14 @@ from shop_rules.invoices.document import title_of
 from shop_rules.orders.order_status import status_of
 from shop_rules.record.bill import OWED, Bill, BillRefund, BillState, RefundState
 from shop_rules.record.entries import EntryKind
-from shop_rules.record.order_record import OrderRecord, OrderState, WholeRefund
+from shop_rules.record.order_record import OrderRecord, WholeRefund
 from shop_rules.record.order_states import FulfilmentState
 from shop_rules.record.withdrawal import Withdrawal
 from shop_rules.settings.schema import ShopSettings
 from shop_rules.text import addresses
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order import QueuedOrder
+from utils.domain.order_result import OrderState
 
 # Control characters and direction overrides, with which a customer's text could rewrite the screen.
 _CONTROLS: Final = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")

@@ -5,6 +5,7 @@ import sys
 
 from msgspec.structs import replace
 
+from bookstore.cli import confirmation
 from bookstore.cli.nodes import Commands, add_change
 from bookstore.cli.orders_money import TENDERS
 from bookstore.cli.orders_output import read_settings_or_warn, say, show_delivery, show_withdrawals
@@ -32,19 +33,21 @@ def add_parsers(actions: Commands) -> None:
     either = collected.add_mutually_exclusive_group()
     either.add_argument("--method", choices=TENDERS, help="how the customer pays, if the order is unpaid")
     either.add_argument("--undo", action="store_true", help="remove the mark; the payment stays")
+    for parser in (ship, ready, collected):
+        override = "go ahead although Stripe does not confirm the order's payment"
+        confirmation.add_option(parser, override, metavar="ORDER_NUMBER")
     note = add_change(actions, "note", "write a private note, which `show` prints", _note)
     note.add_argument("text", metavar="TEXT", help='replaces the earlier note; "" deletes it')
     summary = "mark a customer's withdrawal as dealt with, and end its hold"
     add_change(actions, "close-withdrawal", summary, _close_withdrawal)
 
 
-def _warn(text: str) -> None:
-    print(f"Warning: {text}", file=sys.stderr)
-
-
 def _ship(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     link = given.tracking.strip()
-    record = packing.mark_shipped(shop, given.order_id, operator=operator, tracking_url=link, warn=_warn)
+    record = confirmation.confirmed(
+        given,
+        lambda typed: packing.mark_shipped(shop, given.order_id, operator=operator, tracking_url=link, confirm=typed),
+    )
     if tracking := record.tracking_url:
         tracking = f" {packing.tracking_label(tracking).capitalize()}: {tracking}"
     mark = "collected" if record.fulfilment is FulfilmentState.COLLECTED else "shipped"
@@ -56,7 +59,12 @@ def _ready(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         record = collection.mark_not_ready(shop, given.order_id, operator=operator)
     else:
         name = packing.new_packing_list()
-        record = collection.mark_ready(shop, given.order_id, operator=operator, packing_list=name, warn=_warn)
+        record = confirmation.confirmed(
+            given,
+            lambda typed: collection.mark_ready(
+                shop, given.order_id, operator=operator, packing_list=name, confirm=typed
+            ),
+        )
     print(f"Order {record.number} is marked as {'not ' * given.undo}ready for collection.")
 
 
@@ -68,8 +76,11 @@ def _collected(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     before = orders.get_order(shop, given.order_id)
     tender = TENDERS.get(given.method)
     name = packing.new_packing_list()
-    record = collection.mark_collected(
-        shop, given.order_id, operator=operator, packing_list=name, tender=tender, warn=_warn
+    record = confirmation.confirmed(
+        given,
+        lambda typed: collection.mark_collected(
+            shop, given.order_id, operator=operator, packing_list=name, tender=tender, confirm=typed
+        ),
     )
     taken_cents = due_cents(before) - due_cents(record)
     payment = f"A payment of {money(record, taken_cents)} is recorded." if taken_cents else "No payment was added."

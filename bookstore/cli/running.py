@@ -4,24 +4,29 @@ import argparse
 import asyncio
 import contextlib
 import sys
+from functools import partial
 from pathlib import Path
 
-from bookstore.cli import hints, warnings
+from bookstore.cli import confirmation, hints, warnings
 from bookstore.cli.nodes import Commands, exit_on
 from bookstore.cli.table import print_table, process_table
-from bookstore.launcher import etcd_keys, lifecycle, state
-from bookstore.launcher.certificates import call_as
+from bookstore.launcher import etcd_keys, lifecycle, state, stored_shop
+from bookstore.launcher.certificates import operator_credentials
 from bookstore.launcher.memory import memory_by_process
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.system import disk_is_full
 from bookstore.launcher.versions import version_by_process
+from bookstore.shop.confirmation import require_confirmation
 from utils.config import ConfigError
+from utils.rpc.transport import use_credentials
 
 
 def add_parser(commands: Commands) -> None:
     commands.add_parser("down").set_defaults(run=_down)
     commands.add_parser("status").set_defaults(run=_status)
-    commands.add_parser("reset").set_defaults(run=_reset)
+    reset = commands.add_parser("reset")
+    confirmation.add_option(reset, "the shop's name, which confirms the deletion of a shop that has been live")
+    reset.set_defaults(run=_reset)
 
 
 def _down(data_directory: Path, _: argparse.Namespace) -> None:
@@ -30,7 +35,9 @@ def _down(data_directory: Path, _: argparse.Namespace) -> None:
 
 
 def _reset(data_directory: Path, arguments: argparse.Namespace) -> None:
-    _down(data_directory, arguments)
+    command = partial(hints.command, data_directory, "reset")
+    stop = partial(_stop_if_confirmed, data_directory, arguments)
+    confirmation.confirmed(arguments, stop, command=command)
     stored = ", ".join(name for name, secret in OWNER_SECRETS.items() if secret.is_stored(data_directory))
     if (data_directory / state.LOCK_FILE).exists() and (warning := etcd_keys.delete(data_directory)):
         print(f"Warning: {warning}")
@@ -38,6 +45,26 @@ def _reset(data_directory: Path, arguments: argparse.Namespace) -> None:
         print(f"Deleted {data_directory}" + (f", including the stored {stored}." if stored else "."))
     else:
         print(f"There is no bookstore in {data_directory}, so nothing is deleted.")
+
+
+def _stop_if_confirmed(data_directory: Path, arguments: argparse.Namespace, confirm: str) -> None:
+    """Raises UnconfirmedError."""
+    was_running = state.is_locked(data_directory)
+    asyncio.run(_require_confirmation(data_directory, confirm))
+    _down(data_directory, arguments)
+    if was_running and not confirm:
+        # The shop may have gone live meanwhile, and its files have changed while they were read.
+        asyncio.run(_require_confirmation(data_directory, confirm))
+
+
+async def _require_confirmation(data_directory: Path, confirm: str) -> None:
+    if await stored_shop.has_been_live(data_directory):
+        name = await stored_shop.name(data_directory)
+        consequence = (
+            f"The shop “{name}” has been live. A reset deletes its orders, invoices, books and settings for good, "
+            "and keeps only its backups."
+        )
+        require_confirmation(confirm, name=name, consequence=consequence)
 
 
 def _status(data_directory: Path, _: argparse.Namespace) -> None:
@@ -54,7 +81,7 @@ async def _show_status(data_directory: Path, system: state.SystemState) -> None:
     has_code_changed = system.code is None or (not system.dev_socket and system.code.has_changed())
     # The table is useful even without the certificate, whose error is reported below.
     with contextlib.suppress(ConfigError):
-        call_as(system.tls_dir)
+        use_credentials(operator_credentials(data_directory))
     versions = await version_by_process(system, has_code_changed=has_code_changed)
     print_table(process_table(system, memory_by_process(system), versions))
     for process in system.processes:
@@ -68,7 +95,7 @@ async def _show_status(data_directory: Path, system: state.SystemState) -> None:
             "Warning: The code has changed since the shop started, so pages and orders may fail. "
             f"Restart the shop: run `{down}`, and then `{up}`."
         )
-    call_as(system.tls_dir)
+    use_credentials(operator_credentials(data_directory))
     await _warn(data_directory, system)
 
 

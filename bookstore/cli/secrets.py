@@ -6,7 +6,8 @@
     python -m bookstore secrets remove GOOGLE_API_KEY
 
 `set` reads the value from a hidden prompt or from standard input. A running shop uses the new value within seconds.
-The variables NAME and NAME_FILE override a stored value, unless they are empty. For no email, set SMTP_URL to `off`.
+For no email, set SMTP_URL to `off`.
+A shop does not start if the variable NAME or NAME_FILE differs from a stored value.
 """
 
 import argparse
@@ -24,8 +25,10 @@ import psutil
 
 from bookstore.cli import hints
 from bookstore.cli.nodes import Commands, add_described, is_remote
-from bookstore.launcher.owner_secrets import OWNER_SECRETS, OwnerSecret
+from bookstore.launcher.environment import with_own
+from bookstore.launcher.owner_secrets import OWNER_SECRETS, OwnerSecret, Variable
 from bookstore.launcher.state import SystemState, read_state
+from bookstore.launcher.system import SettingsByProcess
 from utils.config import ConfigError
 
 RESTART_TIMEOUT_S = 60.0
@@ -66,17 +69,74 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     if (existing := folder if folder.exists() else data_directory).exists() and existing.stat().st_uid != os.geteuid():
         sys.exit(f"Nothing was changed: {existing} belongs to another user. Use the account that runs the shop.")
     if arguments.action == "set":
-        try:
-            print(f"Stored {secret.name}: {secret.store(data_directory, _read_value(secret))}.", flush=True)
-        except ConfigError as error:
-            sys.exit(f"Nothing was changed: {error}.")
+        _set(secret, data_directory)
     elif secret.is_stored(data_directory):
-        secret.remove(data_directory)
-        print(f"Removed {secret.name}.", flush=True)
+        _remove(secret, data_directory)
     else:
         print(f"{secret.name} is not stored.")
         return
     _apply(secret, data_directory)
+
+
+def refuse_conflicts(data_directory: Path, own_settings: SettingsByProcess) -> None:
+    """Exits if a variable of this terminal or of one process differs from a stored secret, and names both ways out."""
+    messages = dict.fromkeys(
+        _conflict_message(secret, variable, data_directory)
+        for secret in OWNER_SECRETS.values()
+        for user in secret.users
+        if (variable := secret.conflict_in(with_own(os.environ, own_settings.get(user, {})), data_directory))
+    )
+    if messages:
+        sys.exit("\n".join([*messages, "No secret was changed, and nothing was started."]))
+
+
+def _conflict_message(secret: OwnerSecret, variable: Variable, data_directory: Path) -> str:
+    given, stored = secret.summary(variable.source), secret.summary(secret.path(data_directory))
+    if _is_in_image():
+        store = f"docker compose run --rm secrets set {secret.name}"
+    else:
+        store = hints.command(data_directory, "secrets", "set", secret.name)
+    return (
+        f"The variable {variable.name} ({given}) differs from the stored secret ({stored}).\n"
+        f"  To keep the stored secret, {_how_to_unset(variable)}.\n"
+        f"  To replace it, run `{store}`, and paste the new value."
+    )
+
+
+def _how_to_unset(variable: Variable) -> str:
+    file = ".env" if _is_in_image() else "any file that sets it"
+    return f"run `unset {variable.name}`, and remove the variable from {file}"
+
+
+def _set(secret: OwnerSecret, data_directory: Path) -> None:
+    try:
+        value = secret.checked(_read_value(secret))
+    except ConfigError as error:
+        sys.exit(f"Nothing was changed: {error}.")
+
+    def refuse_another_value(environment: Mapping[str, str], system: SystemState | None) -> None:
+        variable = secret.variable_in(environment, data_directory)
+        if variable and not secret.is_same(variable.source, value):
+            sys.exit(
+                f"Nothing was changed: the variable {variable.name} of {_holder(system)} has another value, which "
+                f"would stop the next start. First {'stop the shop, ' if system else ''}{_how_to_unset(variable)}."
+            )
+
+    if running := read_state(data_directory):
+        for user in secret.users:
+            refuse_another_value(_environment_of(user, running), running)
+    refuse_another_value(os.environ, None)
+    print(f"Stored {secret.name}: {secret.store(data_directory, value)}.", flush=True)
+
+
+def _remove(secret: OwnerSecret, data_directory: Path) -> None:
+    if _is_for_containers(data_directory) and (variable := secret.variable_in(os.environ, data_directory)):
+        sys.exit(
+            f"Nothing was changed: the variable {variable.name} would store it again at the next start. "
+            f"First {_how_to_unset(variable)}."
+        )
+    secret.remove(data_directory)
+    print(f"Removed {secret.name}.", flush=True)
 
 
 def _is_in_image() -> bool:
@@ -109,24 +169,15 @@ def _list(data_directory: Path) -> None:
     for secret in OWNER_SECRETS.values():
         environment = _environment_of(secret.users[0], system) if system else os.environ
         is_stored = secret.is_stored(data_directory)
-        if variable := secret.overriding_variable(data_directory, environment):
-            value = environment[variable]
-            described = _described(secret, value if variable == secret.name else Path(value))
-            stored = "it overrides the stored value" if is_stored else "not stored"
-            status = f"{described} (from the variable {variable} of {_holder(system)}; {stored})"
+        if variable := secret.variable_in(environment, data_directory):
+            stored = "also stored" if is_stored else "not stored"
+            if secret.conflict_in(environment, data_directory):
+                stored = "it differs from the stored value, which stops a start"
+            origin = f"from the variable {variable.name} of {_holder(system)}"
+            status = f"{secret.summary(variable.source)} ({origin}; {stored})"
         else:
-            status = f"{_described(secret, secret.path(data_directory))} (stored)" if is_stored else "not set"
+            status = f"{secret.summary(secret.path(data_directory))} (stored)" if is_stored else "not set"
         print(f"{secret.name:<17}  {status}")
-
-
-def _described(secret: OwnerSecret, source: str | Path) -> str:
-    try:
-        value = (source.read_text(errors="replace") if isinstance(source, Path) else source).strip()
-        return secret.describe(value) if value else "empty"
-    except ConfigError as error:
-        return f"invalid: {error}"
-    except OSError as error:
-        return f"its file cannot be read: {error.strerror}"
 
 
 def _holder(system: SystemState | None) -> str:
@@ -142,10 +193,11 @@ def _apply(secret: OwnerSecret, data_directory: Path) -> None:
     system = read_state(data_directory)
     for user in secret.users:
         environment = _environment_of(user, system) if system else os.environ
-        if variable := secret.overriding_variable(data_directory, environment):
+        variable = secret.variable_in(environment, data_directory)
+        if variable and not secret.is_stored(data_directory):
             print(
-                f"This has no effect yet, because the variable {variable} of {_holder(system)} overrides it. "
-                f"{'Stop the shop, and start it' if system else 'Start the shop'} after `unset {variable}`."
+                f"The variable {variable.name} of {_holder(system)} still supplies a value. "
+                f"{'Stop the shop, and start it' if system else 'Start the shop'} after `unset {variable.name}`."
             )
             return
         if not (system and system.processes):

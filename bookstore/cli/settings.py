@@ -3,6 +3,8 @@
     python -m bookstore settings export shop.toml        # writes the current settings, for you to edit
     python -m bookstore settings import shop.toml        # shows what would change
     python -m bookstore settings import shop.toml --yes
+    python -m bookstore settings test-mode               # makes a live shop simulate payments again
+    python -m bookstore settings reopen                  # lets a restored shop sell and pack again
 
 An import replaces all settings, and needs no restart. For a remote shop, --nodes names the database's nodes, and
 --queue-nodes those of the order queue. See docs/shop/settings.md.
@@ -19,12 +21,12 @@ from typing import Final
 
 import httpx2
 
+from bookstore.cli import confirmation
 from bookstore.cli.book_output import console
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, parse_addresses, write_export
-from bookstore.launcher.system import ORCHESTRATOR, PAYMENT
-from bookstore.shop import settings
+from bookstore.shop import catching_up, settings
 from bookstore.shop.books.publishers import books_by_publisher
-from bookstore.shop.checks import delivery_prices, duties
+from bookstore.shop.checks import closed_shop, delivery_prices, duties
 from bookstore.shop.checks.settings_checklist import stripe_problem
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
@@ -32,6 +34,7 @@ from bookstore.shop.settings import SettingsPreview
 from bookstore.shop.settings_file.writing import Difference
 from bookstore.shop.storage import ConflictError
 from shop_rules.settings.schema import ShopSettings
+from utils.cluster.topology import ORCHESTRATOR, PAYMENT
 
 STOREFRONT_TIMEOUT_S: Final = 15.0
 _POLL_INTERVAL_S: Final = 0.1
@@ -46,17 +49,23 @@ def add_parser(commands: Commands) -> None:
     importing.add_argument(
         "--keep-prices", action="store_true", help="change the currency although your prices are not converted"
     )
+    test_mode = actions.add_parser("test-mode", help="remove the payment methods, and simulate payments again")
+    reopen = actions.add_parser("reopen", help="sell and pack again after a restore or a loss of data")
+    for parser in (importing, test_mode, reopen):
+        confirmation.add_option(parser, "the shop's name, to go ahead without being asked")
     # The option may stand before the action, beside --nodes, or after it.
-    for parser, default in ((commands.choices["settings"], ()), (importing, argparse.SUPPRESS)):
-        summary = "the order queue's nodes, which an import needs in addition to --nodes"
+    for parser in (commands.choices["settings"], importing, test_mode, reopen):
+        default = () if parser is commands.choices["settings"] else argparse.SUPPRESS
+        summary = "the order queue's nodes, which a change needs in addition to --nodes"
         parser.add_argument("--queue-nodes", type=parse_addresses, default=default, metavar="HOST:PORT", help=summary)
     export = actions.add_parser("export", help="write the settings as a TOML file, which can be imported again")
     export.add_argument("file", type=Path, nargs="?", help="default: standard output")
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
+    actions = {"import": _import, "export": _export, "test-mode": _test_mode, "reopen": _reopen}
     try:
-        (_import if arguments.action == "import" else _export)(data_directory, arguments)
+        actions[arguments.action](data_directory, arguments)
     except (UnavailableError, ConflictError) as error:
         sys.exit(f"{error_text(error)}. Nothing is lost: repeat the command.")
     except ShopError as error:
@@ -74,15 +83,33 @@ def _export(data_directory: Path, arguments: argparse.Namespace) -> None:
         console.print(f"Exported the settings to {arguments.file}")
 
 
-def _import(data_directory: Path, arguments: argparse.Namespace) -> None:
-    # Parse first, so that an invalid file is reported even if no shop is running.
-    wanted = _read(arguments.file)
-    if arguments.yes and bool(arguments.nodes) != bool(arguments.queue_nodes):
-        sys.exit("An import into a remote shop needs both --nodes for the database and --queue-nodes for the queue.")
+def _test_mode(data_directory: Path, arguments: argparse.Namespace) -> None:
+    with _connect(data_directory, arguments, writes=True) as shop:
+        confirmation.confirmed(arguments, lambda typed: settings.return_to_test_mode(shop, confirm=typed))
+    console.print("The shop is in test mode.")
+
+
+def _reopen(data_directory: Path, arguments: argparse.Namespace) -> None:
+    with _connect(data_directory, arguments, writes=True) as shop:
+        was_waiting = confirmation.confirmed(arguments, lambda typed: catching_up.reopen(shop, confirm=typed))
+        console.print("The shop has reopened." if was_waiting else "The shop was not waiting, so nothing was changed.")
+        for warning in _why_no_orders(settings.read_settings(shop)):
+            console.print(warning, style="yellow")
+
+
+def _connect(data_directory: Path, arguments: argparse.Namespace, *, writes: bool) -> Shop:
+    if writes and bool(arguments.nodes) != bool(arguments.queue_nodes):
+        sys.exit("A change of a remote shop needs both --nodes for the database and --queue-nodes for the queue.")
     database = addressed_nodes(data_directory, arguments, "db_node")
     queue = arguments.queue_nodes if arguments.nodes else addressed_nodes(data_directory, arguments, "order_queue")
     payment = [] if arguments.nodes else addressed_nodes(data_directory, arguments, PAYMENT)
-    with Shop(database_nodes=database, queue_nodes=queue, payment_node=",".join(payment)) as shop:
+    return Shop(database_nodes=database, queue_nodes=queue, payment_node=",".join(payment))
+
+
+def _import(data_directory: Path, arguments: argparse.Namespace) -> None:
+    # Parse first, so that an invalid file is reported even if no shop is running.
+    wanted = _read(arguments.file)
+    with _connect(data_directory, arguments, writes=arguments.yes) as shop:
         preview = settings.preview_settings(shop, wanted)
         for change in preview.changes:
             console.print(f"  {change.key}: {_describe(change)}")
@@ -90,6 +117,8 @@ def _import(data_directory: Path, arguments: argparse.Namespace) -> None:
             console.print("The shop already has these settings.")
         try:
             settings.check_settings(preview, keep_prices=arguments.keep_prices)
+        except InvalidInputError as error:
+            sys.exit(f"{arguments.file}: {error}\nNothing was changed.")
         except RefusedError as error:
             sys.exit(f"{error}.\nNothing was changed. To go ahead, add --keep-prices. Immediately after, {_REPRICE}.")
         unmet = duties.warnings(preview.before, preview.after, partial(books_by_publisher, shop))
@@ -97,14 +126,15 @@ def _import(data_directory: Path, arguments: argparse.Namespace) -> None:
             console.print(warning, style="yellow")
         if preview.needs_stripe_check:
             unchecked = "Stripe is not checked with --nodes. The shop needs STRIPE_SECRET_KEY."
-            problem = stripe_problem(shop, wanted.currency) if payment else unchecked
+            problem = unchecked if arguments.nodes else stripe_problem(shop, wanted.currency)
             if problem:
                 console.print(problem, style="yellow")
         if not arguments.yes:
             if preview.changes:
                 console.print("Nothing was changed yet: add --yes to apply these changes.")
             return
-        version = settings.apply_settings(shop, preview, keep_prices=arguments.keep_prices)
+        apply = partial(settings.apply_settings, shop, preview, keep_prices=arguments.keep_prices)
+        version = confirmation.confirmed(arguments, lambda typed: apply(confirm=typed))
     if arguments.nodes:
         console.print("Done. The storefront uses the settings within seconds.")
     elif _wait_for_storefront(addressed_nodes(data_directory, arguments, ORCHESTRATOR)[0], version):
@@ -141,10 +171,15 @@ def _warnings(preview: SettingsPreview) -> Iterator[str]:
     language_notice = settings.language_notice(preview.after.locale)
     if language_notice:
         yield language_notice
-    if preview.after.pause.active:
-        yield "With these settings, online orders are paused until you set pause.active to false."
-    elif preview.before.pause.active:
+    yield from _why_no_orders(preview.after)
+    if preview.before.is_paused and not preview.after.is_paused:
         yield "The pause ends: customers can order again."
+
+
+def _why_no_orders(current: ShopSettings) -> Iterator[str]:
+    if current.pause.active:
+        yield "With these settings, online orders are paused until you set pause.active to false."
+    yield from closed_shop.reasons(current)
 
 
 def _about_prices(preview: SettingsPreview) -> Iterator[str]:
@@ -155,9 +190,8 @@ def _about_prices(preview: SettingsPreview) -> Iterator[str]:
 
 
 def _about_live_mode(preview: SettingsPreview) -> Iterator[str]:
-    before = preview.before
     after = preview.after
-    if after.is_live and not before.is_live:
+    if preview.goes_live:
         yield (
             f"The shop goes live: it takes real payments ({', '.join(after.payment_methods)}), refuses simulated "
             "ones, and closes the lab."
@@ -168,11 +202,9 @@ def _about_live_mode(preview: SettingsPreview) -> Iterator[str]:
         )
         if preview.sample_books:
             yield (
-                f"Sample books are still on sale ({len(preview.sample_books):,}), and customers can order them. "
+                f"Sample books are still on sale ({len(preview.sample_books):,}), so going live needs a confirmation. "
                 "`books remove` takes a book off sale, and `up --empty` starts a new shop without them."
             )
-    if before.is_live and not after.is_live:
-        yield "The shop stops being live: payments are simulated again, so anybody can order without paying."
 
 
 def _about_omissions(before: ShopSettings, after: ShopSettings) -> Iterator[str]:

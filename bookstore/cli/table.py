@@ -7,7 +7,7 @@ from rich.console import Console
 from rich.table import Table
 
 from bookstore.launcher.state import SystemState
-from bookstore.launcher.system import HOST
+from utils.cluster.topology import HOST
 
 # The console is made wider than any table, so that the rich library never wraps or truncates a cell.
 _WIDTH: Final = 10_000

@@ -15,9 +15,10 @@ from pathlib import Path
 from rich.console import Console, RenderableType
 from rich.markup import escape
 
-from bookstore.cli import hints, warnings
+from bookstore.cli import hints, secrets, warnings
 from bookstore.cli.nodes import Commands
 from bookstore.cli.table import process_table
+from bookstore.launcher import stored_shop
 from bookstore.launcher.handover import serve_handovers
 from bookstore.launcher.lifecycle import CannotStart, Cause, Plan, claim
 from bookstore.launcher.logged_errors import LoggedErrors
@@ -25,7 +26,7 @@ from bookstore.launcher.postgres_arrival import prepare_or_postpone
 from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.reloading import reload_on_save
 from bookstore.launcher.runner import Runner
-from bookstore.launcher.state import SystemState
+from bookstore.launcher.state import SystemState, mark_as_live
 from bookstore.launcher.supervisor import Supervised
 from bookstore.launcher.system import POSTGRES, ProcessSpec, recording_file
 from lab.live_shop import CLOSED
@@ -65,6 +66,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     is_dev = getattr(arguments, "is_dev", False)
     try:
         with claim(data_directory, is_empty=arguments.empty, on_free_ports=free, settings_file=file) as plan:
+            secrets.refuse_conflicts(data_directory, plan.own_settings)
             _say(escape(f"Starting {len(plan.ports)} processes; logs are in {data_directory / 'logs'}"))
             # This may take minutes. It runs before the event loop, so that a signal interrupts it immediately.
             postgres_spec = prepare_or_postpone(data_directory, plan.ports[POSTGRES])
@@ -108,6 +110,8 @@ async def _run(plan: Plan, postgres_spec: ProcessSpec, *, on_free_ports: bool, i
     stopping = asyncio.Event()
     for number in _stop_signals():
         loop.add_signal_handler(number, stopping.set)
+    if await stored_shop.has_been_live(plan.data_directory):
+        mark_as_live(plan.data_directory)
     runner = Runner(plan, postgres_spec, hints.command)
     lab = Lab(
         runner.supervisor.processes, on_free_port=on_free_ports, recording_file=recording_file(plan.data_directory)
@@ -142,7 +146,8 @@ async def _stop(runner: Runner) -> None:
     _say("Stopping...")
     await runner.stop()
     start, delete = (hints.command(runner.data_directory, name) for name in ("up", "reset"))
-    _say(escape(f"Stopped. Orders and stock are kept: `{start}` resumes with them, `{delete}` deletes them."))
+    deletion = "" if await stored_shop.has_been_live(runner.data_directory) else f", `{delete}` deletes them"
+    _say(escape(f"Stopped. Orders and stock are kept: `{start}` resumes with them{deletion}."))
 
 
 async def _report_errors(errors: LoggedErrors) -> None:
@@ -183,6 +188,7 @@ async def _report(
     shown_waits = Counter[str]()
     was_healthy = False
     shown_live: bool | None = None
+    has_shown_tls = False
     awaits_postgres = all(process.name != POSTGRES for process in runner.supervisor.installed)
     async for system in runner.states(lab.link):
         lab.changed()
@@ -206,6 +212,9 @@ async def _report(
             _say(f"[bold]{CLOSED}" if shown_live else f"Watch it at work, and break it: [bold]{system.lab}[/]")
             if shown_live:
                 on_live(system)
+        if system.tls_dir and not has_shown_tls:
+            has_shown_tls = True
+            _report_tls(runner, system)
         # The notice comes last, where the table does not push it off the screen.
         if awaits_postgres:
             postgres = runner.supervisor.processes[POSTGRES]
@@ -253,6 +262,15 @@ class _StartupReport:
         _say(f"[bold green]Ready in {took_s:.1f} s:[/] open [bold]{system.page}[/]  (Ctrl-C stops)")
         link = escape(hints.command(self._data_directory, "back-office", "link"))
         _say(f"Back office: [bold]{system.back_office}[/]  (`{link}` sets its password)")
+
+
+def _report_tls(runner: Runner, system: SystemState) -> None:
+    _say(escape(f"The services accept only calls with a certificate. For grpcurl, yours is in {system.tls_dir}"))
+    if runner.calls_etcd_without_tls:
+        _say(
+            "[yellow]Warning: etcd has no TLS, so any program that reaches it can change the shop's data. "
+            "Make it require certificates (docs/operate/etcd.md)."
+        )
 
 
 def _report_wait(process: Supervised, shown: Counter[str]) -> None:

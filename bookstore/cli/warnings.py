@@ -13,12 +13,13 @@ import httpx2
 from bookstore.cli import hints
 from bookstore.cli.nodes import addressed_nodes, is_remote
 from bookstore.launcher.state import SystemState
-from bookstore.launcher.system import ORCHESTRATOR, PAGE, PAYMENT, POSTGRES
-from bookstore.shop.checks import providers
+from bookstore.launcher.system import PAGE, POSTGRES
+from bookstore.shop.checks import closed_shop, providers
 from bookstore.shop.checks.advice import Advice, advise
 from bookstore.shop.checks.clusters import FormatCommand, plain_command
 from shop_rules.settings import stored
 from utils.api import launcher_token, problem_list
+from utils.cluster.topology import ORCHESTRATOR, PAYMENT
 from utils.db_client.client import DatabaseClient
 from utils.pb.archive_pb2 import CheckArchiveRequest
 from utils.pb.archive_pb2_grpc import ArchiveServiceStub
@@ -115,6 +116,7 @@ async def current_warnings(system: SystemState, *, fresh: bool) -> Warnings:
         settings = stored.decode({entry.key: entry.value for entry in entries})
         if not settings.is_live:
             return Warnings(found)
+        found += closed_shop.reasons(settings)
         request = providers.card_request(settings.currency, fresh=fresh)
         found += await providers.card_problems(system.addresses(PAYMENT), request) if settings.stripe else []
         queue = ClusterChannel(system.addresses("order_queue"))

@@ -22,6 +22,9 @@ NAME: Final = "backups"
 OFF: Final = "off"
 # This file of the data directory has the variables of the last start, by name.
 _REMEMBERED: Final = "backup_settings.json"
+_BACKUP_ID: Final = "backup_id"
+# A glob pattern for the stem of any shop's `file_name`.
+STEM_PATTERN: Final = f"shop-{'[0-9a-f]' * 8}"
 _UNITS_S: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 
 
@@ -47,6 +50,16 @@ def default_folder(data_directory: Path) -> Path:
     return data_directory.parent / f"{data_directory.name}-backups"
 
 
+def file_name(data_directory: Path) -> str:
+    """Returns the name of the shop's scheduled backups, or "" if it has never had any. Raises OSError.
+
+    The name differs from that of another shop, of a copy of the directory, and of the shop before a reset.
+    """
+    if not (file := data_directory / _BACKUP_ID).exists():
+        return ""
+    return f"shop-{hashlib.sha256(file.read_bytes() + bytes(data_directory)).hexdigest()[:8]}.backup"
+
+
 def read_remembered(data_directory: Path) -> dict[str, str]:
     """Returns the BACKUP_ variables of the shop's last start. Raises ConfigError or OSError."""
     file = data_directory / _REMEMBERED
@@ -54,6 +67,11 @@ def read_remembered(data_directory: Path) -> dict[str, str]:
         return msgspec.convert(json.loads(file.read_bytes()), dict[str, str]) if file.exists() else {}
     except (ValueError, msgspec.ValidationError):
         raise ConfigError(f"{file} is damaged: delete it, and set the BACKUP_ variables again") from None
+
+
+def remember_encryption(data_directory: Path, public_keys: str) -> None:
+    """Gives a shop that has never started its BACKUP_ENCRYPT_TO. Raises OSError."""
+    write_durably(data_directory / _REMEMBERED, json.dumps({"BACKUP_ENCRYPT_TO": public_keys}))
 
 
 class LocalBackups:
@@ -93,13 +111,11 @@ class LocalBackups:
         if self._is_default:
             with contextlib.suppress(OSError):
                 self._folder.mkdir(mode=0o700)
-        # No shop may remove the backups of another, of a copy of its directory, or of the shop before a reset.
-        if not (shop_id := self._data_directory / "backup_id").exists():
-            write_durably(shop_id, secrets.token_hex(16))
-        name = hashlib.sha256(shop_id.read_bytes() + bytes(self._data_directory)).hexdigest()[:8]
+        if not (backup_id := self._data_directory / _BACKUP_ID).exists():
+            write_durably(backup_id, secrets.token_hex(16))
         program = (sys.executable, "-m", "bookstore", "--data-dir", str(self._data_directory))
         schedule = ("--every", self._every, "--keep", str(self._keep), "--when", "live")
-        command = (*program, "backup", str(self._folder / f"shop-{name}.backup"), *schedule)
+        command = (*program, "backup", str(self._folder / file_name(self._data_directory)), *schedule)
         own = {
             "BACKUP_ENCRYPT_TO": self._encrypt_to,
             "REMOTE_SHOP": "off",

@@ -1,41 +1,59 @@
-"""Certificates for `MUTUAL_TLS=on make up`: one for each process, and one for the operator."""
+"""The certificates of a local shop: one for each process, and one for the operator.
+
+A demonstration runs without TLS, so that tools such as grpcurl can call its services. A shop that has been live always
+uses mutual TLS: the processes take the live marker as their switch (`DeferredTls`).
+"""
 
 import asyncio
 import contextlib
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
+from typing import TYPE_CHECKING, Final
 
 from bookstore.launcher.environment import with_own
+from bookstore.launcher.state import LIVE_MARKER, read_state
 from bookstore.launcher.system import PAGE, ProcessSpec
 from utils.config import from_environment, variable
 from utils.identity.config import TlsConfig
 from utils.identity.permissions import OPERATOR
 from utils.retries import Backoff, is_worth_logging, repeat, retry
-from utils.rpc.transport import credentials_from, use_credentials
+from utils.rpc.transport import Credentials, DeferredTls, credentials_from
+
+if TYPE_CHECKING:
+    from utils.identity.authority import Authorities
+
+_FOLDER: Final = "identity"
 
 
 @dataclass(frozen=True)
 class Switch:
-    """Mutual TLS is off by default, so that local tools can call the services, which listen only on loopback."""
+    """With "on", a demonstration uses mutual TLS too. No value opens a shop that has been live."""
 
     mutual_tls: str = variable("MUTUAL_TLS", default="off", choices=("on", "off"))
 
 
 class Certificates:
-    def __init__(self, directory: Path, specs: Sequence[ProcessSpec]) -> None:
-        from utils.identity.authority import Authorities  # noqa: PLC0415 - slow, and only TLS needs it
-
-        self._directory = directory
-        self._authorities = Authorities(directory / "authority")
+    def __init__(self, data_directory: Path, specs: Sequence[ProcessSpec]) -> None:
+        """Issues nothing yet. Raises ConfigError."""
+        # True if the processes use TLS even while the shop is a demonstration.
+        self.are_always_used = from_environment(Switch).mutual_tls == "on"
+        self._switch = "" if self.are_always_used else str(data_directory / LIVE_MARKER)
+        self._directory = data_directory / _FOLDER
         self._specs = [spec for spec in specs if spec.probe != "postgres" and spec.name != PAGE]
 
     @property
     def operators(self) -> Path:
         """The directory of the operator's certificate, for use as TLS_DIR."""
         return self._directory / OPERATOR
+
+    @cached_property
+    def _authorities(self) -> "Authorities":
+        from utils.identity.authority import Authorities  # noqa: PLC0415 - slow, and only TLS needs it
+
+        return Authorities(self._directory / "authority")
 
     def issue(self) -> None:
         """Issues the certificates that are missing or due for renewal."""
@@ -60,11 +78,15 @@ class Certificates:
 
         await repeat("renew the certificates", renew_if_due, every_s=timer.poll_s)
 
+    def operator_credentials(self) -> Credentials:
+        """Raises ConfigError."""
+        return credentials_from(TlsConfig(tls_dir=str(self.operators), tls_switch=self._switch))
+
     def configure(self, spec: ProcessSpec) -> ProcessSpec:
         """Returns `spec` with the settings for its certificate."""
         if spec not in self._specs:
-            return spec
-        own = {"MUTUAL_TLS": "on", "TLS_DIR": str(self._directory / spec.name)}
+            return replace(spec, environment=with_own(spec.environment, {"MUTUAL_TLS": "off"}))
+        own = {"MUTUAL_TLS": "on", "TLS_DIR": str(self._directory / spec.name), "TLS_SWITCH": self._switch}
         return replace(spec, environment=with_own(spec.environment, own))
 
 
@@ -75,20 +97,16 @@ def _report(error: Exception, failures: int) -> None:
             print(f"The certificates cannot be renewed: {error} (failure {failures} in a row)", file=sys.stderr)
 
 
-def issue_if_enabled(directory: Path, specs: Sequence[ProcessSpec]) -> Certificates | None:
-    """Issues certificates if MUTUAL_TLS is on, and otherwise returns None. Raises ConfigError."""
-    if from_environment(Switch).mutual_tls == "off":
-        return None
-    certificates = Certificates(directory, specs)
-    certificates.issue()
-    return certificates
+def operator_credentials(data_directory: Path) -> Credentials:
+    """Returns the credentials with which a program calls the local shop, before and after that goes live.
 
-
-def without(spec: ProcessSpec) -> ProcessSpec:
-    """Returns `spec` with TLS switched off, whatever the environment says."""
-    return replace(spec, environment=with_own(spec.environment, {"MUTUAL_TLS": "off"}))
-
-
-def call_as(directory: str) -> None:
-    """Makes this process's RPCs use the certificate in `directory`, or plaintext if it is "". Raises ConfigError."""
-    use_credentials(credentials_from(TlsConfig(tls_dir=directory)))
+    Raises ConfigError if the certificate cannot be read, as by another account than the shop's.
+    """
+    data_directory = data_directory.absolute()
+    system = read_state(data_directory)
+    marker = data_directory / LIVE_MARKER
+    if system is not None and system.processes:
+        has_lost_marker = bool(system.tls_dir) and not marker.exists()
+        if has_lost_marker or not system.follows_tls_switch:
+            return credentials_from(TlsConfig(tls_dir=system.tls_dir))
+    return DeferredTls(data_directory / _FOLDER / OPERATOR, marker)

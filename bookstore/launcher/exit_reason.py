@@ -8,7 +8,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from bookstore.launcher.log_files import parse
-from bookstore.launcher.system import PAYMENT, POSTGRES, ProcessSpec
+from bookstore.launcher.system import POSTGRES, ProcessSpec
+from utils.cluster.topology import PAYMENT
 from utils.observe import log_text
 from utils.observe.tracebacks import summarize
 from utils.two_phase_commit.io.journal import JournalDamagedError

@@ -5,8 +5,9 @@ import asyncio
 import httpx2
 import psycopg
 
-from bookstore.launcher.system import HOST, ORCHESTRATOR, ProcessSpec
+from bookstore.launcher.system import ProcessSpec
 from utils.cluster.node_status import is_serving
+from utils.cluster.topology import HOST, ORCHESTRATOR
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
 from utils.stretch import starvation

@@ -47,6 +47,7 @@ def claim(data_directory: Path, *, is_empty: bool, on_free_ports: bool, settings
     with held:
         # A supervisor that was killed may have left its state file behind.
         (data_directory / state.STATE_FILE).unlink(missing_ok=True)
+        etcd_keys.claim(data_directory)
         os.environ["SAMPLE_BOOKS"] = _sample_books(data_directory, is_empty=is_empty)
         ports = system.usual_ports(_cluster_nodes(data_directory))
         if on_free_ports:

@@ -1,18 +1,28 @@
 """The secrets that the owner supplies: who uses each, how it is checked, and where it is stored.
 
-A variable, NAME or NAME_FILE, overrides the stored value. An empty variable counts as unset, because Compose passes an
-empty string for every variable that the shell lacks. No message in this module quotes a value.
+A variable, NAME or NAME_FILE, supplies a secret too, but a shop does not start if it differs from the stored value. An
+empty variable counts as unset, because Compose passes an empty string for every variable that the shell lacks. No
+message in this module quotes a value.
 """
 
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeAlias
 
-from utils.cluster.topology import ORCHESTRATOR, PAYMENT
+from utils.cluster.topology import BACK_OFFICE, ORCHESTRATOR, PAYMENT
 from utils.config import ConfigError
 from utils.storage.durable_files import sync_directory, write_durably
+
+# A value, or the file that holds it.
+Source: TypeAlias = str | Path
+
+
+@dataclass(frozen=True)
+class Variable:
+    name: str
+    source: Source = field(repr=False)
 
 
 @dataclass(frozen=True)
@@ -31,39 +41,79 @@ class OwnerSecret:
         path = self.path(data_directory)
         return path.exists() and path.stat().st_size > 0
 
-    def store(self, data_directory: Path, pasted: str) -> str:
-        """Returns the value's description. Raises ConfigError, and keeps the old value, if the new one is invalid."""
-        value = _unquoted(re.sub(rf"^(export\s+)?{self.name}\s*=", "", _unquoted(pasted)))
+    def checked(self, pasted: str) -> str:
+        """Returns the value without whatever was pasted around it. Raises ConfigError if the value is invalid."""
+        value = self._unwrapped(pasted)
         if not value:
             raise ConfigError(f"{self.name} is empty")
         if not value.isprintable():
             raise ConfigError(f"{self.name} must be one line, without invisible characters")
-        description, path = self.describe(value), self.path(data_directory)
+        self.describe(value)
+        return value
+
+    def store(self, data_directory: Path, pasted: str) -> str:
+        """Returns the value's description. Raises ConfigError, and keeps the old value, if the new one is invalid."""
+        value = self.checked(pasted)
+        path = self.path(data_directory)
         data_directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         path.parent.mkdir(exist_ok=True, mode=0o700)
         write_durably(path, value)
         sync_directory(data_directory)
-        return description
+        return self.describe(value)
 
     def remove(self, data_directory: Path) -> None:
         path = self.path(data_directory)
         path.unlink()
         sync_directory(path.parent)
 
-    def overriding_variable(self, data_directory: Path, environment: Mapping[str, str]) -> str | None:
-        """Returns the name of the variable in `environment` that overrides the stored value, if there is one."""
-        if environment.get(f"{self.name}_FILE", "") not in ("", str(self.path(data_directory))):
-            return f"{self.name}_FILE"
-        return self.name if environment.get(self.name, "").strip() else None
+    def variable_in(self, environment: Mapping[str, str], data_directory: Path) -> Variable | None:
+        """Returns the variable that supplies this secret. NAME_FILE precedes NAME, as it does in the services."""
+        file = environment.get(f"{self.name}_FILE", "")
+        if file not in ("", str(self.path(data_directory))):
+            return Variable(f"{self.name}_FILE", Path(file))
+        text = environment.get(self.name, "")
+        return Variable(self.name, text) if text.strip() else None
+
+    def conflict_in(self, environment: Mapping[str, str], data_directory: Path) -> Variable | None:
+        """Returns the variable that supplies this secret, if it differs from a stored value."""
+        variable = self.variable_in(environment, data_directory)
+        if variable and self.is_stored(data_directory) and not self.is_same(variable.source, self.path(data_directory)):
+            return variable
+        return None
+
+    def is_same(self, first: Source, second: Source) -> bool:
+        """A file that cannot be read equals nothing."""
+        try:
+            return self._unwrapped(read(first)) == self._unwrapped(read(second))
+        except OSError:
+            return False
+
+    def summary(self, source: Source) -> str:
+        """Returns what may be shown about a value, even an invalid or unreadable one."""
+        try:
+            value = self._unwrapped(read(source))
+            return self.describe(value) if value else "empty"
+        except ConfigError as error:
+            return f"invalid: {error}"
+        except OSError as error:
+            return f"its file cannot be read: {error.strerror}"
 
     def added_to(self, environment: Mapping[str, str], data_directory: Path) -> dict[str, str]:
-        """Returns `environment` with NAME_FILE set to the stored secret, unless a variable overrides it."""
+        """Returns `environment` with NAME_FILE set to the stored secret, unless a variable supplies the secret."""
         others = {name: value for name, value in environment.items() if name.removesuffix("_FILE") != self.name}
-        if variable := self.overriding_variable(data_directory, environment):
-            return others | {variable: environment[variable]}
+        if variable := self.variable_in(environment, data_directory):
+            return others | {variable.name: environment[variable.name]}
         if self.is_stored(data_directory):
             return others | {f"{self.name}_FILE": str(self.path(data_directory))}
         return others
+
+    def _unwrapped(self, pasted: str) -> str:
+        return _unquoted(re.sub(rf"^(export\s+)?{self.name}\s*=", "", _unquoted(pasted)))
+
+
+def read(source: Source) -> str:
+    """Raises OSError."""
+    return source.read_text(encoding="utf-8-sig", errors="replace") if isinstance(source, Path) else source
 
 
 def _unquoted(text: str) -> str:
@@ -99,7 +149,7 @@ OWNER_SECRETS: Final = {
     secret.name: secret
     for secret in (
         STRIPE_SECRET_KEY,
-        OwnerSecret("SMTP_URL", (ORCHESTRATOR,), _smtp_url),
+        OwnerSecret("SMTP_URL", (ORCHESTRATOR, BACK_OFFICE), _smtp_url),
         OwnerSecret("GOOGLE_API_KEY", ("fraud_detection", "suggestions"), _google_key),
     )
 }

@@ -8,7 +8,8 @@ from typing import Final
 
 from bookstore.launcher.code import is_code
 from bookstore.launcher.supervisor import Supervised, Supervisor
-from bookstore.launcher.system import BACK_OFFICE, POSTGRES
+from bookstore.launcher.system import POSTGRES
+from utils.cluster.topology import BACK_OFFICE
 from utils.source import PACKAGES, ROOT
 
 _SHARED: Final = ("utils", "shop_rules")

@@ -1,4 +1,14 @@
-"""Runs all processes of a bookstore under the supervisor, and keeps the state file up to date."""
+"""Runs all processes of a bookstore under the supervisor, and keeps the state file up to date.
+
+When the shop goes live, the runner issues the certificates, and then creates the live marker, which switches all
+processes to mutual TLS.
+
+| what happens | result |
+|---|---|
+| The certificates or the marker cannot be written. | The shop keeps running without TLS, and the runner retries. |
+| The runner is killed before it creates the marker. | The next `up` or `reset` reads the stores (stored_shop.py). |
+| The marker is deleted. | The runner creates it again before it restarts a process. |
+"""
 
 import asyncio
 import os
@@ -6,25 +16,21 @@ from collections.abc import AsyncIterator
 
 import msgspec
 
-from bookstore.launcher import postgres, state
+from bookstore.launcher import etcd_keys, postgres, state
 from bookstore.launcher.backups import LocalBackups
-from bookstore.launcher.certificates import call_as, issue_if_enabled, without
+from bookstore.launcher.certificates import Certificates
 from bookstore.launcher.code import Code
 from bookstore.launcher.exit_reason import FormatCommand
 from bookstore.launcher.health import Prober
 from bookstore.launcher.lifecycle import CannotStart, Plan
 from bookstore.launcher.postgres_arrival import arrival
 from bookstore.launcher.supervisor import Supervisor, tail
-from bookstore.launcher.system import (
-    BACK_OFFICE,
-    ORCHESTRATOR,
-    PAGE,
-    POSTGRES,
-    ProcessSpec,
-    launcher_token_file,
-    processes,
-)
+from bookstore.launcher.system import PAGE, POSTGRES, ProcessSpec, launcher_token_file, processes
+from utils.cluster.topology import BACK_OFFICE, ORCHESTRATOR, ProcessState
+from utils.config import from_environment
+from utils.etcd.config import EtcdAccess
 from utils.retries import keep_running
+from utils.rpc.transport import use_credentials
 from utils.tasks import Tasks
 
 READY_TIMEOUT_S = 120.0
@@ -44,6 +50,7 @@ class Runner:
     def __init__(self, plan: Plan, postgres_spec: ProcessSpec, format_command: FormatCommand) -> None:
         """Creates the secrets and certificates, but starts nothing. Raises ConfigError."""
         self.data_directory = plan.data_directory
+        self._has_been_live = asyncio.Event()
         self._page = f"http://localhost:{plan.ports[PAGE]}"
         self._code = Code.read()
         self._changed = asyncio.Event()
@@ -57,14 +64,26 @@ class Runner:
         database_url = postgres.database_url(self.data_directory, plan.ports[POSTGRES])
         specs = [postgres_spec, *processes(self.data_directory, plan.ports, database_url, plan.own_settings)]
         self._back_office = next((_back_office_url(spec) for spec in specs if spec.name == BACK_OFFICE), "")
-        self._certificates = issue_if_enabled(self.data_directory / "identity", specs)
-        specs = [self._certificates.configure(spec) if self._certificates else without(spec) for spec in specs]
-        self._tls_dir = str(self._certificates.operators) if self._certificates else ""
-        call_as(self._tls_dir)
+        self._certificates = Certificates(self.data_directory, specs)
+        specs = [self._certificates.configure(spec) for spec in specs]
+        self._tls_dir = ""
+        if (self.data_directory / state.LIVE_MARKER).exists():
+            self._has_been_live.set()
+        if self._certificates.are_always_used or self._has_been_live.is_set():
+            self._certificates.issue()
+            self._tls_dir = str(self._certificates.operators)
+        use_credentials(self._certificates.operator_credentials())
         self._prober = Prober(database_url)
         self.supervisor = Supervisor(
             specs, self.data_directory / "logs", self._prober, self._changed.set, format_command
         )
+
+    @property
+    def calls_etcd_without_tls(self) -> bool:
+        """The launcher does not run etcd, so it cannot close that port when the shop goes live."""
+        if self._certificates.are_always_used or not etcd_keys.clusters_on_etcd(self.data_directory):
+            return False
+        return not from_environment(EtcdAccess).etcd_ca
 
     def develop(self, dev_socket: str) -> None:
         """`make dev` calls this before `start`. The start then never times out, because it may wait for a save."""
@@ -72,8 +91,7 @@ class Runner:
         self.supervisor.waits_for_saves = True
 
     def start(self) -> None:
-        if self._certificates:
-            self._tasks.start(keep_running(self._certificates.keep_renewing))
+        self._tasks.start(keep_running(self._provide_certificates))
         if not self.supervisor.processes[POSTGRES].spec.command:
             self._tasks.start(keep_running(self._start_postgres_on_arrival))
         self.supervisor.start()
@@ -85,8 +103,10 @@ class Runner:
         (self.data_directory / state.STATE_FILE).unlink(missing_ok=True)
 
     def set_lab_link(self, link: str) -> None:
-        """The lab gives up its link when the shop is live, which is also when the scheduled backups start."""
+        """The lab gives up its link when the shop is live, which also starts mutual TLS and the scheduled backups."""
         self._lab_link = link
+        if not link:
+            self._has_been_live.set()
         self._needs_backups = not link and self._backups.is_on
         self._changed.set()
 
@@ -118,6 +138,8 @@ class Runner:
             is_ready = is_ready or self.supervisor.all_healthy
             system = self._system_state(is_ready=is_ready)
             try:
+                if self._tls_dir and self._has_been_live.is_set():
+                    state.mark_as_live(self.data_directory)
                 state.write_state(self.data_directory, system)
                 if is_ready:
                     self._start_backups_if_needed()
@@ -153,19 +175,28 @@ class Runner:
             pid=os.getpid(),
             ready=is_ready,
             page=self._page,
-            processes=msgspec.convert(supervised, tuple[state.ProcessState, ...], from_attributes=True),
+            processes=msgspec.convert(supervised, tuple[ProcessState, ...], from_attributes=True),
             tls_dir=self._tls_dir,
             lab=self._lab_link,
             back_office=self._back_office,
             code=self._code,
             dev_socket=self._dev_socket,
             token_file=self._token_file,
+            follows_tls_switch=not self._certificates.are_always_used,
         )
 
     def _start_backups_if_needed(self) -> None:
         if self._needs_backups and not self._has_backups:
             self.supervisor.start_job(self._backups.prepare())
             self._has_backups = True
+
+    async def _provide_certificates(self) -> None:
+        if not self._tls_dir:
+            await self._has_been_live.wait()
+            await asyncio.to_thread(self._certificates.issue)
+            self._tls_dir = str(self._certificates.operators)
+            self._changed.set()
+        await self._certificates.keep_renewing()
 
     async def _start_postgres_on_arrival(self) -> None:
         process = self.supervisor.processes[POSTGRES]

@@ -1,4 +1,4 @@
-"""The lock file and the state file, through which other commands find a running bookstore."""
+"""The lock file and the state file, through which other commands find a running bookstore, and the live marker."""
 
 import fcntl
 import os
@@ -9,10 +9,13 @@ from typing import IO
 import msgspec
 
 from bookstore.launcher.code import Code
-from utils.cluster.topology import CLUSTER_NODES_MAX, HOST, ProcessState as ProcessState, nodes_of  # noqa: PLC0414
+from utils.cluster.topology import CLUSTER_NODES_MAX, HOST, ProcessState, nodes_of
+from utils.storage.durable_files import write_durably
 
 STATE_FILE = "system.json"
 LOCK_FILE = "system.lock"
+# This empty file exists once the shop has been live. Its creation switches the running processes to mutual TLS.
+LIVE_MARKER = "has_been_live"
 _LOCK_TRIES = 10
 _LOCK_PAUSE_S = 0.05
 
@@ -22,7 +25,7 @@ class SystemState(msgspec.Struct, frozen=True):
 
     `ready` means that all processes have been healthy at the same time, or that the wait for the last ones timed out.
     `processes` is empty while the start is being prepared. `tls_dir` holds the operator's certificate, and is ""
-    without TLS.
+    while the shop runs without TLS.
     """
 
     pid: int
@@ -40,6 +43,8 @@ class SystemState(msgspec.Struct, frozen=True):
     dev_socket: str = ""
     # The file with LAUNCHER_TOKEN. Releases up to 1.3 had none.
     token_file: str = ""
+    # Whether the services switch to mutual TLS when the shop goes live. Those of releases up to 1.5 do not.
+    follows_tls_switch: bool = False
 
     def process(self, name: str) -> ProcessState:
         return next(process for process in self.processes if process.name == name)
@@ -69,6 +74,12 @@ def read_state(data_directory: Path) -> SystemState | None:
         return None
     path = data_directory / STATE_FILE
     return msgspec.json.decode(path.read_bytes(), type=SystemState) if path.exists() else None
+
+
+def mark_as_live(data_directory: Path) -> None:
+    """Raises OSError."""
+    if not (data_directory / LIVE_MARKER).exists():
+        write_durably(data_directory / LIVE_MARKER, "")
 
 
 def lock(data_directory: Path) -> IO[bytes] | None:

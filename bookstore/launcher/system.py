@@ -1,5 +1,4 @@
 """The processes of a bookstore on one machine, with their settings and ports."""
-# ruff: noqa: PLC0414
 
 import os
 import secrets
@@ -16,16 +15,16 @@ from bookstore.launcher.environment import inherited_by, with_own
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.ports import is_in_use, reserve_ports
 from utils.cluster.topology import (
-    BACK_OFFICE as BACK_OFFICE,
-    CLUSTER_NODES as CLUSTER_NODES,
-    CLUSTER_NODES_MAX as CLUSTER_NODES_MAX,
-    HOST as HOST,
+    BACK_OFFICE,
+    CLUSTER_NODES,
+    CLUSTER_NODES_MAX,
+    HOST,
     NODE_PREFIXES,
-    ORCHESTRATOR as ORCHESTRATOR,
-    PARTICIPANTS as PARTICIPANTS,
-    PAYMENT as PAYMENT,
-    VERIFICATION_SERVICES as VERIFICATION_SERVICES,
-    nodes_of as nodes_of,
+    ORCHESTRATOR,
+    PARTICIPANTS,
+    PAYMENT,
+    VERIFICATION_SERVICES,
+    nodes_of,
 )
 from utils.config import from_environment, variable
 from utils.storage.durable_files import sync_directory, write_durably
@@ -93,11 +92,6 @@ class ProcessSpec:
     peers: str = ""
     # The shop's data directory, if the process may get the secrets that the owner has stored there.
     shop_directory: Path | None = None
-
-
-def moved_away(folder: Path) -> Path:
-    """Returns the path to which an operator moves a node's damaged data directory."""
-    return folder.with_name(f"{folder.name}.damaged")
 
 
 def recording_file(data_directory: Path) -> Path:
@@ -274,7 +268,7 @@ def _cluster_node(
     module: str, node: str, nodes: tuple[str, ...], data_directory: Path, ports: Mapping[str, int]
 ) -> ProcessSpec:
     peers = ",".join(f"{peer}={HOST}:{ports[peer]}" for peer in nodes)
-    extra = {"DATA_DIR": str(data_directory / node), "RAFT_RECOVERY": os.environ.get("RAFT_RECOVERY") or "on"}
+    extra = {"DATA_DIR": str(data_directory / node)}
     if module == "db_node":
         role = "primary" if node == nodes[0] else "replica"
         extra |= {

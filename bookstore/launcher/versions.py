@@ -10,8 +10,9 @@
 from typing import Final
 
 from bookstore.launcher.state import SystemState
-from bookstore.launcher.system import BACK_OFFICE, HOST, ORCHESTRATOR, PAGE, POSTGRES
+from bookstore.launcher.system import PAGE, POSTGRES
 from utils.cluster.node_status import ask_each
+from utils.cluster.topology import BACK_OFFICE, HOST, ORCHESTRATOR
 from utils.pb.introspection_pb2 import GetCountersRequest
 from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
 from utils.rpc.channel import StubChannel

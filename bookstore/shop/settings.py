@@ -2,6 +2,7 @@
 
 The settings are in the database, but the order queue must also know whether the shop is live. The order of the writes
 ensures that the queue treats simulated orders as test orders whenever the stored settings are live.
+An import never ends live mode. Only `return_to_test_mode` does.
 
 | what happens | outcome |
 |---|---|
@@ -10,7 +11,7 @@ ensures that the queue treats simulated orders as test orders whenever the store
 | Another import, or a change of the catalogue that matters, comes first. | ConflictError, and nothing is written. |
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 import msgspec
 from babel import Locale
@@ -18,11 +19,12 @@ from msgspec.structs import replace
 
 from bookstore.shop import owner_money, storage
 from bookstore.shop.books import catalogue_cache
+from bookstore.shop.confirmation import require_confirmation
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
 from bookstore.shop.settings_file import featured
 from bookstore.shop.settings_file.problems import problem
-from bookstore.shop.settings_file.reading import read_file
+from bookstore.shop.settings_file.reading import InvalidSettingsError, read_file
 from bookstore.shop.settings_file.writing import Difference, differences, export_settings
 from bookstore.shop.shop_book import ShopBook
 from shop_rules.settings import stored
@@ -36,7 +38,7 @@ from utils.storage.format_levels import Stored
 
 __all__ = [
     "SettingsPreview", "apply_settings", "check_settings", "export_settings", "preview_settings", "read_file",
-    "read_settings",
+    "read_settings", "return_to_test_mode",
 ]  # fmt: skip
 
 
@@ -59,9 +61,19 @@ class SettingsPreview(msgspec.Struct, frozen=True):
         return self.before.currency != self.after.currency
 
     @property
+    def goes_live(self) -> bool:
+        return self.after.is_live and not self.before.is_live
+
+    @property
     def needs_stripe_check(self) -> bool:
         """Whether Stripe will be asked for payment pages of a kind that it has not yet made for this shop."""
         return bool(self.after.stripe) and (not self.before.stripe or self.changes_currency)
+
+    @property
+    def lacks_tax_rate(self) -> bool:
+        """An invoice cannot be corrected, so no rate is guessed. A shop that already sells without one may go on."""
+        opens = bool(self.after.real_payment_methods) and not self.before.real_payment_methods
+        return self.after.is_live and not self.after.tax.percent and (opens or bool(self.before.tax.percent))
 
     def price_example(self, verb: str) -> str:
         """Returns, for example, "Dune: €12.50 would become ¥1,250". There must be a book on sale."""
@@ -84,6 +96,17 @@ def preview_settings(shop: Shop, settings: ShopSettings) -> SettingsPreview:
     if EVERYWHERE in settings.tax.by_country and not settings.tax.home_country:
         raise InvalidInputError(f"tax.home_country: {problem('no_home_country')}")
     current = storage.read_stored_settings(shop, may_be_damaged=True)
+    settings = replace(settings, stays_live=False, is_catching_up=current.settings.is_catching_up)
+    return _preview(shop, current, settings.kept_live() if current.settings.is_live else settings)
+
+
+def preview_change(shop: Shop, change: Callable[[ShopSettings], ShopSettings]) -> SettingsPreview:
+    """Returns a preview of the stored settings after `change`, which may also set what the shop notes itself."""
+    current = storage.read_stored_settings(shop)
+    return _preview(shop, current, change(current.settings))
+
+
+def _preview(shop: Shop, current: storage.StoredSettings, settings: ShopSettings) -> SettingsPreview:
     titles: dict[str, str] = {}
     if settings.featured != current.settings.featured:
         listed = catalogue_cache.read_inventory(shop).books
@@ -107,7 +130,7 @@ def preview_settings(shop: Shop, settings: ShopSettings) -> SettingsPreview:
             # A book that goes on sale after this preview must not get the new currency unnoticed.
             operations += [
                 Operation(keys.DETAILS_CHANGED, expected_version=published.version if published else 0),
-                Operation(storage.IDENTITIES_KEY, expected_version=inventory.identities_version),
+                Operation(keys.BOOK_IDENTITIES, expected_version=inventory.identities_version),
             ]
     own, samples = [book for book in books if not _is_sample(book)], list(filter(_is_sample, books))
     changes = [_with_titles(each, titles) for each in differences(before, settings)]
@@ -115,7 +138,10 @@ def preview_settings(shop: Shop, settings: ShopSettings) -> SettingsPreview:
 
 
 def check_settings(preview: SettingsPreview, *, keep_prices: bool = False) -> None:
-    """Raises RefusedError if `apply_settings` would refuse the preview."""
+    """Raises InvalidSettingsError or RefusedError if `apply_settings` would refuse the preview."""
+    if preview.lacks_tax_rate:
+        cause = problem("no_tax_rate")
+        raise InvalidSettingsError(f"tax.percent: {cause}", {"tax.percent": cause})
     if preview.changes_currency and preview.own_books and not keep_prices:
         raise RefusedError(
             f"currency: prices are not converted from {preview.before.currency} to {preview.after.currency}, and the "
@@ -124,13 +150,20 @@ def check_settings(preview: SettingsPreview, *, keep_prices: bool = False) -> No
         )
 
 
-def apply_settings(shop: Shop, preview: SettingsPreview, *, keep_prices: bool = False) -> int:
+def apply_settings(shop: Shop, preview: SettingsPreview, *, keep_prices: bool = False, confirm: str = "") -> int:
     """Stores the settings, and returns their version. The Shop needs both `database_nodes` and `queue_nodes`.
 
     With `keep_prices`, a new currency is accepted although the prices of the shop's own books keep their digits.
+    Going live with sample books on sale raises UnconfirmedError unless `confirm` is the shop's new name.
     After UnavailableError, repeat the import. It also repairs an import that was interrupted.
     """
     check_settings(preview, keep_prices=keep_prices)
+    if preview.goes_live and preview.sample_books:
+        consequence = (
+            f"Sample books are still on sale ({len(preview.sample_books):,}), so customers would pay real money for "
+            "books that you may not have. Remove them first, or start a new shop without them."
+        )
+        require_confirmation(confirm, name=preview.after.name, consequence=consequence)
     # Raise NotConfiguredError before anything is written.
     _ = shop.bills.SetLive
     shop.run(require_active, shop.upgrades, Stored.SETTINGS, preview.after.format_version)
@@ -151,6 +184,27 @@ def apply_settings(shop: Shop, preview: SettingsPreview, *, keep_prices: bool = 
         message = f"the settings are stored, but the order queue may not know whether the shop is live: {error}"
         raise UnavailableError(message, code=error.code) from error
     return preview.version + 1
+
+
+def return_to_test_mode(shop: Shop, *, confirm: str = "") -> None:
+    """Removes the payment methods, and ends live mode. `confirm` is the shop's name. Raises UnconfirmedError.
+
+    After UnavailableError, call it again.
+    """
+
+    def in_test_mode(current: ShopSettings) -> ShopSettings:
+        return replace(current, stripe=None, prepayment=None, on_collection=None, stays_live=False)
+
+    preview = preview_change(shop, in_test_mode)
+    if not preview.before.is_live:
+        _inform_queue(shop)
+        return
+    consequence = (
+        "In test mode, payments are simulated: anybody can order your books without paying, and those orders are "
+        "listed for packing. Your payment methods are removed. To stop selling, pause the shop instead."
+    )
+    require_confirmation(confirm, name=preview.before.name, consequence=consequence)
+    apply_settings(shop, preview)
 
 
 def language_notice(locale: str) -> str:

@@ -21,16 +21,11 @@ from utils.db_client import keys
 from utils.db_client.client import DatabaseEntry, Operation
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.movements import Cause, MovementKind
+from utils.domain.shop_identity import Identity
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unimplemented
 from utils.storage.formats import FormatTooNewError
 
-# Every transaction that puts a book on sale or assigns an SKU also updates this key by compare-and-set. This prevents
-# two concurrent writers from adding the same book or assigning the same SKU.
-IDENTITIES_KEY: Final = "books:identities"
-# These keys hold the currency of a removed book's price, which a change of the shop's currency leaves alone. Books that
-# were removed before shops had settings lack the key. A longer prefix would not fit the longest book keys.
-_CURRENCY_PREFIX: Final = "money:"
-BOOK_PREFIXES: Final = (keys.DETAILS_PREFIX, keys.PRICE_PREFIX, keys.STOCK_PREFIX, _CURRENCY_PREFIX)
+BOOK_PREFIXES: Final = (keys.DETAILS_PREFIX, keys.PRICE_PREFIX, keys.STOCK_PREFIX, keys.CURRENCY_PREFIX)
 # Every command that changes a book must include this operation in its last transaction. The orchestrator uses the key's
 # version to check that its cache is current, and older services reload book details only when the key is written.
 PUBLISH: Final = Operation(keys.DETAILS_CHANGED, put=1)
@@ -144,7 +139,10 @@ _last_read: Final[weakref.WeakKeyDictionary[Shop, tuple[DatabaseEntry, StoredSet
 
 
 def read_stored_settings(shop: Shop, *, may_be_damaged: bool = False) -> StoredSettings:
-    """Raises RefusedError if the settings cannot be read. With `may_be_damaged`, damaged ones count as the defaults."""
+    """Raises RefusedError if the settings cannot be read.
+
+    With `may_be_damaged`, damaged ones count as the defaults, except that a live shop stays live.
+    """
     # Every page of the back office needs the settings, and the logo and the texts make them large. Every import changes
     # the header, so the rest is read only after one. A caller that repairs damage must see what is really stored.
     last = None if may_be_damaged else _last_read.get(shop)
@@ -152,14 +150,17 @@ def read_stored_settings(shop: Shop, *, may_be_damaged: bool = False) -> StoredS
         return last[1]
     entries = {each.key: each for each in shop.run(shop.database.read_all, stored_settings.PREFIX, timeout_s=TIMEOUT_S)}
     version = header.version if (header := entries.get(stored_settings.HEADER_KEY)) else 0
+    values = {key: entry.value for key, entry in entries.items()}
     try:
-        settings = stored_settings.decode({key: entry.value for key, entry in entries.items()})
+        settings = stored_settings.decode(values)
     except FormatTooNewError as error:
         raise RefusedError(str(error)) from error
     except ValueError as error:
         if not may_be_damaged:
             raise RefusedError(f"{error}. Import the settings again") from error
-        return StoredSettings(ShopSettings(), version, tuple(entries), is_damaged=True)
+        identity, _ = read_json(shop, keys.IDENTITY_KEY, Identity)
+        defaults = stored_settings.with_flags(ShopSettings(stays_live=identity.is_live), values)
+        return StoredSettings(defaults, version, tuple(entries), is_damaged=True)
     current = StoredSettings(settings, version, tuple(entries))
     if header:
         _last_read[shop] = header, current
@@ -171,8 +172,8 @@ def read_inventory(shop: Shop, settings: StoredSettings | None = None) -> Invent
     # Read each version before the data that it guards. That way, if someone writes during this scan, any transaction
     # based on the scan fails with a conflict.
     settings = settings or read_stored_settings(shop)
-    identities, entries = read_entry(shop, IDENTITIES_KEY), BookEntries()
-    for prefixes in (keys.DETAILS_PREFIX, keys.PRICE_PREFIX), (keys.STOCK_PREFIX, _CURRENCY_PREFIX):
+    identities, entries = read_entry(shop, keys.BOOK_IDENTITIES), BookEntries()
+    for prefixes in (keys.DETAILS_PREFIX, keys.PRICE_PREFIX), (keys.STOCK_PREFIX, keys.CURRENCY_PREFIX):
         for entry in shop.run(_read_concurrently, shop, prefixes):
             entries.put(entry)
     currency, has_samples = settings.settings.currency, entries.has_samples()
@@ -187,7 +188,7 @@ def read_book(shop: Shop, book_id: str) -> ShopBook | None:
         entries.put(price)
     if (key := next((key for key in entries.prices if own_book_id(key) == book_id), None)) is None:
         return None
-    for prefix in (keys.STOCK_PREFIX, keys.DETAILS_PREFIX, _CURRENCY_PREFIX):
+    for prefix in (keys.STOCK_PREFIX, keys.DETAILS_PREFIX, keys.CURRENCY_PREFIX):
         if entry := read_entry(shop, prefix + key):
             entries.put(entry)
     return entries.book(key, currency=read_stored_settings(shop).settings.currency, has_samples=entries.has_samples())
@@ -212,7 +213,7 @@ def _operations_of(change: BookChange) -> list[Operation]:
     if before is None or before.price_cents != after.price_cents or change.copies_added:
         operations.append(Operation(keys.price_key(after.key), after.price_cents, None, after.price_version))
     if after.details.removed and (change.is_withdrawal or before is None or before.currency != after.currency):
-        operations.append(Operation(_CURRENCY_PREFIX + after.key, put=after.currency))
+        operations.append(Operation(keys.CURRENCY_PREFIX + after.key, put=after.currency))
     if before is None:
         operations.append(Operation(keys.stock_key(after.key), put=after.copies, expected_version=0))
     elif change.copies_added:
@@ -269,7 +270,7 @@ class Writer:
             c.before is None or c.is_new or c.after.details.sku not in ("", c.before.details.sku) for c in changes
         )
         if claims:
-            operations.append(Operation(IDENTITIES_KEY, put=1, expected_version=self._identities_version))
+            operations.append(Operation(keys.BOOK_IDENTITIES, put=1, expected_version=self._identities_version))
         if self._settings_version is not None:
             operations.append(Operation(stored_settings.HEADER_KEY, expected_version=self._settings_version))
         is_movement = any(change.before is None or change.copies_added for change in changes)

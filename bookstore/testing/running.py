@@ -1,5 +1,6 @@
 """Runs a bookstore for a test or benchmark, with its own data directory and ports."""
 
+import contextlib
 import os
 import signal
 import subprocess
@@ -12,7 +13,10 @@ from typing import Self
 import msgspec
 
 from bookstore.launcher import state
-from bookstore.launcher.system import HOST, ORCHESTRATOR, PAGE, SettingsByProcess
+from bookstore.launcher.certificates import operator_credentials
+from bookstore.launcher.system import PAGE, SettingsByProcess
+from utils.cluster.topology import HOST, ORCHESTRATOR
+from utils.rpc.transport import calling_with
 
 READY_TIMEOUT_S = 120
 STOP_TIMEOUT_S = 60
@@ -20,7 +24,10 @@ _POLL_S = 0.1
 
 
 class RunningSystem:
-    """`with RunningSystem(directory) as system:` starts `python -m bookstore up`, waits for it, and stops it."""
+    """`with RunningSystem(directory) as system:` starts `python -m bookstore up`, waits for it, and stops it.
+
+    Meanwhile, this process's channels to the shop have the operator's certificate, which a live shop requires.
+    """
 
     def __init__(
         self,
@@ -39,6 +46,7 @@ class RunningSystem:
         self._own_settings = own_settings or {}
         self._options = ["--empty"] if is_empty else []
         self._supervisor: subprocess.Popen[bytes] | None = None
+        self._access = contextlib.ExitStack()
 
     def __enter__(self) -> Self:
         self.start()
@@ -68,9 +76,12 @@ class RunningSystem:
                 self.stop()
                 raise RuntimeError(f"the system did not become ready:\n{output.read_text()}")
             time.sleep(_POLL_S)
+        addresses = [f"{HOST}:{process.port}" for process in system.processes]
+        self._access.enter_context(calling_with(operator_credentials(self.data_directory), addresses))
 
     def stop(self) -> None:
         """Stops the bookstore with SIGINT, as Ctrl-C does."""
+        self._access.close()
         if self._supervisor is None or self._supervisor.poll() is not None:
             return
         self._supervisor.send_signal(signal.SIGINT)

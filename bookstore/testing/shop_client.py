@@ -7,7 +7,6 @@ from typing import TypeVar
 
 from bookstore.launcher.system import DB_NODES, EXECUTOR_NODES, QUEUE_NODES
 from bookstore.testing.running import RunningSystem
-from utils.api.sample_order import expiration as expiration, order_body as order_body  # noqa: PLC0414
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import stock_key
 from utils.rpc.blocking import BlockingRuntime

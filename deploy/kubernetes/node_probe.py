@@ -1,7 +1,7 @@
 """Prints the state of the cluster's node at each address in the arguments, as a JSON list.
 
 An upgrade pipes this file into Python in the pod `operator`. That pod still has the old version, so this file may
-import only released names.
+import only names that the previous release also has.
 """
 
 import asyncio

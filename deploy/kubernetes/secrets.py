@@ -2,35 +2,24 @@
 
 The output has no certificates. The Deployment `authority` issues and renews them, and reads the directory's certificate
 authority only once, as a seed. So you can run the command again at any time, for example to change a key.
+
+The command prints nothing if the shop in kubectl's current cluster has other keys than the directory.
 """
 
 import argparse
 import base64
 import json
+import sys
 from pathlib import Path
 from typing import Any, Final
 
-from deploy.compose_file import Process
-from deploy.kubernetes import certificates
-from deploy.kubernetes.certificates import REPLICAS_MAX as REPLICAS_MAX  # noqa: PLC0414 a released name
-from deploy.secret_files import SecretFiles
-from utils.identity.distribution import CertificateOwner
+from deploy.kubernetes.kubectl import Kubectl, KubectlError
+from deploy.secret_files import SHOP_KEYS, SecretFiles
 
 _HOLDERS: Final = (
     "orchestrator", "payment", "fraud_detection", "suggestions", "order_queue", "postgres", "back_office", "operator",
 )  # fmt: skip
-
-
-def workload_of(process: Process) -> str:
-    return certificates.workload_name(process.module, process.node_id)
-
-
-def hosts_of(process: Process) -> tuple[str, ...]:
-    return certificates.host_names(process.module, process.node_id)
-
-
-def member_of(process: Process) -> CertificateOwner:
-    return certificates.owner(process.module, process.node_id)
+_TIMEOUT: Final = "--request-timeout=10s"
 
 
 def secrets(files: SecretFiles) -> dict[str, dict[str, bytes]]:
@@ -54,6 +43,20 @@ def manifests(files: SecretFiles, namespace: str) -> list[dict[str, Any]]:
     ]
 
 
+def _deployed_keys(namespace: str) -> set[bytes]:
+    """Returns no keys for a new shop, or if the cluster cannot be asked: the output may be meant for another tool."""
+    kubectl = Kubectl(namespace)
+    try:
+        # Without a context, kubectl would call localhost:8080.
+        kubectl.run("config", "current-context")
+        found = kubectl.run("get", "secret/operator-secrets", "--ignore-not-found", "--output=json", _TIMEOUT)
+    except (KubectlError, OSError) as error:
+        print(f"Warning: the keys were not compared with the cluster's: {error}", file=sys.stderr)
+        return set()
+    data = json.loads(found).get("data", {}) if found.strip() else {}
+    return {base64.b64decode(data[name]).strip() for name in SHOP_KEYS if name in data}
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m deploy.kubernetes.secrets", description=__doc__)
     parser.add_argument("directory", type=Path, help="where the secrets are kept")
@@ -61,6 +64,13 @@ def main() -> None:
     arguments = parser.parse_args()
     files = SecretFiles(arguments.directory)
     files.make([])
+    deployed = _deployed_keys(arguments.namespace)
+    if deployed and deployed.isdisjoint(files.shop_keys()):
+        sys.exit(
+            f"The shop in the namespace {arguments.namespace} has other keys than {arguments.directory}, and would "
+            "lose its customers' addresses and its secrets. Name the shop's own directory, or select another cluster "
+            "with KUBECONFIG. If the directory is lost, see docs/operate/kubernetes.md#secrets."
+        )
     print(json.dumps({"apiVersion": "v1", "kind": "List", "items": manifests(files, arguments.namespace)}))
 
 

@@ -2,19 +2,23 @@
 
 Run the command on a swarm manager. DIRECTORY stores the secrets and the certificate authority. The update is rolling:
 it replaces one node of each cluster at a time, and waits until the new nodes are running before it continues.
+
+DIRECTORY also remembers each stack's options and variables, so a later run needs only those that change.
 """
 
 import argparse
 import json
+import os
 import subprocess
 import sys
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Any
 
 from deploy.compose_file import etcd_members, processes
-from deploy.secret_files import SecretFiles
+from deploy.secret_files import SHOP_KEYS, SecretFiles
+from deploy.swarm.choices import Choices
 from deploy.swarm.stack import Spec, stack, waves
 from utils.identity.distribution import CertificateOwner
 
@@ -27,33 +31,55 @@ def main() -> None:
     )
     parser.add_argument("directory", type=Path, help="where secrets and the certificate authority are kept")
     parser.add_argument("--name", default="bookstore", help="the name of the stack")
-    parser.add_argument("--registry", default="", help="the registry of the images, with a slash at the end")
-    parser.add_argument("--tag", default="latest", help="the tag of the images")
-    parser.add_argument("--etcd", action="store_true", help="also start an etcd, and store the replicated logs in it")
-    parser.add_argument("--page-port", type=int, default=8080)
-    parser.add_argument("--orchestrator-port", type=int, default=8081, help="the storefront expects 8081")
+    parser.add_argument("--registry", help="the registry of the images, with a slash at the end")
+    parser.add_argument("--tag", help="the tag of the images")
+    parser.add_argument(
+        "--etcd", action=argparse.BooleanOptionalAction, help="also start an etcd, and store the replicated logs in it"
+    )
+    parser.add_argument("--page-port", type=int)
+    parser.add_argument("--orchestrator-port", type=int, help="the storefront expects 8081")
     parser.add_argument("--wave-timeout", type=float, default=600, metavar="SECONDS", help="the wait limit per group")
     arguments = parser.parse_args()
-    files = SecretFiles(arguments.directory.resolve())
+    directory = arguments.directory.resolve()
+    choices_file = directory / f"stack-{arguments.name}.json"
+    choices = Choices.read(choices_file).with_options(vars(arguments))
+    files = SecretFiles(directory)
     identities = [f"{process.module}/{process.node_id}" for process in processes()]
-    if arguments.etcd:
+    if choices.etcd:
         identities += [f"etcd/{name}" for name in etcd_members()]
     files.make(map(CertificateOwner.parse, identities))
-    spec = stack(files, f"{arguments.registry}{{}}:{arguments.tag}", on_etcd=arguments.etcd)
-    spec["services"]["frontend"]["ports"][0]["published"] = arguments.page_port
-    spec["services"]["orchestrator"]["ports"][0]["published"] = arguments.orchestrator_port
+    spec = stack(files, f"{choices.registry}{{}}:{choices.tag}", on_etcd=choices.etcd)
+    spec["services"]["frontend"]["ports"][0]["published"] = choices.page_port
+    spec["services"]["orchestrator"]["ports"][0]["published"] = choices.orchestrator_port
+    _require_same_keys(arguments.name, spec, directory)
+    choices = choices.with_variables(os.environ, used_in=json.dumps(spec))
+    # Some services have the new choices even if a later wave fails.
+    choices.write(choices_file)
     for wave in waves(list(spec["services"])):
         print(f"{', '.join(wave)}...", flush=True)
-        _deploy(arguments.name, spec, wave)
+        _deploy(arguments.name, spec, wave, choices.variables)
         _wait(arguments.name, wave, arguments.wave_timeout)
 
 
-def _deploy(name: str, spec: Spec, wave: Collection[str]) -> None:
+def _require_same_keys(name: str, spec: Spec, directory: Path) -> None:
+    """Swarm does not reveal a secret, but its name has a hash of its content."""
+    of_stack = f"label=com.docker.stack.namespace={name}"
+    deployed = set(_docker("secret", "ls", "--filter", of_stack, "--format", "{{.Name}}").split())
+    ours = {secret["name"] for source, secret in spec["secrets"].items() if source.partition(".")[2] in SHOP_KEYS}
+    if deployed and deployed.isdisjoint(ours):
+        sys.exit(
+            f"The stack {name} has other keys than {directory}, and would lose its customers' addresses and its "
+            "secrets. Name the shop's own directory. If that is lost, see docs/operate/swarm.md#maintain."
+        )
+
+
+def _deploy(name: str, spec: Spec, wave: Collection[str], variables: Mapping[str, str]) -> None:
     services = {service: spec["services"][service] for service in wave}
     used = {secret["source"] for service in services.values() for secret in service["secrets"]}
     secrets = {secret: spec["secrets"][secret] for secret in used}
     part = json.dumps({**spec, "services": services, "secrets": secrets})
-    _docker("stack", "deploy", "--with-registry-auth", "--compose-file", "-", name, standard_input=part)
+    command = ("stack", "deploy", "--with-registry-auth", "--compose-file", "-", name)
+    _docker(*command, standard_input=part, variables=variables)
 
 
 def _wait(name: str, wave: Collection[str], timeout_s: float) -> None:
@@ -82,9 +108,12 @@ def _settings(template: Spec) -> Spec:
     return {name: value for part in ("ContainerSpec", "Resources") for name, value in template[part].items() if value}
 
 
-def _docker(*arguments: str, standard_input: str | None = None) -> str:
+def _docker(*arguments: str, standard_input: str | None = None, variables: Mapping[str, str] | None = None) -> str:
     command = ["docker", *arguments]
-    outcome = subprocess.run(command, input=standard_input, capture_output=True, text=True, check=False)
+    environment = {**os.environ, **(variables or {})}
+    outcome = subprocess.run(
+        command, input=standard_input, env=environment, capture_output=True, text=True, check=False
+    )
     if outcome.returncode:
         sys.exit(outcome.stderr)
     return outcome.stdout

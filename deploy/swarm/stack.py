@@ -30,6 +30,8 @@ _TLS_AT: Final = "/run/identity"
 # Swarm encrypts the networks that have no TLS: nginx forwards card numbers over `page`, and PostgreSQL uses the others.
 _NETWORKS_WITHOUT_TLS: Final = frozenset({"page", "order_records", "book_vectors"})
 _SERVICES_USER: Final = "10001"
+# The services that customers reach. Swarm publishes them on every interface, for a load balancer on another machine.
+_EDGE: Final = ("orchestrator", "frontend")
 
 
 def stack(files: SecretFiles, image: str = "{}:latest", *, on_etcd: bool = False) -> Spec:
@@ -65,7 +67,7 @@ def waves(names: Sequence[str]) -> list[list[str]]:
     A single `docker stack deploy` would restart all nodes of a cluster concurrently.
     """
     numbers: dict[str, str] = {name: found[1] for name in names if (found := _NODE.fullmatch(name))}
-    edge = [name for name in ("orchestrator", "frontend") if name in names]
+    edge = [name for name in _EDGE if name in names]
     others = [name for name in names if name not in numbers and name not in edge]
     nodes = [[name for name in numbers if numbers[name] == number] for number in sorted(set(numbers.values()))]
     return [others, *nodes, edge]
@@ -75,8 +77,8 @@ def _service(name: str, service: Spec, image: str, files: SecretFiles, secrets: 
     if unknown := service.keys() - {*_COPIED, *_TRANSLATED}:
         raise ValueError(f"{name}: deploy/swarm/stack.py does not translate {sorted(unknown)} of docker-compose.yaml")
     mounted = [volume.split(":")[:2] for volume in service.get("volumes", ())]
-    ports = [with_defaults(port) for port in service.get("ports", ())]
-    published = [port.split(":") for port in ports if not port.startswith("127.0.0.1:")]
+    ports = service["ports"] if name in _EDGE else ()
+    published = [with_defaults(port).split(":") for port in ports]
     return {
         **{key: service[key] for key in _COPIED if key in service},
         "image": image.format(service["image"]),
@@ -91,7 +93,7 @@ def _service(name: str, service: Spec, image: str, files: SecretFiles, secrets: 
         # Host mode bypasses Swarm's routing mesh, which would hide the clients' IP addresses.
         "ports": [
             {"published": int(port), "target": int(target), "protocol": "tcp", "mode": "host"}
-            for port, target in published
+            for _host, port, target in published
         ],
         "secrets": [secret for source, target in mounted for secret in _secrets(source, target, files, secrets)],
         "healthcheck": _healthcheck(service["healthcheck"]),

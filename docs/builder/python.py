@@ -5,7 +5,7 @@ from typing import Final
 _INTRODUCTION: Final = """# Python
 
 These are the classes and functions that a service of your own on Raft needs. [The guide](../learn/raft.md#using-it)
-puts them together, and [`public_api.toml`](../../public_api.toml) says which names are stable between releases."""
+puts them together. The names that this manual shows are stable between releases, and all others may change."""
 
 _SECTIONS: Final = {
     "The state machine": """

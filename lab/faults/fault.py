@@ -21,9 +21,8 @@ class FaultKind(StrEnum):
     KILL = "kill"
     DOWN = "down"
     PAUSE = "pause"
-    # CUT and DEAFEN are released names.
-    PARTITION = CUT = "cut"
-    ONE_WAY_PARTITION = DEAFEN = "deafen"
+    PARTITION = "cut"
+    ONE_WAY_PARTITION = "deafen"
     SLOW = "slow"
     DISK = "disk"
     DIE_AT = "die-at"

@@ -9,8 +9,8 @@ import msgspec
 from orchestrator.model.history import Claim, OrderHistory
 from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
 from shop_rules.convert import order_record_from_proto
-from shop_rules.record.order_record import OrderState
 from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE
+from utils.domain.order_result import OrderState
 from utils.identity.permissions import ORCHESTRATOR
 from utils.pb import story_pb2, story_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime

@@ -101,10 +101,11 @@ async def detect_fraud(channel: Channel, start: RunStart, order: PricedCheckout,
 
 
 async def suggest_books(channel: Channel, start: RunStart, order: PricedCheckout, run: VerificationRun) -> Finding:
+    """Anybody can type another person's contact, so a live shop's suggestions must not depend on it."""
     request = SuggestBooksRequest(
         start=start,
         titles=[item.title for item in order.items],
-        customer_hash=order.customer_hash,
+        customer_hash="" if order.request.is_real else order.customer_hash,
         limit=SUGGESTIONS_MAX,
         wait_ms=round(run.suggestions_wait_s * 1_000),
     )

@@ -112,7 +112,7 @@ class CurrencyChanged(Problem, status=409, code="currency_changed"):
 
 
 class OrdersPaused(Problem, status=409, code="orders_paused"):
-    """Nothing was ordered, because the owner has paused online orders.
+    """Nothing was ordered, because the owner has paused online orders, or has to act before the shop can sell.
 
     The status is not 503, which proxies and monitors would treat as an outage, and which clients would retry.
     """

@@ -12,6 +12,7 @@ from utils.domain.amounts import AmountLine, HasAmounts
 from utils.domain.delivery import Delivery, DeliveryOption
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import (
+    BASKET_ONLY,
     Address,
     BankAccount,
     Book,
@@ -66,6 +67,11 @@ class CheckoutRequest(msgspec.Struct, frozen=True):
     is_simulated_customer: bool = False
 
     @property
+    def is_real(self) -> bool:
+        """Whether this is a live shop's order. Only a shop that is known not to be live accepts a simulated payment."""
+        return not self.payment_method.is_simulated
+
+    @property
     def discount_code(self) -> str:
         return self.delivery.discount_code
 
@@ -106,7 +112,7 @@ class PricedCheckout(msgspec.Struct, HasAmounts, frozen=True):
             suggested_books=suggested_books,
             risk_score=risk_score,
             discount_code=self.request.discount_code,
-            clock=clock.entries,
+            clock=(clock.entries | BASKET_ONLY) if self.request.is_real else clock.entries,
             accepted_at_ms=time.time_ns() // 1_000_000,
             customer_hash=self.customer_hash,
             currency=self.currency,

@@ -77,8 +77,8 @@ class ShopCheckout(CheckoutFlow, CancellingLookup):
     def _sale(self, body: Mapping[str, Any]) -> "_ShopSale":
         settings = self._settings()
         # The pause comes first, so that nobody corrects a request that would be refused anyway.
-        if settings.pause.active:
-            raise problems.OrdersPaused(settings.pause.notice)
+        if settings.is_paused:
+            raise problems.OrdersPaused(settings.pause_notice)
         request = parse_checkout(body, settings)
         notify = self.sends_email or (self._awaits_mail_server and settings.is_live)
         return _ShopSale(request, settings, self._settings, self._books, self._billing, self._identities, notify)

@@ -21,8 +21,8 @@ _FORM_ORDER: Final = (
 
 def check_checkout(body: Mapping[str, Any], settings: ShopSettings) -> list[Reason]:
     """Returns one reason for each field with a mistake, in the shop's language. Raises OrdersPaused."""
-    if settings.pause.active:
-        raise OrdersPaused(settings.pause.notice)
+    if settings.is_paused:
+        raise OrdersPaused(settings.pause_notice)
     draft = read_checkout(body, settings)
     by_field: dict[str, Reason] = {}
     with use_locale(settings.locale):

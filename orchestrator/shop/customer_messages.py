@@ -142,7 +142,7 @@ def problem_message(problem: problems.Problem, settings: ShopSettings | None) ->
 
 def pause_notice(settings: ShopSettings) -> str:
     with use_locale(settings.locale):
-        return "\n".join((_("Online orders are paused."), settings.pause.message)).strip()
+        return "\n".join((_("Online orders are paused."), settings.pause_message)).strip()
 
 
 def _field_advice(pointer: str) -> str:

@@ -15,7 +15,8 @@ from orchestrator.shop.customer_messages import advice
 from orchestrator.shop.responses import public_reasons
 from shop_rules.accounts.ledger import country_of
 from shop_rules.billing.bill_terms import payee_of
-from shop_rules.record.bill import Bill, Closing, DisputeState, RefundState
+from shop_rules.record.bill import Bill, Closing, RefundState
+from shop_rules.record.disputes import DisputeState
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import UNSENT, WITH_CUSTOMER, FulfilmentState, PaymentState
 from shop_rules.record.withdrawal import Withdrawal

@@ -11,13 +11,15 @@ from orchestrator.model.problems import BookAmbiguous, Problem, TotalRaised
 from orchestrator.shop.customer_messages import pause_notice, problem_message, translated_reasons, without_accusation
 from shop_rules.billing.bill_terms import payee_of
 from shop_rules.record.bill import Bill, BillState
-from shop_rules.record.order_record import OrderRecord, OrderState, WholeRefund
+from shop_rules.record.order_record import OrderRecord, WholeRefund
 from shop_rules.settings.country import home_country
-from shop_rules.settings.schema import DEMONSTRATION, DeliveryOption, ShopSettings
+from shop_rules.settings.schema import DEMONSTRATION, ShopSettings
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.amounts import Amounts
+from utils.domain.delivery import DeliveryOption
 from utils.domain.money import decimals
 from utils.domain.order import Book, PaymentMethod, QueuedOrder, Reason
+from utils.domain.order_result import OrderState
 
 # The `status` field of a response for each order state.
 STATUSES: Final = {
@@ -55,11 +57,19 @@ def public_reasons(record: OrderRecord, settings: ShopSettings | None) -> tuple[
     return tuple(dict.fromkeys(map(without_accusation, record.reasons)))
 
 
+def public_suggestions(record: OrderRecord, settings: ShopSettings | None) -> tuple[Book, ...]:
+    """Only a demonstration shows suggestions that may depend on the purchases of the contact that somebody typed."""
+    order = record.order
+    if order is not None and (order.has_basket_only_suggestions or shows_internals(settings, record)):
+        return order.suggested_books
+    return ()
+
+
 def order_response(record: OrderRecord, settings: ShopSettings | None = DEMONSTRATION) -> dict[str, Any]:
     """Returns a body that conforms to the OpenAPI schema `Order`, and also to `EndedOrder` for a completed order."""
     internals = shows_internals(settings, record)
     order = record.order
-    suggested = order.suggested_books if order and record.state is OrderState.APPROVED else ()
+    suggested = public_suggestions(record, settings) if record.state is OrderState.APPROVED else ()
     body: dict[str, Any] = {
         "orderId": record.order_id,
         "status": STATUSES[record.state],
@@ -143,12 +153,12 @@ def shop_response(
         "live": settings.is_live,
         "sendsEmail": sends_email,
         "texts": msgspec.structs.asdict(settings.texts),
-        "tax": {"percent": settings.tax.percent, "byCountry": settings.tax.by_country},
+        "tax": {"percent": settings.tax.standard_percent, "byCountry": settings.tax.by_country},
         "delivery": list(map(_option_response, settings.delivery)),
         "paymentMethods": settings.payment_methods,
         "paymentDays": {method.value: details.days for method, details in days.items() if details},
     }
-    if settings.pause.active:
+    if settings.is_paused:
         body["pauseNotice"] = pause_notice(settings)
     return body | non_empty(unavailablePaymentMethods=unavailable, homeCountry=home_country(settings))
 

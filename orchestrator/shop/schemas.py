@@ -14,9 +14,9 @@ import msgspec
 from orchestrator.model.problems import NotOffered, RequestInvalid
 from orchestrator.model.stages import CheckoutRequest, RequestedItem, payment_method_of
 from shop_rules.settings.charges import options_named, options_serving, preferred_options
-from shop_rules.settings.schema import DEMONSTRATION, DeliveryOption, ShopSettings
+from shop_rules.settings.schema import DEMONSTRATION, ShopSettings
 from utils.domain import spelling
-from utils.domain.delivery import ADDRESS_SPELLING, Delivery
+from utils.domain.delivery import ADDRESS_SPELLING, Delivery, DeliveryOption
 from utils.domain.order import (
     ITEMS_MAX,
     QUANTITY_MAX,
@@ -211,15 +211,6 @@ def parse_quote(body: Mapping[str, Any], settings: ShopSettings) -> QuoteRequest
     if quote.errors:
         raise quote.errors[0]
     return QuoteRequest(items, tuple(options), country or "")
-
-
-def parse_shipping_address(fields: Mapping[str, Any]) -> tuple[str, Address]:
-    """Returns the recipient and the address of a `shippingAddress` object. Only other programs call this."""
-    shipping = _Object(fields)
-    recipient, address = shipping.line("name"), _address(shipping) or _NO_ADDRESS
-    if shipping.errors:
-        raise shipping.errors[0]
-    return recipient, address
 
 
 def _shown_total_cents(checkout: _Object) -> int | None:

@@ -26,7 +26,7 @@ from orchestrator.model.problems import (
     TooManyRequests,
 )
 from orchestrator.web.admission import SLOT, SLOTS, Admission
-from orchestrator.web.canned import PROBLEM as PROBLEM, CannedResponses  # noqa: PLC0414
+from orchestrator.web.canned import CannedResponses
 from orchestrator.web.lanes import storefront_lanes
 from orchestrator.web.visitors import Visitors
 from orchestrator.web.waiting_room import BUSY

@@ -14,9 +14,10 @@ from order_queue.shop import commands, log_format, validation
 from order_queue.shop.replica import RecordLost, Replica
 from order_queue.wakeups import completion_of
 from shop_rules.billing.bill_steps import StepKind, next_step
-from shop_rules.changes.change import Cause, Change, ChangeRefusedError, Role, changed
+from shop_rules.changes.change import Cause, Change, Role, changed
 from shop_rules.changes.personal_data import Erase, EraseAll
 from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import ChangeRefusedError
 from utils.identity.permissions import BACK_OFFICE, OPERATOR, ORCHESTRATOR
 from utils.observe.counters import count
 from utils.observe.logging import get_logger

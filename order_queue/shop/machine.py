@@ -7,7 +7,7 @@
   outcomes of email and customers' requests are always accepted.
 """
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Iterable
 from typing import Final
 
 from msgspec.structs import replace
@@ -21,13 +21,15 @@ from order_queue.shop.completed.retention import RetainedOrders
 from order_queue.shop.snapshot_format import CapturedState, QueueState
 from shop_rules.accounts.ledger import Posting
 from shop_rules.billing.bill_rules import new_bill
-from shop_rules.changes.change import Cause, ChangeRefusedError, changed, timeline_item
+from shop_rules.changes.change import Cause, changed, timeline_item
 from shop_rules.orders.timeline import timeline_of, with_item
 from shop_rules.record.log_versions import LAST_FORMAT
-from shop_rules.record.order_record import OrderRecord, OrderState, Sent
+from shop_rules.record.order_record import OrderRecord, Sent
+from shop_rules.record.order_states import ChangeRefusedError
+from utils.domain.order_result import OrderState
+from utils.domain.shop_identity import ALL_POSITIONS
 from utils.storage.format_levels import FIRST_LEVEL
 
-_ALL_POSITIONS: Final = 2**63 - 1
 # A state within both limits, about 2,000 orders, takes only milliseconds to encode as a flat snapshot.
 _FLAT_PAGES_MAX: Final = 100
 _FLAT_PEAK_BYTES_MAX: Final = 16 * MIB
@@ -75,7 +77,7 @@ class ShopMachine(RetainedOrders):
             case commands.Evict(up_to_index, orders_max):
                 return self._evict(up_to_index, orders_max)
             case commands.SetLive(live) if live != self.is_live:
-                self.test_below = _ALL_POSITIONS if live else index
+                self.test_below = ALL_POSITIONS if live else index
             case commands.MarkEventsRead(read_to_ms):
                 self.events_read_to_ms = read_to_ms
             case commands.ClosePeriod(before_ms):
@@ -147,7 +149,7 @@ class ShopMachine(RetainedOrders):
 
     @property
     def is_live(self) -> bool:
-        return self.test_below == _ALL_POSITIONS
+        return self.test_below == ALL_POSITIONS
 
     def unarchived(self) -> list[OrderRecord]:
         """Returns the pending orders, and the completed ones whose latest change PostgreSQL may not have."""
@@ -222,23 +224,8 @@ class ShopMachine(RetainedOrders):
         self._store(record)
         return record
 
-    # The released interface has these queries of `queue`.
-
     def is_pending(self, order_id: str) -> bool:
         return self.queue.pending_record(order_id) is not None
-
-    def first_pending(self, count: int, *, excluding: Collection[str] = ()) -> list[OrderRecord]:
-        return self.queue.first_pending(count, excluding=excluding)
-
-    def ahead_of(self, order_id: str, *, excluding: Collection[str] = ()) -> int:
-        return self.queue.ahead_of(order_id, excluding=excluding)
-
-    def first_pending_position(self) -> int | None:
-        return self.queue.first_pending_position()
-
-    @property
-    def pending_count(self) -> int:
-        return self.queue.pending_count
 
     def _captured(self) -> CapturedState:
         state = QueueState(

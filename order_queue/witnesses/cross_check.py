@@ -191,7 +191,14 @@ class CrossCheck:
             heard[ORDER_EXECUTOR].is_behind |= heard[ORDER_EXECUTOR].epoch < request.epoch
         return heard, sorted(unreachable)
 
-    async def store(self, identity: Identity, heard: Heard, interrupted: Sequence[pb.KnownOrder] = ()) -> None:
+    async def store(
+        self,
+        identity: Identity,
+        heard: Heard,
+        interrupted: Sequence[pb.KnownOrder] = (),
+        *,
+        must_catch_up: bool = False,
+    ) -> None:
         """Stores the identity if it has changed, and the marks. Raises ServiceError or one of STORE_ERRORS."""
         database = heard[DB_NODE]
         stored = rules.identity_in(heard, DB_NODE)
@@ -199,7 +206,9 @@ class CrossCheck:
             if not rules.is_same_version(identity, stored):
                 identity = replace(identity, version=identity.version + 1)
             text = msgspec.json.encode(identity).decode()
-            request = pb.SettleRequest(identity=text, replaces=database.identity, interrupted=interrupted)
+            request = pb.SettleRequest(
+                identity=text, replaces=database.identity, interrupted=interrupted, must_catch_up=must_catch_up
+            )
             await self.stubs[DB_NODE].Settle(request, timeout=WITNESS_TIMEOUT_S)
         self.identity = identity
         if self.postgres is not None and (old := heard.get(POSTGRES)) is not None:

@@ -98,12 +98,12 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
                     if not stores:
                         return pb.AcceptStoreLossResponse()
                     with partly_done():
-                        missing = await self._accept(stores, verdict, heard)
+                        accepted = await self._accept(stores, verdict, heard)
                         await self._check.examine()
         except STORE_ERRORS as error:
             raise Unavailable(f"PostgreSQL is unavailable: {error}") from None
-        log.warning("the owner has accepted a loss", stores=sorted(stores), missing=missing)
-        return pb.AcceptStoreLossResponse(missing=missing)
+        log.warning("the owner has accepted a loss", stores=sorted(stores), missing=list(accepted.missing))
+        return accepted
 
     async def _announce_to_postgres(self, heard: Heard) -> None:
         postgres = self._check.postgres
@@ -117,7 +117,7 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
         except STORE_ERRORS as error:
             raise Unavailable(f"PostgreSQL is unavailable: {error}") from None
 
-    async def _accept(self, stores: Collection[str], verdict: pb.Verdict, heard: Heard) -> list[str]:
+    async def _accept(self, stores: Collection[str], verdict: pb.Verdict, heard: Heard) -> pb.AcceptStoreLossResponse:
         """The identity is stored last, so the shop stays stopped if a step fails."""
         check = self._check
         if DB_NODE in stores and not rules.postgres_knows_shop(heard):
@@ -145,8 +145,11 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
         )
         if KEY in stores and identity.key == check.identity.key:
             stores = set(stores) - {KEY}
-        await check.store(identity, heard, interrupted if DB_NODE in stores else ())
-        return missing + [text for store, text in _MISSING.items() if store in stores]
+        # A live shop would sell copies that are gone, or pack orders that have left.
+        must_catch_up = self._machine.is_live and (DB_NODE in stores or ORDER_QUEUE in stores)
+        await check.store(identity, heard, interrupted if DB_NODE in stores else (), must_catch_up=must_catch_up)
+        missing += [text for store, text in _MISSING.items() if store in stores]
+        return pb.AcceptStoreLossResponse(missing=missing, must_catch_up=must_catch_up)
 
     def _require_acceptable(self, stores: Collection[str], verdict: pb.Verdict, heard: Heard) -> None:
         """Raises FailedPrecondition unless every witness was heard, and `stores` covers all that they found."""

@@ -104,8 +104,12 @@ class Provider(Protocol):
         first unread event. Unavailable means that no event could be read.
         """
 
-    async def refunds_and_disputes(self, payment_id: str) -> list[Report]:
+    async def refunds(self, payment_id: str) -> list[Report]:
         """Reports the current state of each. Raises NotFound. A provider without records reports none."""
+        return []
+
+    async def disputes(self, payment_id: str) -> list[Report]:
+        """Like `refunds`."""
         return []
 
     async def ledger(self, after: str = "") -> LedgerPage:

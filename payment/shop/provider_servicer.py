@@ -55,8 +55,13 @@ class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
     async def ReadPayment(self, request: pb.ReadPaymentRequest, context: CallContext) -> pb.ReadPaymentResponse:
         if not request.payment_id:
             raise InvalidArgument("payment_id is missing")
-        read = self._provider(PaymentMethod.STRIPE).refunds_and_disputes(request.payment_id)
-        return pb.ReadPaymentResponse(events=map(event_to_proto, await in_time(read, _deadline(context))))
+        provider, deadline = self._provider(PaymentMethod.STRIPE), _deadline(context)
+        events: list[Report] = []
+        if request.listing != request.DISPUTES:
+            events += await in_time(provider.refunds(request.payment_id), deadline)
+        if request.listing != request.REFUNDS:
+            events += await in_time(provider.disputes(request.payment_id), deadline)
+        return pb.ReadPaymentResponse(events=map(event_to_proto, events))
 
     async def ListLedger(self, request: pb.ListLedgerRequest, context: CallContext) -> pb.ListLedgerResponse:
         if self._stripe is None:

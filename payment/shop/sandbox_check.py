@@ -69,6 +69,7 @@ async def run(config: StripeConfig, amount_cents: int, currency: str, say: Calla
         await paid.pay()
         await paid.refund("a partial refund", Refund("part", amount_cents=10 ** decimals(currency)))
         await paid.refund("a refund of the whole rest", Refund())
+        await paid.list_refunds_and_disputes()
         await paid.find_events()
     finally:
         await provider.disconnect()
@@ -128,6 +129,15 @@ class _Trial:
         self._expect(again == expected, "repeating it refunds nothing more", again)
         read = await self._provider.read_refund(self._billed, replace(made, state=RefundState.PENDING))
         self._expect(read == expected, "its state can be read", read)
+
+    async def list_refunds_and_disputes(self) -> None:
+        """No card order ships unless both requests succeed."""
+        bill = self._billed.bill
+        expected = {RefundReported(r.state, r.refund_id, r.provider_id, r.amount_cents) for r in bill.refunds}
+        refunds = await self._provider.refunds(bill.payment_id)
+        self._expect(set(refunds) == expected, "the payment's refunds can be listed", refunds)
+        disputes = await self._provider.disputes(bill.payment_id)
+        self._expect(not disputes, "its disputes can be listed, and it has none", disputes)
 
     async def find_events(self) -> None:
         order, bill = self._billed.order, self._billed.bill

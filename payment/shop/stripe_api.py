@@ -114,7 +114,9 @@ class StripeApi:
             )
         else:
             failure = unreachable(cause if status else f"Stripe cannot be reached ({type(error.__cause__).__name__})")
-        if failure.cause is FailureCause.KEY_REFUSED:
+        if isinstance(failure, Forbidden):
+            log.error("alarm: STRIPE_SECRET_KEY lacks a permission", cause=cause)
+        elif failure.cause is FailureCause.KEY_REFUSED:
             log.error("alarm: Stripe does not accept STRIPE_SECRET_KEY", cause=cause)
         else:
             log.warning("a request to Stripe failed", cause=failure.message, request_id=error.request_id)

@@ -36,7 +36,7 @@ from payment.shop.stripe_objects import (
     StripeRefund,
 )
 from payment.shop.stripe_pages import is_about_the_amount, open_page, pages_refused, try_page
-from shop_rules.billing.bill_events import Expired, NotOpened, Obstacle, Opened, Report
+from shop_rules.billing.bill_events import Expired, NotOpened, Obstacle, Opened, RefundReported, Report
 from shop_rules.record.bill import BillRefund, RefundState
 from utils.domain.money import CURRENCY_CODE
 from utils.observe.logging import get_logger
@@ -122,6 +122,9 @@ class StripeProvider(Provider):
         return await self.read(billed)
 
     async def refund(self, billed: BilledOrder, refund: BillRefund) -> Report:
+        if self._is_live and billed.bill.is_sandbox:
+            # The live key cannot reach a test card's payment. If the refund were owed, the owner might pay real money.
+            return RefundReported(RefundState.SUCCEEDED, refund.refund_id, amount_cents=refund.amount_cents)
         units = to_units(refund.amount_cents, billed.order.currency)
         if units is None:
             return owed(refund, f"Stripe cannot refund this exact amount in {billed.order.currency}.")
@@ -130,7 +133,7 @@ class StripeProvider(Provider):
             existing = await self._refunds_of(billed)
         except UnknownId:
             # Retrying would hold up the refund's copies for ever.
-            return owed(refund, "Stripe does not know the payment. It was made with another account or in the sandbox.")
+            return owed(refund, "Stripe does not know the payment. It was made with another key.")
         if report := _report_of(refund, existing):
             return report
         try:
@@ -192,16 +195,20 @@ class StripeProvider(Provider):
             # The cursor has expired, or the key now belongs to another account.
             return await self._list_events(since_ms, "")
 
-    async def refunds_and_disputes(self, payment_id: str) -> list[Report]:
-        # The newest come first, so one page has any that the shop has not read yet.
+    async def refunds(self, payment_id: str) -> list[Report]:
+        request = self._refunds.list_async({"payment_intent": payment_id, "limit": PAGE_SIZE})
+        return [refund.report(refund.our_id("refund_id")) for refund in await self._newest(request, Page[StripeRefund])]
+
+    async def disputes(self, payment_id: str) -> list[Report]:
+        request = self._disputes.list_async({"payment_intent": payment_id, "limit": PAGE_SIZE})
+        return [dispute.event() for dispute in await self._newest(request, Page[StripeDispute])]
+
+    async def _newest(self, request: Awaitable[StripeObject], kind: type[Page[_T]]) -> list[_T]:
+        """The newest come first, so one page has any that the shop has not read yet."""
         try:
-            listing = self._refunds.list_async({"payment_intent": payment_id, "limit": PAGE_SIZE})
-            refunds = await self._api.call(listing, Page[StripeRefund])
-            disputed = self._disputes.list_async({"payment_intent": payment_id, "limit": PAGE_SIZE})
-            disputes = await self._api.call(disputed, Page[StripeDispute])
+            return (await self._api.call(request, kind)).data
         except UnknownId:
             raise NotFound("Stripe does not know the payment, so it was made with another key") from None
-        return [*(it.report(it.our_id("refund_id")) for it in refunds.data), *(it.event() for it in disputes.data)]
 
     async def ledger(self, after: str = "") -> LedgerPage:
         lines, cursor = await ledger_page(self._api, after, PAGE_SIZE)

@@ -24,10 +24,11 @@ from shop_rules.record.entries import (
     total_cents,
 )
 from shop_rules.record.log_versions import LAST_FORMAT, LAST_FORMAT_OF_LOSSES
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from shop_rules.released import disputes as released_disputes, documents as released_documents
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.order import PaymentMethod, QueuedOrder, Tender
+from utils.domain.order_result import OrderState
 
 
 class Posting(msgspec.Struct, frozen=True):

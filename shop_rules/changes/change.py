@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from shop_rules.accounts.ledger import Posting
 from shop_rules.record.order_record import OrderRecord, TimelineItem
-from shop_rules.record.order_states import ChangeRefusedError as ChangeRefusedError  # noqa: PLC0414
 from utils.domain.personal import is_sealed, personal_fields
 
 

@@ -6,12 +6,14 @@ from typing import Final
 from msgspec.structs import replace
 
 from shop_rules.billing import bill_events
-from shop_rules.changes.change import Cause, Change, ChangeRefusedError, Role
+from shop_rules.changes.change import Cause, Change, Role
 from shop_rules.changes.money import with_event
 from shop_rules.record.bill import WITHDRAWAL
 from shop_rules.record.mail import Mail, MailKind, MailState
-from shop_rules.record.order_record import OrderRecord, OrderState, TimelineItem
+from shop_rules.record.order_record import OrderRecord, TimelineItem
+from shop_rules.record.order_states import ChangeRefusedError
 from shop_rules.record.withdrawal import Withdrawal
+from utils.domain.order_result import OrderState
 
 LINK_PAUSE_MS: Final = 600_000
 LINKS_MAX: Final = 20

@@ -4,10 +4,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from shop_rules.changes.change import Cause, Change, ChangeRefusedError, Role, item_of
+from shop_rules.changes.change import Cause, Change, Role, item_of
 from shop_rules.mail.outbox import why_not_again
 from shop_rules.record.mail import Mail, MailState
 from shop_rules.record.order_record import OrderRecord, TimelineItem
+from shop_rules.record.order_states import ChangeRefusedError
 
 # No copy is added to an outbox of this size, so that room is left for the email about later changes.
 _MAILS_WITH_COPIES_MAX: Final = 250

@@ -9,9 +9,11 @@ import re
 from msgspec.structs import replace
 
 from shop_rules.billing import bill_rules
-from shop_rules.changes.change import Cause, Change, ChangeRefusedError, Role
+from shop_rules.changes.change import Cause, Change, Role
 from shop_rules.record.mail import MailKind, MailState
-from shop_rules.record.order_record import OrderRecord, OrderState, TimelineItem
+from shop_rules.record.order_record import OrderRecord, TimelineItem
+from shop_rules.record.order_states import ChangeRefusedError
+from utils.domain.order_result import OrderState
 from utils.domain.personal import erased
 
 

@@ -6,7 +6,8 @@ return to the stock. docs/shop/stock.md defines the terms.
 
 from collections import Counter
 
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
+from utils.domain.order_result import OrderState
 
 
 def ordered_copies(record: OrderRecord) -> Counter[str]:

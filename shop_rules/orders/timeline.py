@@ -12,7 +12,8 @@ from msgspec.structs import replace
 from shop_rules.accounts.ledger import entries_of
 from shop_rules.record.bill import REVIEW, Bill, BillRefund
 from shop_rules.record.entries import Entry, EntryKind
-from shop_rules.record.order_record import OrderRecord, OrderState, TimelineItem as Item, WholeRefund
+from shop_rules.record.order_record import OrderRecord, TimelineItem as Item, WholeRefund
+from utils.domain.order_result import OrderState
 
 # This limit bounds a record's size. The oldest items are dropped, but the ledger keeps all its entries.
 ITEMS_MAX: Final = 250

@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from shop_rules.record.dispute_keys import with_noticed
-from shop_rules.record.disputes import BY_URGENCY, Dispute, DisputeState as DisputeState, DisputeStatus  # noqa: PLC0414
+from shop_rules.record.disputes import BY_URGENCY, Dispute, DisputeState, DisputeStatus
 from utils.domain.order import Tender
 from utils.domain.personal import Personal
 

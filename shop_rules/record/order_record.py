@@ -24,7 +24,7 @@ from shop_rules.record.withdrawal import Withdrawal
 from utils.clocks.history import EventHistory
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import PaymentMethod, PricedItem, QueuedOrder, Reason
-from utils.domain.order_result import OrderState as OrderState  # noqa: PLC0414
+from utils.domain.order_result import OrderState
 from utils.domain.personal import Personal
 
 
@@ -321,10 +321,3 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
         payment, fulfilment, _ = self.states
         is_to_leave = payment is PaymentState.PAID and fulfilment in UNSENT and self.delivery != b""
         return payment is PaymentState.PENDING or is_to_leave
-
-    # These names are released. New code asks the named states instead.
-    is_sold = property(lambda it: it.payment is PaymentState.PAID)
-    is_to_be_sent = property(lambda it: it.allows(Transition.HAND_OVER))
-    is_to_be_packed = property(lambda it: it.allows(Transition.MARK_READY))
-    is_collected = property(lambda it: it.is_sent and it.sent is not None and it.sent.is_collected)
-    is_held_for_review = property(lambda it: it.has_hold(HoldReason.REVIEW))

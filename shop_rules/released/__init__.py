@@ -1,1 +1,1 @@
-"""What only the logs, records and programs of released versions need. pyproject.toml lists who may import it."""
+"""What only the logs and records of released versions need. pyproject.toml lists who may import it."""

@@ -3,8 +3,9 @@
 from collections.abc import Sequence
 
 from shop_rules.settings.other_countries import options_for_others
-from shop_rules.settings.schema import DeliveryOption, ShopSettings
+from shop_rules.settings.schema import ShopSettings
 from utils.domain.amounts import AmountLine, Amounts
+from utils.domain.delivery import DeliveryOption
 from utils.domain.order import PricedItem
 from utils.domain.spelling import key
 
@@ -57,6 +58,6 @@ def charges_for(
     books_cents = items_cents(items)
     shipping_cents = option.cents_for(books_cents, sum(item.quantity for item in items))
     tax = settings.tax
-    percent = tax.percent if option.collect else tax.percent_for(country)
-    has_tax = tax.percent != "0" or tax.by_country
+    percent = tax.standard_percent if option.collect else tax.percent_for(country)
+    has_tax = tax.standard_percent != "0" or tax.by_country
     return Amounts.of(books_cents, adjustments, shipping_cents, percent if has_tax else "")

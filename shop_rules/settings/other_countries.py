@@ -7,7 +7,7 @@ for it, and it is recognised by that list. An option without any countries is a 
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from shop_rules.settings.schema import DeliveryOption
+from utils.domain.delivery import DeliveryOption
 from utils.i18n.countries import CODES
 
 # Stands for the list in a settings file.

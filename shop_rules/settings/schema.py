@@ -10,7 +10,7 @@ from typing import Final, Literal
 import msgspec
 
 from utils.domain import spelling
-from utils.domain.delivery import DeliveryOption as DeliveryOption  # noqa: PLC0414
+from utils.domain.delivery import DeliveryOption
 from utils.domain.money import CURRENCY_CODE, SHIPPING_CENTS
 from utils.domain.order import PaymentMethod, UnpaidLimits
 
@@ -74,7 +74,8 @@ def png_size(png: bytes) -> tuple[int, int]:
 class Tax(msgspec.Struct, frozen=True):
     """Rates are decimal numbers in text, such as "5.5". Countries are ISO 3166 alpha-2 codes."""
 
-    percent: str = "0"
+    # The standard rate. It is empty until the owner states one, which a shop needs to go live.
+    percent: str = ""
     # The key EVERYWHERE holds the rate for the rest of the world, which excludes `home_country`.
     by_country: dict[str, str] = {}
     # The shop's tax number, as invoices print it.
@@ -83,10 +84,14 @@ class Tax(msgspec.Struct, frozen=True):
     # A line that invoices print, such as the reason why they show no tax.
     note: str = ""
 
+    @property
+    def standard_percent(self) -> str:
+        return self.percent or "0"
+
     def percent_for(self, country: str) -> str:
         """Returns the rate of a parcel. An empty `country` may be the home country, so it gets the standard rate."""
         is_abroad = country not in ("", self.home_country)
-        unlisted = self.by_country.get(EVERYWHERE, self.percent) if is_abroad else self.percent
+        unlisted = self.by_country.get(EVERYWHERE, self.standard_percent) if is_abroad else self.standard_percent
         return self.by_country.get(country, unlisted)
 
 
@@ -95,11 +100,6 @@ class Pause(msgspec.Struct, frozen=True):
 
     active: bool = False
     message: str = ""
-
-    @property
-    def notice(self) -> str:
-        """The text for customers, which is empty unless the pause is active."""
-        return f"Online orders are paused.\n{self.message}".strip() if self.active else ""
 
 
 class Stripe(msgspec.Struct, frozen=True):
@@ -153,10 +153,19 @@ class ShopSettings(msgspec.Struct, frozen=True):
     featured: tuple[str, ...] = ()
     notice: Notice = Notice()
     publishers: tuple[Publisher, ...] = ()
+    # The shop sets the last two fields itself, so no file or form has them.
+    # True in a live shop that has no payment method.
+    stays_live: bool = False
+    # True from a live shop's restore or loss of data until the owner confirms that its stock and orders are right.
+    is_catching_up: bool = False
 
     def publisher_named(self, name: str) -> Publisher | None:
         key = publisher_key(name)
         return next((each for each in self.publishers if publisher_key(each.name) == key), None)
+
+    def kept_live(self) -> "ShopSettings":
+        """Returns these settings for a shop that is live, with or without a payment method."""
+        return msgspec.structs.replace(self, stays_live=not self.real_payment_methods)
 
     @property
     def format_version(self) -> int:
@@ -174,19 +183,38 @@ class ShopSettings(msgspec.Struct, frozen=True):
         return 1
 
     @property
-    def payment_methods(self) -> tuple[PaymentMethod, ...]:
-        """The methods that the shop accepts. A shop with any real method refuses the simulated ones."""
+    def real_payment_methods(self) -> tuple[PaymentMethod, ...]:
         real = {
             PaymentMethod.STRIPE: self.stripe,
             PaymentMethod.PREPAYMENT: self.prepayment,
             PaymentMethod.ON_COLLECTION: self.on_collection,
         }
-        offered = tuple(method for method, details in real.items() if details is not None)
-        return offered or (PaymentMethod.CARD, PaymentMethod.BANK_TRANSFER)
+        return tuple(method for method, details in real.items() if details is not None)
 
     @property
     def is_live(self) -> bool:
-        return not self.payment_methods[0].is_simulated
+        """A shop goes live with its first real payment method, and stays live until its owner returns to test mode."""
+        return self.stays_live or bool(self.real_payment_methods)
+
+    @property
+    def payment_methods(self) -> tuple[PaymentMethod, ...]:
+        """The methods that the shop accepts. A live shop refuses the simulated ones, so it may have none."""
+        return self.real_payment_methods if self.is_live else (PaymentMethod.CARD, PaymentMethod.BANK_TRANSFER)
+
+    @property
+    def is_paused(self) -> bool:
+        """Whether the shop refuses online orders. Customers are told of a pause, whatever the cause."""
+        return self.pause.active or self.is_catching_up or not self.payment_methods
+
+    @property
+    def pause_message(self) -> str:
+        """The owner's message may be from an earlier holiday, so only the owner's own pause shows it."""
+        return self.pause.message if self.pause.active else ""
+
+    @property
+    def pause_notice(self) -> str:
+        """The English text for customers while the shop `is_paused`."""
+        return f"Online orders are paused.\n{self.pause_message}".strip()
 
     @property
     def logo_size(self) -> tuple[int, int]:
@@ -303,7 +331,9 @@ SETTINGS: Final = {
     "publishers.address": Setting("Postal address", "lines", maximum=500, is_required=True, is_narrow=True),
     "publishers.contact": Setting("Email or web address", "contact", is_required=True, is_narrow=True),
     "tax.percent": Setting(
-        "Standard rate (%)", "percent", "It applies to sales in your shop, and to parcels that have no other rate."
+        "Standard rate (%)",
+        "percent",
+        "It applies to sales in your shop, and to parcels that have no other rate. Enter 0 if you charge no tax.",
     ),
     "tax.number": Setting("Tax number", hint="Invoices show it, such as: VAT GB123456789"),
     "tax.note": Setting(

@@ -2,6 +2,10 @@
 
 The settings are one JSON document. A database value is too short for it, so the document is split over the keys
 `settings:part:<n>`, and `settings:shop` holds a header. A writer must write all the keys in one transaction.
+
+What the shop itself notes about its settings is in *flags*, which are keys of their own. So they can be set without a
+document, and need no format version. A flag is set if its value is not empty. Release 1.5 ignores the flags, and
+clears them when it imports settings.
 """
 
 import zlib
@@ -9,17 +13,24 @@ from collections.abc import Mapping
 from typing import Final
 
 import msgspec
+from msgspec.structs import asdict, replace
 
 from shop_rules.settings.schema import SETTINGS_VERSION, ShopSettings
+from utils.db_client.keys import SETTINGS_PREFIX
 from utils.storage.formats import FormatTooNewError
 
 VERSION: Final = SETTINGS_VERSION
-PREFIX: Final = "settings:"
+PREFIX: Final = SETTINGS_PREFIX
 # Every import writes this key, so its version in the database is the version of the settings.
 HEADER_KEY: Final = PREFIX + "shop"
 # A document of this size fits in one transaction and in one page of a scan, so it is written and read atomically.
 DOCUMENT_BYTES_MAX: Final = 980_000
 _PART_LENGTH: Final = 16_000
+_STAYS_LIVE: Final = PREFIX + "stays_live"
+CATCHING_UP_KEY: Final = PREFIX + "catching_up"
+# The document has a rate of 0 also if the owner has stated none.
+_ZERO_TAX_STATED: Final = PREFIX + "zero_tax_stated"
+_SET: Final = "yes"
 
 
 class _Versioned(msgspec.Struct):
@@ -33,13 +44,32 @@ class _Header(_Versioned):
 
 def encode(settings: ShopSettings) -> dict[str, str]:
     """Returns the values to write, by key. Raises ValueError if the settings are too large."""
-    data = msgspec.json.encode(settings)
+    fields = asdict(replace(settings, tax=replace(settings.tax, percent=settings.tax.standard_percent)))
+    flags = {
+        _STAYS_LIVE: fields.pop("stays_live"),
+        CATCHING_UP_KEY: fields.pop("is_catching_up"),
+        _ZERO_TAX_STATED: settings.tax.percent == "0",
+    }
+    data = msgspec.json.encode(fields)
     if len(data) > DOCUMENT_BYTES_MAX:
         raise ValueError(f"the settings take {len(data):,} bytes, and the limit is {DOCUMENT_BYTES_MAX:,}")
     document = data.decode()
     parts = [document[start : start + _PART_LENGTH] for start in range(0, len(document), _PART_LENGTH)]
     header = msgspec.json.encode(_Header(settings.format_version, len(parts), zlib.crc32(data))).decode()
-    return {HEADER_KEY: header} | {_part_key(number): part for number, part in enumerate(parts)}
+    return {
+        HEADER_KEY: header,
+        **{_part_key(number): part for number, part in enumerate(parts)},
+        **{key: _SET for key, is_set in flags.items() if is_set},
+    }
+
+
+def after_loss(header: int | str | None) -> dict[str, int | str]:
+    """Returns the values to write for a live shop whose latest changes are lost. `header` is HEADER_KEY's value.
+
+    The settings may be lost too, or be from before the shop went live. The header is written again, because readers
+    cache the settings by its version.
+    """
+    return {_STAYS_LIVE: _SET, CATCHING_UP_KEY: _SET, **({} if header is None else {HEADER_KEY: header})}
 
 
 def decode(entries: Mapping[str, int | str]) -> ShopSettings:
@@ -48,8 +78,29 @@ def decode(entries: Mapping[str, int | str]) -> ShopSettings:
     Raises FormatTooNewError for a later format, and ValueError if the entries are damaged or belong to different
     imports. Never use the defaults instead: a live shop would then accept simulated payments.
     """
-    if not any(key.startswith(PREFIX) for key in entries):
-        return ShopSettings()
+    flags = (_STAYS_LIVE, CATCHING_UP_KEY, _ZERO_TAX_STATED)
+    has_document = any(key.startswith(PREFIX) and key not in flags for key in entries)
+    settings = _decode_document(entries) if has_document else ShopSettings()
+    if settings.tax.percent == "0" and not entries.get(_ZERO_TAX_STATED):
+        settings = replace(settings, tax=replace(settings.tax, percent=""))
+    return with_flags(settings, entries)
+
+
+def may_be_live(entries: Mapping[str, int | str]) -> bool:
+    """Takes what `decode` takes. Settings that cannot be read count as live."""
+    try:
+        return decode(entries).is_live
+    except (FormatTooNewError, ValueError):
+        return True
+
+
+def with_flags(settings: ShopSettings, entries: Mapping[str, int | str]) -> ShopSettings:
+    """Returns `settings` with the state that the stored flags give the shop."""
+    flagged = replace(settings, is_catching_up=bool(entries.get(CATCHING_UP_KEY)))
+    return flagged.kept_live() if entries.get(_STAYS_LIVE) else flagged
+
+
+def _decode_document(entries: Mapping[str, int | str]) -> ShopSettings:
     try:
         text = str(entries[HEADER_KEY])
         if (version := msgspec.json.decode(text, type=_Versioned).version) > VERSION:

@@ -28,6 +28,7 @@ def announce(folder: Path, *, failures: int = 0, **settings: str) -> list[str]:
 @pytest.mark.parametrize(
     ("published", "shop_url", "shown"),
     [
+        ("127.0.0.1:8080", "", "http://localhost:8080"),
         ("8080", "", "http://localhost:8080"),
         ("0.0.0.0:9000", "", "http://localhost:9000"),
         ("[::]:9000", "", "http://localhost:9000"),

@@ -2,26 +2,39 @@
 
 import argparse
 import errno
+import gzip
 import json
 import os
 import shutil
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import IO, Any
 from unittest import mock
 
+import pyrage
 import pytest
 import yaml
 
-from bookstore.backup import create, keys, report, schedule
+from bookstore.backup import archive, create, keys, report, schedule, series
 from bookstore.cli import backup
+from bookstore.launcher.backups import LocalBackups
 from bookstore.shop import connection
 from bookstore.shop.checks import dates
 from bookstore.shop.errors import UnavailableError
 from deploy.compose_file import ROOT
 from utils.pb.archive_pb2 import CheckArchiveResponse, RecordBackupRequest, SetBackupProblemRequest
+
+DAY_S = 86_400
+PUBLIC_KEY = str(pyrage.x25519.Identity.generate().to_public())
+with_and_without_a_key = pytest.mark.parametrize("key", ["", f"--encrypt-to {PUBLIC_KEY}"], ids=["plain", "encrypted"])
+
+
+def write_archive(file: IO[bytes], order_id_key: str, recipients: Sequence[Any]) -> None:
+    manifest = archive.Manifest(created_at=datetime.now(UTC), sample_books="on", clusters={}, journals={}, tables={})
+    with archive.writing(file, manifest, recipients) as writer:
+        writer.add("secrets/order_id_key", order_id_key.encode())
 
 
 class World:
@@ -31,6 +44,8 @@ class World:
         self.folder, self.now_s, self.status = folder, 0.0, CheckArchiveResponse(is_live=True)
         self.error: Exception | None = None
         self.is_down = False
+        self.name = "shop.backup"
+        self.key_file = folder.parent / "secrets/order_id_key"
         self.attempts_s: list[float] = []
         self.connections = 0
         self._events: dict[float, Callable[[], object]] = {}
@@ -40,8 +55,28 @@ class World:
         """Runs the command. Each event happens at its time."""
         self._until_s, self._events = self.now_s + for_s, events or {}
         backup.add_parser((parser := argparse.ArgumentParser()).add_subparsers())
-        arguments = parser.parse_args(["backup", str(self.folder / "shop.backup"), *options.split()])
+        arguments = parser.parse_args(["backup", str(self.folder / self.name), *options.split()])
         arguments.run(self.folder, arguments)
+
+    def before_upgrade(self, public_key: str = "") -> str:
+        """Writes the backup of `upgrade finish`, and returns its name."""
+        file = self.folder / f"before-upgrade-{self.now(UTC):%Y%m%dT%H%M%SZ}.backup"
+        with connection.Shop(queue_nodes=["127.0.0.1:1"]) as shop:
+            backup.before_upgrade(shop, self.folder.parent, file, public_key)
+        return file.name
+
+    def add_unlabelled(self, name: str, *, is_encrypted: bool) -> bytes:
+        """Writes a backup as release 1.5 does, and returns its content."""
+        with (self.folder / name).open("wb") as file:
+            write_archive(file, self.key_file.read_text(), keys.parse_recipients(PUBLIC_KEY if is_encrypted else ""))
+        os.utime(self.folder / name, (self.now_s, self.now_s))
+        return (self.folder / name).read_bytes()
+
+    def start_new_shop(self) -> None:
+        self.key_file.write_text("the key of a new shop")
+        self.status = CheckArchiveResponse(is_live=True)
+
+    fromtimestamp = staticmethod(datetime.fromtimestamp)
 
     def time(self) -> float:
         return self.now_s
@@ -60,11 +95,11 @@ class World:
         self.connections += 1
         return self
 
-    async def write(self, _source: object, _connections: object, recipients: object, file: IO[bytes]) -> None:
+    async def write(self, _source: object, _connections: object, recipients: Any, file: IO[bytes]) -> None:
         self.attempts_s.append(self.now_s)
         if self.error:
             raise self.error
-        file.write(b"age-encryption.org/v1" if recipients else b"plain")
+        write_archive(file, self.key_file.read_text(), recipients)
         file.flush()
         os.utime(file.fileno(), (self.now_s, self.now_s))
 
@@ -90,13 +125,14 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
     made = World(folder)
     for name in ("BACKUP_ENCRYPT_TO", "BACKUP_DIR_ON_HOST", "KUBERNETES_SERVICE_HOST"):
         monkeypatch.delenv(name, raising=False)
-    (key := tmp_path / create.ORDER_ID_KEY).parent.mkdir()
-    key.write_text("the key")
+    made.key_file.parent.mkdir()
+    made.key_file.write_text("the key")
     source = create.Source(tmp_path, {"order_queue": ["127.0.0.1:1"]}, "", "on")
     with (
         mock.patch.multiple(backup, signal=mock.Mock(), _source=lambda *_: source),
         mock.patch.multiple(create, _connecting=lambda *_: nullcontext(), _write=made.write, datetime=made, ATTEMPTS=1),
         mock.patch.multiple(schedule, time=made),
+        mock.patch.multiple(series, datetime=made),
         mock.patch.multiple(dates, time=made),
         mock.patch.object(connection.archive_pb2_grpc, "ArchiveServiceStub", made.connect),
         mock.patch.object(connection.Shop, "require_intact"),
@@ -139,7 +175,7 @@ def test_a_backup_that_is_due_while_the_shop_is_down_is_made_when_it_recovers(
 def test_an_old_backup_that_cannot_be_removed_causes_no_extra_backups(
     world: World, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    with mock.patch.object(create, "remove_old", side_effect=PermissionError("it is read-only")):
+    with mock.patch.object(series.Series, "remove_old", side_effect=PermissionError("it is read-only")):
         world.run("--every 5m --keep 2", 600)
     assert world.attempts_s == [0, 300, 600]
     assert "An old backup was not removed: it is read-only" in capsys.readouterr().err
@@ -234,8 +270,8 @@ def test_the_default_schedule_of_compose_removes_no_file_of_the_profile_or_of_cr
     services = yaml.safe_load((ROOT / "docker-compose.yaml").read_text())["services"]
     default, profile = (services[name]["command"].split() for name in ("backups", "demonstration_backups"))
     world.run("--keep 365", 0)
-    assert len(create.dated_backups(world.folder / profile[1])) == 1
-    assert create.dated_backups(world.folder / default[1]) == []
+    assert len(series.Series(world.folder / profile[1], world.folder.parent).own()) == 1
+    assert series.Series(world.folder / default[1], world.folder.parent).own() == []
     assert profile[-2:] == ["--when", "always"]
 
 
@@ -307,3 +343,104 @@ def test_an_encrypted_backup_from_the_future_still_stops_a_schedule_without_a_ke
     (world.folder / "shop-19720101T000000Z.backup").write_bytes(b"age-encryption.org/v1")
     world.run("--every 6h --keep 2", 10)
     assert "the last one is encrypted" in world.status.backup_problem
+
+
+@with_and_without_a_key
+def test_a_backup_replaces_the_shops_own_but_not_that_of_the_shop_before_it(world: World, key: str) -> None:
+    world.run(key, 0)
+    world.run(key, 0)
+    only_backup = (world.folder / "shop.backup").read_bytes()
+    world.start_new_shop()
+    with pytest.raises(SystemExit, match=r"shop\.backup is a backup of another shop"):
+        world.run(key, 0)
+    assert [file.read_bytes() for file in world.folder.iterdir()] == [only_backup]
+
+
+@pytest.mark.parametrize("content", [b"title,stock\nEmma,2\n", gzip.compress(b"Emma,2")], ids=["text", "gzip"])
+def test_a_backup_replaces_no_other_file_unless_that_is_empty(world: World, content: bytes) -> None:
+    world.name = "stock.csv"
+    (file := world.folder / world.name).write_bytes(content)
+    with pytest.raises(SystemExit, match=r"stock\.csv exists, and is not a backup"):
+        world.run("", 0)
+    assert file.read_bytes() == content
+    file.write_bytes(b"")
+    world.run("", 0)
+    assert file.read_bytes()
+
+
+@pytest.mark.parametrize("is_encrypted", [False, True])
+def test_a_nightly_backup_goes_on_after_an_upgrade_and_keeps_a_file_whose_shop_is_unknown(
+    world: World, capsys: pytest.CaptureFixture[str], is_encrypted: bool
+) -> None:
+    earlier = world.add_unlabelled("shop.backup", is_encrypted=is_encrypted)
+    for day in (1, 2):
+        world.now_s = day * DAY_S
+        world.run(f"--encrypt-to {PUBLIC_KEY}", 0)
+    *kept, newest = (world.folder / name for name in world.files())
+    assert (newest.name, newest.stat().st_mtime) == ("shop.backup", 2 * DAY_S)
+    assert [file.read_bytes() for file in kept] == ([earlier] if is_encrypted else [])
+    assert ("shop-19700101T000000Z.backup" in capsys.readouterr().err) == is_encrypted
+
+
+@with_and_without_a_key
+def test_a_schedule_neither_counts_nor_removes_the_files_of_the_shop_before_it(world: World, key: str) -> None:
+    world.run(f"--every 1m --keep 2 {key}", 60)
+    of_old_shop = world.files()
+    world.start_new_shop()
+    world.run(f"--every 1m --keep 2 {key}", 300)
+    assert (world.files()[:-2], world.status.backup_problem) == (of_old_shop, "")
+
+
+def test_the_plain_backup_of_another_shop_does_not_hide_a_forgotten_key(world: World) -> None:
+    world.run(f"--keep 2 --encrypt-to {PUBLIC_KEY}", 0)
+    with (world.folder / "shop-19700101T000001Z.backup").open("wb") as file:
+        write_archive(file, "the key of another shop", [])
+    world.run("--every 1m --keep 2", 70)
+    assert "the last one is encrypted" in world.status.backup_problem
+
+
+def test_expired_files_whose_shop_is_unknown_stay_and_are_reported_until_they_are_gone(world: World) -> None:
+    options, unknown = f"--every 1h --keep 2 --encrypt-to {PUBLIC_KEY}", "shop-19691231T000000Z.backup"
+    world.add_unlabelled(unknown, is_encrypted=True)
+    world.add_unlabelled("shop-19691230T000000Z.backup", is_encrypted=False)
+    world.run(options, 10)
+    assert world.status.backup_problem == ""
+    world.run(options, 3_600)
+    assert world.files() == [unknown, "shop-19700101T000000Z.backup", "shop-19700101T010000Z.backup"]
+    assert unknown in world.status.backup_problem
+    # The report does not make a restart write a backup, which would remove an older one.
+    world.run(options, 10)
+    assert (world.attempts_s, unknown in world.status.backup_problem) == ([0, 3_600], True)
+    world.run(options, 30, {world.now_s + 10: (world.folder / unknown).unlink})
+    assert world.status.backup_problem == ""
+
+
+def test_a_local_shop_recognises_its_unlabelled_files_by_their_name_and_reports_those_from_before_a_move(
+    world: World, tmp_path: Path
+) -> None:
+    with mock.patch.dict("os.environ", BACKUP_DIR=str(world.folder), BACKUP_EVERY="off"):
+        command = LocalBackups(tmp_path).prepare().command
+    own, before_move = Path(command[command.index("backup") + 1]), "shop-0123abcd-19700101T000000Z.backup"
+    world.name = own.name
+    world.add_unlabelled(f"{own.stem}-19700101T000000Z.backup", is_encrypted=True)
+    world.add_unlabelled(before_move, is_encrypted=False)
+    world.now_s = 31 * DAY_S
+    world.run(f"--every 1h --keep 1 --encrypt-to {PUBLIC_KEY}", 3_600)
+    assert set(world.files()) == {before_move, f"{own.stem}-19700201T010000Z.backup"}
+    assert before_move in world.status.backup_problem
+
+
+@pytest.mark.parametrize("public_key", ["", PUBLIC_KEY], ids=["plain", "encrypted"])
+@pytest.mark.parametrize(("keep", "last_day"), [(2, 30), (40, 39)])
+def test_the_backup_before_an_upgrade_expires_like_the_others_but_not_within_30_days(
+    world: World, public_key: str, keep: int, last_day: int
+) -> None:
+    of_old_shop = world.before_upgrade(public_key)
+    world.start_new_shop()
+    world.now_s = 1
+    name = world.before_upgrade(public_key)
+    for day in range(1, last_day + 2):
+        assert name in world.files()
+        world.now_s = day * DAY_S
+        world.run(f"--keep {keep}", 0)
+    assert (name in world.files(), of_old_shop in world.files()) == (False, True)

@@ -128,3 +128,10 @@ def test_postgresql_blames_a_second_server_only_if_one_holds_the_lock(
         fcntl.flock(lock, fcntl.LOCK_EX)
         result = subprocess.run(["sh", "-c", script], env=environment, capture_output=True, text=True, check=False)
     assert (result.returncode, cause in result.stderr) == (1, True)
+
+
+def test_no_running_service_depends_directly_on_the_job_that_a_variable_recreates() -> None:
+    """Some versions of Compose stop such a service first. It would stay down if the job then refused the variable."""
+    assert [name for name, service in SERVICES.items() if "secrets" in service.get("depends_on", ())] == [
+        "certificates"
+    ]

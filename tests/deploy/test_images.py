@@ -40,7 +40,7 @@ def test_caddy_can_come_from_another_image(tmp_path: Path) -> None:
     (tmp_path / "Dockerfile").write_text(OTHER_CADDY)
     (tmp_path / "image.yaml").write_text(f"services: {{caddy: {{image: {ours}}}}}")
     compose = Compose("--file", "docker/https.yaml", "--file", str(tmp_path / "image.yaml"))
-    settings = {"CADDY_IMAGE": other, "SHOP_DOMAIN": "shop.localhost", "PAGE_ADDRESS": "8080", "API_ADDRESS": "8081"}
+    settings = {"CADDY_IMAGE": other, "SHOP_DOMAIN": "shop.localhost"}
     subprocess.run(["bash", "docker/base-image.sh"], cwd=ROOT, check=True)
     docker("build", "--tag", other, str(tmp_path))
     compose("build", "caddy", settings=settings, timeout_s=BUILD_TIMEOUT_S)

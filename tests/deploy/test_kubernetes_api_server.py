@@ -1,6 +1,7 @@
 """Applies the manifests as in docs/operate/kubernetes.md. A real API server must accept them and admit their pods."""
 
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -57,7 +58,7 @@ def replica_of(workload: Object) -> list[Object]:
 @pytest.mark.parametrize("directory", [BASE, *OVERLAYS], ids=lambda path: path.name)
 def test_the_manifests_apply_and_their_pods_are_admitted(kubectl: Kubectl, directory: Path, tmp_path: Path) -> None:
     command = [sys.executable, "-m", "deploy.kubernetes.secrets", tmp_path]
-    secrets = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout
+    secrets = subprocess.check_output(command, cwd=ROOT, env=os.environ | {"KUBECONFIG": os.devnull}, text=True)
     # Applying the manifests a second time is an update, which must not change immutable fields.
     for _ in range(2):
         kubectl("apply", "--filename=-", stdin=secrets)

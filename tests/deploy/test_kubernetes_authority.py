@@ -35,7 +35,8 @@ class Cluster:
 
     def install(self) -> None:
         command = [sys.executable, "-m", "deploy.kubernetes.secrets", self.directory]
-        self.kubectl("apply", "--filename=-", stdin=subprocess.check_output(command, cwd=ROOT, text=True))
+        secrets = subprocess.check_output(command, cwd=ROOT, env=os.environ | {"KUBECONFIG": os.devnull}, text=True)
+        self.kubectl("apply", "--filename=-", stdin=secrets)
         self.kubectl("apply", "--kustomize", BASE)
 
     def rotate_token(self) -> None:

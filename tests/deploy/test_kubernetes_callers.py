@@ -156,7 +156,7 @@ def test_all_other_connections_are_refused(directory: Path) -> None:
     }
     assert outside == {
         ("fraud-detection", 443), ("suggestions", 443), ("payment", 443),
-        ("orchestrator", 465), ("orchestrator", 587),
+        ("orchestrator", 465), ("orchestrator", 587), ("back-office", 465), ("back-office", 587),
     }  # fmt: skip
     from_anywhere = {
         (pod.workload, port["port"])

@@ -57,8 +57,8 @@ def in_compose(pod: Pod) -> dict[str, Any]:
 @everywhere
 def test_every_process_has_a_pod(directory: Path) -> None:
     assert {in_compose(pod)["environment"]["NODE_ID"] for pod in ours(directory)} == {
-        *(process.node_id for process in processes()), "back_office",
-    }  # fmt: skip
+        process.node_id for process in processes()
+    }
     assert {pod.workload for pod in pods(directory)} == {
         *CONFIGURATIONS, "frontend", "postgres", "authority", "operator", "backups",
     }  # fmt: skip
@@ -75,7 +75,8 @@ def configuration(kind: type[Any], environment: Mapping[str, str]) -> dict[str, 
     files = {name.removesuffix("_FILE") for name in environment if name.endswith("_FILE")}
     # The files of these two optional secrets are empty by default.
     known |= dict.fromkeys(files - {"STRIPE_SECRET_KEY", "SMTP_URL"}, "0" * 32)
-    return dataclasses.asdict(from_environment(kind, known))
+    from_image = {"BIND_HOST": "0.0.0.0"}
+    return dataclasses.asdict(from_environment(kind, from_image | known))
 
 
 def compose_environment(pod: Pod) -> dict[str, str]:

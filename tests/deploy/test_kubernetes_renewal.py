@@ -11,10 +11,10 @@ import yaml
 from cryptography import x509
 
 from deploy.compose_file import ROOT, processes
-from deploy.kubernetes.certificates import TLS_SECRETS
+from deploy.kubernetes.certificates import TLS_SECRETS, owner
 from deploy.kubernetes.renewal import CA_SECRET, Renewer
 from deploy.kubernetes.secret_store import ApiError, ConflictError, Secret
-from deploy.kubernetes.secrets import member_of, secrets
+from deploy.kubernetes.secrets import secrets
 from deploy.secret_files import SecretFiles
 from tests.deploy.certificate_secrets import Secrets, assert_all_trust_each_other, certificates, issuers
 from utils import portability
@@ -167,7 +167,7 @@ def test_the_secrets_command_changes_no_certificate_even_with_another_authority(
 
 def test_certificates_that_were_issued_outside_the_cluster_work_during_the_upgrade(cluster: Cluster) -> None:
     (process,) = (each for each in processes() if each.module == "fraud_detection")
-    cluster.files.make([member_of(process)])
+    cluster.files.make([owner(process.module, process.node_id)])
     released = {"fraud-detection-tls": {path.name: path.read_bytes() for path in cluster.files.tls(process.node_id)}}
     # The directory has since begun a rotation that the pods have not seen.
     Authorities(cluster.seed).replace()

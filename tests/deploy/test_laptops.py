@@ -33,7 +33,8 @@ def test_one_variable_moves_every_published_grpc_port() -> None:
     movable = [port.replace("${GRPC_PORT_PREFIX:-500}", "500") for port in published if "GRPC_PORT_PREFIX" in port]
     usual = {50051, 50052, 50053, 50061, 50062, 50063, 50066, 50067, 50068, 50071, 50072, 50073}
     assert {int(port.split(":")[1]) for port in movable} == usual
-    assert {with_defaults(port) for port in published if "GRPC_PORT_PREFIX" not in port} == {"8080:80", "8081:5000"}
+    others = {with_defaults(port) for port in published if "GRPC_PORT_PREFIX" not in port}
+    assert others == {"127.0.0.1:8080:80", "127.0.0.1:8081:5000"}
 
 
 def test_every_compiled_package_has_a_wheel_for_the_newest_python() -> None:

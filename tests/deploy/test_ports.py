@@ -1,4 +1,4 @@
-"""Compose publishes each service on the port that the course's clients expect."""
+"""Compose publishes each service only on loopback, on the port that the course's clients expect."""
 
 from deploy.compose_file import read_compose, with_defaults
 
@@ -7,8 +7,8 @@ def test_each_service_is_published_on_its_usual_port() -> None:
     services = read_compose()["services"]
     published = {name: with_defaults(*service["ports"]) for name, service in services.items() if "ports" in service}
     assert published == {
-        "frontend": "8080:80",
-        "orchestrator": "8081:5000",
+        "frontend": "127.0.0.1:8080:80",
+        "orchestrator": "127.0.0.1:8081:5000",
         "fraud_detection": "127.0.0.1:50051:50051",
         "transaction_verification": "127.0.0.1:50052:50052",
         "suggestions": "127.0.0.1:50053:50053",

@@ -98,6 +98,14 @@ def test_only_the_page_and_the_orchestrator_are_published(described: Described) 
     }
 
 
+def test_the_back_office_can_email_faults_from_any_machine(described: Described) -> None:
+    back_office = described["services"]["back_office"]
+    assert back_office["environment"]["SMTP_URL_FILE"] == "/run/secrets/smtp_url"
+    assert "smtp_url" in {secret["target"] for secret in back_office["secrets"]}
+    assert back_office["environment"]["BACK_OFFICE_STATE"] == "database"
+    assert "placement" not in back_office["deploy"]
+
+
 def test_each_service_has_only_its_own_secrets(described: Described) -> None:
     for process in processes():
         sources = {secret["source"] for secret in described["services"][process.service]["secrets"]}

@@ -18,12 +18,12 @@ import httpx
 import pytest
 
 from bookstore.launcher.system import free_ports
-from bookstore.testing.shop_client import order_body
 from deploy.compose_file import ROOT, read_compose
 from shop_rules.catalogue import sample_books
 from tests.support.compose import Compose, docker
 from tests.support.needs import skip_without
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 

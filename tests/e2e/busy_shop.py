@@ -17,9 +17,9 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import UnavailableError
 from bookstore.shop.sales import orders
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.support.shop import captures, stock
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
 
 BOOK, COPIES = "Emma", 1_000_000
 # Orders are evicted almost immediately, so a restored shop needs PostgreSQL's rows too.

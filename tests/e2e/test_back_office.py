@@ -8,10 +8,10 @@ from pathlib import Path
 import httpx
 import pytest
 
-from bookstore.launcher.system import BACK_OFFICE
 from bookstore.testing.running import RunningSystem
 from tests.support.waiting import eventually
 from utils.api.sample_order import order_body
+from utils.cluster.topology import BACK_OFFICE
 
 # Not in CI: it needs a shop of its own. In CI, tests/browser/shop uses a whole shop's back office, but without TLS.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow]

@@ -12,24 +12,26 @@ import pytest
 
 from bookstore.back_office.store import Store
 from bookstore.backup import archive, create, restore, tables
+from bookstore.backup.ownership import ORDER_ID_KEY
 from bookstore.backup.target import Target
 from bookstore.launcher import postgres
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.postgres_programs import PostgresError
-from bookstore.launcher.system import PAYMENT, POSTGRES
+from bookstore.launcher.system import POSTGRES
 from bookstore.shop.books import catalogue
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body, set_stock
+from bookstore.testing.shop_client import set_stock
 from db_node import stock_history
 from db_node.database_machine import DatabaseMachine
 from order_queue.shop.machine import ShopMachine
 from tests.support.postgres import running_postgres
 from tests.support.waiting import eventually
 from tests.support.whole_shop.shop_http import shop_http
+from utils.api.sample_order import order_body
 from utils.cluster.engines import UNFINISHED_RESTORE, claim
-from utils.cluster.topology import NODE_PREFIXES
+from utils.cluster.topology import NODE_PREFIXES, PAYMENT
 from utils.config import ConfigError
 from utils.db_client.keys import stock_key
 from utils.domain.movements import MovementKind
@@ -129,7 +131,7 @@ def test_empty_volumes_get_the_order_its_payment_and_the_keys(
         ]
     row = "SELECT * FROM order_records WHERE order_id = %s"
     assert rows(volumes.database_url, row, order_id) == rows(source_of(system).database_url, row, order_id)
-    assert (folder / create.ORDER_ID_KEY).read_text() == (system.data_directory / create.ORDER_ID_KEY).read_text()
+    assert (folder / ORDER_ID_KEY).read_text() == (system.data_directory / ORDER_ID_KEY).read_text()
 
     before = files_in(folder)
     with pytest.raises(RefusedError, match="never overwrites"):

@@ -16,17 +16,18 @@ import psycopg
 import pytest
 
 from bookstore.launcher.postgres import database_url
-from bookstore.launcher.system import PAYMENT, POSTGRES
+from bookstore.launcher.system import POSTGRES
 from bookstore.shop.books import catalogue, levels
 from bookstore.shop.fulfilment import delivery, packing, privacy
 from bookstore.shop.sales import bills, orders, refunds
-from bookstore.testing.shop_client import order_body
 from shop_rules.record.bill import REVIEW, BillState
 from shop_rules.record.order_number import order_number
 from tests.support.fake_stripe import FakeStripe, NotPayable
 from tests.support.shop import executor_leader, leader
 from tests.support.waiting import eventually
 from tests.support.whole_shop.live_shop import LiveShop, account, paid_order, shop, stripe
+from utils.api.sample_order import order_body
+from utils.cluster.topology import PAYMENT
 from utils.domain.order import Address
 from utils.domain.personal import SEALED_PREFIX
 
@@ -219,7 +220,8 @@ def test_a_flagged_order_waits_for_the_owner_and_leaves_no_text_once_erased(
     eventually(
         lambda: stored_texts() == ["looks random", SEALED_PREFIX], "PostgreSQL has the typed texts only encrypted"
     )
-    assert privacy.erase_customer(library, contact) == [orders.OrderOutcome(order_id)]
+    (erased,) = privacy.erase_customer(library, contact)
+    assert (erased.order_id, erased.error, erased.packing_list) == (order_id, None, None)
     eventually(lambda: not stored_texts(), "PostgreSQL has none of them")
 
 

@@ -14,10 +14,10 @@ from benchmarks.costs import calls_served
 from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import POSTGRES
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.support.command import output_of
 from tests.support.shop import captures, settled_log_lengths
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
 
 pytestmark = pytest.mark.system
 

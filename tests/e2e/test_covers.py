@@ -11,9 +11,9 @@ import pytest
 from PIL import Image
 
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.support.command import output_of
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
 
 pytestmark = pytest.mark.system
 

@@ -6,12 +6,11 @@ from pathlib import Path
 import httpx
 import pytest
 
-from bookstore.launcher.certificates import call_as
-from bookstore.testing.shop_client import order_body
 from tests.support.chaos.processes import Processes
 from tests.support.command import bookstore
 from tests.support.shop import SLOW_HEARTBEATS, WITHOUT_MODEL, leader
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
 
 # Not in CI: it needs a shop of its own, and waits twice until `status` has stopped reporting a healed link.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow, pytest.mark.timeout(600)]
@@ -24,14 +23,6 @@ def sell(client: httpx.Client) -> None:
     body = order_body(("Dune", 1))
     headers = {"Idempotency-Key": secrets.token_hex(8)}
     eventually(lambda: "Order Approved" in client.post("/checkout", json=body, headers=headers).text, "a sale", WAIT_S)
-
-
-def leader_of(shop: Processes, cluster: str) -> str:
-    call_as(shop.state.tls_dir)
-    try:
-        return leader(shop, cluster)
-    finally:
-        call_as("")
 
 
 def test_orders_complete_and_status_names_the_cut_link(tmp_path: Path) -> None:
@@ -53,5 +44,5 @@ def test_orders_complete_and_status_names_the_cut_link(tmp_path: Path) -> None:
             eventually(lambda: "The network" not in status(), status, WAIT_S)
 
         sell(client)
-        sell_without_link(leader_of(shop, "db_node"), leader_of(shop, "order_executor"))
-        sell_without_link("orchestrator", leader_of(shop, "order_queue"))
+        sell_without_link(leader(shop, "db_node"), leader(shop, "order_executor"))
+        sell_without_link("orchestrator", leader(shop, "order_queue"))

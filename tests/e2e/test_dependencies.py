@@ -10,12 +10,12 @@ import httpx
 import pytest
 
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.support.command import output_of
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
 from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
 
 pytestmark = pytest.mark.system
 
@@ -25,6 +25,7 @@ name = "Quay Books"
 email = "{OWNER}"
 address = "2 Quay Street\\nWhitby YO21 1AA\\nUnited Kingdom"
 url = "https://quay-books.example"
+tax.percent = 0
 texts.terms = "We ship after your payment."
 delivery = [{{name = "Standard", countries = ["*"], price = "0"}}]
 payment.stripe = {{}}
@@ -106,7 +107,9 @@ def test_today_names_the_cause_and_the_remedy_of_each_missing_dependency(
 ) -> None:
     # The shop goes live with neither a key nor a mail server.
     (file := tmp_path / "shop.toml").write_text(SETTINGS)
-    assert "STRIPE_SECRET_KEY is not set" in owner.run("settings", "import", str(file), "--yes")
+    assert "STRIPE_SECRET_KEY is not set" in owner.run(
+        "settings", "import", str(file), "--yes", "--confirm", "Quay Books"
+    )
     owner.sees("STRIPE_SECRET_KEY is not set", "bookstore secrets set STRIPE_SECRET_KEY")
     owner.sees("SMTP_URL is not set", "bookstore secrets set SMTP_URL")
     owner.is_warned_in_the_terminal("STRIPE_SECRET_KEY is not set")
@@ -119,6 +122,9 @@ def test_today_names_the_cause_and_the_remedy_of_each_missing_dependency(
     owner.run("secrets", "set", "STRIPE_SECRET_KEY", typed=f"{stripe.key}\n")
     owner.run("secrets", "set", "SMTP_URL", typed=f"{mail.url}\n")
     assert "GB82" in mail.wait_for(to=customer).text
+    # The back office now watches for faults, and knows whom to tell.
+    alerts = owner.system.data_directory / "back_office" / "alerts.json"
+    eventually(lambda: alerts.exists() and OWNER in alerts.read_text(), "the owner's address is stored", TIMEOUT_S)
     owner.sees("Nothing needs", "Last backup: ", f", in {backups}/shop-")
     assert owner.unavailable_methods() == []
 

@@ -9,12 +9,13 @@ from pathlib import Path
 import httpx
 import pytest
 
-from bookstore.launcher.system import BULLY_EXECUTORS, PAYMENT, nodes_of
+from bookstore.launcher.system import BULLY_EXECUTORS
 from bookstore.testing.running import RunningSystem
 from tests.support.shop import executor_leader
 from tests.support.waiting import eventually
 from tests.support.whole_shop.customers_log import CustomersLog
 from tests.support.whole_shop.shop_http import shop_http
+from utils.cluster.topology import PAYMENT, nodes_of
 
 # Not in CI: each test needs a shop of its own, with an election method that is off by default.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]

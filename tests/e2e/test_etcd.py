@@ -10,13 +10,14 @@ import httpx
 import pytest
 
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body, runtime
+from bookstore.testing.shop_client import runtime
 from tests.e2e.etcd_members import running_members
 from tests.support.etcd import EtcdMembers, needs_etcd
 from tests.support.shop import executor_leader
 from tests.support.waiting import eventually
 from tests.support.whole_shop.customers_log import CustomersLog
 from tests.support.whole_shop.shop_http import shop_http
+from utils.api.sample_order import order_body
 
 # Not in CI: the tests need shops of their own, with an engine that is off by default.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_etcd]

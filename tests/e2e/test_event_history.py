@@ -6,9 +6,7 @@ import signal
 import httpx
 import pytest
 
-from bookstore.launcher.system import PAYMENT
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.e2e.event_history import (
     HOSTS,
     acceptance,
@@ -20,6 +18,8 @@ from tests.e2e.event_history import (
 from tests.support.shop import leader
 from tests.support.waiting import eventually
 from tests.support.whole_shop.shop_http import exported
+from utils.api.sample_order import order_body
+from utils.cluster.topology import PAYMENT
 
 pytestmark = pytest.mark.system
 

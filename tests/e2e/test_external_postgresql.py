@@ -9,15 +9,15 @@ import httpx
 import psycopg
 import pytest
 
-from bookstore.launcher.system import HOST
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.support.command import bookstore
 from tests.support.etcd import etcd_members, needs_etcd
 from tests.support.patroni import needs_patroni, running_patroni
 from tests.support.postgres import running_postgres
 from tests.support.shop import FIXED_PAYMENT_OUTCOMES, WITHOUT_MODEL
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
+from utils.cluster.topology import HOST
 
 # Not in CI: each test needs a server and a shop of its own, and CI does not install Patroni.
 pytestmark = [pytest.mark.system, pytest.mark.not_in_ci]

@@ -7,9 +7,9 @@ import httpx
 import pytest
 
 from bookstore.launcher.system import PORTS, ports_in_use
-from bookstore.testing.shop_client import order_body
 from tests.e2e.make_up import ROOT, make_up
 from tests.support.whole_shop.shop_http import checked
+from utils.api.sample_order import order_body
 
 # Not in CI: it needs ports 8080 and 8081. CI runs `make setup` in a fresh clone, and test_readme.py covers the rest.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]

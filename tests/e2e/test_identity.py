@@ -11,12 +11,13 @@ import httpx
 import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
-from bookstore.launcher.certificates import call_as
-from bookstore.launcher.system import BACK_OFFICE, ORCHESTRATOR, PAGE, POSTGRES
+from bookstore.launcher.system import PAGE, POSTGRES
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body, runtime
+from bookstore.testing.shop_client import runtime
 from tests.support.identities import Identities
 from tests.support.shop import WITHOUT_MODEL, stock
+from utils.api.sample_order import order_body
+from utils.cluster.topology import BACK_OFFICE, ORCHESTRATOR
 from utils.identity.permissions import SERVICES, TABLE, may_call
 from utils.identity.spiffe import Identity
 from utils.pb import raft_pb2, raft_pb2_grpc
@@ -39,9 +40,7 @@ CLIENTS, ORDERS_EACH = 4, 5
 def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningSystem]:
     settings = {"MUTUAL_TLS": "on", "PAYMENT_CARD_SUCCESS_RATE": "1", **WITHOUT_MODEL}
     with RunningSystem(tmp_path_factory.mktemp("bookstore"), settings) as running:
-        call_as(running.state.tls_dir)
         yield running
-        call_as("")
 
 
 @pytest.fixture(scope="module")

@@ -12,10 +12,10 @@ import pytest
 
 from bookstore.launcher import state
 from bookstore.launcher.postgres_programs import VARIABLE, programs
-from bookstore.launcher.system import HOST, ORCHESTRATOR
-from bookstore.testing.shop_client import order_body
 from tests.support.model import model_files
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
+from utils.cluster.topology import HOST, ORCHESTRATOR
 
 # Not in CI: it ignores the lock file and installs the newest packages, so another project's release could fail CI.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
@@ -101,7 +101,8 @@ def test_an_imported_book_is_sold(shopkeeper: Shopkeeper, orchestrator: str) -> 
         response = http.post("/checkout", json=order_body(("solaris", 2))).json()
         assert response["status"] == "Order Approved", response
         assert "packing slips are ready" in shopkeeper.run("orders", "pack")
-        assert "1 changed, 1 unchanged" in shopkeeper.run("books", "import", "books.csv", "--again")
+        again = shopkeeper.run("books", "import", "books.csv", "--again", "--counts", "available")
+        assert "1 changed, 1 unchanged" in again
     assert "Unknown experiment" not in (shopkeeper.data / "logs" / f"{ORCHESTRATOR}.log").read_text()
 
 

@@ -11,10 +11,10 @@ import httpx
 import pytest
 
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.support.fake_stripe import FakeStripe
 from tests.support.released import released_code
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
 
 # Not in CI: it needs the git history, and starts three shops.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(900)]
@@ -100,6 +100,7 @@ def test_the_bills_of_a_released_shop_and_of_its_backup_become_entries(tmp_path:
                     assert sums["payment"] == Decimal(bill["amount paid"])
                     assert sums["refund"] == -Decimal(bill["amount refunded"])
                     assert sums["tax"] == Decimal(bill["tax"]) - Decimal(bill["tax refunded"])
+                run(system, "settings", "reopen", "--confirm", "Quay Books")
                 run(system, "orders", "settle", bills[3]["order"], "--write-off", "0.15")
                 run(system, "orders", "payment", order(system), "--amount", "12.50")
                 later = export(system, "ledger", system.data_directory / "after.csv")

@@ -23,13 +23,13 @@ import pytest
 from PIL import Image
 
 from bookstore.launcher import postgres, state
-from bookstore.launcher.system import BACK_OFFICE, DB_NODES, PAYMENT, POSTGRES, QUEUE_NODES
+from bookstore.launcher.system import DB_NODES, POSTGRES, QUEUE_NODES
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.support.command import bookstore
 from tests.support.shop import WITHOUT_MODEL, kept_down
 from tests.support.waiting import eventually
-from utils.cluster.topology import nodes_of
+from utils.api.sample_order import order_body
+from utils.cluster.topology import BACK_OFFICE, PAYMENT, nodes_of
 
 # Not in CI: the cells take many minutes. In CI, tests/promises loses one disk.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow, pytest.mark.timeout(600)]

@@ -11,15 +11,17 @@ import httpx
 import psutil
 import pytest
 
-from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, PORTS, QUEUE_NODES
+from bookstore.launcher.system import PORTS, QUEUE_NODES
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import CLUSTERS, order_body
+from bookstore.testing.shop_client import CLUSTERS
 from tests.support import inside
 from tests.support.inside import macos
 from tests.support.shop import WITHOUT_MODEL
 from tests.support.waiting import eventually
 from tests.support.whole_shop.shop_http import shop_http
 from utils import portability
+from utils.api.sample_order import order_body
+from utils.cluster.topology import ORCHESTRATOR, PAYMENT
 
 pytestmark = [pytest.mark.system, pytest.mark.skipif(not portability.is_linux(), reason="macOS needs no imitation")]
 

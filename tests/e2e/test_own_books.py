@@ -8,9 +8,9 @@ import httpx
 import pytest
 
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.support.command import output_of
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
 
 pytestmark = pytest.mark.system
 

@@ -17,12 +17,13 @@ import httpx
 import pytest
 
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body, set_stock
+from bookstore.testing.shop_client import set_stock
 from tests.support.chaos.processes import Processes
 from tests.support.command import bookstore
 from tests.support.needs import skip_without
 from tests.support.shop import SLOW_HEARTBEATS, WITHOUT_MODEL, captures, stock
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
 
 # Not in CI: it needs root and a loop device. In CI, tests/faults/simulation/test_power_cuts.py loses unsynced writes.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow, pytest.mark.timeout(900)]

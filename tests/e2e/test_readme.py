@@ -12,7 +12,7 @@ import psutil
 import pytest
 from playwright.sync_api import expect
 
-from bookstore.launcher.system import ORCHESTRATOR, PAGE, PORTS
+from bookstore.launcher.system import PAGE, PORTS
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import CLUSTERS
 from tests.e2e.make_up import ROOT, make_up
@@ -22,6 +22,7 @@ from tests.support.shop import kept_down, leader, raft_status
 from tests.support.waiting import eventually
 from tests.support.whole_shop.customers_log import CustomersLog
 from tests.support.whole_shop.shop_http import shop_http
+from utils.cluster.topology import ORCHESTRATOR
 
 README = (ROOT / "README.md").read_text()
 ORDERS = 5

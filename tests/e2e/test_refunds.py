@@ -12,12 +12,13 @@ import psycopg
 import pytest
 
 from bookstore.launcher.postgres import database_url
-from bookstore.launcher.system import DB_NODES, PAYMENT, POSTGRES
+from bookstore.launcher.system import DB_NODES, POSTGRES
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.support.command import bookstore
 from tests.support.shop import bank_transfer_body, leader, refunds, stock
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
+from utils.cluster.topology import PAYMENT
 
 pytestmark = pytest.mark.system
 

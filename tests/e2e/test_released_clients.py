@@ -11,9 +11,9 @@ import httpx
 import pytest
 
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.support.released import NEW_CODE, released_code
 from tests.support.shop import WITHOUT_MODEL, leader
+from utils.api.sample_order import order_body
 from utils.cluster.topology import nodes_of
 
 pytestmark = pytest.mark.system

@@ -14,7 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.backup import create, restore
+from bookstore.backup import restore
+from bookstore.backup.series import Series
 from bookstore.shop.checks import health
 from bookstore.shop.errors import UnavailableError
 from bookstore.shop.sales import orders, refunds
@@ -116,7 +117,7 @@ def test_a_killed_backup_harms_nothing_and_a_schedule_keeps_the_newest(
                 schedule.communicate()
     assert schedule.returncode == 0
     assert not list(tmp_path.glob("*.partial"))
-    *_, newest = create.dated_backups(path)
+    *_, newest = Series(path, folder).own()
     assert "is encrypted" in run(tmp_path / "new", "restore", newest, status=1)
     run(tmp_path / "new", "restore", newest, "--identity", key_file)
     assert "never overwrites" in run(tmp_path / "new", "restore", path, status=1)
@@ -149,6 +150,9 @@ def test_a_restored_live_shop_learns_of_later_refunds_and_lists_later_payments(t
             live.wait_for(refunded, BillState.REFUNDED)
             assert len(stripe.refunds(refunded)) == 1
             assert lost in run(folder, "audit", status=1)
+            assert http.get("/shop").json()["pauseNotice"] == "Online orders are paused."
+            assert "sells and packs nothing" in run(folder, "status")
+            run(folder, "settings", "reopen", "--confirm", "Quay Books")
             assert orders.get_order(shop, live.order(title)[0]).position > lost_position + 90_000
 
 

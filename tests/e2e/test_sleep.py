@@ -14,12 +14,12 @@ import httpx
 import psutil
 import pytest
 
-from bookstore.launcher.system import ORCHESTRATOR
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.support.needs import needs
 from tests.support.shop import WITHOUT_MODEL
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
+from utils.cluster.topology import ORCHESTRATOR
 
 pytestmark = [
     pytest.mark.system,

@@ -59,7 +59,7 @@ def test_a_slow_shop_sells_with_the_models_score_and_books_and_reports_no_fault(
         postgres = stack.enter_context(running_postgres())
         asyncio.run(store_vectors(postgres, VECTORS))
         database = {"DATABASE_URL": stack.enter_context(distant(postgres, round_trip_s=0.08)).url}
-        google = {"GOOGLE_API_KEY": "not-a-key", "GOOGLE_API_BASE_URL": model.url}
+        google = {"GOOGLE_API_KEY": "not-a-key", "GOOGLE_API_BASE_URL": model.url, "GOOGLE_IN_LIVE_SHOP": "on"}
         environment = ONE_NODE | {"EMBEDDER_DIR": str(model_files())} | google | stripe.environment | mail.environment
         shop = stack.enter_context(live_shop(data, environment, {"order_queue_1": database, "suggestions": database}))
         # Backups read the launcher's own PostgreSQL, which will lack the order.

@@ -4,7 +4,6 @@ from typing import Any
 
 import pytest
 
-from bookstore.testing.shop_client import expiration, order_body
 from tests.e2e.event_history import (
     FIRST_STEPS,
     HOSTS,
@@ -17,6 +16,7 @@ from tests.e2e.event_history import (
 from tests.support.waiting import eventually
 from tests.support.whole_shop.customer import Customer, Json, codes_of
 from tests.support.whole_shop.shop_http import exported
+from utils.api.sample_order import expiration, order_body
 
 pytestmark = pytest.mark.system
 

@@ -9,12 +9,13 @@ from urllib.parse import quote
 import httpx
 import pytest
 
-from bookstore.launcher.system import HOST, PAGE
+from bookstore.launcher.system import PAGE
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from orchestrator.shop.index.facets import Facet
 from tests.support.plain_socket import answered
 from tests.support.waiting import TIMEOUT_S
+from utils.api.sample_order import order_body
+from utils.cluster.topology import HOST
 
 pytestmark = pytest.mark.system
 

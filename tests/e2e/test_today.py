@@ -9,8 +9,8 @@ import httpx
 import pytest
 
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
 
 # Not in CI: the counts need a shop of their own, and the page reports the queue only after its timeouts.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow]

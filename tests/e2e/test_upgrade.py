@@ -11,13 +11,13 @@ from typing import Any
 import pytest
 
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.e2e.etcd_members import running_members
 from tests.support.command import output_of
 from tests.support.etcd import needs_etcd
 from tests.support.released import NEW_CODE, released_code
 from tests.support.waiting import eventually
 from tests.support.whole_shop.shop_http import shop_http
+from utils.api.sample_order import order_body
 
 # Not in CI: it needs the git history, and its shops start several times.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(900)]

@@ -9,11 +9,13 @@ import psycopg
 import pytest
 
 from bookstore.launcher.postgres import database_url
-from bookstore.launcher.system import DB_NODES, ORCHESTRATOR, POSTGRES
+from bookstore.launcher.system import DB_NODES, POSTGRES
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import RPC_TIMEOUT_S, order_body, runtime, with_channel
+from bookstore.testing.shop_client import RPC_TIMEOUT_S, runtime, with_channel
 from tests.support.waiting import eventually
 from tests.support.whole_shop.customer import Customer
+from utils.api.sample_order import order_body
+from utils.cluster.topology import ORCHESTRATOR
 from utils.pb.introspection_pb2 import GetCountersRequest
 from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
 from utils.rpc.channel import Channel

@@ -12,13 +12,13 @@ import httpx
 import pytest
 
 from bookstore.launcher.postgres_installed import installations
-from bookstore.launcher.system import HOST
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.support.command import bookstore, output_of
 from tests.support.postgres import programs_or_skip
 from tests.support.shop import FIXED_PAYMENT_OUTCOMES, WITHOUT_MODEL
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
+from utils.cluster.topology import HOST
 
 pytestmark = pytest.mark.system
 

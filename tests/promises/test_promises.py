@@ -15,11 +15,10 @@ from typing import Any
 import httpx
 import pytest
 
-from bookstore.launcher.certificates import call_as
 from bookstore.launcher.postgres import database_url
-from bookstore.launcher.system import PAYMENT, POSTGRES, QUEUE_NODES
+from bookstore.launcher.system import POSTGRES, QUEUE_NODES
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import expiration, order_body, runtime, set_stock
+from bookstore.testing.shop_client import runtime, set_stock
 from shop_rules.catalogue import load_catalogue
 from tests.promises import leader_kills
 from tests.promises.leader_kills import APPROVED, REJECTED, LeaderKills, paused
@@ -33,6 +32,8 @@ from tests.support.waiting import eventually
 from tests.support.whole_shop.customer import Customer, codes_of
 from tests.support.whole_shop.customers_log import CustomersLog
 from tests.support.whole_shop.shop_http import shop_http
+from utils.api.sample_order import expiration, order_body
+from utils.cluster.topology import PAYMENT
 from utils.pb import raft_pb2
 from utils.pb.raft_pb2_grpc import RaftAdminServiceStub
 from utils.rpc.channel import Channel
@@ -54,9 +55,7 @@ def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningSystem]:
     """A bookstore with mutual TLS, as in the container deployment."""
     settings = {**FIXED_PAYMENT_OUTCOMES, **WITHOUT_MODEL, "MUTUAL_TLS": "on"}
     with RunningSystem(tmp_path_factory.mktemp("bookstore"), settings) as running:
-        call_as(running.state.tls_dir)
         yield running
-        call_as("")
 
 
 @pytest.fixture(scope="module")

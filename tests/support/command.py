@@ -10,7 +10,7 @@ from subprocess import CompletedProcess
 from unittest import mock
 
 from bookstore.cli.main import main
-from bookstore.launcher.certificates import call_as
+from utils.rpc.transport import CLEAR_TEXT, use_credentials
 
 
 def bookstore(data_directory: Path, *words: object, typed: str = "", **variables: str) -> CompletedProcess[str]:
@@ -43,7 +43,7 @@ def output_of(data_directory: Path, *words: object, typed: str = "", status: int
 def _process_state_restored() -> ExitStack:
     """Commands load the operator's certificate, and `up` also sets the umask and the signal handlers."""
     stack = ExitStack()
-    stack.callback(call_as, "")
+    stack.callback(use_credentials, CLEAR_TEXT)
     umask = os.umask(0)
     os.umask(umask)
     stack.callback(os.umask, umask)

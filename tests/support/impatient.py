@@ -8,10 +8,11 @@ from contextlib import contextmanager, suppress
 import httpx
 import psutil
 
-from bookstore.launcher.system import HOST, METRICS_PORTS_FROM, ORCHESTRATOR, free_ports
+from bookstore.launcher.system import METRICS_PORTS_FROM, free_ports
 from bookstore.testing.running import RunningSystem
 from tests.support.speed import PATIENCE
 from tests.support.waiting import eventually
+from utils.cluster.topology import HOST, ORCHESTRATOR
 
 # No variable sets the time within which the queue must accept an order.
 _PROGRAM = f"""

@@ -13,11 +13,11 @@ import httpx
 import psutil
 
 from bookstore.launcher.ports import reserve_ports
-from bookstore.launcher.system import HOST
 from tests.support.needs import needs
 from tests.support.postgres import programs_or_skip
 from tests.support.waiting import eventually
 from utils import portability
+from utils.cluster.topology import HOST
 
 needs_patroni = needs(
     "patroni",

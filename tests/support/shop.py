@@ -10,10 +10,11 @@ from typing import Any
 
 import psutil
 
-from bookstore.launcher.system import ORCHESTRATOR, PAYMENT
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import CLUSTERS, RPC_TIMEOUT_S, database_of, order_body, runtime, with_channel
+from bookstore.testing.shop_client import CLUSTERS, RPC_TIMEOUT_S, database_of, runtime, with_channel
 from tests.support.waiting import eventually, eventually_async
+from utils.api.sample_order import order_body
+from utils.cluster.topology import ORCHESTRATOR, PAYMENT
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import STOCK_PREFIX
 from utils.pb import (

@@ -161,8 +161,9 @@ def test_a_zip_download_publishes_a_folders_code_without_secrets_or_answers(tmp_
 def test_a_variable_of_several_services_has_one_meaning_and_each_default_once():
     (entry,) = re.findall(r"### BIND_HOST\n\n(.*?)\n\n#", variables.page(), re.DOTALL)
     meaning, table = entry.split("\n\n")
-    assert meaning == "The IP address or host name to listen on."
-    assert sorted(re.findall(r"Default: `(.*?)`", table)) == ["0.0.0.0", "127.0.0.1"]
+    assert meaning.startswith("The IP address or host name to listen on.")
+    assert re.findall(r"Default: `(.*?)`", table) == ["127.0.0.1"]
+    assert re.search(r"\[utils/raft\].* Optional", table)
     assert re.search(r"\[bookstore/back_office\].* Default: `127.0.0.1`", table)
 
 

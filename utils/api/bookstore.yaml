@@ -247,6 +247,7 @@ paths:
         Send only the `Idempotency-Key` of the checkout. If the order was accepted, the response is its current state.
         If not, the order is now rejected with the reason `withdrawn`, and a request that is still in flight orders
         nothing. The client can then safely order again with a new key. With the old key it gets 422.
+        A live shop looks up only a key of 32 or more characters, because a shorter one can be guessed.
       parameters:
         - name: Idempotency-Key
           in: header
@@ -261,7 +262,7 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/Order"}
         "400":
-          description: "`idempotency_key_invalid`: the key is missing or malformed."
+          description: "`idempotency_key_invalid`: the key is missing, malformed, or too short for a live shop."
           content: *error
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
@@ -463,9 +464,8 @@ paths:
       summary: Recommendations for a basket
       description: |
         Recommends books in stock that are not in the basket: its series first, then its authors' books, then similar
-        ones. The list is shorter than `limit`, or empty, if too few books are related to the basket. The customer's
-        earlier orders are not considered here, unlike in the `suggestedBooks` of an order. Give from 1 to 100 values of
-        `id` and `title` in total.
+        ones. The list is shorter than `limit`, or empty, if too few books are related to the basket. Give from 1 to 100
+        values of `id` and `title` in total.
       parameters:
         - name: id
           in: query
@@ -765,8 +765,8 @@ components:
     TooManyRequests:
       description: |
         `too_many_requests`: the client's address has 128 requests in progress. `too_many_unpaid`: a checkout would
-        exceed the limit on unpaid copies for the contact, the client's address or the shop; it has no `Retry-After`,
-        and its message says what to do. Nothing was ordered.
+        exceed the limit on unpaid copies for the contact at the client's address, for that address or for the shop;
+        it has no `Retry-After`, and its message says what to do. Nothing was ordered.
       headers:
         Retry-After: {$ref: "#/components/headers/RetryAfter"}
       content: *error
@@ -1009,6 +1009,7 @@ components:
               flatPriceCents: {$ref: "#/components/schemas/Cents"}
               collect: {description: Whether the customer collects the books in the shop., type: boolean}
         paymentMethods:
+          description: A live shop may have none. It then has a `pauseNotice`.
           type: array
           items: {$ref: "#/components/schemas/PaymentMethod"}
         unavailablePaymentMethods:
@@ -1165,7 +1166,9 @@ components:
         status: {enum: [PENDING, Order Approved, Order Rejected]}
         orderPath: {$ref: "#/components/schemas/OrderPath"}
         suggestedBooks:
-          description: Empty unless the order is approved.
+          description: |
+            Empty unless the order is approved. In a live shop, they depend only on the basket. A demonstration also
+            considers the contact's earlier simulated orders.
           type: array
           items: {$ref: "#/components/schemas/Book"}
         reasons:

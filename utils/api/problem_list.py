@@ -5,7 +5,7 @@
 | a program on this machine | a JSON array of texts, even while the application is broken or overloaded |
 | anybody else, or a proxy that names its client | the application's 404, because the texts name source files |
 
-The storefront also requires the launcher's token, because the visitors of a tunnel to its port seem to be local.
+Under `make up`, the launcher's token is required instead, because other accounts and a tunnel's visitors are local too.
 """
 
 import json

@@ -210,14 +210,15 @@ class DatabaseClient:
     async def write(self, key: str, value: int | str, *, expected_version: int | None = None, timeout_s: float) -> int:
         """Writes the value, and returns the new version. An `expected_version` of 0 requires that the key is new.
 
-        Raises FailedPrecondition on a version mismatch, and InvalidArgument for a value that the key cannot hold.
+        Raises FailedPrecondition on a version mismatch, and InvalidArgument for a value that the key cannot hold, or
+        for one of the shop's own keys (utils.db_client.keys).
         """
         request = pb.WriteRequest(key=key, value=_value(value), expected_version=expected_version)
         response: pb.WriteResponse = await self._send_once(self._primary.Write, request, timeout_s)
         return response.version
 
     async def write_all(self, values: Mapping[str, int | str], *, timeout_s: float) -> None:
-        """Writes all values (at most 1 MiB in total) atomically. Costs little more than a single write."""
+        """Writes all values (at most 1 MiB in total) atomically. Refuses the same keys as `write`."""
         request = pb.WriteAllRequest(values={key: _value(value) for key, value in values.items()})
         await self._send_once(self._primary.WriteAll, request, timeout_s)
 

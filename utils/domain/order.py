@@ -231,6 +231,11 @@ class BillTerms(msgspec.Struct, frozen=True, omit_defaults=True):
         return bool(self.seller or self.country or self.operator or self.tender or self.is_practice)
 
 
+# This entry in an order's clock marks suggestions that depend only on the basket. Those of earlier releases may
+# reveal the contact's purchases. Every release stores the entry and ignores it, because a count of zero is no event.
+BASKET_ONLY: Final = {"basket-only": 0}
+
+
 class QueuedOrder(msgspec.Struct, HasAmounts, frozen=True, gc=False):
     """An accepted order, which is executed exactly as it was priced and verified."""
 
@@ -263,3 +268,7 @@ class QueuedOrder(msgspec.Struct, HasAmounts, frozen=True, gc=False):
     def quantity(self) -> int:
         """The total number of copies ordered. The queue uses it as the order's priority."""
         return sum(item.quantity for item in self.items)
+
+    @property
+    def has_basket_only_suggestions(self) -> bool:
+        return BASKET_ONLY.items() <= self.clock.items()

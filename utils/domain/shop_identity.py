@@ -1,6 +1,11 @@
 """The record by which the stores recognise their shop. The queue writes it, and the database checks it."""
 
+from typing import Final
+
 import msgspec
+
+# The value of `test_below` while the shop is live.
+ALL_POSITIONS: Final = 2**63 - 1
 
 
 class Identity(msgspec.Struct, frozen=True):
@@ -21,3 +26,7 @@ class Identity(msgspec.Struct, frozen=True):
     is_queue_recovering: bool = False
     # The highest format level that the queue has had. Releases up to 1.2 ignore it, and drop it when they write.
     format_level: int = 0
+
+    @property
+    def is_live(self) -> bool:
+        return self.test_below == ALL_POSITIONS

@@ -4,7 +4,7 @@ import grpc
 
 from utils.etcd.errors import EtcdUnavailableError
 from utils.pb import etcd_pb2_grpc
-from utils.rpc.transport import CHANNEL_OPTIONS, open_channel, own_credentials
+from utils.rpc.transport import CHANNEL_OPTIONS, CLEAR_TEXT, DeferredTls, open_channel, own_credentials
 from utils.tasks import Tasks
 
 
@@ -15,7 +15,9 @@ class EtcdMember:
         """`grace_s` is the time that in-flight calls get on a connection with an outdated certificate."""
         self.address = address
         self._given = credentials
-        self._own = own_credentials()
+        own = own_credentials()
+        # The launcher does not run etcd, so etcd does not switch to TLS when the shop goes live.
+        self._own = CLEAR_TEXT if isinstance(own, DeferredTls) else own
         self._grace_s = grace_s
         self._closing = Tasks()
         self._open()

@@ -17,7 +17,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from utils.generative_ai.config import GenerativeAiConfig
+from utils.generative_ai.config import NEEDS_CHOICE, GenerativeAiConfig
 from utils.generative_ai.errors import Failure, GenerativeAiError
 from utils.generative_ai.prompt import Prompt, ResponseT, document, parse
 from utils.observe import metrics
@@ -89,6 +89,15 @@ class GenerativeAi:
         if not self._why_unused:
             return ""
         return f"works without generative AI, because {self._why_unused}. `bookstore ai check` tries it again."
+
+    def missing_choice(self, is_shop_live: Callable[[], bool]) -> str:
+        """Returns a problem, like `problem`, if a live shop has a key, and its owner has not said whether to use it."""
+        if self._config.google_in_live_shop or not is_shop_live():
+            return ""
+        return (
+            f"and fraud detection do not use GOOGLE_API_KEY, because {NEEDS_CHOICE}. "
+            "Start the shop with that variable, or with GOOGLE_IN_LIVE_SHOP=off to end this warning."
+        )
 
     async def close(self) -> None:
         await self._trials.close()
@@ -180,6 +189,8 @@ def open_generative_ai(config: GenerativeAiConfig) -> GenerativeAi | None:
     if not config.google_api_key:
         log.info("generative AI is off: GOOGLE_API_KEY is not set")
         return None
+    if not config.live_shop_uses_model:
+        log.info("GOOGLE_API_KEY is used only while the shop is not live", why=NEEDS_CHOICE)
     return GenerativeAi(config)
 
 

@@ -16,6 +16,8 @@ class TlsConfig:
     tls_dir: str = variable("TLS_DIR", default="")
     # "off" disables TLS and authorisation, for teaching.
     mutual_tls: str = variable("MUTUAL_TLS", default="on", choices=("on", "off"))
+    # A path. If it is set, the process runs without TLS until that file exists. `make up` sets it.
+    tls_switch: str = variable("TLS_SWITCH", default="")
 
 
 @dataclass(frozen=True, kw_only=True)

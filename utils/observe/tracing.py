@@ -12,7 +12,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
 from typing import Any, Final, Protocol
 
-from utils.clocks.vector_clock import TRACE_PREFIX, VectorClock
+from utils.clocks.vector_clock import TRACE_PREFIX
 
 Traceparents = tuple[str, ...]
 Attributes = Mapping[str, str | int | Sequence[str]]
@@ -132,10 +132,6 @@ def clock_entry() -> dict[str, int]:
     The clock is replicated with the order, so the trace continues even if another node takes over after a failure.
     """
     return {TRACE_PREFIX + parent[3:52]: 1 for parent in here()[:1]}
-
-
-def without_entry(clock: Mapping[str, int]) -> dict[str, int]:
-    return VectorClock(clock).counts
 
 
 def of_clock(entries: Iterable[str]) -> AbstractContextManager[object]:

@@ -98,6 +98,7 @@ class DatabaseServiceServicer:
 
     def Write(self, request, context):
         """FAILED_PRECONDITION if the key's version is not expected_version. A replica responds with NotLeader.
+        Write and WriteAll refuse the shop's own keys, such as settings:shop, with INVALID_ARGUMENT.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

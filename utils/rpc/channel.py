@@ -14,7 +14,7 @@ from utils.rpc.detours import Origin, Route
 from utils.rpc.errors import DeadlineExceeded
 from utils.rpc.peer import Peer, acquire_peer
 from utils.rpc.stream import CLOSED, Calls, unreachable
-from utils.rpc.transport import Credentials, own_credentials
+from utils.rpc.transport import Credentials, credentials_for
 
 _Request_contra = TypeVar("_Request_contra", contravariant=True)
 _Response_co = TypeVar("_Response_co", covariant=True)
@@ -59,7 +59,7 @@ class Channel(StubChannel):
         origin: Origin | None = None,
     ) -> None:
         self.address = address
-        self._credentials = credentials or own_credentials()
+        self._credentials = credentials or credentials_for(address)
         self._calls = Calls(linger_s)
         self._pings_when_idle = pings_when_idle
         self._origin = origin

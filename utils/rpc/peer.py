@@ -9,12 +9,14 @@
 | takes over CONNECT_WAIT_S to connect | raise Unreachable | raise it immediately, while the handshake continues |
 | is silent for SILENCE_S_MAX | raise Unreachable | use a new connection |
 | has a new address, or this process has a new certificate | finish on the old connection | use a new connection |
+| is switching to TLS (`DeferredTls`) | finish on the old connection | wait until it has switched |
 
 These limits grow while the peer keeps falling silent or this process is starved (utils/stretch.py). Starvation also
 stretches each call's timeout.
 """
 
 import asyncio
+import itertools
 import weakref
 from collections.abc import Hashable
 from typing import NamedTuple
@@ -23,8 +25,8 @@ import grpc
 
 from utils import stretch
 from utils.observe.counters import count
-from utils.retries import keep_running, repeat
-from utils.rpc.errors import Unavailable
+from utils.retries import QUICK, keep_running, repeat
+from utils.rpc.errors import Unavailable, Unreachable
 from utils.rpc.health import Health
 from utils.rpc.names import Name
 from utils.rpc.stream import CLOSED, Calls, Stream, unreachable
@@ -94,6 +96,21 @@ class Peer:
     async def call(self, method: str, request: bytes, timeout_s: float, calls: Calls) -> bytes:
         """Sends the request at most once. Raises what the peer raised, Unavailable, or DeadlineExceeded."""
         count("rpc.client.calls")
+        # The other half is for the call itself, or for another node if this one is really down.
+        waits_until = self._loop.time() + timeout_s / 2
+        for failures in itertools.count(1):
+            try:
+                return await self._call_once(method, request, timeout_s, calls)
+            except Unreachable as error:
+                delay_s = QUICK.delay_s(failures)
+                remaining_s = min(self._key.credentials.switch_remaining_s, waits_until - self._loop.time())
+                if error.outcome_unknown or not self._users or remaining_s < delay_s:
+                    raise
+            await asyncio.sleep(delay_s)
+            timeout_s -= delay_s
+        raise AssertionError("the count never ends")
+
+    async def _call_once(self, method: str, request: bytes, timeout_s: float, calls: Calls) -> bytes:
         if not self._users:
             raise unreachable(self.address, CLOSED, outcome_unknown=False)
         if expired := self._key.credentials.expiry_error():

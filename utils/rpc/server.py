@@ -19,13 +19,14 @@ from utils.observe.counters import count, counters
 from utils.observe.logging import get_logger
 from utils.pb import introspection_pb2, introspection_pb2_grpc, multiplex_pb2, multiplex_pb2_grpc
 from utils.pb.servicers import add_servicers
+from utils.retries import keep_running, retry
 from utils.rpc import errors
 from utils.rpc.dispatch import CallContext, GrpcContext, run_unary
 from utils.rpc.fragments import CALL_FRAGMENT_BYTES, Reassembly, fragments_of, needs_fragments
 from utils.rpc.gate import authenticate, authorise, cannot_serve, certificate_of, check_caller, record_denial
 from utils.rpc.outbox import Outbox
 from utils.rpc.probes import ProbeConfig, ProbeServer
-from utils.rpc.transport import SERVER_OPTIONS, Credentials, bind, own_credentials
+from utils.rpc.transport import SERVER_OPTIONS, Credentials, DeferredTls, bind, listen, own_credentials
 from utils.tasks import Tasks
 from utils.version import VERSION
 
@@ -37,6 +38,10 @@ TIMEOUT_S_DEFAULT = 30.0
 CALLS_RUNNING_MAX = 4_096
 # A gRPC method handler stores a streaming method in one of these attributes.
 _STREAMS = ("unary_stream", "stream_unary", "stream_stream")
+# How often a server with DeferredTls checks whether it must switch.
+_SWITCH_POLL_S = 0.2
+# The time that calls in flight get on their clear-text connections after the switch.
+_SWITCH_GRACE_S = 5.0
 
 
 class RpcServer:
@@ -56,6 +61,10 @@ class RpcServer:
         if self._identity is not None and self._identity.node_id != node_id:
             raise ConfigError(f"the certificate in TLS_DIR is for {self._identity.uri}, and this process is {node_id}")
         self._grpc_server = grpc.aio.server(options=SERVER_OPTIONS)
+        # After a switch to TLS, the server that has served clear text.
+        self._replaced_server: grpc.aio.Server | None = None
+        self._grpc_handlers: list[grpc.GenericRpcHandler] = []
+        self._tasks = Tasks()
         self._handlers: dict[str, Any] = {}
         self._health = health.aio.HealthServicer()
         self._services: list[str] = []
@@ -63,6 +72,7 @@ class RpcServer:
         self._introspection = _Introspection(node_id)
         add_servicers(self, self._health, self._introspection, _Multiplex(self._respond, self._stopping))
         self._bind_address = bind_address
+        self._host = bind_address.rpartition(":")[0].strip("[]")
         self._is_serving = self._has_fallback = False
         self._probe_port = from_environment(ProbeConfig).port
         self._probes = ProbeServer(
@@ -91,7 +101,8 @@ class RpcServer:
             else:
                 kind = next(kind for kind in _STREAMS if getattr(handler, kind) is not None)
                 wrapped[name] = handler._replace(**{kind: self._stream(method, getattr(handler, kind))})
-        self._grpc_server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler(service, wrapped),))
+        self._grpc_handlers.append(grpc.method_handlers_generic_handler(service, wrapped))
+        self._grpc_server.add_generic_rpc_handlers(self._grpc_handlers[-1:])
 
     async def start(self) -> None:
         """Starts accepting calls. The health service reports NOT_SERVING until `set_serving(True)`."""
@@ -99,8 +110,10 @@ class RpcServer:
         add_servicers(self, reflection.aio.ReflectionServicer([*self._services, reflection.SERVICE_NAME]))
         await self.set_serving(False)
         await self._grpc_server.start()
+        if self._identity is None and isinstance(self.credentials, DeferredTls):
+            self._tasks.start(keep_running(self._switch_to_tls, self.credentials))
         if self._probe_port is not None:
-            await self._probes.start(self._bind_address.rpartition(":")[0].strip("[]"), self._probe_port)
+            await self._probes.start(self._host, self._probe_port)
         log.info("serving", address=self._bind_address, port=self.port)
 
     async def set_serving(self, serving: bool, part: str = "") -> None:
@@ -141,11 +154,35 @@ class RpcServer:
         """Rejects new calls, and gives calls in flight `grace_s` seconds to finish."""
         self._stopping.set()
         await self._health.enter_graceful_shutdown()
+        await self._tasks.close()
+        if self._replaced_server is not None:
+            await self._replaced_server.stop(0)
         await self._grpc_server.stop(grace_s)
         self._probes.close()
 
+    async def _switch_to_tls(self, credentials: DeferredTls) -> None:
+        """gRPC cannot change the credentials of a port, so a second server takes the port over."""
+        while not credentials.has_switched:  # noqa: ASYNC110 another process creates the file
+            await asyncio.sleep(_SWITCH_POLL_S)
+        self._identity = credentials.identity
+        self._replaced_server = self._grpc_server
+        self._tasks.start(self._replaced_server.stop(_SWITCH_GRACE_S))
+        await retry(self._check_port_is_free, on=OSError)
+        server = grpc.aio.server(handlers=self._grpc_handlers, options=SERVER_OPTIONS)
+        bind(server, f"{self._host}:{self.port}", credentials)
+        self._grpc_server = server
+        await server.start()
+        log.info("serving with mutual TLS from now on", port=self.port)
+
+    async def _check_port_is_free(self) -> None:
+        """Raises OSError. gRPC would log each failed attempt to bind as an error."""
+        listen(self._host, self.port).close()
+
     async def _respond(self, method: str, data: bytes, caller: Certificate | None, timeout_s: float) -> bytes:
         """Takes and returns serialized messages. Raises ServiceError."""
+        if caller is None and self._replaced_server is not None:
+            # The connection is from before the switch. A caller with a certificate repeats the call on a new one.
+            cannot_serve(errors.Unavailable(errors.STOPPING), method, None)
         return await self.dispatch(method, data, authenticate(self._identity, caller, method), timeout_s)
 
     async def dispatch(

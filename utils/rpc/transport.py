@@ -1,7 +1,10 @@
 """Opens the gRPC channels and ports of every process, with their credentials and options."""
 
+import contextlib
+import os
 import socket
-from collections.abc import Sequence
+import time
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 import grpc
@@ -11,12 +14,13 @@ from utils.identity.config import TlsConfig
 from utils.identity.files import TlsFiles, TlsMaterial
 from utils.identity.spiffe import Identity
 from utils.observe import metrics
-from utils.retries import Backoff
 
 MESSAGE_BYTES_MAX = 16 * 1024 * 1024
 # A TLS handshake costs far more CPU time than a call. With a short timeout, an overloaded machine would keep repeating
 # handshakes, and so stay overloaded. Calls stop waiting earlier (CONNECT_WAIT_S in stream.py).
 CONNECT_TIMEOUT_S = 5.0
+# After the switch of a DeferredTls, calls wait for this long for a server that is not listening with TLS yet.
+SWITCH_S = 3.0
 # Despite its name, this option is the connect timeout.
 _CONNECT_TIMEOUT_MS = "grpc.min_reconnect_backoff_ms"
 # After a failed call, gRPC keeps dialling the same address, which another node may have taken. Closing the channel does
@@ -78,6 +82,11 @@ class Credentials:
     def certificate(self) -> Certificate | None:
         return None
 
+    @property
+    def switch_remaining_s(self) -> float:
+        """For how much longer an unreachable peer may only be switching to TLS."""
+        return 0.0
+
     def channel(self) -> grpc.ChannelCredentials | None:
         return None
 
@@ -129,12 +138,73 @@ class MutualTls(Credentials):
         return self._files.expiry_error()
 
 
+class DeferredTls(Credentials):
+    """Clear text until the file `switch` exists, and from then on mutual TLS with the files in `directory`.
+
+    All processes of a shop watch the same file, so they switch together, and none restarts. Channels reconnect as they
+    do after a renewal, and an RpcServer binds its port again.
+
+    | during the switch | result |
+    |---|---|
+    | A call is in flight. | It completes on its old connection. |
+    | A server has not switched yet. | Calls wait for it, for up to SWITCH_S. After that, it counts as down. |
+    | A process is down or paused. | It switches when it runs again. |
+    | The file is deleted afterwards. | A running process keeps TLS. |
+    """
+
+    def __init__(self, directory: Path, switch: Path) -> None:
+        """The TLS files must exist before `switch` does. Raises ConfigError if they are needed and invalid."""
+        self._directory = directory
+        self._switch = str(switch)
+        self._tls: Credentials | None = None
+        self._current()
+
+    @property
+    def has_switched(self) -> bool:
+        return self._current() is not CLEAR_TEXT
+
+    @property
+    def version(self) -> object:
+        return self._current().version
+
+    @property
+    def certificate(self) -> Certificate | None:
+        return self._current().certificate
+
+    @property
+    def switch_remaining_s(self) -> float:
+        try:
+            age_s = time.time() - Path(self._switch).stat().st_mtime
+        except OSError:
+            return 0.0
+        # The age is negative after the clock has been set back.
+        return max(0.0, SWITCH_S - abs(age_s))
+
+    def channel(self) -> grpc.ChannelCredentials | None:
+        return self._current().channel()
+
+    def server(self) -> grpc.ServerCredentials | None:
+        return self._current().server()
+
+    def expiry_error(self) -> str | None:
+        return self._tls.expiry_error() if self._tls else None
+
+    def _current(self) -> Credentials:
+        # This runs before every RPC, and os.access is the cheapest test for a missing file.
+        if self._tls is None and os.access(self._switch, os.F_OK):
+            tls = _mutual_tls(self._directory)
+            self.identity = tls.identity
+            self._tls = tls
+        return self._tls or CLEAR_TEXT
+
+
 def _server_configuration(files: TlsMaterial) -> grpc.ServerCertificateConfiguration:
     return grpc.ssl_server_certificate_configuration([(files.key_pem, files.certificate_pem)], files.trusted_pem)
 
 
 CLEAR_TEXT = Credentials()
 _own = CLEAR_TEXT
+_by_address: dict[str, Credentials] = {}
 
 
 def use_credentials(credentials: Credentials) -> None:
@@ -147,11 +217,34 @@ def own_credentials() -> Credentials:
     return _own
 
 
+@contextlib.contextmanager
+def calling_with(credentials: Credentials, addresses: Iterable[str]) -> Iterator[None]:
+    """Gives a process without credentials of its own a default for these addresses. A test may call several shops."""
+    added = dict.fromkeys(addresses, credentials)
+    _by_address.update(added)
+    try:
+        yield
+    finally:
+        for address in added:
+            _by_address.pop(address, None)
+
+
+def credentials_for(address: str) -> Credentials:
+    """Returns the default credentials of a channel to `address`."""
+    return _by_address.get(address, _own) if _own is CLEAR_TEXT else _own
+
+
 def credentials_from(config: TlsConfig) -> Credentials:
     """Returns the credentials that `config` selects. Raises ConfigError if the TLS setup is invalid."""
     if config.mutual_tls == "off" or not config.tls_dir:
         return CLEAR_TEXT
-    files = TlsFiles(Path(config.tls_dir))
+    if config.tls_switch:
+        return DeferredTls(Path(config.tls_dir), Path(config.tls_switch))
+    return _mutual_tls(Path(config.tls_dir))
+
+
+def _mutual_tls(directory: Path) -> MutualTls:
+    files = TlsFiles(directory)
 
     def expires_at() -> float:
         return files.current().certificate.not_after.timestamp()
@@ -168,7 +261,7 @@ def open_channel(address: str, credentials: Credentials | None = None, *, stretc
     A handshake may take `stretch` times CONNECT_TIMEOUT_S.
     """
     name, _, address = address.rpartition("@")
-    credentials = credentials or _own
+    credentials = credentials or credentials_for(address)
     timeout_ms = int(stretch * CONNECT_TIMEOUT_S * 1_000)
     stretched = dict(CHANNEL_OPTIONS) | {_CONNECT_TIMEOUT_MS: timeout_ms}
     options = [*stretched.items(), *PROXY_OPTIONS, *credentials.options]
@@ -204,9 +297,3 @@ def listen(host: str, port: int) -> socket.socket:
     return socket.create_server(
         (host, port), family=family, dualstack_ipv6=host == "::" and socket.has_dualstack_ipv6()
     )
-
-
-def backoff_s(attempt: int, longest_s: float = 0.32) -> float:
-    """The released form of `utils.retries.Backoff`. It also counts the retry in the metrics."""
-    metrics.record("bookstore.retries")
-    return Backoff(longest_s=longest_s).delay_s(attempt)

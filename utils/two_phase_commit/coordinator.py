@@ -203,8 +203,6 @@ class Coordinator:
             return self.state is AttemptState.ABORTING and self.decision is None
         return attempt.number < self.attempt.number
 
-    has_given_up = has_abandoned  # a released name
-
     def _awaits(self, participant: str, attempt: Attempt) -> bool:
         return self.state is AttemptState.PREPARING and attempt == self.attempt and participant not in self._votes
 

@@ -103,21 +103,27 @@ class ImportJob:
                 on_outline=lambda outline: setattr(self, "outline", outline),
                 choices=options.choices,
                 recall=None if options.forget else partial(imports.read_memory, self._shop),
-                is_strict=True,
             )
         except UnclearListError as error:
             self.rows = error.guessed
         self.outline = Outline(self.outline.sheets, self.rows.columns)
         try:
             self.preview = imports.preview_import(
-                self._shop, self.rows, again=options.again, restore=options.restore, counts=self.rows.choices.counts
+                self._shop,
+                self.rows,
+                again=options.again,
+                restore=options.restore,
+                counts=self.rows.choices.counts,
+                corrects=self.rows.choices.corrects,
             )
         except ShopError as error:
             self._ask(self.rows, needs_meaning=error.argument == "counts")
             raise
-        is_unclear = bool(self.preview.unclear) and not self.preview.needs_again
         rows = self.rows.asking_for_titles() if self.preview.lacks_titles else self.rows
-        self._ask(rows, needs_meaning=is_unclear or bool(self.preview.totals))
+        self._ask(rows, needs_meaning=self.preview.needs_meaning or bool(self.preview.totals))
+        # Until the other questions are answered, the list's books and quantities are only a guess.
+        if self.preview.delivery_question and not self.is_unclear:
+            self._ask(rows.asking(self.preview.delivery_question), needs_meaning=False)
         self.counts, self.books_total = self.preview.counts(), len(self.preview.changes)
         self.rows_refused = len({problem.row for problem in self.preview.problems})
 

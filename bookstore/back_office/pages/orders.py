@@ -108,6 +108,10 @@ class Order:
         return withdrawals.refund_by_ms(self.record, display_settings().time_zone)
 
     @property
+    def is_held_for_test_card(self) -> bool:
+        return order_facts.is_held_for_test_card(self.record, display_settings())
+
+    @property
     def is_for_collection(self) -> bool:
         return parcels.is_for_collection(shop(), self.record)
 
@@ -152,7 +156,9 @@ class Order:
             badges.append(("Fraud risk", "bad"))
         # Packed books stay ready while something holds them.
         parcel = FulfilmentState.READY if record.is_ready else record.fulfilment
-        if parcel in _PARCEL_BADGES and not (self.is_counter_sale and parcel is FulfilmentState.COLLECTED):
+        if self.is_held_for_test_card:
+            badges.append(("Test card", "bad"))
+        elif parcel in _PARCEL_BADGES and not (self.is_counter_sale and parcel is FulfilmentState.COLLECTED):
             badges.append(_PARCEL_BADGES[parcel])
         return badges
 
@@ -315,7 +321,11 @@ def print_slips() -> ResponseReturnValue:
         ids = [record.order_id for record in waiting[:SLIPS_MAX]]
         return redirect(url_for(".print_slips", order=ids, more=len(waiting) > SLIPS_MAX or None), 303)
     records = [load(each).record for each in chosen]
-    printout = parcels.printout(shop(), records, display_settings(), logo_url=url_for("invoices.logo"))
+    # The form of orders that could not be marked returns with all that was typed, and without asking Stripe again.
+    is_repeat = request.method == "POST"
+    printout = parcels.printout(
+        shop(), records, display_settings(), logo_url=url_for("invoices.logo"), is_repeat=is_repeat
+    )
     printed = map(Order, printout.records)
     unmarked = [order for order in printed if order.record.allows(Transition.MARK_READY) or new_link(order)]
     sandbox = [record.number for record in printout.records if order_facts.sandbox_warning(record)]

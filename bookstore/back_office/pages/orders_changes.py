@@ -18,9 +18,10 @@ from bookstore.back_office.display import count, money
 from bookstore.back_office.pages.accounts import parse_day
 from bookstore.back_office.pages.orders import SLIPS_MAX, Order, blueprint, load, new_link, print_slips, show
 from bookstore.back_office.pages.posted_refund import make_refund
+from bookstore.shop.confirmation import UnconfirmedError
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.fulfilment import collection, delivery, packing, parcels, privacy
-from bookstore.shop.fulfilment.payment_check import check_payments
+from bookstore.shop.fulfilment.clearance import check_clearance
 from bookstore.shop.sales import bills, emails, notes, refunds, withdrawals
 from shop_rules.accounts.ledger import entries_of
 from shop_rules.changes.money import KeepRest
@@ -49,6 +50,8 @@ def _change(
                 message = change(order)
             except refunds.OtherAmountError as question:
                 return refund_form(order.id, question.amount_cents)
+            except UnconfirmedError:
+                raise
             except ShopError as error:
                 _show_error(order, error)
                 return page(order.id)
@@ -179,13 +182,14 @@ def ship(order: Order) -> str:
     if order.record.is_sent and not link:
         raise InvalidInputError("enter the tracking number or link", argument="tracking_url")
     packing.mark_shipped(
-        shop(), order.id, operator=operator(), tracking_url=link, packing_list=_new_packing_list(), warn=_warn
+        shop(),
+        order.id,
+        operator=operator(),
+        tracking_url=link,
+        packing_list=_new_packing_list(),
+        confirm=forms.text("confirm"),
     )
     return _packed(order, link)
-
-
-def _warn(text: str) -> None:
-    flash(text, "notice")
 
 
 def _new_packing_list() -> str:
@@ -214,7 +218,9 @@ def unship(order: Order) -> str:
 
 @_change("ready")
 def mark_ready(order: Order) -> str:
-    collection.mark_ready(shop(), order.id, operator=operator(), packing_list=_new_packing_list(), warn=_warn)
+    collection.mark_ready(
+        shop(), order.id, operator=operator(), packing_list=_new_packing_list(), confirm=forms.text("confirm")
+    )
     return _packed(order)
 
 
@@ -228,7 +234,12 @@ def mark_not_ready(order: Order) -> str:
 def mark_collected(order: Order) -> str:
     tender = _tender() if order.due_cents else None
     collection.mark_collected(
-        shop(), order.id, operator=operator(), packing_list=_new_packing_list(), tender=tender, warn=_warn
+        shop(),
+        order.id,
+        operator=operator(),
+        packing_list=_new_packing_list(),
+        tender=tender,
+        confirm=forms.text("confirm"),
     )
     payment = f", with a payment of {money(order.due_cents, order.currency)}" if tender else ""
     return f"Marked order {order.number} as collected{payment}."
@@ -248,7 +259,7 @@ def ship_many() -> ResponseReturnValue:
         raise InvalidInputError(f"choose from 1 to {SLIPS_MAX} orders")
     records = [load(order_id).record for order_id in order_ids]
     unfillable = parcels.unfillable_orders(shop(), records)
-    payments = check_payments(shop(), records, _warn)
+    clearance = check_clearance(shop(), records)
     packing_list = _new_packing_list()
 
     marked = Counter[str]()
@@ -261,8 +272,9 @@ def ship_many() -> ResponseReturnValue:
             continue
         try:
             _check_packable(order, unfillable)
-            payments.require_standing(order.record)
-            packing.mark_packed(shop(), order.record, operator=operator(), tracking_url=link, packing_list=packing_list)
+            packing.mark_packed(
+                shop(), order.record, clearance, operator=operator(), tracking_url=link, packing_list=packing_list
+            )
         except ShopError as error:
             _show_error(order, error, field=f"tracking_url_{order.id}")
             if isinstance(error, UnavailableError):

@@ -14,13 +14,13 @@ from functools import partial
 from typing import Final
 
 import msgspec
-from flask import Blueprint, Response, abort, g, render_template, request, url_for
+from flask import Blueprint, Response, abort, g, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import display_settings, shop
 from bookstore.back_office.pages import settings_words as words
-from bookstore.shop import settings, storage
+from bookstore.shop import catching_up, settings, storage
 from bookstore.shop.books.cover_images import FILE_BYTES_MAX
 from bookstore.shop.books.publishers import books_by_publisher
 from bookstore.shop.checks import delivery_prices, duties
@@ -75,6 +75,26 @@ def notice_image() -> Response:
     return Response(display_settings().notice.image or abort(404), mimetype="image/png")
 
 
+@blueprint.post("/test-mode")
+def test_mode() -> ResponseReturnValue:
+    settings.return_to_test_mode(shop(), confirm=forms.text("confirm"))
+    here = url_for(".edit", section="payments")
+    return forms.done("Your shop is in test mode again.", here, link=here)
+
+
+@blueprint.get("/catch-up")
+def catch_up() -> ResponseReturnValue:
+    if not _current().is_catching_up:
+        return redirect(url_for("today.index"))
+    return render_template("settings/catch_up.html", catching_up=catching_up, words=words, is_live=True)
+
+
+@blueprint.post("/catch-up")
+def reopen() -> ResponseReturnValue:
+    catching_up.reopen(shop(), confirm=forms.text("confirm"))
+    return forms.done("Reopened the shop.", url_for("today.index"))
+
+
 @blueprint.get(_SECTION)
 def edit(section: str) -> str:
     current = _current()
@@ -100,7 +120,7 @@ def save(section: str) -> ResponseReturnValue:
             if review.is_stale:
                 forms.show_error(RefusedError("these settings were changed after you opened the page"))
             return _render(section, fields, review)
-        settings.apply_settings(shop(), review.preview, keep_prices=True)
+        settings.apply_settings(shop(), review.preview, keep_prices=True, confirm=forms.text("confirm"))
     except InvalidSettingsError as error:
         for field, cause in error.problems.items():
             forms.show_error(words.problem(field, cause, section), field)
@@ -148,6 +168,7 @@ def _review(section: str, fields: form.Fields) -> Review:
     preview = settings.preview_settings(shop(), form.read_form(current, section, fields))
     if preview.before != current:
         raise storage.ConflictError("the settings changed between two reads")
+    settings.check_settings(preview, keep_prices=True)
     # A form that changes nothing may be the repetition of one whose response was lost.
     is_stale = bool(preview.changes) and forms.text("seen") != form.fingerprint(current, section)
     return Review(preview, list(words.warnings(shop(), preview)), is_stale)

@@ -40,6 +40,7 @@ SECTIONS: Final = {
 STEPS: Final = {
     "details": "Enter your shop’s details",
     "delivery": "Choose your currency and delivery prices",
+    "tax": "Enter your tax rate",
     "books": "Add your books",
     "terms": "Write your terms",
     "email": "Check that email works",
@@ -93,10 +94,10 @@ def problem(field: str, cause: SettingsProblem, section: str) -> str:
 
 
 def saved(preview: SettingsPreview, section: str) -> str:
-    if preview.before.is_live != preview.after.is_live:
-        return "Your shop is live." if preview.after.is_live else "Your shop is in test mode again."
-    if preview.before.pause.active != preview.after.pause.active:
-        return "Paused online orders." if preview.after.pause.active else "Your shop takes online orders again."
+    if preview.goes_live:
+        return "Your shop is live."
+    if preview.before.is_paused != preview.after.is_paused:
+        return "Paused online orders." if preview.after.is_paused else "Your shop takes online orders again."
     labels = [setting(change.key).label for change in preview.changes]
     changed = ", ".join(labels[:10]) + "…" * (len(labels) > 10)
     return f"Saved {SECTIONS[section]}" + (f": {changed}." if changed else ".")
@@ -107,17 +108,17 @@ def warnings(shop: Shop, preview: SettingsPreview) -> Iterator[str]:
     before = preview.before
     after = preview.after
     if preview.repairs:
-        yield "All other settings return to their defaults, and the shop is in test mode until you choose payments."
+        yield "All other settings return to their defaults, including your payment methods."
     if preview.changes_currency and (preview.own_books or preview.sample_books):
         advice = " Correct your prices right after you save." if preview.own_books else ""
         yield f"The prices of your books are not converted. {preview.price_example('becomes')}.{advice}"
-    if after.is_live and not before.is_live:
+    if preview.goes_live:
         yield from _about_going_live(shop, preview)
     known = delivery_prices.warnings(before)
     yield from (warning for warning in delivery_prices.warnings(after) if warning not in known)
     yield from duties.warnings(before, after, partial(books_by_publisher, shop))
-    if before.is_live and not after.is_live:
-        yield "Your shop returns to test mode: payments are simulated, so anybody can order without paying."
+    if before.payment_methods and not after.payment_methods:
+        yield "Without a payment method, your shop takes no online orders."
     if preview.needs_stripe_check:
         cause = stripe_problem(shop, after.currency)
         if cause:

@@ -9,17 +9,15 @@ from typing import Final
 
 from flask import Blueprint, render_template
 
+from bookstore.back_office import faults
 from bookstore.back_office.context import config, display_settings, results, shop
 from bookstore.back_office.pages.orders import start_listing
 from bookstore.shop.books import browsing, levels, publishers
-from bookstore.shop.checks import duties, health, public_certificate
+from bookstore.shop.checks import duties, health
 from bookstore.shop.connection import Shop
 from bookstore.shop.sales import accounts, order_facts, orders, reports, withdrawals
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.settings.schema import ShopSettings
-from utils.cluster.topology import split_addresses
-from utils.config import from_environment
-from utils.storage.postgres_stand_in import StandIn
 
 blueprint = Blueprint("today", __name__)
 
@@ -59,21 +57,19 @@ def index() -> str:
     calls = start_listing("to-pack", "ready", "unpaid", "withdrawn", "attention", "review")
     calls["late_mail"] = pool.submit(reports.orders_with_late_mail, connection)
     calls["backup"] = pool.submit(health.last_backup, connection)
-    calls["https"] = pool.submit(public_certificate.problem, config().tls_proxy, config().origin)
+    calls["installation"] = pool.submit(faults.of_installation, config())
     calls["low_stock"] = pool.submit(browsing.low_stock, connection, count=_SHOWN)
     calls["missing"] = pool.submit(_missing, connection)
     settings = display_settings()
-    calls["problems"] = pool.submit(health.problems, connection, _nodes(), settings)
+    calls["problems"] = pool.submit(faults.of_services, connection, config(), settings)
     if settings.is_live:
         calls["unmet_duties"] = pool.submit(_unmet_duties, connection, settings)
     today = reports.today(settings.time_zone)
     calls["sales"] = pool.submit(accounts.daily_totals, connection, today, _CHART_DAYS, settings)
     pool.shutdown(wait=False)
     parts = results(calls, _WAIT_S)
-    if parts["https"]:
-        parts["problems"] = [health.HealthProblem("node", parts["https"]), *(parts["problems"] or ())]
-    if notice := from_environment(StandIn).notice():
-        parts["problems"] = [health.HealthProblem("records", notice), *(parts["problems"] or ())]
+    if parts["installation"]:
+        parts["problems"] = [*parts["installation"], *(parts["problems"] or ())]
     return render_template(
         "today/index.html",
         **parts,
@@ -84,6 +80,7 @@ def index() -> str:
         chart=parts["sales"] and _Chart(parts["sales"]),
         summary=_summary,
         is_overdue=order_facts.is_overdue,
+        is_held_for_test_card=order_facts.is_held_for_test_card,
         refund_by_ms=_refund_by_ms,
         late_minutes=reports.MAIL_LATE_AFTER_S // 60,
     )
@@ -97,18 +94,6 @@ def _missing(connection: Shop) -> tuple[browsing.BookPage, list[str]]:
 
 def _unmet_duties(connection: Shop, settings: ShopSettings) -> list[duties.Duty]:
     return [duty for duty in duties.duties(settings, lambda: publishers.books_by_publisher(connection)) if duty.gap]
-
-
-def _nodes() -> health.Nodes:
-    return health.Nodes(
-        database=config().db_nodes,
-        queue=config().order_queue,
-        executors=config().order_executor,
-        payment=split_addresses(config().payment_service),
-        verification=split_addresses(config().transaction_verification),
-        fraud_detection=split_addresses(config().fraud_detection),
-        suggestions=split_addresses(config().suggestions),
-    )
 
 
 def _alerts(*pages: orders.OrderPage | None) -> list[tuple[OrderRecord, list[str]]]:

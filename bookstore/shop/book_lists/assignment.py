@@ -23,7 +23,7 @@ from bookstore.shop.book_lists.counts import is_recount, may_be_counts
 from bookstore.shop.book_lists.currencies import foreign_currency, shop_currency
 from bookstore.shop.book_lists.headings import Fit, Meaning, currency_of, meaning_of
 from bookstore.shop.book_lists.layouts import DATA, FIELDS, IDENTIFIERS, Layout, field_of, find_layout, is_listed
-from bookstore.shop.book_lists.questions import Answer, Ask, Question, quoted, refuse
+from bookstore.shop.book_lists.questions import Answer, Ask, Question, quoted
 from bookstore.shop.book_lists.remarks import is_for_remarks
 from bookstore.shop.book_lists.statuses import status_question, status_role, with_unused_statuses
 
@@ -55,19 +55,6 @@ class _Decided(msgspec.Struct, frozen=True):
     @property
     def all_columns(self) -> set[Column]:
         return self.without_role.union(*self.by_role.values())
-
-
-def assign_columns(
-    table: FileTable,
-    row: int,
-    headings: Sequence[str],
-    chosen: Mapping[str, str],
-    defaulted: Collection[str],
-    *,
-    ask: Ask = refuse,
-) -> Header:
-    """The released form of `apply_choices`."""
-    return apply_choices(table, row, headings, Choices(columns=chosen, defaults=dict.fromkeys(defaulted, "")), ask)
 
 
 def apply_choices(table: FileTable, row: int, headings: Sequence[str], choices: Choices, ask: Ask) -> Header:

@@ -28,6 +28,9 @@ class Comparison:
 
     `counts` is what a plain quantity means. `committed` has the committed copies by book key. If it is None, they
     cannot be known, and every total sets the available copies.
+
+    If the list corrects a delivery, `already_delivered` has that delivery's copies by book id, and only the difference
+    is added. `has_rejected_rows` means that the list had further rows, which could not be read.
     """
 
     def __init__(
@@ -44,6 +47,8 @@ class Comparison:
         export_is_old: bool = False,
         counts: Counts | None = None,
         committed: Mapping[str, int] | None = None,
+        already_delivered: Mapping[str, int] = {},
+        has_rejected_rows: bool = False,
     ) -> None:
         self._other_keys = other_keys
         self._again = again
@@ -53,6 +58,7 @@ class Comparison:
         self._export_is_old = export_is_old
         self._counts = counts
         self._committed = committed
+        self._already_delivered = already_delivered
         self._index = BookIndex(shop, rows)
         self._rows_by_key: dict[str, int] = {}
         self._left_out = 0
@@ -76,8 +82,13 @@ class Comparison:
         self.totals: list[tuple[ShopBook, int]] = []
         # How to record each change of stock. A new book with a plain quantity has no entry.
         self.kinds: dict[str, MovementKind] = {}
+        # The copies that the list says were delivered, by book id. They include all the copies of a new book.
+        self.delivered: dict[str, int] = {}
+        self.warnings: list[str] = []
 
         self._plan_all(rows, rows_done)
+        if already_delivered and not rows_done:
+            self._plan_unlisted(has_rejected_rows=has_rejected_rows or bool(self.problems))
 
     def listed_books(self) -> list[ShopBook]:
         """Returns the books of the accepted rows, as they will be after the import."""
@@ -98,6 +109,26 @@ class Comparison:
         if self._left_out:
             rows_are = "1 row is" if self._left_out == 1 else f"{self._left_out:,} rows are"
             self.notes.insert(0, f"{rows_are} left out because the status is not “for sale”.")
+
+    def _plan_unlisted(self, *, has_rejected_rows: bool) -> None:
+        """Removes the delivered copies of the books that the corrected list no longer has.
+
+        These writes come first, so an import that has completed any row has also completed them.
+        """
+        others = (book for key, book in self._index.by_key.items() if key not in self._rows_by_key)
+        unlisted = [book for book in others if book.book_id in self._already_delivered]
+        if has_rejected_rows:
+            self.warnings += (
+                f"“{book.title}” keeps its delivered copies, because a row with a problem may be about it."
+                for book in unlisted
+            )
+            return
+        changes = [BookChange(book, self._with_delivery(book, 0)) for book in unlisted]
+        changes = [change for change in changes if change.is_visible]
+        self.delivered |= {book.book_id: 0 for book in unlisted}
+        self.positions |= {change.after.key: 0 for change in changes}
+        self.changes = changes + self.changes
+        self.writes = changes + self.writes
 
     def _note_written(self, row: BookRow) -> None:
         """Notes the book of a row that an interrupted import has written, so that a later duplicate is detected."""
@@ -123,6 +154,10 @@ class Comparison:
         else:
             after = self._updated(_without_needless_defaults(row, before), before)
         self._rows_by_key[after.key] = row.row
+        if before is None:
+            self.delivered[after.book_id] = after.copies
+        elif row.copies_added is not None and row.for_sale is not False:
+            self.delivered[after.book_id] = row.copies_added
         change = BookChange(before, after)
         if change.is_visible:
             self.changes.append(change)
@@ -194,11 +229,22 @@ class Comparison:
             return row.copies_on_hand, Counts.ON_HAND
         return row.copies, row.counts or self._counts
 
+    def _with_delivery(self, book: ShopBook, copies: int) -> ShopBook:
+        earlier = self._already_delivered.get(book.book_id, 0)
+        difference = copies - earlier
+        if earlier and book.copies + difference < 0:
+            self.warnings.append(
+                f"The correction lowers the stock of “{book.title}” by {-difference:,}, but only {book.copies:,} "
+                "can be removed, because the rest were sold or ordered. Count this book."
+            )
+            difference = -book.copies
+        _check_stock(book.copies + difference)
+        self.kinds[book.key] = MovementKind.CORRECTION if earlier else MovementKind.DELIVERY
+        return book.with_copies_added(difference)
+
     def _with_stock(self, row: BookRow, book: ShopBook, after: ShopBook) -> ShopBook:
         if row.copies_added is not None:
-            _check_stock(book.copies + row.copies_added)
-            self.kinds[book.key] = MovementKind.DELIVERY
-            return after.with_copies_added(row.copies_added)
+            return self._with_delivery(after, row.copies_added)
         total, counts = self._total(row)
         knows_orders = self._committed is not None
         has_count = row.copies_on_hand is not None or (knows_orders and row.counts is Counts.ON_HAND)

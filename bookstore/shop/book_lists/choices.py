@@ -1,4 +1,4 @@
-"""What the owner has said about the columns of a list."""
+"""What the owner has said about a list and its columns."""
 
 from collections.abc import Mapping, Sequence
 from typing import Final
@@ -28,6 +28,8 @@ class Choices(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     # For each column that is read by its values, maps each value to one of VALUE_MEANINGS.
     values: Mapping[str, Mapping[str, str]] = {}
     counts: Counts | None = None
+    # The id of the delivery that the list corrects, or "" if it is a new delivery.
+    corrects: str | None = None
 
     @property
     def names(self) -> set[str]:
@@ -53,10 +55,13 @@ class Choices(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         elif newer.counts and "received" in columns:
             columns["copies"] = columns.pop("received")
         values = {name: {**self.values.get(name, {}), **each} for name, each in newer.values.items()}
+        keeps_quantities = QUANTITIES.isdisjoint(newer.columns)
+        corrects = self.corrects if keeps_quantities else None
         return Choices(
             columns={**columns, **newer.columns},
             defaults={**self.defaults, **newer.defaults},
             ignored=(*(name for name in self.ignored if name not in names), *newer.ignored),
             values={name: each for name, each in self.values.items() if name not in names} | values,
-            counts=newer.counts or (self.counts if QUANTITIES.isdisjoint(newer.columns) else None),
+            counts=newer.counts or (self.counts if keeps_quantities else None),
+            corrects=corrects if newer.corrects is None else newer.corrects,
         )

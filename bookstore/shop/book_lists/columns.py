@@ -128,11 +128,6 @@ def suggestions(field: str, columns: Iterable[Column], body: Sequence[Row]) -> l
     return sorted(scores, key=scores.__getitem__, reverse=True)
 
 
-def suggestion(field: str, columns: Iterable[Column], body: Sequence[Row]) -> Column | None:
-    """The released form of `suggestions`."""
-    return next(iter(suggestions(field, columns, body)), None)
-
-
 def suitability(field: str, values: set[str]) -> float:
     if field == "title":
         return sum(map(_title_score, values))

@@ -92,7 +92,3 @@ def _whole(spelling: str) -> str:
     """Returns a pattern that does not match within a word, or within another currency's symbol such as US$."""
     before = f"(?<!{_LETTER})" if spelling[0].isalpha() else "" if spelling == "€" else "(?<!(?-i:[A-Z]))"
     return before + re.escape(spelling) + (f"(?!{_LETTER})" if spelling[-1].isalpha() else "")
-
-
-# The released name for the currency of a shop without settings.
-SHOP_CURRENCY: Final = _currency(CURRENCY_CODE)

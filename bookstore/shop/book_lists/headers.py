@@ -4,7 +4,6 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-from bookstore.shop.book_lists.assignment import assign_columns
 from bookstore.shop.book_lists.cells import FileTable, Row
 from bookstore.shop.book_lists.columns import (
     COLUMNS_MAX,
@@ -17,7 +16,6 @@ from bookstore.shop.book_lists.columns import (
 from bookstore.shop.book_lists.headings import meaning_of
 from bookstore.shop.book_lists.identifiers import is_isbn
 from bookstore.shop.book_lists.layouts import IDENTIFIERS, field_of, find_layout
-from bookstore.shop.book_lists.questions import Ask, refuse
 from bookstore.shop.book_lists.texts import repair_mojibake, shown
 from bookstore.shop.errors import InvalidInputError
 from utils.domain import spelling
@@ -37,18 +35,6 @@ class _Candidate(NamedTuple):
     width: int
     header_index: int
     headings: list[str]
-
-
-def find_table(
-    tables: Sequence[FileTable],
-    sheet: str | None,
-    chosen: Mapping[str, str],
-    defaults: Mapping[str, str],
-    ask: Ask = refuse,
-) -> tuple[FileTable, Header]:
-    """Returns the table that contains the books, and its header. Raises InvalidInputError."""
-    table, row, headings = locate_table(tables, sheet, chosen, defaults)
-    return table, assign_columns(table, row, headings, chosen, defaults.keys(), ask=ask)
 
 
 def locate_table(

@@ -24,7 +24,7 @@ from bookstore.shop.book_lists.columns import (
     named_column,
 )
 from bookstore.shop.book_lists.headings import Fit, meaning_of
-from bookstore.shop.book_lists.remarks import hint_examples, is_for_remarks
+from bookstore.shop.book_lists.remarks import hint_examples, is_for_remarks, may_withdraw
 from bookstore.shop.book_lists.surroundings import Context
 from bookstore.shop.book_lists.texts import plain
 
@@ -76,7 +76,10 @@ class Memory(msgspec.Struct, frozen=True, omit_defaults=True):
                 seen[name] = _with_values(self.seen.get(name, frozenset()), column, body)
 
         counts = choices.counts if choices.names else None
-        return Memory(choices=replace(choices, defaults={}, counts=counts), seen=seen)
+        # Without this default, the answer that leaves out a supplier's stock would reject the next file's new books.
+        starts_empty = choices.columns.get("copies") == "" and choices.defaults.get("copies") == "0"
+        defaults = {"copies": "0"} if starts_empty else {}
+        return Memory(choices=replace(choices, defaults=defaults, counts=counts, corrects=None), seen=seen)
 
 
 # Returns what is remembered under a key.
@@ -113,7 +116,10 @@ def _checksums(column: Column, body: Sequence[Row], *, is_free_text: bool) -> di
     cells = {row[column.index] if column.index < len(row) else "" for row in body}
     values = {plain(cell).strip() for cell in cells}
     kinds = hint_examples(values)
-    if any(values) and not is_free_text:
+    if is_free_text:
+        # To ignore "sold as seen" says nothing about "sold 3 May".
+        values = set(filter(may_withdraw, values))
+    if any(values):
         kinds |= {_kind(value): value for value in sorted(values)}
     return {zlib.crc32(kind.encode(errors="replace")): value for kind, value in kinds.items()}
 

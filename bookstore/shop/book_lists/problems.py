@@ -7,9 +7,6 @@ import msgspec
 
 from bookstore.shop.errors import InvalidInputError
 
-# ListError is an alias for backward compatibility. The error rejects a whole file.
-ListError = InvalidInputError
-
 _ROWS_NAMED: Final = 5
 
 

@@ -27,6 +27,9 @@ _WORDING: Final = {
     "price": _Wording("Which prices do you sell at?", "sell at the prices in “{}”", "import no prices"),
     "copies": _Wording("What do the quantities mean?", "set the stock to “{}”", "import no quantities"),
     "status": _Wording("Which books are for sale?", "let “{}” take books off sale", "ignore this"),
+    "location": _Wording("Are these books for sale?", "offer them, and read “{}” only as their shelf", ""),
+    "condition": _Wording("Are these books for sale?", "offer them, and read “{}” only as their condition", ""),
+    "delivery": _Wording("Does this list correct an earlier delivery?", "", ""),
 }
 _ORDER: Final = dict.fromkeys(("title", "copies", "price", *FIELDS, *QUALIFYING))
 _TOTALS: Final = {
@@ -102,9 +105,11 @@ class Question(msgspec.Struct, frozen=True):
     def __str__(self) -> str:
         choices = []
         for answer in self.answers():
-            prefix = "the default " if answer.defaults else ""
-            for field, value in (answer.columns or answer.defaults).items():
-                choices.append(f'{prefix}{field}="{value}" to {answer.effect}')
+            options = [f'{field}="{name}"' for field, name in answer.columns.items()]
+            options += [f'the default {field}="{value}"' for field, value in answer.defaults.items()]
+            if answer.corrects is not None:
+                options.append(f'corrects="{answer.corrects}"')
+            choices.append(f"{' and '.join(options)} to {answer.effect}")
         return f"{self.reason}: choose {', or '.join(choices) or 'a column'}"
 
 

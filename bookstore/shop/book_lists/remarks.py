@@ -6,7 +6,7 @@ Only a status that fills its cell has a certain meaning. "Sold 12 Dec" and "sold
 from collections.abc import Iterable
 from typing import Final
 
-from bookstore.shop.book_lists.headings import Fit, meaning_of, phrases_in, words_of
+from bookstore.shop.book_lists.headings import Fit, has_phrase, meaning_of, phrases_in, words_of
 from bookstore.shop.book_lists.layouts import DATA, is_listed, status_of
 
 # A longer text is about the book's content, where anything can be sold or used.
@@ -21,6 +21,11 @@ def is_for_remarks(heading: str) -> bool:
 
 def is_withdrawing(text: str) -> bool:
     return is_listed(text, DATA.withdrawing_remarks)
+
+
+def may_withdraw(text: str) -> bool:
+    """Returns whether the text is short, and has a word such as "sold"."""
+    return bool(hints_in(text)) and has_phrase(words_of(text), DATA.withdrawing_remarks)
 
 
 def hints_in(text: str) -> list[str]:

@@ -11,7 +11,7 @@ from bookstore.shop.book_lists.assignment import apply_choices
 from bookstore.shop.book_lists.body import body_of
 from bookstore.shop.book_lists.book_row import BookRow
 from bookstore.shop.book_lists.cells import ROWS_MAX, Cell, FileTables, Row, is_empty
-from bookstore.shop.book_lists.choices import FOR_SALE, USED, Choices
+from bookstore.shop.book_lists.choices import FOR_SALE, QUANTITIES, USED, Choices
 from bookstore.shop.book_lists.columns import COLUMNS_MAX, Column, Header, suitability
 from bookstore.shop.book_lists.currencies import shop_currency
 from bookstore.shop.book_lists.headers import locate_table
@@ -21,11 +21,14 @@ from bookstore.shop.book_lists.layouts import FIELDS, IDENTIFIERS, QUALIFYING, f
 from bookstore.shop.book_lists.memory import Memory, Recall, memory_key
 from bookstore.shop.book_lists.numbers import decimal_mark
 from bookstore.shop.book_lists.offers import OfferReader
+from bookstore.shop.book_lists.onix.questions import ask_about_supply
 from bookstore.shop.book_lists.outline import OutlineColumn, describe
 from bookstore.shop.book_lists.problems import FieldsError, Notes, RowProblem
 from bookstore.shop.book_lists.questions import Question, merged, still_open
 from bookstore.shop.book_lists.records import Record, RecordMaker
+from bookstore.shop.book_lists.remarks import may_withdraw
 from bookstore.shop.book_lists.repeated_rows import Part, added_up
+from bookstore.shop.book_lists.statuses import ask_about_attributes
 from bookstore.shop.book_lists.surroundings import check_surroundings, context_of
 from bookstore.shop.book_lists.variants import Variants
 from bookstore.shop.errors import InvalidInputError
@@ -63,10 +66,12 @@ class BookRows(msgspec.Struct, frozen=True):
     def open_columns(self, *, is_strict: bool = True) -> list[OutlineColumn]:
         """Returns the columns that lack a meaning, and that no question is about.
 
-        Without `is_strict`, those are only the columns in which some values have a meaning and others do not.
+        Without `is_strict`, those are only the columns in which some values have a meaning and others do not, and those
+        with a value that has a word such as "sold" or "reserved".
         """
         asked = {column.name for question in still_open(self.questions) for column in question.columns}
-        return [each for each in self.columns if each.is_open and each.name not in asked and (is_strict or each.field)]
+        columns = [each for each in self.columns if each.is_open and each.name not in asked]
+        return [each for each in columns if is_strict or each.field or any(map(may_withdraw, each.doubtful_values))]
 
     def asking_for_titles(self) -> "BookRows":
         """Adds a question that offers the likeliest unknown column as the titles. Use it if new books lack a title."""
@@ -74,6 +79,9 @@ class BookRows(msgspec.Struct, frozen=True):
         if "title" in {*self.sources, *self.choices.columns} or not any(words.values()):
             return self
         question = Question("title", "a new book needs a title", [Column(0, max(words, key=words.__getitem__))])
+        return self.asking(question)
+
+    def asking(self, question: Question) -> "BookRows":
         return replace(self, questions=[question, *self.questions])
 
 
@@ -103,7 +111,6 @@ def read_rows(
     """
     given = choices or Choices(columns=columns, defaults=defaults)
     _check_fields(given.columns, (*FIELDS, *QUALIFYING), "column")
-    default_values = _default_values(given.defaults)
     table, row, headings = locate_table(tables.tables, sheet, given.columns, given.defaults)
     if len(table.rows) - row > ROWS_MAX:
         raise InvalidInputError(f"the file has more than {ROWS_MAX:,} rows: import it in parts")
@@ -113,13 +120,18 @@ def read_rows(
     memory = recall(key) if recall and key else Memory()
     choices, unseen = memory.applied_to(headings, below)
     choices = choices.updated(given.for_headings(headings))
+    default_values = _default_values(choices.defaults)
 
     questions: list[Question] = []
     header = apply_choices(table, row, headings, choices, questions.append)
     check_surroundings(table, header, tables.file_name, choices.columns.keys(), questions.append)
+    ask_about_attributes(header, below, given.columns.keys(), questions.append)
+    if tables.layout == "ONIX":
+        ask_about_supply(header, below, given.columns.keys(), questions.append)
     notes = Notes()
     body, misaligned = body_of(table, header, notes)
-    outline = describe(header, [cells for _, cells in body], unseen)
+    with_rivals_ignored = replace(header, ignored={*header.ignored, *_rivals(header, given.columns)})
+    outline = describe(with_rivals_ignored, [cells for _, cells in body], unseen)
     if is_strict:
         if len(outline) > COLUMNS_MAX:
             raise InvalidInputError(f"the file has data in more than {COLUMNS_MAX} columns: delete the unused ones")
@@ -144,6 +156,20 @@ def read_rows(
     if unknown or still_open(found.questions):
         raise UnclearListError(found, unknown)
     return found
+
+
+def _rivals(header: Header, chosen: Mapping[str, str]) -> Iterator[Column]:
+    """Yields the unused columns that need no question, because the owner has settled the field that they may hold."""
+    # Choosing one status leaves the others open, because any of them may take a book off sale.
+    settled = {field for field, name in chosen.items() if field != "status" or not name}
+    if settled & QUANTITIES:
+        settled |= QUANTITIES
+    for column in header.unused():
+        meaning = meaning_of(column.name)
+        if meaning and meaning.role in settled:
+            yield column
+    if "status" in settled:
+        yield from header.overruled
 
 
 def _rows(

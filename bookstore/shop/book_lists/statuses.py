@@ -1,6 +1,7 @@
-"""Finds the unused columns that may say whether a book is for sale, for an import in which nobody is asked."""
+"""Finds the columns that are not read as a status, but may say whether a book is for sale."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -17,6 +18,10 @@ from bookstore.shop.book_lists.columns import (
 from bookstore.shop.book_lists.headings import Fit, Meaning, has_phrase, meaning_of, words_of
 from bookstore.shop.book_lists.layouts import DATA, field_of, status_of
 from bookstore.shop.book_lists.questions import Answer, Ask, Question, refuse
+from bookstore.shop.book_lists.remarks import is_withdrawing, may_withdraw
+from bookstore.shop.book_lists.texts import shown
+
+_EXAMPLES_MAX: Final = 5
 
 
 def with_unused_statuses(header: Header, body: Sequence[Row], chosen: Mapping[str, str], ask: Ask = refuse) -> Header:
@@ -41,6 +46,25 @@ def with_unused_statuses(header: Header, body: Sequence[Row], chosen: Mapping[st
             role = status_role(column.name)
             columns[role] = [*columns.get(role, ()), column]
     return replace(header, columns=columns)
+
+
+def ask_about_attributes(header: Header, body: Sequence[Row], chosen: Collection[str], ask: Ask) -> None:
+    """Asks about a shelf or a condition such as "sold 3 May". `chosen` holds the fields chosen for this file."""
+    if "id" in header.columns:
+        # The attributes in an export were entered in this shop.
+        return
+    for field in ("location", "condition"):
+        for column in header.columns_of(field):
+            doubtful = sorted(
+                each for each in values_of(column, body) if may_withdraw(each) and not is_withdrawing(each)
+            )
+            if doubtful and field not in chosen:
+                examples = " and ".join(f"“{shown(value)}”" for value in doubtful[:_EXAMPLES_MAX])
+                reason = (
+                    f"{examples} in the column “{column.name}” may mean that a book is not for sale. "
+                    "If it does, write only “sold” or “reserved” in that cell"
+                )
+                ask(Question(field, reason, [column], others=()))
 
 
 def status_question(reason: str, doubtful: Sequence[Column], columns: Mapping[str, Sequence[Column]]) -> Question:

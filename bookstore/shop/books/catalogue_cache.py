@@ -20,6 +20,7 @@ from bookstore.shop.books import lookup
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import UnavailableError
 from bookstore.shop.shop_book import ShopBook
+from utils.db_client import keys
 from utils.db_client.watch import Watcher
 
 # A book with its search text and its key. The text begins with the title, so rows sort by title.
@@ -125,7 +126,7 @@ def read_inventory(shop: Shop) -> storage.Inventory:
     if shop not in _caches:
         return storage.read_inventory(shop)
     # As in `storage.read_inventory`, each version is read before the data that it guards.
-    settings, identities = storage.read_stored_settings(shop), storage.read_entry(shop, storage.IDENTITIES_KEY)
+    settings, identities = storage.read_stored_settings(shop), storage.read_entry(shop, keys.BOOK_IDENTITIES)
     with current(shop, settings) as cache:
         return cache.entries.inventory(cache.books(), settings, identities)
 

@@ -7,10 +7,13 @@ import msgspec
 
 from bookstore.shop import storage
 from bookstore.shop.book_lists.changes import Comparison
-from bookstore.shop.book_lists.counts import Counts
+from bookstore.shop.book_lists.counts import Counts, counts_of
+from bookstore.shop.book_lists.headings import is_certain
 from bookstore.shop.book_lists.problems import RowProblem
+from bookstore.shop.book_lists.questions import Question
 from bookstore.shop.book_lists.rows import BookRows
-from bookstore.shop.books import catalogue, catalogue_cache, totals
+from bookstore.shop.books import catalogue, catalogue_cache, deliveries, totals
+from bookstore.shop.books.deliveries import Delivery
 from bookstore.shop.books.import_progress import Progress, Start, export_is_old, find_start, is_delivery, is_own_export
 from bookstore.shop.books.levels import Level
 from bookstore.shop.connection import Shop
@@ -35,6 +38,9 @@ class Plan(msgspec.Struct, frozen=True):
     kinds: Mapping[str, MovementKind | None]
     # The keys of the list's books, if it has counts of the copies on hand.
     counted_keys: frozenset[str]
+    # The record of the list's delivery so far, and the copies to record in it, by book id.
+    delivery: Delivery = Delivery()
+    delivered: Mapping[str, int] = {}
 
 
 class ImportPreview(msgspec.Struct, frozen=True):
@@ -62,6 +68,15 @@ class ImportPreview(msgspec.Struct, frozen=True):
     totals: Sequence[tuple[ShopBook, int]] = ()
     # True if a row that is not in the shop has no title.
     lacks_titles: bool = False
+    # True if the list has a plain quantity, such as "Qty", for existing books, which could be a delivery or a total.
+    may_be_delivery: bool = False
+    # If the list resembles an earlier delivery, the option `corrects` is required. These answers have its values.
+    delivery_question: Question | None = None
+
+    @property
+    def needs_meaning(self) -> bool:
+        """Whether the owner must say what the quantities mean."""
+        return (bool(self.unclear) or self.may_be_delivery) and not self.needs_again
 
     def counts(self) -> str:
         """Returns a summary such as "2 new, 1 changed, 0 unchanged."."""
@@ -72,7 +87,13 @@ class ImportPreview(msgspec.Struct, frozen=True):
 
 
 def preview_import(
-    shop: Shop, rows: BookRows, *, again: bool = False, restore: bool = False, counts: Counts | None = None
+    shop: Shop,
+    rows: BookRows,
+    *,
+    again: bool = False,
+    restore: bool = False,
+    counts: Counts | None = None,
+    corrects: str | None = None,
 ) -> ImportPreview:
     """Returns what the import would change, without writing anything.
 
@@ -83,9 +104,19 @@ def preview_import(
     `counts` says what a plain quantity, such as "Qty", means. Raises UnavailableError if the outcome depends on
     committed copies that cannot be read now. A Shop without `queue_nodes` takes every total for the available copies,
     and raises NotConfiguredError for `Counts.ON_HAND` and for the On hand cells of an export.
+
+    `corrects` is the id of the delivery that the list corrects, or "" if it is a new delivery. Raises NotFoundError for
+    an unknown id.
     """
-    requested = Progress(again=again, restore=restore, counts=_checked_answer(rows, counts))
-    start = find_start(shop, rows.rows, requested)
+    requested = Progress(
+        again=again,
+        restore=restore,
+        counts=_checked_answer(rows, counts),
+        delivery_id=_delivery_id(rows, counts, corrects),
+    )
+    start = find_start(shop, rows.rows, requested, is_correction=bool(corrects))
+    delivery_id = start.progress.delivery_id
+    delivery = deliveries.read(shop, delivery_id, must_exist=bool(corrects) and delivery_id == corrects)
     counts = start.progress.counts
     if counts is Counts.ON_HAND or any(row.copies_on_hand is not None for row in rows.rows):
         totals.require_queue(shop)
@@ -93,27 +124,55 @@ def preview_import(
     _check_currency(rows, inventory.currency)
 
     has_counts = shop.has_queue and _states_copies_on_hand(rows)
-    compared, levels = _compare(shop, start, inventory, layout=rows.layout, are_plain=not has_counts)
+    compared, levels = _compare(shop, rows, start, inventory, delivery, are_plain=not has_counts)
     catalogue.check_limit(inventory.books, compared.changes)
 
     counted = compared.listed_books() if has_counts or counts is Counts.ON_HAND else []
     problems = sorted((*rows.problems, *compared.problems), key=lambda problem: problem.row)
     unclear = [compared.needs_committed[key] for key in compared.unclear]
     is_meaning_settled = counts or start.is_repeat or start.progress.rows_done
+    plain_totals = () if is_meaning_settled else compared.totals
+    is_resumed = start.progress.rows_done or delivery.parts
+    question = None
+    if is_delivery(rows.rows) and corrects is None and not start.progress.again and not is_resumed:
+        question = deliveries.question_about(shop, compared.delivered, is_repeat=start.is_repeat)
     return ImportPreview(
         changes=compared.changes,
         unchanged=compared.unchanged,
         problems=problems,
         notes=[*rows.notes, *compared.notes],
-        warnings=_warnings(shop, start, compared, problems),
+        warnings=_warnings(shop, start, compared),
         needs_again=start.is_repeat and _changes_stock(compared, restore=restore),
-        plan=_plan(start, inventory, compared, counted),
+        plan=_plan(start, inventory, compared, counted, delivery),
         unclear=totals.describe_unclear(shop, unclear, compared.unclear, levels),
         on_hand=_on_hand(compared, levels),
         shortages=totals.describe_shortages(shop, counted),
-        totals=() if is_meaning_settled else compared.totals,
+        totals=plain_totals,
         lacks_titles=compared.lacks_titles,
+        may_be_delivery=_has_plain_quantities(rows) and any(not book.sample_id for book, _ in plain_totals),
+        delivery_question=question,
     )
+
+
+def _delivery_id(rows: BookRows, counts: Counts | None, corrects: str | None) -> str:
+    """Returns "" if the list cannot be a delivery."""
+    if any(row.copies_added is not None for row in rows.rows):
+        return corrects or deliveries.new_id()
+    if corrects:
+        raise InvalidInputError("the list has no received copies, so it cannot correct a delivery", argument="corrects")
+    # Nobody is asked what the quantities of new books mean, so only its correction may reveal a list as a delivery.
+    return deliveries.new_id() if not counts and _has_plain_quantities(rows) else ""
+
+
+def _has_plain_quantities(rows: BookRows) -> bool:
+    """Returns whether neither the owner, the kind of file nor the heading says that the quantities are the stock."""
+    if rows.layout or "copies" in rows.choices.columns:
+        return False
+    if not any(question.field == "copies" and question.may_add for question in rows.questions):
+        return False
+    headings = [column.heading for column in rows.columns if column.field == "copies"]
+    # "Copies" is the shop's own heading for the stock.
+    return not any(each.casefold() == "copies" or is_certain(each) or counts_of(each) for each in headings)
 
 
 def _checked_answer(rows: BookRows, counts: Counts | None) -> Counts | None:
@@ -143,7 +202,7 @@ def _states_copies_on_hand(rows: BookRows) -> bool:
 
 
 def _compare(
-    shop: Shop, start: Start, inventory: storage.Inventory, *, layout: str, are_plain: bool
+    shop: Shop, rows: BookRows, start: Start, inventory: storage.Inventory, delivery: Delivery, *, are_plain: bool
 ) -> tuple[Comparison, dict[str, Level]]:
     """Compares the rows with the inventory. Also returns the levels that were read for it, by book key."""
     compare = partial(
@@ -153,10 +212,12 @@ def _compare(
         again=start.progress.again,
         restore=start.progress.restore,
         rows_done=start.progress.rows_done,
-        layout=layout,
+        layout=rows.layout,
         currency=inventory.currency,
         export_is_old=is_own_export(start.rows) and export_is_old(shop),
         counts=start.progress.counts,
+        already_delivered=delivery.copies,
+        has_rejected_rows=bool(rows.problems),
     )
     books = inventory.books
     if not shop.has_queue:
@@ -186,18 +247,18 @@ def _at_level(book: ShopBook, level: Level | None) -> ShopBook:
     return msgspec.structs.replace(book, copies=level.available, missing=level.missing)
 
 
-def _warnings(shop: Shop, start: Start, compared: Comparison, problems: Sequence[RowProblem]) -> list[str]:
-    warnings = list(start.warnings)
+def _warnings(shop: Shop, start: Start, compared: Comparison) -> list[str]:
+    warnings = [*start.warnings, *compared.warnings]
     if compared.needs_committed and not shop.has_queue:
         warnings.append(totals.QUEUE_UNKNOWN)
-    if problems and is_delivery(start.rows):
-        warnings.append("If you skip rows of a delivery, import them later from a file without the other rows.")
     if compared.counts_ignored:
         warnings.append(f"Outdated counts that are not applied: {compared.counts_ignored:,}.")
     return warnings
 
 
-def _plan(start: Start, inventory: storage.Inventory, compared: Comparison, counted: Sequence[ShopBook]) -> Plan:
+def _plan(
+    start: Start, inventory: storage.Inventory, compared: Comparison, counted: Sequence[ShopBook], delivery: Delivery
+) -> Plan:
     progress = start.progress
     writes = compared.writes
     if start.is_repeat:
@@ -218,7 +279,13 @@ def _plan(start: Start, inventory: storage.Inventory, compared: Comparison, coun
         is_own_export=is_own_export(start.rows),
         kinds={key: compared.kinds.get(key) for key in keys_with_movement},
         counted_keys=frozenset(book.key for book in counted),
+        delivery=delivery,
+        delivered=_unrecorded(compared.delivered, delivery) if delivery.delivery_id and not start.is_repeat else {},
     )
+
+
+def _unrecorded(delivered: Mapping[str, int], delivery: Delivery) -> dict[str, int]:
+    return {book_id: copies for book_id, copies in delivered.items() if copies != delivery.copies.get(book_id, 0)}
 
 
 def _on_hand(compared: Comparison, levels: Mapping[str, Level]) -> dict[str, tuple[int, int]]:

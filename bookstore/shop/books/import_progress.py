@@ -15,12 +15,11 @@ from bookstore.shop import storage
 from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.rows import BookRow
 from bookstore.shop.connection import Shop
+from utils.db_client.keys import IMPORT_PREFIX
 
-# The 1 in this prefix is the format version of the stored `Progress`.
-PROGRESS_PREFIX: Final = "import:1:"
 # This key is 1 from the import of one of the shop's own exports until the next export. An edited export can look
 # exactly like a fresh one after its copies were sold, so the file alone cannot show that it is old.
-EXPORT_IS_OLD_KEY: Final = f"{PROGRESS_PREFIX}export-is-old"
+EXPORT_IS_OLD_KEY: Final = f"{IMPORT_PREFIX}export-is-old"
 
 
 class Progress(msgspec.Struct, frozen=True):
@@ -32,6 +31,8 @@ class Progress(msgspec.Struct, frozen=True):
     restore: bool = False
     written_at: str = ""
     counts: Counts | None = None
+    # If the list is a delivery, or corrects one, this names its record in deliveries.py.
+    delivery_id: str = ""
 
 
 class Start(msgspec.Struct, frozen=True):
@@ -50,8 +51,11 @@ class Start(msgspec.Struct, frozen=True):
     warnings: Sequence[str]
 
 
-def find_start(shop: Shop, rows: Sequence[BookRow], requested: Progress) -> Start:
-    """Looks up the list's earlier imports. `requested` has the options that the owner has given this time."""
+def find_start(shop: Shop, rows: Sequence[BookRow], requested: Progress, *, is_correction: bool = False) -> Start:
+    """Looks up the list's earlier imports. `requested` has the options that the owner has given this time.
+
+    A correction is never a repeat, because it applies only what the delivery's record lacks.
+    """
     if is_delivery(rows):
         # A delivery is identified by its books and quantities, not by the order of its rows. Sort the rows, so that an
         # interrupted import resumes at the right place even if the file has been reordered.
@@ -69,7 +73,7 @@ def find_start(shop: Shop, rows: Sequence[BookRow], requested: Progress) -> Star
         warnings.append(f"An interrupted import of this list resumes after {stored.rows_done:,} of {len(rows):,} rows.")
         if stored.counts:
             warnings.append(f"Its quantities are still read as {stored.counts.phrase}.")
-    elif version and rows:
+    elif version and rows and not is_correction:
         warnings.append(f"This list was already imported on {stored.written_at}.")
         is_repeat = not requested.again
         if is_repeat and shop.has_queue:
@@ -104,6 +108,7 @@ def _resumed(stored: Progress, requested: Progress) -> Progress:
         again=requested.again or stored.again,
         restore=requested.restore or stored.restore,
         counts=stored.counts or requested.counts,
+        delivery_id=stored.delivery_id,
     )
 
 
@@ -122,4 +127,4 @@ def _progress_key(rows: Iterable[object]) -> str:
     digest = hashlib.sha256()
     for row in rows:
         digest.update(msgspec.json.encode(row))
-    return PROGRESS_PREFIX + digest.hexdigest()[:32]
+    return IMPORT_PREFIX + digest.hexdigest()[:32]

@@ -18,7 +18,7 @@ from bookstore.shop.book_lists.outline import Outline, outline_of
 from bookstore.shop.book_lists.rows import BookRows, read_rows
 from bookstore.shop.book_lists.shop_locale import shop_in
 from bookstore.shop.book_lists.tables import read_tables
-from bookstore.shop.books import catalogue_cache, totals
+from bookstore.shop.books import catalogue_cache, deliveries, totals
 from bookstore.shop.books.import_preview import (
     ImportPreview,
     Plan,
@@ -26,13 +26,13 @@ from bookstore.shop.books.import_preview import (
 )
 from bookstore.shop.books.import_progress import (
     EXPORT_IS_OLD_KEY,
-    PROGRESS_PREFIX,
     export_is_old,
 )
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import RefusedError, ShopError, UnavailableError
 from bookstore.shop.shop_book import BookChange
 from utils.db_client.client import Operation
+from utils.db_client.keys import IMPORT_PREFIX
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.movements import MovementKind
 from utils.observe.counters import BOOKS_WITHOUT_VECTOR
@@ -44,7 +44,7 @@ __all__ = [
 ]  # fmt: skip
 
 # The keys with this prefix hold the Memory of a header row. A database value has at most this length.
-_MEMORY_PREFIX: Final = f"{PROGRESS_PREFIX}choices:"
+_MEMORY_PREFIX: Final = f"{IMPORT_PREFIX}choices:"
 _MEMORY_LENGTH_MAX: Final = 16_384
 _POLL_INTERVAL_S: Final = 1.0
 # The suggestions service detects newly imported books within this time.
@@ -63,13 +63,14 @@ def read_list(
     on_outline: Callable[[Outline], None] | None = None,
     choices: Choices | None = None,
     recall: Recall | None = None,
-    is_strict: bool = False,
+    is_strict: bool = True,
     locale: str = "en",
     time_zone: str = "",
 ) -> BookRows:
     """Parses a CSV, TSV, Excel, JSON or ONIX file. Raises InvalidInputError if the file as a whole is unusable.
 
-    If the list is unclear, that error is an UnclearListError, which has all the open questions.
+    If the list is unclear, that error is an UnclearListError, which has all the open questions. An unknown column
+    is such a question. `is_strict=False` ignores those columns, unless one may say that a book is not for sale.
 
     `columns` maps a field to the header to use, and `defaults` maps a field to the text for its empty cells. `currency`
     must be the shop's: `read_settings(shop).currency`. `on_outline` receives the file's sheets and columns, even if
@@ -118,6 +119,7 @@ def apply_import(
     plan = preview.plan
     writer = storage.Writer(shop, plan.identities_version, plan.settings_version, operator=operator)
     version = plan.progress_version
+    record = deliveries.Recorder(plan.delivery, plan.delivered)
 
     def write(changes: Sequence[BookChange], rows_done: int, *others: Operation) -> None:
         nonlocal version
@@ -140,10 +142,11 @@ def apply_import(
         *first, last = _batches(plan)
         changed = 0
         for batch in first:
-            write(batch, max(plan.progress.rows_done, plan.positions[batch[-1].after.key]))
+            rows_done = max(plan.progress.rows_done, plan.positions[batch[-1].after.key])
+            write(batch, rows_done, *record.books(change.after.book_id for change in batch))
             changed += sum(change.is_visible for change in batch)
             on_progress(changed)
-        write(last, plan.rows, storage.PUBLISH)
+        write(last, plan.rows, *record.rest(), storage.PUBLISH)
     except (UnavailableError, storage.ConflictError) as error:
         raise type(error)(f"{error}. {advice}", code=error.code) from error
     on_progress(len(preview.changes))
@@ -151,6 +154,8 @@ def apply_import(
 
 def check_import(preview: ImportPreview, *, skip_problems: bool = False) -> None:
     """Raises RefusedError if `apply_import` would refuse the preview."""
+    if preview.delivery_question:
+        raise RefusedError(f"nothing was changed, because {preview.delivery_question}", argument="corrects")
     if preview.needs_again:
         raise RefusedError(
             "nothing was changed, because this list was already imported, and a repeat could put sold copies back "
@@ -161,6 +166,12 @@ def check_import(preview: ImportPreview, *, skip_problems: bool = False) -> None
         raise RefusedError(
             "nothing was changed, because orders hold copies of some of these books: say whether the quantities are "
             "the copies on hand, which include those copies, or the available copies",
+            argument="counts",
+        )
+    if preview.may_be_delivery:
+        raise RefusedError(
+            "nothing was changed, because the quantities could be a delivery or the stock: choose their column as "
+            "received, or say whether they are the copies on hand or the available copies",
             argument="counts",
         )
     if preview.problems and not skip_problems:

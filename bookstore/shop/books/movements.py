@@ -9,8 +9,9 @@ from bookstore.shop.shop_book import ShopBook
 from shop_rules.billing.lost_sales import is_restock_skipped
 from shop_rules.orders.copies import ordered_copies, taken_copies
 from shop_rules.record.bill import Closing
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from utils.domain.movements import MovementKind
+from utils.domain.order_result import OrderState
 
 SHOWN_MAX: Final = 50
 

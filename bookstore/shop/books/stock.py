@@ -17,10 +17,8 @@ from utils.db_client.client import Operation
 from utils.domain.movements import MovementKind
 from utils.domain.order import QUANTITY_MAX
 
-_REFERENCE_PREFIX: Final = "stock-change:"
 # Keys cannot be deleted, so a key for each scan at the counter would fill the database. Request ids are therefore
-# spread over 4,096 keys, each of which keeps its newest ones. The 1 is the version of that format.
-_REQUESTS_PREFIX: Final = "stock-requests:1:"
+# spread over 4,096 keys, each of which keeps its newest ones.
 _REQUESTS_PER_KEY: Final = 32
 
 
@@ -218,22 +216,17 @@ def _retry_advice(book: ShopBook, reference: str) -> str:
     return f"The stock was {book.copies}: check it before you repeat the change. A reference makes repeats safe"
 
 
-def outdate_counts(shop: Shop, book_key: str) -> None:
-    """Makes the book's open counts fail if they have no checkpoint. One from `count_baseline` needs no such call."""
-    storage.transact(shop, [Operation(keys.price_key(book_key), add=0)], ())
-
-
 def marker(shop: Shop, book: ShopBook, signed: str, reference: str, request_id: str) -> tuple[str, list[Operation]]:
     """Returns the difference that an earlier call applied, or "", and the operations that record this call."""
     digest = hashlib.sha256(msgspec.json.encode([book.key, reference or request_id])).hexdigest()[:32]
     if reference:
-        key = _REFERENCE_PREFIX + digest
+        key = keys.STOCK_REFERENCE_PREFIX + digest
         entry = storage.read_entry(shop, key)
         applied = str(entry.value) if entry else ""
         return applied, [Operation(key, put=signed, expected_version=0)]
     if not request_id:
         return "", []
-    key = _REQUESTS_PREFIX + digest[:3]
+    key = keys.STOCK_REQUESTS_PREFIX + digest[:3]
     requests, version = storage.read_json(shop, key, dict[str, str])
     newest = [*requests.items(), (digest, signed)][-_REQUESTS_PER_KEY:]
     value = msgspec.json.encode(dict(newest)).decode()

@@ -16,6 +16,7 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.shop_book import ShopBook
 from utils.db_client.client import Operation
+from utils.db_client.keys import STOCKTAKE_KEY
 from utils.domain.order import QUANTITY_MAX
 
 # The tally must fit in one database value. A count grows with the orders that hold copies of its book.
@@ -23,8 +24,6 @@ BOOKS_MAX: Final = 100
 _LENGTH_MAX: Final = 16_384
 # Scanning a book discards its unsaved count if that is older than this. A forgotten count would otherwise be doubled.
 COUNT_AGE_MAX_S: Final = 12 * 3_600
-# The 1 is the version of the stored format.
-_KEY: Final = "stocktake:1"
 
 
 class Count(msgspec.Struct, frozen=True, array_like=True):
@@ -48,7 +47,7 @@ class Saved(msgspec.Struct, frozen=True):
 
 def read_tally(shop: Shop) -> dict[str, Count]:
     """Returns the counts by book id. The last one is that of the latest scan."""
-    return storage.read_json(shop, _KEY, dict[str, Count])[0]
+    return storage.read_json(shop, STOCKTAKE_KEY, dict[str, Count])[0]
 
 
 def list_counts(shop: Shop) -> list[tuple[ShopBook, Count]]:
@@ -62,7 +61,7 @@ def add_scan(shop: Shop, book: ShopBook, copies: int, *, request_id: str) -> Cou
     """Adds copies to the book's count, at most once for each `request_id`. 0 records that the book has none."""
 
     def add() -> Count:
-        tally, version = storage.read_json(shop, _KEY, dict[str, Count])
+        tally, version = storage.read_json(shop, STOCKTAKE_KEY, dict[str, Count])
         applied, record_request = stock.marker(shop, book, f"{copies:+}", "", request_id)
         count, now_s = tally.pop(book.book_id, None), int(time.time())
         if count is None or count.started_at_s < now_s - COUNT_AGE_MAX_S:
@@ -87,7 +86,7 @@ def discard(shop: Shop, book_id: str, only: Count | None = None) -> None:
     """Removes a book's count from the tally, unless it differs from `only`."""
 
     def remove() -> None:
-        tally, version = storage.read_json(shop, _KEY, dict[str, Count])
+        tally, version = storage.read_json(shop, STOCKTAKE_KEY, dict[str, Count])
         if (count := tally.pop(book_id, None)) is not None and only in (None, count):
             _write(shop, tally, version)
 
@@ -110,4 +109,4 @@ def save(shop: Shop, *, operator: str, counts: Mapping[str, Count] | None = None
 
 
 def _write(shop: Shop, tally: Mapping[str, Count], version: int, *others: Operation) -> None:
-    storage.transact(shop, [Operation(_KEY, msgspec.json.encode(tally).decode(), None, version), *others], ())
+    storage.transact(shop, [Operation(STOCKTAKE_KEY, msgspec.json.encode(tally).decode(), None, version), *others], ())

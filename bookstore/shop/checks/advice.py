@@ -41,6 +41,8 @@ class Advice(NamedTuple):
     cluster: str = ""
     # True if the shop takes or completes no order until the owner acts.
     needs_owner: bool = False
+    # See `health.HealthProblem`.
+    topic: str = ""
 
 
 async def advise(
@@ -86,7 +88,7 @@ async def _about_cluster(
 async def _about_links(
     addresses: Mapping[str, Sequence[str]], credentials: Credentials | None, *, pings: bool
 ) -> list[Advice]:
-    return [Advice(text) for text in await links.faulty_links(addresses, credentials, pings=pings)]
+    return [Advice(text, topic="links") for text in await links.faulty_links(addresses, credentials, pings=pings)]
 
 
 async def _about_problems(nodes: Sequence[str], credentials: Credentials | None) -> list[Advice]:
@@ -184,7 +186,7 @@ async def _about_failing_steps(
         return []
     leader = max(statuses, key=lambda status: (status.epoch, status.is_leader))
     texts = await asyncio.gather(*(_with_order_number(text, queue) for text in leader.problems))
-    return [Advice(text) for text in texts]
+    return [Advice(text, topic="failing steps") for text in texts]
 
 
 async def _with_order_number(text: str, queue: StubChannel | None) -> str:

@@ -29,8 +29,9 @@ from bookstore.shop.settings import read_settings
 from shop_rules.accounts import audit as rules
 from shop_rules.accounts.audit import Broken, Rule, Sale
 from shop_rules.billing import bill_events, bill_rules
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from shop_rules.text.money_text import display_amount
+from utils.domain.order_result import OrderState
 from utils.pb.archive_pb2 import CheckArchiveResponse
 
 _IDS_PER_CALL: Final = 1_000

@@ -5,7 +5,8 @@ from typing import Final
 
 from shop_rules.settings.charges import options_serving
 from shop_rules.settings.other_countries import named_countries
-from shop_rules.settings.schema import DeliveryOption, ShopSettings
+from shop_rules.settings.schema import ShopSettings
+from utils.domain.delivery import DeliveryOption
 from utils.i18n.countries import country_name
 
 # The sizes of the baskets whose delivery charges are compared.

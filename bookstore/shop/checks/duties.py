@@ -105,7 +105,7 @@ def _countries(listed: Iterable[str]) -> list[str]:
 
 
 def _applies(rule: Rule, settings: ShopSettings, home: str) -> bool:
-    if rule.if_taxed and not any(map(Decimal, (settings.tax.percent, *settings.tax.by_country.values()))):
+    if rule.if_taxed and not any(map(Decimal, (settings.tax.standard_percent, *settings.tax.by_country.values()))):
         return False
     if rule.check == "tax_note" and Decimal(settings.tax.percent_for(home)):
         return False

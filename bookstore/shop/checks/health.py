@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import re
 import time
 from collections.abc import Awaitable, Sequence
 from dataclasses import dataclass
@@ -10,7 +11,7 @@ from typing import Final, Literal
 
 import msgspec
 
-from bookstore.shop.checks import dates, providers
+from bookstore.shop.checks import closed_shop, dates, providers
 from bookstore.shop.checks.advice import Advice, advise
 from bookstore.shop.checks.probes import confirmed
 from bookstore.shop.connection import Shop
@@ -63,14 +64,27 @@ _CLUSTERS: Final = {"database": "db_node", "queue": "order_queue", "executors": 
 
 
 class HealthProblem(msgspec.Struct, frozen=True):
-    kind: Literal["node", "backup", "records", "cards", "email"]
+    kind: Literal["node", "backup", "records", "cards", "email", "orders"]
     text: str
+    # Needed only if more than the numbers in the first clause of `text` can change while the problem lasts.
+    topic: str = ""
+    # True if other problems cannot be found meanwhile.
+    hides_others: bool = False
+
+    @property
+    def identity(self) -> str:
+        """What stays the same while the problem lasts, although its counts, dates and causes may change."""
+        first_clause = re.split(r"[.,:;] ", self.text)[0]
+        return self.topic or re.sub(r"\b[0-9a-f]{32}\b|\d[\d,]*", "#", first_clause)
 
 
-def problems(shop: Shop, nodes: Nodes, settings: ShopSettings | None = None) -> list[HealthProblem]:
+def problems(
+    shop: Shop, nodes: Nodes, settings: ShopSettings | None = None, *, fresh: bool = True
+) -> list[HealthProblem]:
     """Returns what the owner should know, within a few seconds. A service that does not respond is such a problem.
 
-    Stripe and the mail server are checked only if `settings` are given.
+    Stripe and the mail server are checked only if `settings` are given. Without `fresh`, Stripe gets a request only if
+    the last one has failed.
     """
 
     async def ask_all() -> list[HealthProblem]:
@@ -78,12 +92,13 @@ def problems(shop: Shop, nodes: Nodes, settings: ShopSettings | None = None) -> 
         async with background(advise(clusters, credentials=shop.credentials)) as (advised,):
             checks = [_service_problems(shop, nodes, field, advised) for field in _SERVICES]
             if settings:
-                checks += [_card_problems(shop, nodes, settings), _mail_problems(shop, nodes, settings)]
+                checks += [_card_problems(shop, nodes, settings, fresh=fresh), _mail_problems(shop, nodes, settings)]
             checks += [_archive_problems(shop), _cover_problems(shop, nodes.suggestions)]
             others = [problem for found in await asyncio.gather(*checks) for problem in found]
-            return [*(HealthProblem("node", advice.text) for advice in await advised), *others]
+            return [*(HealthProblem("node", advice.text, advice.topic) for advice in await advised), *others]
 
-    return shop.run(ask_all) + _certificate_problems(shop)
+    closed = [HealthProblem("orders", text) for text in closed_shop.reasons(settings)] if settings else []
+    return closed + shop.run(ask_all) + _certificate_problems(shop)
 
 
 def check_archive(shop: Shop, *, thorough: bool = False, order_ids: Sequence[str] = ()) -> CheckArchiveResponse:
@@ -118,12 +133,12 @@ def archive_problems(status: CheckArchiveResponse) -> list[HealthProblem]:
     found = []
     if status.missing:
         text = f"The order history has lost {_orders(status.missing)}. Restore the history from your last backup."
-        found.append(HealthProblem("records", text))
+        found.append(HealthProblem("records", text, topic="lost orders"))
     if status.unprotected:
         text = f"Only one disk has the history of {_orders(status.unprotected)}. Make a backup now."
-        found.append(HealthProblem("records", text))
+        found.append(HealthProblem("records", text, topic="unprotected orders"))
     if status.backup_problem:
-        found.append(HealthProblem("backup", status.backup_problem))
+        found.append(HealthProblem("backup", status.backup_problem, topic="failed backup"))
     days = int(time.time() * 1_000 - status.last_backup_ms) // _DAY_MS
     # A demonstration shop that was never backed up has nothing to lose.
     if not status.last_backup_ms and status.is_live:
@@ -147,19 +162,21 @@ def _certificate_problems(shop: Shop) -> list[HealthProblem]:
     return [HealthProblem("node", text)]
 
 
-async def _card_problems(shop: Shop, nodes: Nodes, settings: ShopSettings) -> list[HealthProblem]:
+async def _card_problems(shop: Shop, nodes: Nodes, settings: ShopSettings, *, fresh: bool) -> list[HealthProblem]:
     if not settings.stripe:
         return []
     payment = [address for address in await _addresses(nodes.payment) if not address.startswith(DNS_PREFIX)]
-    request = providers.card_request(settings.currency, fresh=True)
-    return [HealthProblem("cards", text) for text in await providers.card_problems(payment, request, shop.credentials)]
+    request = providers.card_request(settings.currency, fresh=fresh)
+    found = await providers.card_problems(payment, request, shop.credentials)
+    return [HealthProblem("cards", text, topic="Stripe") for text in found]
 
 
 async def _mail_problems(shop: Shop, nodes: Nodes, settings: ShopSettings) -> list[HealthProblem]:
     try:
         found = await providers.mail_problems(shop.outbox, is_live=settings.is_live) if nodes.queue else []
     except ServiceError:
-        found = ["Email cannot be checked, because the order storage is not responding."]
+        text = "Email cannot be checked, because the order storage is not responding."
+        return [HealthProblem("email", text, hides_others=True)]
     return [HealthProblem("email", text) for text in found]
 
 
@@ -167,7 +184,8 @@ async def _archive_problems(shop: Shop) -> list[HealthProblem]:
     try:
         return archive_problems(await shop.archive.CheckArchive(CheckArchiveRequest(), timeout=_PROBE_TIMEOUT_S))
     except (ServiceError, ShopError):
-        return [HealthProblem("records", "The order history is unavailable, so the last backup cannot be checked.")]
+        text = "The order history is unavailable, so the last backup cannot be checked."
+        return [HealthProblem("records", text, hides_others=True)]
 
 
 async def _cover_problems(shop: Shop, entries: tuple[str, ...]) -> list[HealthProblem]:
@@ -194,14 +212,13 @@ async def _service_problems(
     if not (down := [address for address in addresses if not serving.get(address)]):
         return []
     if down == addresses:
-        return [HealthProblem("node", f"The {name} is down. {effect}")]
+        return [HealthProblem("node", f"The {name} is down. {effect}", hides_others=True)]
     if any(advice.cluster == _CLUSTERS.get(field) for advice in await advised):
         # The advice names these servers, and says why they do not count.
         return []
     servers = f"{len(down)} of the {len(addresses)} servers for {name} {'is' if len(down) == 1 else 'are'} down"
-    return [
-        HealthProblem("node", f"{servers} ({', '.join(down)}). The shop still works, but another failure may stop it.")
-    ]
+    text = f"{servers} ({', '.join(down)}). The shop still works, but another failure may stop it."
+    return [HealthProblem("node", text, topic=f"servers for {name}")]
 
 
 async def _addresses(entries: tuple[str, ...]) -> list[str]:

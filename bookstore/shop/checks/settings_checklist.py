@@ -25,6 +25,7 @@ class Checklist(msgspec.Struct, frozen=True):
 
     details: bool
     delivery: bool
+    tax: bool
     books: bool | None
     terms: bool
     email: bool | None
@@ -35,15 +36,12 @@ def checklist(shop: Shop, settings: ShopSettings) -> Checklist:
     return Checklist(
         details=bool(settings.email and settings.address and settings.url),
         delivery=(settings.currency, settings.delivery) != (DEMONSTRATION.currency, DEMONSTRATION.delivery),
+        tax=bool(settings.tax.percent),
         books=_fact(lambda: _has_own_book(shop)),
         terms=bool(settings.texts.terms),
         email=_fact(lambda: _has_sent_email(shop)),
         backup=_fact(lambda: health.last_backup_ms(shop) > 0),
     )
-
-
-def stripe_works(shop: Shop, currency: str) -> bool:
-    return not stripe_problem(shop, currency)
 
 
 def stripe_problem(shop: Shop, currency: str) -> str:

@@ -3,16 +3,14 @@
 from collections.abc import Sequence
 from typing import Final
 
+from bookstore.shop import catching_up
 from bookstore.shop.checks.clusters import FormatCommand
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, ShopError
-from shop_rules.settings import stored
-from utils.db_client.client import DatabaseClient
 from utils.identity.permissions import ORDER_QUEUE
 from utils.pb import witness_pb2 as pb
 from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
 from utils.rpc.errors import ServiceError
-from utils.storage.formats import FormatTooNewError
 from utils.witnesses import ABSTAINS, KEY, POSTGRES, VERDICT_TIMEOUT_S, names
 
 # The queue may have to read every order from PostgreSQL.
@@ -60,10 +58,10 @@ async def ask(stub: CrossCheckServiceStub) -> pb.Verdict:
     return verdict
 
 
-def accept_loss(shop: Shop, stores: Sequence[str]) -> list[str]:
+def accept_loss(shop: Shop, stores: Sequence[str]) -> pb.AcceptStoreLossResponse:
     """Continues without what `stores` have lost. Returns what is known to be missing, in full sentences.
 
-    The list is empty if there was nothing to accept. The database and the executors need no finding, because after
+    `missing` is empty if there was nothing to accept. The database and the executors need no finding, because after
     `cluster recover`, they may have lost changes that no witness has seen. Raises RefusedError if another store has a
     finding, or if a witness is unreachable. It is safe to repeat the call.
     """
@@ -72,25 +70,15 @@ def accept_loss(shop: Shop, stores: Sequence[str]) -> list[str]:
     if ORDER_QUEUE in shop.run(ask, shop.cross_check).unreachable:
         raise RefusedError("the order queue has no leader: `bookstore status` says why")
     try:
-        return list(shop.run(shop.cross_check.AcceptStoreLoss, request, timeout=ACCEPT_TIMEOUT_S).missing)
+        return shop.run(shop.cross_check.AcceptStoreLoss, request, timeout=ACCEPT_TIMEOUT_S)
     except ShopError as error:
         if error.code in ("unimplemented", "permission_denied"):
             raise RefusedError("the order queue has no witnesses, or this command may not ask them") from error
         raise
 
 
-async def mode_after_loss(database: DatabaseClient, command: FormatCommand) -> str:
-    """Says whether the shop still takes real payments. A database without settings puts it into test mode."""
-    danger = (
-        "in test mode, where anybody can order without paying. If it was live, do not ship new orders, and run "
-        f"`{command('settings', 'import', 'shop.toml', '--yes')}` with your settings file now."
-    )
-    try:
-        entries = await database.read_all(stored.PREFIX, timeout_s=TIMEOUT_S)
-        settings = stored.decode({entry.key: entry.value for entry in entries})
-    except (ServiceError, FormatTooNewError, ValueError) as error:
-        return f"Warning: The settings cannot be read ({error}). The shop may be {danger}"
-    if settings.is_live:
-        return "The shop is still live, but its settings may be older ones."
-    cause = "The database's settings take no real payments" if entries else "The database has no settings"
-    return f"Warning: {cause}, so the shop is {danger}"
+def next_steps(accepted: pb.AcceptStoreLossResponse, command: FormatCommand) -> str:
+    if accepted.must_catch_up:
+        reopen = command("settings", "reopen")
+        return f"{catching_up.WAITING} `{reopen}` lists the steps. Afterwards, run the audit, and make a backup."
+    return "The shop takes orders again. Run the audit, and then make a backup."

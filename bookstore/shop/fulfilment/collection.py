@@ -8,7 +8,7 @@ from typing import Final
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError
 from bookstore.shop.fulfilment import parcels
-from bookstore.shop.fulfilment.payment_check import Warn, require_standing
+from bookstore.shop.fulfilment.clearance import require_clearance
 from bookstore.shop.sales import bills
 from bookstore.shop.sales.order_facts import due_cents, is_counter_sale, money
 from bookstore.shop.sales.orders import get_order
@@ -22,26 +22,19 @@ from utils.domain.order import Tender
 _POSTED: Final = "it is not for collection"
 
 
-def mark_ready(
-    shop: Shop, order_id: str, *, operator: str, packing_list: str, warn: Warn = lambda _: None
-) -> OrderRecord:
-    """Raises RefusedError if the order is not for collection, or cannot be packed. See `check_payments` for `warn`."""
+def mark_ready(shop: Shop, order_id: str, *, operator: str, packing_list: str, confirm: str = "") -> OrderRecord:
+    """Raises RefusedError if the order is not for collection, or cannot be packed. See `require_clearance`."""
     if (record := get_order(shop, order_id)).is_ready:
         return record
     if cause := parcels.why_no_slip(record) or _why_not_here(shop, record):
         raise _refused(record, "ready", cause)
-    require_standing(shop, record, warn)
-    return set_ready(shop, order_id, operator=operator, packing_list=packing_list)
-
-
-def set_ready(shop: Shop, order_id: str, *, operator: str, packing_list: str) -> OrderRecord:
-    """Sets the mark without the checks of `mark_ready`, or removes it if `packing_list` is empty."""
-    return shop.change(order_id, Pack(packing_list) if packing_list else Unpack(), operator=operator)
+    packed_by = require_clearance(shop, record, operator=operator, confirm=confirm)
+    return shop.change(order_id, Pack(packing_list), operator=packed_by)
 
 
 def mark_not_ready(shop: Shop, order_id: str, *, operator: str) -> OrderRecord:
     """Raises RefusedError if the order is collected."""
-    return set_ready(shop, order_id, operator=operator, packing_list="")
+    return shop.change(order_id, Unpack(), operator=operator)
 
 
 def mark_collected(
@@ -51,17 +44,18 @@ def mark_collected(
     operator: str,
     packing_list: str,
     tender: Tender | None = None,
-    warn: Warn = lambda _: None,
+    confirm: str = "",
 ) -> OrderRecord:
     """Records what is left to pay as a payment in `tender`, and hands the order over. It need not be ready.
 
     These are two changes. After a failure between them the order is paid, so a repeated call only hands it over.
+    See `require_clearance` for `confirm`.
     """
     if (record := get_order(shop, order_id)).fulfilment is FulfilmentState.COLLECTED:
         return record
     if cause := _why_not_payable(record) or _why_not_here(shop, record):
         raise _refused(record, "collected", cause)
-    require_standing(shop, record, warn)
+    handed_over_by = require_clearance(shop, record, operator=operator, confirm=confirm)
     if due := due_cents(record):
         if tender is None:
             raise _refused(record, "collected", f"{money(record, due)} is still to pay", "tender")
@@ -69,7 +63,7 @@ def mark_collected(
         key = f"collection-{len(entries_of(record))}"
         amount = format_cents(due, record.currency)
         bills.add_payment(shop, order_id, amount, key=key, operator=operator, tender=tender, is_handover=True)
-    return shop.change(order_id, Ship(packing_list, is_collected=True), operator=operator)
+    return shop.change(order_id, Ship(packing_list, is_collected=True), operator=handed_over_by)
 
 
 def mark_not_collected(shop: Shop, order_id: str, *, operator: str) -> OrderRecord:

@@ -10,11 +10,12 @@ from bookstore.shop.sales.orders import get_order
 from bookstore.shop.settings import read_settings
 from shop_rules.changes.change import Change
 from shop_rules.changes.personal_data import CorrectAddress, CorrectContact, digest
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from shop_rules.settings.charges import charges_for, options_named, options_serving
 from utils.domain import spelling
 from utils.domain.delivery import ADDRESS_SPELLING, Delivery
 from utils.domain.order import TEXT_LENGTH_MAX, Address, QueuedOrder
+from utils.domain.order_result import OrderState
 from utils.i18n.countries import country_code
 from utils.verification.rules import check_address, is_contact
 

@@ -20,7 +20,7 @@ import msgspec
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from bookstore.shop.fulfilment import collection, parcels
-from bookstore.shop.fulfilment.payment_check import Warn, check_payments, require_standing
+from bookstore.shop.fulfilment.clearance import Clearance, check_clearance, require_clearance
 from bookstore.shop.fulfilment.slips import as_page
 from bookstore.shop.sales.order_facts import is_counter_sale, sandbox_warning
 from bookstore.shop.sales.orders import (
@@ -31,7 +31,7 @@ from bookstore.shop.sales.orders import (
     iter_orders,
 )
 from bookstore.shop.sales.reports import today
-from shop_rules.changes.fulfilment import Ship, Unship
+from shop_rules.changes.fulfilment import Pack, Ship, Unship
 from shop_rules.record.bill import BillState
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import UNSENT, FulfilmentState, PaymentState
@@ -81,16 +81,16 @@ def pack(
             notes += _explain_skipped(shop, set(only) - waiting.keys(), blocked)
 
         chosen = {order_id: record for order_id, record in waiting.items() if only is None or order_id in only}
-        obstacles = check_payments(shop, chosen.values(), notes.append).obstacles
+        clearance = check_clearance(shop, chosen.values())
         for order_id, record in chosen.items():
             if customers.delivery(record) is None:
                 notes.append(f"Order {record.number} was not packed: {parcels.WRONG_KEY}.")
             elif order_id in unfillable:
                 notes.append(f"Order {record.number} was not packed: {parcels.MISSING}.")
-            elif order_id in obstacles:
-                notes.append(f"Order {record.number} was not packed: {obstacles[order_id]}.")
+            elif obstacle := clearance.obstacle(record):
+                notes.append(f"Order {record.number} was not packed: {obstacle}.")
             else:
-                notes += _pack_order(shop, record, operator=operator, packing_list=name)
+                notes += _pack_order(shop, record, clearance, operator=operator, packing_list=name)
 
         printed = reprint(shop, folder, name, settings)
         result = PackingResult(packing_list=name, page=printed.page, notes=[*notes, *printed.notes])
@@ -98,11 +98,13 @@ def pack(
     return result
 
 
-def _pack_order(shop: Shop, record: OrderRecord, *, operator: str, packing_list: str) -> list[str]:
+def _pack_order(
+    shop: Shop, record: OrderRecord, clearance: Clearance, *, operator: str, packing_list: str
+) -> list[str]:
     """Marks the order as packed, and returns the notes for the packer."""
     notes = []
     try:
-        packed = mark_packed(shop, record, operator=operator, packing_list=packing_list)
+        packed = mark_packed(shop, record, clearance, operator=operator, packing_list=packing_list)
         if packed.fulfilment is FulfilmentState.READY:
             notes.append(f"Order {record.number} is marked as ready for collection.")
     except RefusedError as error:
@@ -160,18 +162,18 @@ def mark_shipped(
     operator: str,
     tracking_url: str = "",
     packing_list: str = "",
-    warn: Warn = lambda _: None,
+    confirm: str = "",
 ) -> OrderRecord:
     """Marks an order as shipped, on a packing list of its own unless one is named. Idempotent.
 
     `tracking_url` is a tracking link or a tracking number, and replaces that of an order that is already shipped.
     Without it, an order for collection is marked as collected. Raises RefusedError if the order cannot be shipped.
-    See `check_payments` for `warn`.
+    See `require_clearance` for `confirm`.
     """
     record = get_order(shop, order_id)
     name = packing_list or new_packing_list()
     if parcels.is_for_collection(shop, record) and not (tracking_url or record.is_sent):
-        return collection.mark_collected(shop, order_id, operator=operator, packing_list=name, warn=warn)
+        return collection.mark_collected(shop, order_id, operator=operator, packing_list=name, confirm=confirm)
     if record.fulfilment is FulfilmentState.HELD:
         raise RefusedError(f"order {record.number} cannot be shipped: it is {parcels.hold_of(record)}")
     if record.fulfilment is FulfilmentState.RETURNED:
@@ -183,28 +185,33 @@ def mark_shipped(
     if tracking_url and tracking_url == record.tracking_url:
         # If release 1.1 encrypted the link, the queue might take it for new, and email it again.
         return record
-    require_standing(shop, record, warn)
-    return _mark_sent(shop, order_id, operator, name, tracking_url)
+    _check_tracking(tracking_url)
+    shipped_by = require_clearance(shop, record, operator=operator, confirm=confirm)
+    return shop.change(order_id, Ship(name, tracking_url), operator=shipped_by)
 
 
 def mark_packed(
-    shop: Shop, record: OrderRecord, *, operator: str, packing_list: str, tracking_url: str = ""
+    shop: Shop, record: OrderRecord, clearance: Clearance, *, operator: str, packing_list: str, tracking_url: str = ""
 ) -> OrderRecord:
-    """Marks one order of a batch as shipped, or as ready for collection.
+    """Marks one order of a batch as shipped, or as ready for collection. Raises RefusedError.
 
-    The caller first checks the whole batch, with `unfillable_orders` and `check_payments`.
+    The caller first checks the whole batch, with `unfillable_orders` and `check_clearance`.
     """
-    if parcels.is_for_collection(shop, record):
-        return collection.set_ready(shop, record.order_id, operator=operator, packing_list=packing_list)
-    return _mark_sent(shop, record.order_id, operator, packing_list, tracking_url)
+    is_for_collection = parcels.is_for_collection(shop, record)
+    if obstacle := clearance.obstacle(record):
+        mark = "ready" if is_for_collection else "shipped"
+        raise RefusedError(f"order {record.number} was not marked as {mark}: {obstacle}")
+    if is_for_collection:
+        return shop.change(record.order_id, Pack(packing_list), operator=operator)
+    _check_tracking(tracking_url)
+    return shop.change(record.order_id, Ship(packing_list, tracking_url), operator=operator)
 
 
-def _mark_sent(shop: Shop, order_id: str, operator: str, name: str, tracking_url: str) -> OrderRecord:
+def _check_tracking(tracking_url: str) -> None:
     if tracking_url and not is_tracking(tracking_url):
         link = f"a web address that starts with https://, and has at most {TRACKING_URL_LENGTH_MAX:,} characters"
         message = f"enter a tracking number, such as RR123456785GB, or a link. A link must be {link}"
         raise InvalidInputError(message, argument="tracking_url")
-    return shop.change(order_id, Ship(name, tracking_url), operator=operator)
 
 
 def tracking_label(text: str) -> str:

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from bookstore.shop.books import levels
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError, NotFoundError, ShopError
+from bookstore.shop.fulfilment.clearance import check_clearance
 from bookstore.shop.fulfilment.slips import Parcel, is_gift, render_sheets
 from bookstore.shop.sales.order_facts import due_cents, is_counter_sale
 from bookstore.shop.storage import samples
@@ -56,18 +57,25 @@ def printout(
     packing_list: str = "",
     *,
     logo_url: str = "",
+    is_repeat: bool = False,
 ) -> Printout:
-    """Renders the pick list and the slips, the most urgent first. Without `logo_url`, the sheets embed the logo."""
+    """Renders the pick list and the slips, the most urgent first. Without `logo_url`, the sheets embed the logo.
+
+    A parcel is often posted before it is marked, so an order that is not packed yet needs clearance for its slip.
+    `is_repeat` says that the owner already has these slips.
+    """
     customers = shop.require_customers()
     locale = (settings or ShopSettings()).locale
     records = list(records)
     unfillable = unfillable_orders(shop, records)
+    unpacked = [record for record in records if not (is_repeat or record.ready or why_no_slip(record))]
+    clearance = check_clearance(shop, unpacked)
 
     printed = {}
     parcels = []
     without_slip = []
     for record in records:
-        cause = why_no_slip(record)
+        cause = why_no_slip(record) or clearance.obstacle(record)
         if cause or record.order_id in unfillable:
             without_slip.append((record, cause or MISSING))
             continue

@@ -1,113 +1,125 @@
-"""Asks Stripe about an order's payment before its books leave, because the shop reads Stripe's events only hourly.
+"""Asks Stripe about orders' payments before their books leave, because the shop reads Stripe's events only hourly.
+
+A payment is confirmed once Stripe has listed its refunds and its disputes, and the bill already has them all.
 
 | what happens | the result |
 |---|---|
-| Stripe has a refund or a dispute that the bill lacks. | The order is refused until the shop has read that event. |
-| The same, but the order is older than Stripe's events. | The shop may never read it, so the owner is only warned. |
-| Stripe or the payment service is slow, down or too old. | The owner is warned, and goes on. A batch waits only once. |
-| The key does not know the payment. | The same, but the other orders of the batch are still checked. |
+| Stripe has a refund or a dispute that the bill lacks. | Unconfirmed until the shop has read that event. |
+| The same, but Stripe has deleted the event after 30 days. | Unconfirmed for good, so the owner must override. |
+| Stripe or the payment service fails, or limits the rate. | The request is retried for a few seconds. |
+| The failure lasts. | Unconfirmed. A batch stops asking once each of its tasks has met such a failure. |
+| The key is refused, lacks a permission, or does not know the payment. | Unconfirmed, without a retry. |
+| Only one of the two listings fails. | Unconfirmed, and the owner also learns what the other one has found. |
+| Stripe is so slow that a batch takes too long. | Its last orders are unconfirmed, and wait for the next. |
+| The payment service is of release 1.5. | Each request lists both, and fails if either listing does. |
 
 Nothing is recorded here, because only the executors may report Stripe's events to the queue.
 """
 
 import asyncio
 import contextlib
-import time
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from collections import deque
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from bookstore.shop.connection import Shop
-from bookstore.shop.errors import NotConfiguredError, RefusedError
-from shop_rules.billing.bill_events import PROVIDER_EVENTS_KEPT_MS, BillEvent, RefundReported
+from bookstore.shop.errors import NotConfiguredError
+from payment.shop.provider import FailureCause
+from shop_rules.billing.bill_events import BillEvent, Noticed, RefundReported
 from shop_rules.convert import event_from_proto
 from shop_rules.record.bill import Bill, RefundState
 from shop_rules.record.dispute_keys import marked
 from shop_rules.record.disputes import Disputed, DisputeState
 from shop_rules.record.order_record import OrderRecord
 from utils.pb.billing_pb2 import ReadPaymentRequest
-from utils.rpc.errors import NotFound, ServiceError
-
-Warn = Callable[[str], object]
+from utils.retries import Backoff, retry
+from utils.rpc.errors import DeadlineExceeded, ServiceError, Unreachable
 
 _TIMEOUT_S: Final = 5.0
-_BATCH_TIMEOUT_S: Final = 30.0
-# A payment takes two requests of about half a second, and a sandbox allows 25 requests per second.
+_RETRY_S: Final = 4.0
+_BACKOFF: Final = Backoff(first_s=0.5, longest_s=2.0)
+_BATCH_TIMEOUT_S: Final = 45.0
+# A request takes about half a second, and a sandbox allows 25 requests per second.
 _CONCURRENT_MAX: Final = 4
+_KEY_CAUSES: Final = (FailureCause.NO_KEY, FailureCause.KEY_REFUSED)
+_NO_ADDRESS: Final = "The payment service's address is missing: --nodes needs PAYMENT_SERVICE, and Shop `payment_node`"
 
 
-@dataclass
-class PaymentCheck:
-    """`unchecked` has the orders about which Stripe has not responded, by id, and `cause` says why."""
-
-    unchecked: dict[str, OrderRecord]
-    cause: str = "Stripe did not respond in time."
-    # Says why an order must stay in the shop, by its id.
-    obstacles: dict[str, str] = field(default_factory=dict)
-    warnings: list[str] = field(default_factory=list)
-
-    def require_standing(self, record: OrderRecord) -> None:
-        """Raises RefusedError."""
-        if obstacle := self.obstacles.get(record.order_id):
-            raise RefusedError(f"order {record.number} must wait: {obstacle}")
+class _ListingError(Exception):
+    """A request would fail again. The message is for the owner."""
 
 
-def check_payments(shop: Shop, records: Iterable[OrderRecord], warn: Warn) -> PaymentCheck:
-    """Asks about the orders that were paid through Stripe and have not left the shop. Warns of those that it cannot."""
-    check = PaymentCheck({it.order_id: it for it in records if it.bill and it.bill.payment_id and not it.is_sent})
-    if check.unchecked:
-        shop.run(_ask_all, shop, check)
-    for warning in check.warnings:
-        warn(warning)
-    if numbers := [record.number for record in check.unchecked.values()]:
-        orders = f"order{'s' * (len(numbers) > 1)} {', '.join(numbers)}"
-        advice = f"Look for a new refund or dispute of {orders} in Stripe's dashboard. The shop could not check."
-        warn(f"{advice} {check.cause}")
-    return check
+class _OutageError(_ListingError):
+    """Stripe or the payment service has failed, and may recover."""
 
 
-def require_standing(shop: Shop, record: OrderRecord, warn: Warn) -> None:
-    """Checks one order. Raises RefusedError."""
-    check_payments(shop, [record], warn).require_standing(record)
+def unconfirmed_payments(shop: Shop, records: Iterable[OrderRecord]) -> dict[str, str]:
+    """Returns the ids of the card orders whose payment Stripe does not confirm, each with the cause."""
+    bills = {record.order_id: record.bill for record in records if record.bill and record.bill.payment_id}
+    return shop.run(_Batch(shop, bills).check) if bills else {}
 
 
-async def _ask_all(shop: Shop, check: PaymentCheck) -> None:
-    waiting = list(check.unchecked.values())
+class _Batch:
+    def __init__(self, shop: Shop, bills: dict[str, Bill]) -> None:
+        self._shop = shop
+        self._waiting = deque(bills.items())
+        # An order is removed only when Stripe has confirmed its payment.
+        self._findings: dict[str, list[str]] = {order_id: [] for order_id in bills}
+        self._outage = ""
 
-    async def keep_asking() -> None:
-        while waiting:
+    async def check(self) -> dict[str, str]:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_BATCH_TIMEOUT_S), asyncio.TaskGroup() as tasks:
+                for _ in range(_CONCURRENT_MAX):
+                    tasks.create_task(self._check_until_outage())
+        unasked = self._outage or _unconfirmed("There was no time to ask about all orders. Try again")
+        return {order_id: ". ".join(findings) or unasked for order_id, findings in self._findings.items()}
+
+    async def _check_until_outage(self) -> None:
+        while self._waiting:
+            order_id, bill = self._waiting.popleft()
             try:
-                await _ask(shop, waiting.pop(), check)
+                await self._check_payment(bill, self._findings[order_id])
+            except _OutageError:
+                return
+            if not self._findings[order_id]:
+                del self._findings[order_id]
+
+    async def _check_payment(self, bill: Bill, findings: list[str]) -> None:
+        """Adds each finding immediately, so that neither a later failure nor the batch's timeout discards it."""
+        for listing in (ReadPaymentRequest.REFUNDS, ReadPaymentRequest.DISPUTES):
+            try:
+                events = await self._list(ReadPaymentRequest(payment_id=bill.payment_id, listing=listing))
+            except _OutageError as error:
+                self._outage = _unconfirmed(str(error))
+                findings.append(self._outage)
+                raise
+            except _ListingError as error:
+                found = [_unconfirmed(str(error))]
+            else:
+                news = filter(None, (_news(bill, event) for event in events))
+                found = [f"Stripe has a {kind} that the order does not show yet" for kind in news]
+            findings[:] = dict.fromkeys((*findings, *found))
+
+    async def _list(self, request: ReadPaymentRequest) -> Sequence[BillEvent | None]:
+        async def ask() -> Sequence[BillEvent | None]:
+            try:
+                response = await self._shop.provider.ReadPayment(request, timeout=_TIMEOUT_S)
             except NotConfiguredError:
-                check.cause = "The payment service's address is not known."
+                raise _ListingError(_NO_ADDRESS) from None
+            except (Unreachable, DeadlineExceeded):
+                raise _OutageError("The payment service is not responding") from None
             except ServiceError as error:
-                check.cause = f"{error.message.rstrip('.')}."
-                if not isinstance(error, NotFound):
-                    waiting.clear()
+                if error.is_outage and error.metadata.get("cause") not in _KEY_CAUSES:
+                    raise _OutageError(error.message) from None
+                raise _ListingError(error.message) from None
+            return [event_from_proto(event) for event in response.events]
 
-    with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(_BATCH_TIMEOUT_S), asyncio.TaskGroup() as tasks:
-            for _ in range(_CONCURRENT_MAX):
-                tasks.create_task(keep_asking())
+        return await retry(ask, on=_OutageError, backoff=_BACKOFF, within_s=_RETRY_S)
 
 
-async def _ask(shop: Shop, record: OrderRecord, check: PaymentCheck) -> None:
-    assert record.bill is not None
-    request = ReadPaymentRequest(payment_id=record.bill.payment_id)
-    response = await shop.provider.ReadPayment(request, timeout=_TIMEOUT_S)
-    del check.unchecked[record.order_id]
-    news = next(filter(None, (_news(record.bill, event_from_proto(event)) for event in response.events)), None)
-    if news is None:
-        return
-    if time.time() * 1_000 - record.accepted_at_ms > PROVIDER_EVENTS_KEPT_MS:
-        check.warnings.append(
-            f"Stripe has a {news} that order {record.number} does not show. "
-            "Look at the payment in Stripe's dashboard before the books leave."
-        )
-    else:
-        check.obstacles[record.order_id] = (
-            f"Stripe has a new {news} of its payment. The order's page will show it, usually within an hour"
-        )
+def _unconfirmed(cause: str) -> str:
+    return f"Stripe has not confirmed its payment. {cause.rstrip('.')}"
 
 
 def _news(bill: Bill, event: BillEvent | None) -> str:
@@ -117,6 +129,9 @@ def _news(bill: Bill, event: BillEvent | None) -> str:
             provider_ids = {refund.provider_id for refund in bill.refunds}
             is_known = event.provider_id in provider_ids or bill.find_refund(event.refund_id) is not None
             return "" if is_known else "refund"
+        # The provider reports a refund in this way if its amount is not valid.
+        case Noticed():
+            return "" if any(notice.key == event.key for notice in bill.notices) else "refund"
         case Disputed() if event.state is not DisputeState.WON:
             known = (dispute for dispute in bill.all_disputes if dispute.dispute_id == marked(event.dispute_id))
             return "dispute" if all(event.status.follows(dispute.status) for dispute in known) else ""

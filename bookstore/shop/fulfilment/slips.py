@@ -40,13 +40,6 @@ def is_gift(delivery: Delivery) -> bool:
     return not is_for_buyer or delivery.gift_wrapping or bool(delivery.gift_message)
 
 
-def render_slips(
-    packing_list: str, parcels: Sequence[Parcel | tuple[QueuedOrder, Delivery]], settings: ShopSettings | None = None
-) -> str:
-    """Returns self-contained HTML: a pick list, then one slip per parcel. `settings` supply the sender."""
-    return as_page(packing_list, render_sheets(packing_list, [Parcel(*parcel) for parcel in parcels], settings, {}))
-
-
 def render_sheets(
     packing_list: str,
     parcels: Sequence[Parcel],

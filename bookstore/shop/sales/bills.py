@@ -22,11 +22,12 @@ from shop_rules.changes.fulfilment import ReturnUnpaid
 from shop_rules.changes.money import EditBill, RecordBooking
 from shop_rules.record.bill import Bill
 from shop_rules.record.entries import EntryKind
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from shop_rules.text.money_text import parse_amount
 from utils.domain import spelling
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import Tender
+from utils.domain.order_result import OrderState
 
 
 def record_payment(shop: Shop, order_id: str, amount: str, *, operator: str, wait_s: float = 0) -> OrderRecord:

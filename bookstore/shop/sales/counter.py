@@ -53,11 +53,6 @@ def takings(shop: Shop, day: date, time_zone: str = "") -> list[Takings]:
     return [Takings(*group, received[group], -refunded[group]) for group in sorted({*received, *refunded})]
 
 
-def tender_of(record: OrderRecord) -> Tender | None:
-    """Returns the button that made a counter sale, or else None. `ledger.paid_by` includes later corrections."""
-    return record.order.terms.tender if record.bill and record.order and record.order.terms else None
-
-
 def why_no_return(record: OrderRecord) -> str:
     """Returns "" if the counter can take back copies of the order. Anything else is done on the order's page."""
     if record.payment is PaymentState.DUE:

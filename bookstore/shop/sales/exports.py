@@ -15,8 +15,9 @@ from shop_rules.accounts.sales import sale_of_record
 from shop_rules.orders.order_status import status_of
 from shop_rules.record.bill import RETURNED
 from shop_rules.record.entries import Entry, EntryKind, standing
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from utils.domain.money import format_cents
+from utils.domain.order_result import OrderState
 
 _NUMBERS: Final = (
     *("copies", "shipping", "total"),

@@ -8,8 +8,9 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.sales.orders import get_order
 from shop_rules.changes.personal_data import SetNote, digest
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from utils.domain import spelling
+from utils.domain.order_result import OrderState
 
 NOTE_LENGTH_MAX: Final = 2_000
 

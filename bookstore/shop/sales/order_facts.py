@@ -3,13 +3,16 @@
 import time
 from datetime import UTC, date, datetime
 from typing import Final
+from urllib.parse import urlsplit
 from zoneinfo import ZoneInfo
 
 from bookstore.shop import owner_money
 from shop_rules.accounts.ledger import country_of
 from shop_rules.orders.order_status import Finding, OrderProblem, findings, is_due_before
 from shop_rules.record.order_record import OrderRecord
+from shop_rules.settings.schema import ShopSettings
 from utils.domain.order import IN_SHOP
+from utils.loopback import is_loopback
 
 _SENTENCES: Final = {
     OrderProblem.HELD: "held: {detail}",
@@ -99,6 +102,15 @@ def sandbox_warning(record: OrderRecord) -> str:
     """Returns "" unless the order was paid with a test card in Stripe's sandbox."""
     bill = record.bill
     return "paid in Stripe's sandbox, with no real money" if bill and bill.is_sandbox and bill.received_cents else ""
+
+
+def is_held_for_test_card(record: OrderRecord, settings: ShopSettings) -> bool:
+    """Anybody can pay with a test card, so only a trial shop, whose address is on loopback, ships such an order."""
+    if record.is_sent or not record.payment.is_standing or not sandbox_warning(record):
+        return False
+    # SHOP_URL overrides the settings' address, so the address at which the customer ordered counts too.
+    ordered_at = record.order.terms.return_url if record.order and record.order.terms else ""
+    return not all(is_loopback(urlsplit(url).hostname or "") for url in (settings.url, ordered_at or settings.url))
 
 
 def local_datetime(unix_ms: int, time_zone: str) -> datetime:

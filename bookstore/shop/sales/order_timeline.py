@@ -15,7 +15,8 @@ from shop_rules.orders.timeline import timeline_of
 from shop_rules.record.bill import OWED, RETURNED, Bill, Closing, RefundState
 from shop_rules.record.entries import Entry, EntryKind
 from shop_rules.record.mail import MailKind, MailState
-from shop_rules.record.order_record import OrderRecord, OrderState, TimelineItem
+from shop_rules.record.order_record import OrderRecord, TimelineItem
+from utils.domain.order_result import OrderState
 
 CLOSINGS: Final = {
     Closing.EXPIRED: "the payment page expired",

@@ -7,7 +7,6 @@ from datetime import date
 from typing import Final
 
 import msgspec
-from msgspec.structs import astuple
 
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, ShopError, UnavailableError
@@ -92,13 +91,6 @@ class OrderOutcome(msgspec.Struct, frozen=True):
     packing_list: str | None = None
     # The order number, which is set unless there is an error.
     number: str = ""
-
-    def __eq__(self, other: object) -> bool:
-        """Ignores `number`, which follows from the id, and which the outcomes of released programs lack."""
-        return isinstance(other, OrderOutcome) and astuple(self)[:3] == astuple(other)[:3]
-
-    def __hash__(self) -> int:
-        return hash(self.order_id)
 
 
 def resolve_order_id(shop: Shop, reference: str) -> str:

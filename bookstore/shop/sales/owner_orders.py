@@ -22,6 +22,7 @@ from msgspec.structs import replace
 
 from bookstore.shop import owner_money, storage
 from bookstore.shop.books import catalogue_cache
+from bookstore.shop.catching_up import require_caught_up
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.sales import telephone
@@ -29,7 +30,7 @@ from bookstore.shop.settings import read_settings
 from bookstore.shop.shop_book import ShopBook
 from shop_rules.billing.bill_terms import terms_for
 from shop_rules.catalogue.order_items import priced_item
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from shop_rules.settings.charges import charges_for
 from shop_rules.settings.schema import ShopSettings
 from utils.domain.amounts import Amounts
@@ -44,6 +45,7 @@ from utils.domain.order import (
     QueuedOrder,
     Tender,
 )
+from utils.domain.order_result import OrderState
 from utils.pb.order_queue_pb2 import EnqueueRequest, GetOrderRequest
 from utils.rpc.convert import queued_order_to_proto
 
@@ -221,7 +223,9 @@ def _place(
         lookup = GetOrderRequest(order_id=order_id, wait_ms=wait_ms)
         record = shop.run_for_order(shop.queue.GetOrder, lookup, timeout=wait_s + TIMEOUT_S)
     except NotFoundError:
-        order, delivery = build(order_id, read_settings(shop))
+        settings = read_settings(shop)
+        require_caught_up(settings)
+        order, delivery = build(order_id, settings)
         if shown[0] not in (None, order.amount_cents) or shown[1] not in ("", order.currency):
             total = owner_money.amount(order.amount_cents, order.currency)
             raise RefusedError(f"the total has changed to {total}") from None

@@ -23,14 +23,16 @@ from shop_rules.accounts.entry_lines import credited_lines
 from shop_rules.accounts.ledger import entries_of
 from shop_rules.accounts.sales import sale_of_record
 from shop_rules.billing.bill_events import Refund, refund_id_of
-from shop_rules.changes.change import Cause, Change, ChangeRefusedError
+from shop_rules.changes.change import Cause, Change
 from shop_rules.changes.money import EditBill, RefundAll
 from shop_rules.orders.copies import committed_copies
 from shop_rules.record.disputes import DisputeState
 from shop_rules.record.entries import LineKind
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import ChangeRefusedError
 from utils.domain import spelling
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, PricedItem
+from utils.domain.order_result import OrderState
 
 
 class PartialRefund(msgspec.Struct, frozen=True):

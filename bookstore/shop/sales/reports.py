@@ -62,13 +62,6 @@ def sales_totals(shop: Shop, first_day: date, last_day: date, time_zone: str = "
     return _sums(shop, period_ms(first_day, last_day, time_zone))
 
 
-def daily_sales(shop: Shop, last_day: date, days: int, currency: str, time_zone: str = "") -> dict[date, Sales]:
-    """Returns the `sales_totals` in one currency for each of the `days` days up to `last_day`, oldest first."""
-    dates, boundaries = days_until(last_day, days, time_zone)
-    found = {sales.period: sales for sales in _sums(shop, boundaries) if sales.currency == currency}
-    return {day: found.get(number, Sales(number, currency)) for number, day in enumerate(dates)}
-
-
 def orders_with_late_mail(shop: Shop) -> list[OrderRecord]:
     """Returns the newest orders with an email that has waited for more than MAIL_LATE_AFTER_S."""
     now_ms = time.time_ns() // 1_000_000

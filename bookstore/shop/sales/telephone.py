@@ -7,9 +7,9 @@ from msgspec.structs import asdict, replace
 
 from bookstore.shop.errors import InvalidInputError
 from shop_rules.settings.charges import options_named, options_serving
-from shop_rules.settings.schema import DeliveryOption, Prepayment, ShopSettings
+from shop_rules.settings.schema import Prepayment, ShopSettings
 from utils.domain import spelling
-from utils.domain.delivery import ADDRESS_SPELLING, Delivery
+from utils.domain.delivery import ADDRESS_SPELLING, Delivery, DeliveryOption
 from utils.domain.order import IN_SHOP, TEXT_LENGTH_MAX, Address, Confidential, Customer, PaymentMethod
 from utils.i18n.countries import country_code
 from utils.verification.rules import check_address, is_contact

@@ -7,6 +7,7 @@ from typing import Any, Final
 MESSAGES: Final = {
     "missing": "{field} is missing",
     "needed_live": "{field} is missing, and a shop that takes real payments needs it",
+    "no_tax_rate": "{field} is missing: a live shop needs your tax rate for its invoices, or 0 if you charge no tax",
     "unknown_key": "unknown key: the keys here are {known}{hint}",
     "misspelled_key": "unknown key: did you mean {similar}?",
     "secret": (

@@ -20,7 +20,6 @@ from shop_rules.settings.other_countries import OTHERS, unlisted_countries
 from shop_rules.settings.schema import (
     EVERYWHERE,
     NEEDED_LIVE,
-    DeliveryOption,
     Notice,
     OnCollection,
     Pause,
@@ -34,6 +33,7 @@ from shop_rules.settings.schema import (
     publisher_key,
     settings_in,
 )
+from utils.domain.delivery import DeliveryOption
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import UnpaidLimits
 from utils.i18n.countries import country_of_address

@@ -1,5 +1,5 @@
-# The owner's pages. The login is in the replicated database, so the pod can start on any machine. There is one replica,
-# because the preview of an import is in the pod's memory.
+# The owner's pages, and the emails about faults. The login is in the replicated database, so the pod can start on any
+# machine. There is one replica, because the preview of an import is in the pod's memory.
 apiVersion: v1
 kind: Service
 metadata: {name: back-office}
@@ -26,6 +26,7 @@ spec:
             - {name: PORT, value: "8083"}
             - {name: TLS_DIR, value: /run/tls}
             - {name: ORDER_ID_KEY_FILE, value: /run/secrets/order_id_key}
+            - {name: SMTP_URL_FILE, value: /run/secrets/smtp_url}
             - {name: BACK_OFFICE_STATE, value: database}
           # /healthz succeeds while the clusters are down, so that the pages can report the outage.
           startupProbe:

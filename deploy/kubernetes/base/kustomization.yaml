@@ -47,6 +47,7 @@ configMapGenerator:
       - STRIPE_API_BASE=
       - BILL_READ_INTERVAL_S=
       - PROVIDER_EVENTS_INTERVAL_S=
+      - GOOGLE_IN_LIVE_SHOP=
       - GOOGLE_API_BASE_URL=
       - GOOGLE_MODEL=gemini-flash-lite-latest
       - AI_TIMEOUT_S=

@@ -82,11 +82,11 @@ items:
       podSelector: {matchLabels: {app: payment}}
       policyTypes: [Egress]
       egress: [*to-public-https]
-  # The orchestrator sends email through a public mail server, with TLS (465) or STARTTLS (587).
+  # The orchestrator and the back office send email through a public mail server, with TLS (465) or STARTTLS (587).
   - <<: *policy
     metadata: {name: mail}
     spec:
-      podSelector: {matchLabels: {app: orchestrator}}
+      podSelector: {matchExpressions: [{key: app, operator: In, values: [orchestrator, back-office]}]}
       policyTypes: [Egress]
       egress:
         - to: [*internet]

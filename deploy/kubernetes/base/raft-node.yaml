@@ -15,7 +15,7 @@
 - op: add
   path: /spec/template/spec/containers/0/env/-
   value: {name: TLS_DIR, value: /run/tls/$(NODE_ID)}
-# A node whose volume is empty or damaged recovers from its peers.
+# This is the default, but not in the images of 1.x, to which an overlay rolls back by their tag alone.
 - op: add
   path: /spec/template/spec/containers/0/env/-
   value: {name: RAFT_RECOVERY, value: "on"}

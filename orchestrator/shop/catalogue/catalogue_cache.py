@@ -17,6 +17,7 @@ from shop_rules.catalogue.attributes import PUBLIC_FIELDS
 from shop_rules.settings.schema import ShopSettings
 
 _LOADING: Final = "prices and stock have not been loaded yet"
+_NO_SAMPLES: Final = "the database has no sample books; a shop that was created without them needs SAMPLE_BOOKS=off"
 _UNREADABLE: Final = "the shop's settings cannot be read"
 
 # Each book is an entry of GET /books.
@@ -42,6 +43,8 @@ class CatalogueCache:
             return Component(ready=False, detail=_UNREADABLE)
         sold = [sample for sample in loaded.catalogue.samples() if not sample.removed]
         listed = sum(sample.is_listed for sample in sold)
+        if sold and not listed:
+            return Component(ready=False, detail=_NO_SAMPLES)
         return Component(ready=listed == len(sold), detail=f"{listed} of {len(sold)} books have a price and a stock")
 
     def settings(self) -> ShopSettings:

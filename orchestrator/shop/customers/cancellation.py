@@ -6,7 +6,8 @@ from orchestrator.deadline import Deadline
 from orchestrator.model.problems import ComponentUnavailable, NotCancellable
 from orchestrator.status.order_lookup import CALL_TIMEOUT_S, TRANSIENT, OrderLookup
 from shop_rules.changes.customer import GiveUp
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
+from utils.domain.order_result import OrderState
 from utils.rpc.errors import FailedPrecondition, ResourceExhausted, Unimplemented
 
 _ASK_THE_SHOP: Final = "Only the shop can cancel this order. Please contact the shop."

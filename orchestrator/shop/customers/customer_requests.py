@@ -9,9 +9,10 @@ from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
 from orchestrator.status.order_lookup import CALL_TIMEOUT_S, TRANSIENT
 from shop_rules.changes.customer import SendLink, Withdraw
 from shop_rules.record.order_number import position_of
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.withdrawal import Statement, Withdrawal, statement_owner
 from utils.domain.delivery import Delivery
+from utils.domain.order_result import OrderState
 from utils.observe.logging import get_logger
 from utils.rpc.errors import FailedPrecondition, NotFound, Unimplemented
 from utils.storage.sealing import CannotOpenError, Sealer

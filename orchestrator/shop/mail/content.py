@@ -6,7 +6,7 @@ Each kind has one template, which is rendered twice: with the macros of text.jin
 import functools
 import re
 import textwrap
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import jinja2
@@ -111,6 +111,28 @@ def render_acknowledgement(
     values = {"number": number, "statement": statement, "at_ms": at_ms, "is_for_owner": is_for_owner}
     with translation.use_locale(translation.ENGLISH if is_for_owner else settings.locale):
         return _rendered("unrecorded" if is_for_owner else "acknowledgement", values | dict.fromkeys(absent), settings)
+
+
+def render_faults(
+    settings: ShopSettings,
+    back_office_url: str,
+    *,
+    current: Sequence[str],
+    ended: Sequence[tuple[str, int]],
+    has_new_fault: bool,
+) -> Content:
+    """Tells the owner about faults. Each of `ended` is a text, and the Unix milliseconds at which its fault began."""
+    values = {
+        "current": current,
+        "ended": ended,
+        "has_new_fault": has_new_fault,
+        "today_link": f"{back_office_url.rstrip('/')}/office/",
+        "is_for_owner": True,
+        "order": None,
+        "is_repeat": False,
+    }
+    with translation.use_locale(translation.ENGLISH):
+        return _rendered("faults", values, settings)
 
 
 def _rendered(template: str, values: Mapping[str, object], settings: ShopSettings) -> Content:

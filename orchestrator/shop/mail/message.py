@@ -1,4 +1,4 @@
-"""Turns an outbox entry into a MIME message.
+"""Turns an outbox entry, or a report of faults, into a MIME message.
 
 The only header that a customer can influence is the address, which `mailbox` has checked.
 """
@@ -6,6 +6,8 @@ The only header that a customer can influence is the address, which `mailbox` ha
 import email.policy
 import hashlib
 import re
+import secrets
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from email.header import Header
@@ -13,7 +15,7 @@ from email.message import EmailMessage
 from email.utils import format_datetime
 from typing import Final
 
-from orchestrator.shop.mail.content import Content, logo_id, render, render_acknowledgement
+from orchestrator.shop.mail.content import Content, logo_id, render, render_acknowledgement, render_faults
 from orchestrator.shop.mail.smtp_url import SmtpServer
 from orchestrator.shop.order_links import OrderLinks
 from shop_rules.mail.outbox import is_current, withdrawal_of
@@ -93,6 +95,16 @@ class Composer:
         parties = _parties(statement.email, settings, is_for_owner=is_for_owner)
         content = render_acknowledgement(number, statement, at_ms, settings, is_for_owner=is_for_owner)
         return self._message(content, message_id(token, 0), parties, settings)
+
+    def faults(
+        self, settings: ShopSettings, *, current: Sequence[str], ended: Sequence[tuple[str, int]], has_new_fault: bool
+    ) -> Message:
+        """Builds the message of `render_faults`. Raises SkippedError."""
+        parties = _parties("", settings, is_for_owner=True)
+        content = render_faults(
+            settings, self.back_office_url, current=current, ended=ended, has_new_fault=has_new_fault
+        )
+        return self._message(content, message_id(secrets.token_hex(), 0), parties, settings)
 
     def _message(self, content: Content, identifier: str, parties: _Parties, settings: ShopSettings) -> Message:
         recipient, reply_to = parties

@@ -31,6 +31,7 @@ _WRONG_NAME: Final = (62, 64)
 _SET_URL: Final = "run `bookstore secrets set SMTP_URL`."
 _IF_IT_LASTS: Final = f"The shop keeps trying. If the server's name or port is wrong, {_SET_URL}"
 _ASK_PROVIDER: Final = f"Ask your mail provider whether the account may send. To use another account, {_SET_URL}"
+_LOGIN_IS_REPEATED: Final = "The shop tries again every five minutes."
 _OTHER_ACCOUNT: Final = (
     "The shop cannot log in with OAuth, and a new password will not help. Ask your mail administrator to allow SMTP "
     f"with a password, or send through a relay or a mail service that accepts one. To use that, {_SET_URL}"
@@ -158,6 +159,11 @@ class SmtpClient:
         raise ServerUnusableError("the mail server offers no login with a password", _OTHER_ACCOUNT)
 
 
+def is_about_login(problem: str) -> bool:
+    """Whether a `SendError.problem`, which may come from another process, says that the server refuses the login."""
+    return _LOGIN_IS_REPEATED in problem or _OTHER_ACCOUNT in problem
+
+
 async def _start_message(smtp: aiosmtplib.SMTP, sender: str, *, needs_utf8: bool) -> None:
     if needs_utf8 and not smtp.supports_extension("smtputf8"):
         cause = "the shop's address is not ASCII, and the mail server lacks SMTPUTF8"
@@ -194,10 +200,10 @@ def _explained_reply(error: aiosmtplib.SMTPResponseException) -> tuple[str, str]
     match error:
         case aiosmtplib.SMTPAuthenticationError() if error.code < 500:
             cause = f"the mail server cannot check the login now ({_reply(error)})"
-            return cause, "The shop tries again every five minutes. If this lasts, ask your mail provider."
+            return cause, f"{_LOGIN_IS_REPEATED} If this lasts, ask your mail provider."
         case aiosmtplib.SMTPAuthenticationError():
             cause = f"the mail server refused the user name or password in SMTP_URL ({_reply(error)})"
-            return cause, f"The shop tries again every five minutes. To correct them, {_SET_URL}"
+            return cause, f"{_LOGIN_IS_REPEATED} To correct them, {_SET_URL}"
         case aiosmtplib.SMTPSenderRefused() if error.code < 500:
             cause = f"the mail server accepts no messages from the shop for now ({_reply(error)})"
             return cause, "The shop keeps trying. If this lasts, give your mail provider this code and your address."

@@ -1,13 +1,13 @@
 """Reads SMTP_URL. Error messages quote no part of it, because a misplaced character can move the password anywhere."""
 
 import enum
-import ipaddress
 import re
 from dataclasses import dataclass, field
 from urllib.parse import unquote, urlsplit
 
 from utils.config import ConfigError
 from utils.domain.mailbox import mailbox
+from utils.loopback import is_loopback
 
 
 class Security(enum.Enum):
@@ -95,11 +95,4 @@ def _security(scheme: str, host: str, port: int | None, *, is_tls_off: bool) -> 
         raise ConfigError("SMTP_URL: port 465 expects TLS from the first byte, so write smtps://")
     if is_tls_off:
         return Security.NONE
-    return Security.STARTTLS_IF_OFFERED if _is_loopback(host) else Security.STARTTLS
-
-
-def _is_loopback(host: str) -> bool:
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
+    return Security.STARTTLS_IF_OFFERED if is_loopback(host) else Security.STARTTLS

@@ -21,9 +21,9 @@ from orchestrator.shop.storefront.site import Site
 from orchestrator.shop.storefront.typed_form import TypedForm
 from orchestrator.web.rate_limit import RateLimit
 from shop_rules.mail.outbox import acknowledgement_of
-from shop_rules.record.order_record import OrderState
 from shop_rules.record.withdrawal import COMMENT_LENGTH_MAX, NAME_LENGTH_MAX
 from utils.domain.mailbox import mailbox
+from utils.domain.order_result import OrderState
 
 BURST: Final = 10
 INTERVAL_S: Final = 60

@@ -11,16 +11,17 @@ from orchestrator.shop.customers.customer_requests import CustomerRequests
 from orchestrator.shop.mail.moment import Moment
 from orchestrator.shop.order_links import OrderLinks
 from orchestrator.shop.order_summary import Summary, is_for_collection, summary_of
-from orchestrator.shop.responses import book_response
+from orchestrator.shop.responses import book_response, public_suggestions
 from orchestrator.shop.storefront.site import Site
 from shop_rules.accounts.ledger import entries_of
 from shop_rules.invoices.document import title_of
 from shop_rules.record.entries import EntryKind, standing
 from shop_rules.record.mail import MailKind, MailState
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import PaymentState
 from utils.domain.delivery import Delivery
 from utils.domain.order import PaymentMethod
+from utils.domain.order_result import OrderState
 from utils.i18n.translation import _, pgettext
 
 
@@ -74,7 +75,7 @@ class OrderPages:
         own = self.open(order_id, secret)
         record, entries = own.record, entries_of(own.record)
         is_collection = own.delivery.collect if own.delivery else is_for_collection(record)
-        suggested = record.order.suggested_books if record.order and record.payment.is_standing else ()
+        suggested = public_suggestions(record, self._site.shop) if record.payment.is_standing else ()
         summary = summary_of(record, self._site.shop, is_collection=is_collection)
         return self._site.page(
             "order.html",

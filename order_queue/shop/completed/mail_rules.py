@@ -8,8 +8,9 @@ from msgspec.structs import replace
 from shop_rules.record.bill import RETURNED, REVIEW, Bill, BillRefund, Closing, RefundState
 from shop_rules.record.entries import receipt_correction
 from shop_rules.record.mail import Mail, MailKind, MailState
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import FulfilmentState, PaymentState
+from utils.domain.order_result import OrderState
 
 # This limit bounds a record's size, even if an order is marked as shipped and unmarked again and again.
 _MAILS_MAX: Final = 500

@@ -9,8 +9,9 @@ from typing import Final
 
 from shop_rules.billing.bill_steps import Step, next_step
 from shop_rules.record.mail import MailState
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from utils.domain.order import QueuedOrder, UnpaidLimits
+from utils.domain.order_result import OrderState
 
 # Each poll scans this many orders of the outbox at most, because a long outage of the mail server can fill it.
 _MAILS_SCANNED_MAX: Final = 2_000
@@ -65,8 +66,20 @@ class OpenWork:
         order_id, number = mail
         return number in self.next_mails.get(order_id, ())
 
+    def exceeds_own_limit(self, order: QueuedOrder, limits: UnpaidLimits) -> bool:
+        """Applies `per_contact` to the orders with this order's contact and its client address.
+
+        Anybody can type a customer's contact. If all her orders counted, a refusal would tell a stranger how many
+        copies she has ordered, and a stranger's orders could lock her out.
+        """
+        own = (other for other in self.unpaid.values() if _customer_of(other) == _customer_of(order))
+        return order.quantity + sum(other.quantity for other in own) > limits.per_contact
+
     def exceeded(self, order: QueuedOrder, limits: UnpaidLimits) -> str | None:
-        """Returns the name of the limit that this new order would exceed, or None."""
+        """Returns the name of the limit that this new order would exceed, or None.
+
+        Only the logs of releases up to 1.5 have a `per_contact` that applies here. See `exceeds_own_limit`.
+        """
         assert order.terms is not None
         contact = client = total = order.quantity
         for other in self.unpaid.values():
@@ -77,6 +90,11 @@ class OpenWork:
             client += copies if other.terms.client_hash == order.terms.client_hash else 0
         counts = {"per_contact": contact, "per_client_address": client, "in_total": total}
         return next((name for name, copies in counts.items() if copies > getattr(limits, name)), None)
+
+
+def _customer_of(order: QueuedOrder) -> tuple[str, str]:
+    assert order.terms is not None
+    return order.customer_hash, order.terms.client_hash
 
 
 def _next_mails(record: OrderRecord) -> tuple[int, ...]:

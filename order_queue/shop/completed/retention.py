@@ -11,8 +11,9 @@ from order_queue.shop import commands
 from order_queue.shop.completed.evicted_changes import EvictedChanges
 from order_queue.shop.completed.open_work import OpenWork
 from order_queue.shop.completed.record_pages import RecordPages, decode_record
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from utils.domain.order_ids import OrderIds
+from utils.domain.order_result import OrderState
 
 
 class Sale(NamedTuple):

@@ -3,7 +3,8 @@
 from order_queue.shop import validation
 from order_queue.shop.change_servicer import ShopServicer
 from shop_rules.orders.order_filter import OrderFilter
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
+from utils.domain.order_result import OrderState
 from utils.pb import customer_pb2 as pb, customer_pb2_grpc
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotFound

@@ -49,7 +49,7 @@ _IS_NO_TEST: Final = "(bill_state IS NOT NULL OR position >= %(test_below)s)"
 _IS_FROM_LAB: Final = "coalesce(from_lab, is_lab_order(items, terms))"
 # The index order_records_by_book has this exact expression.
 _BOOK_KEYS: Final = "jsonb_path_query_array(items, '$[*].title')"
-# The SQL form of OrderRecord.is_to_be_sent, as the queue's state machine sees it.
+# The SQL form of `allows(Transition.HAND_OVER)`, as the queue's state machine sees it.
 TO_BE_SENT: Final = (
     "state = 'approved' AND refund IS NULL AND sent IS NULL AND delivery <> '' AND is_to_be_sent IS NOT FALSE AND "
     + _IS_NO_TEST

@@ -15,11 +15,12 @@ from psycopg.sql import SQL, Identifier, Placeholder
 from psycopg.types.json import Jsonb
 
 from order_queue.shop.records import record_search as search
-from order_queue.shop.records.record_schema import COMPONENT as COMPONENT, STEPS as STEPS  # noqa: PLC0414
-from shop_rules.orders.order_filter import OrderFilter as OrderFilter  # noqa: PLC0414
+from order_queue.shop.records.record_schema import COMPONENT, STEPS
+from shop_rules.orders.order_filter import OrderFilter
 from shop_rules.orders.order_lists import TO_ERASE_AGAIN
 from shop_rules.record.entries import EntrySum
 from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import Transition
 from utils.domain.order import QueuedOrder
 from utils.observe.logging import get_logger
 from utils.storage import postgres
@@ -44,16 +45,14 @@ _WRITE_BATCH: Final = 25
 # No index finds discount codes, and other calls wait for the connection. So one search reads only this many orders.
 _CODES_PAGE: Final = 5_000
 
-# These columns hold the record's properties of the same names, but only if the order has a bill.
-_DERIVED: Final = ("is_to_be_sent", "needs_personal_data")
 # Each of these columns holds the log index of the change from which some search columns were derived.
 _MARKERS: Final = ("derived_index", "copies_index", "ledger_index", "tags_index")
 
 # Only these columns change after an order is completed.
 _CHANGING: Final = (
     "refund", "story", "changed_index", "delivery", "customer_hash", "sent", "erased_index", "mails", "revised_index",
-    "terms", "bill", "bill_state", *_DERIVED, "review_reasons", *search.COLUMNS, *_MARKERS,
-    "entries", "ready", "note", "withdrawals", "more_fields", "discount_code",
+    "terms", "bill", "bill_state", "is_to_be_sent", "needs_personal_data", "review_reasons", *search.COLUMNS,
+    *_MARKERS, "entries", "ready", "note", "withdrawals", "more_fields", "discount_code",
 )  # fmt: skip
 # These fields of an order are stored in the columns of the same names.
 _ORDER_COLUMNS: Final = (
@@ -363,7 +362,9 @@ def _row(record: OrderRecord) -> dict[str, Any]:
         row |= {f"payment_{name}": str(value) for name, value in asdict(order.instrument).items()}
         row["accepted_at"] = datetime.fromtimestamp(order.accepted_at_ms / 1_000, UTC)
     if record.bill is not None:
-        row |= {"bill_state": record.bill.state.value} | {name: getattr(record, name) for name in _DERIVED}
+        row["bill_state"] = record.bill.state.value
+        row["is_to_be_sent"] = record.allows(Transition.HAND_OVER)
+        row["needs_personal_data"] = record.needs_personal_data
     row["more_fields"] = {name: row[name] for name, usual in _MORE_FIELDS.items() if row.get(name, usual) != usual}
     for name in ("terms", "review_reasons", "adjustments", "bill", "mails", "entries", "withdrawals", "more_fields"):
         row[name] = _json(row[name]) if row[name] else None

@@ -7,10 +7,11 @@ import msgspec
 from orchestrator.history_responses import trace_response
 from orchestrator.model.history import OrderHistory
 from order_executor.order_clock import COUNTS_PER_EPOCH
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from utils.clocks.history import DATABASE, ORCHESTRATOR, ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT, HistoryEvent
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import Reason
+from utils.domain.order_result import OrderState
 from utils.verification.events import CAUSAL_ORDER, OWNER
 
 ORDER_ID: Final = "4f1d2c3b-4a59-4877-8695-a4b3c2d1e0f1"

@@ -18,11 +18,11 @@ import httpx
 from playwright.sync_api import Browser
 
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.browser.shop.customer import Customer
 from tests.support.chromium import hook, launched_chromium
 from tests.support.environment import isolate
 from tests.support.frontend.visit import expect_approved, open_shop
+from utils.api.sample_order import order_body
 
 # Each mutant is (script, original text, mutated text).
 MUTANTS: Final = {

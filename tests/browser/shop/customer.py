@@ -18,13 +18,13 @@ from typing import Any, Final
 import httpx
 from playwright.sync_api import Browser, Error, Locator, Page, Route, expect
 
-from bookstore.launcher.system import ORCHESTRATOR
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import RPC_TIMEOUT_S, runtime
 from tests.support.chromium import TIMEOUT_MS, hook
 from tests.support.frontend.visit import linked_order_id, shown_total, wait_for_scripts
 from tests.support.shop import captures, stock
 from tests.support.waiting import eventually
+from utils.cluster.topology import ORCHESTRATOR
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import price_key
 

@@ -118,8 +118,8 @@ def describe_the_shop(owner: Bookseller, url: str) -> None:
 
     owner.follow("Tax")
     owner.page.get_by_label("Add a country").select_option(label="Ireland")
-    owner.fill({"Its rate (%)": "9"})
-    owner.press("Save", "Saved Tax: Ireland")
+    owner.fill({"Standard rate (%)": "0", "Its rate (%)": "9"})
+    owner.press("Save", "Saved Tax: Standard rate (%), Ireland")
     owner.look("tax")
 
     owner.follow("Policies")
@@ -164,7 +164,7 @@ def add_books(owner: Bookseller) -> None:
 
 def go_live(owner: Bookseller) -> None:
     owner.open("Settings")
-    owner.sees("5 of 8 steps done", "Source: VAT Regulations 1995")
+    owner.sees("6 of 9 steps done", "Source: VAT Regulations 1995")
     owner.look("setup-guide")
     owner.follow("Set up payments")
     owner.page.get_by_label("Card, through Stripe").check()

@@ -185,7 +185,7 @@ def test_a_german_and_a_french_shop_open_by_the_guide(shop: OpenShop, browser: B
     open_in_germany(owner)
     shop.wait_until_live()
     go_from_a_filtered_list_to_a_withdrawal(shop, browser)
-    # These settings have no payment method, so the shop returns to test mode.
+    shop.run("settings", "test-mode", "--confirm", SETTINGS["name"])
     shop.import_settings(FRENCH)
     open_in_france(owner)
     shop.wait_until_live()

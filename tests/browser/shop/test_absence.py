@@ -11,13 +11,14 @@ import httpx
 import pytest
 from playwright.sync_api import Browser, Page, Route, expect
 
-from bookstore.launcher.system import ORCHESTRATOR, PAGE, PAYMENT
+from bookstore.launcher.system import PAGE
 from bookstore.testing.running import RunningSystem
 from tests.browser.shop.customer import Customer
 from tests.support.chromium import LOW_CPU_OPTIONS, hook, launched_chromium, needs_chromium, new_page, press
 from tests.support.frontend.visit import Posted, expect_approved, order, order_through_one_port
 from tests.support.shop import captures
 from tests.support.waiting import eventually
+from utils.cluster.topology import ORCHESTRATOR, PAYMENT
 
 pytestmark = [pytest.mark.system, needs_chromium]
 

@@ -9,10 +9,11 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from bookstore.launcher.system import HOST, ORCHESTRATOR, PAGE
+from bookstore.launcher.system import PAGE
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import expiration
 from tests.support.chromium import launched_chromium, needs_chromium, new_page
+from utils.api.sample_order import expiration
+from utils.cluster.topology import HOST, ORCHESTRATOR
 
 pytestmark = [pytest.mark.system, needs_chromium]
 

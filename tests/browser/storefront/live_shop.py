@@ -11,11 +11,13 @@ from playwright.sync_api import Browser, Page, expect
 from orchestrator.shop.order_summary import summary_of
 from orchestrator.shop.responses import order_response
 from shop_rules.record.bill import Bill, Closing
-from shop_rules.record.order_record import OrderRecord, OrderState, Ready
-from shop_rules.settings.schema import DeliveryOption, OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
+from shop_rules.record.order_record import OrderRecord, Ready
+from shop_rules.settings.schema import OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
 from tests.support.chromium import fake_page, follow, hook, press
 from tests.support.frontend.fake_orchestrator import ORDER_ID, ORDER_PATH, FakeOrchestrator
+from utils.domain.delivery import DeliveryOption
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
+from utils.domain.order_result import OrderState
 
 SETTINGS = ShopSettings(
     name="Quill <b>& Ink</b>",

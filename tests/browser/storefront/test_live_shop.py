@@ -276,7 +276,7 @@ def test_collection_needs_no_address_and_says_where_and_when(page: Page, shop: F
 
 def test_a_pause_replaces_the_checkout_and_keeps_the_basket(page: Page, shop: FakeOrchestrator) -> None:
     shop.settings = PAUSED
-    shop.checkout_responses = [(409, refusal("orders_paused", PAUSED.pause.notice))]
+    shop.checkout_responses = [(409, refusal("orders_paused", PAUSED.pause_notice))]
     press(page)
     expect(hook(page, "alert-error")).to_contain_text("Nothing was ordered")
     expect(page.locator("#pause")).to_have_text("Online orders are paused. Back on <b>Monday</b>.")

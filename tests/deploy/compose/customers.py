@@ -12,8 +12,8 @@ from typing import Any
 
 import httpx
 
-from bookstore.testing.shop_client import order_body
 from tests.support.compose import ORCHESTRATOR_URL, ROOT
+from utils.api.sample_order import order_body
 
 CLIENTS = 8
 THINK_S = 0.2

@@ -47,9 +47,7 @@ def test_the_backups_break_only_the_rules_that_the_hosts_folder_needs(compose: C
     assert added == {"DAC_OVERRIDE", "SETGID", "SETUID"}
 
 
-def test_only_the_page_and_the_orchestrator_are_published_beyond_loopback(
-    containers: dict[str, dict[str, Any]],
-) -> None:
+def test_nothing_is_published_beyond_loopback(containers: dict[str, dict[str, Any]]) -> None:
     public = {
         binding["HostPort"]
         for container in containers.values()
@@ -57,7 +55,7 @@ def test_only_the_page_and_the_orchestrator_are_published_beyond_loopback(
         for binding in bindings or []
         if binding["HostIp"] != "127.0.0.1"
     }
-    assert public == {"8080", "8081"}
+    assert public == set()
 
 
 SECRETS = {
@@ -69,7 +67,7 @@ SECRETS = {
     "order_queue_2": {"database_url", "text_key", "old_text_key"},
     "order_queue_3": {"database_url", "text_key", "old_text_key"},
     "postgres": {"postgres_password"},
-    "back_office": {"order_id_key"},
+    "back_office": {"order_id_key", "smtp_url"},
 }
 
 

@@ -6,9 +6,9 @@ from collections import Counter
 import httpx
 import pytest
 
-from bookstore.testing.shop_client import order_body
 from tests.deploy.compose.customers import DB_NODES, PLENTY, bookstore, checkout
 from tests.support.compose import ORCHESTRATOR_URL, Compose
+from utils.api.sample_order import order_body
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 

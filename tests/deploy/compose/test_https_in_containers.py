@@ -37,8 +37,6 @@ def https_port(compose: Compose) -> Iterator[int]:
         "SHOP_DOMAIN": DOMAIN,
         "HTTP_ADDRESS": f"127.0.0.1:{http}",
         "HTTPS_ADDRESS": f"127.0.0.1:{https}",
-        "PAGE_ADDRESS": "127.0.0.1:8080",
-        "API_ADDRESS": "127.0.0.1:8081",
         # Nothing listens at this address, so Caddy cannot ask a public authority.
         "ACME_CA": "https://127.0.0.1:9/",
     }

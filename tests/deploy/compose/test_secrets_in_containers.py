@@ -92,7 +92,7 @@ def test_a_secret_from_standard_input_survives_a_start_without_variables(compose
         return docker("exec", compose.container("orchestrator"), "cat", "/run/secrets/smtp_url")
 
     try:
-        assert "run `docker compose restart orchestrator`" in job("set", "SMTP_URL", given="off\r\n")
+        assert "run `docker compose restart orchestrator back_office`" in job("set", "SMTP_URL", given="off\r\n")
         job()
         assert granted() == "off"
         assert "email is turned off (stored)" in job("list")
@@ -101,3 +101,21 @@ def test_a_secret_from_standard_input_survives_a_start_without_variables(compose
     assert granted() == ""
     with pytest.raises(AssertionError, match="on the host: docker compose run --rm secrets set SMTP_URL"):
         docker("exec", compose.container("back_office"), "bookstore", "secrets", "set", "SMTP_URL")
+
+
+def test_a_variable_that_differs_from_a_stored_secret_fails_up_and_leaves_the_shop_running(compose: Compose) -> None:
+    def started_at() -> dict[str, str]:
+        states = {service: container["State"] for service, container in compose.inspect().items()}
+        return {service: state["StartedAt"] for service, state in states.items() if state["Running"]}
+
+    before = started_at()
+    compose("run", "--rm", "--no-deps", "-T", "secrets", "set", "SMTP_URL", standard_input="off")
+    try:
+        with pytest.raises(AssertionError):
+            compose("up", "--detach", settings={"SMTP_URL": "smtp://mail.invalid"})
+        assert "`unset SMTP_URL`" in compose("logs", "secrets")
+        assert started_at() == before
+        assert docker("exec", compose.container("orchestrator"), "cat", "/run/secrets/smtp_url") == "off"
+    finally:
+        compose("run", "--rm", "--no-deps", "-T", "secrets", "remove", "SMTP_URL")
+        compose.up()

@@ -14,7 +14,7 @@ from playwright.sync_api import expect
 from bookstore.shop.checks import health
 from bookstore.shop.connection import Shop
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body, set_stock
+from bookstore.testing.shop_client import set_stock
 from tests.deploy.compose.customers import CLIENTS, bookstore, customers, stock
 from tests.deploy.compose.owner import set_first_password
 from tests.support.chromium import launched_chromium, needs_chromium, new_page
@@ -22,6 +22,7 @@ from tests.support.compose import READY_TIMEOUT_S, Compose, docker_is_there
 from tests.support.needs import skip_without
 from tests.support.waiting import eventually
 from tests.support.whole_shop.shop_http import shop_http
+from utils.api.sample_order import order_body
 from utils.pb.billing_pb2 import SetLiveRequest
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]

@@ -76,6 +76,7 @@ def test_only_payment_gets_stripe_s_key_and_only_the_orchestrator_the_mail_login
     assert {name: text for name, text in granted.items() if "sk_test" in text or "smtp:" in text} == {
         "payment/stripe_secret_key": "sk_test_1",
         "orchestrator/smtp_url": smtp_url,
+        "back_office/smtp_url": smtp_url,
     }
 
 
@@ -104,22 +105,65 @@ def test_the_job_sets_a_secret_from_standard_input_and_removes_it(tmp_path: Path
     assert (status, key) == (0, "")
 
 
+@pytest.mark.parametrize("variable", ["STRIPE_SECRET_KEY", "STRIPE_SECRET_KEY_FILE"])
+def test_a_variable_that_differs_stops_the_job_and_replaces_the_stored_key_only_on_request(
+    tmp_path: Path, variable: str
+) -> None:
+    STRIPE_SECRET_KEY.store(tmp_path, "sk_live_1")
+    OWNER_SECRETS["SMTP_URL"].store(tmp_path, "off")
+    secrets_job(tmp_path)
+    # As if it was pasted into .env.
+    pasted = '"sk_test_2"\r\n'
+    (tmp_path / "key").write_text(pasted)
+    variables = {variable: str(tmp_path / "key") if variable.endswith("_FILE") else pasted}
+    status, output, key = secrets_job(tmp_path, **variables)
+    assert (status, key, STRIPE_SECRET_KEY.path(tmp_path).read_text()) == (1, "sk_live_1", "sk_live_1")
+    ways_out = (f"`unset {variable}`", ".env", "`docker compose run --rm secrets set STRIPE_SECRET_KEY`")
+    assert all(way_out in output for way_out in ways_out), output
+    assert "sk_test_2" not in output
+    # Another secret's conflict must not block this way out, or two conflicts could never be resolved.
+    other = {"SMTP_URL": "smtp://mail.example.org"}
+    assert secrets_job(tmp_path, "set", "STRIPE_SECRET_KEY", given="sk_test_2", **variables, **other)[0] == 0
+    assert secrets_job(tmp_path, **variables) == (0, "", "sk_test_2")
+
+
 @pytest.mark.parametrize(
-    ("arguments", "variable", "exit_status", "why"),
+    ("arguments", "given", "variable", "why"),
     [
-        ((), "pk_live_2", 0, "the variable STRIPE_SECRET_KEY is ignored"),
-        (("set", "STRIPE_SECRET_KEY"), "", 1, "is a publishable key"),
-        (("remove", "STRIPE_SECRET_KEY"), "sk_live_1", 1, "would undo it"),
+        ((), "", "pk_live_2", "is a publishable key"),
+        (("set", "STRIPE_SECRET_KEY"), "pk_live_2", "", "is a publishable key"),
+        (("set", "STRIPE_SECRET_KEY"), "sk_live_2", "sk_live_1", "would stop the next start"),
+        (("remove", "STRIPE_SECRET_KEY"), "", "sk_live_1", "would store it again"),
     ],
 )
-def test_the_job_ignores_a_bad_variable_and_refuses_a_bad_value_and_a_change_that_a_variable_would_undo(
-    tmp_path: Path, arguments: tuple[str, ...], variable: str, exit_status: int, why: str
+def test_the_job_refuses_a_bad_value_and_a_change_that_contradicts_a_variable(
+    tmp_path: Path, arguments: tuple[str, ...], given: str, variable: str, why: str
 ) -> None:
     STRIPE_SECRET_KEY.store(tmp_path, "sk_live_1")
     secrets_job(tmp_path)
-    status, output, key = secrets_job(tmp_path, *arguments, given="pk_live_2", STRIPE_SECRET_KEY=variable)
-    assert (status, key, STRIPE_SECRET_KEY.path(tmp_path).read_text()) == (exit_status, "sk_live_1", "sk_live_1")
+    status, output, key = secrets_job(tmp_path, *arguments, given=given, STRIPE_SECRET_KEY=variable)
+    assert (status, key, STRIPE_SECRET_KEY.path(tmp_path).read_text()) == (1, "sk_live_1", "sk_live_1")
     assert why in output
+
+
+def test_a_malformed_variable_does_not_stop_a_shop_that_has_no_such_secret(tmp_path: Path) -> None:
+    status, output, key = secrets_job(tmp_path, STRIPE_SECRET_KEY="pk_live_2")
+    assert (status, key) == (0, "")
+    assert "the variable STRIPE_SECRET_KEY is ignored" in output
+
+
+@pytest.mark.parametrize("variable", ["STRIPE_SECRET_KEY", "EXTERNAL_DATABASE_URL"])
+def test_a_variable_that_differs_stops_a_deployment_to_swarm_or_kubernetes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str], variable: str
+) -> None:
+    monkeypatch.setenv(variable, "sk_live_1")
+    SecretFiles(tmp_path).make([])
+    monkeypatch.setenv(variable, "sk_test_2")
+    with pytest.raises(SystemExit):
+        SecretFiles(tmp_path).make([])
+    output = capfd.readouterr().err
+    assert all(way_out in output for way_out in (f"unset {variable}", str(tmp_path))), output
+    assert [path for path in tmp_path.rglob("*") if path.is_file() and "sk_test_2" in path.read_text()] == []
 
 
 @pytest.mark.parametrize("variable", ["EXTERNAL_DATABASE_URL", "EXTERNAL_DATABASE_URL_FILE"])

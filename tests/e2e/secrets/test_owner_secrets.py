@@ -4,6 +4,7 @@ import asyncio
 import io
 import os
 import pty
+import signal
 import subprocess
 import sys
 from collections.abc import AsyncIterator, Callable
@@ -14,12 +15,13 @@ from unittest import mock
 import msgspec
 import pytest
 
-from bookstore.cli import main, secrets
+from bookstore.cli import main, secrets, up as up_command
 from bookstore.launcher import environment, state
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.supervisor import Supervisor
-from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, PORTS, ProcessSpec, environment_now, processes
+from bookstore.launcher.system import PORTS, ProcessSpec, environment_now, processes
 from payment.config import StripeConfig
+from utils.cluster.topology import ORCHESTRATOR, PAYMENT, ProcessState
 from utils.config import from_environment
 
 KEY, OTHER_KEY, URL = "sk_test_hunter2", "sk_live_hunter2", "smtp://shop:hunter2@mail.example.org"
@@ -142,22 +144,77 @@ def test_each_stored_secret_reaches_only_the_processes_that_use_it(bookstore: Co
     assert {(process, name) for process, name in given if name.startswith(tuple(OWNER_SECRETS))} == {
         (PAYMENT, "STRIPE_SECRET_KEY_FILE"),
         (ORCHESTRATOR, "SMTP_URL_FILE"),
+        ("back_office", "SMTP_URL_FILE"),
         ("fraud_detection", "GOOGLE_API_KEY_FILE"),
         ("suggestions", "GOOGLE_API_KEY_FILE"),
     }
     assert key_at_start(shop.with_name("another shop")) == ""
 
 
-@pytest.mark.parametrize("variable", ["STRIPE_SECRET_KEY", "STRIPE_SECRET_KEY_FILE"])
-def test_a_variable_wins_unless_it_is_empty(
-    bookstore: Command, shop: Path, monkeypatch: pytest.MonkeyPatch, variable: str
+def export(monkeypatch: pytest.MonkeyPatch, variable: str, value: str, file: Path) -> None:
+    file.write_text(value)
+    monkeypatch.setenv(variable, str(file) if variable.endswith("_FILE") else value)
+
+
+@pytest.fixture
+def up(bookstore: Command, monkeypatch: pytest.MonkeyPatch) -> Command:
+    """Runs `up` with these options. It prints STARTED in place of starting the first process."""
+    monkeypatch.setattr(up_command, "prepare_or_postpone", lambda *_: sys.exit("STARTED"))
+    # The command changes these for its whole process.
+    monkeypatch.setattr(os, "umask", mock.Mock())
+    monkeypatch.setattr(signal, "signal", mock.Mock())
+    monkeypatch.setenv("SAMPLE_BOOKS", "on")
+    return lambda options="": bookstore(f"up --free-ports {options}")
+
+
+@pytest.mark.parametrize("suffix", ["", "_FILE"])
+@pytest.mark.parametrize(
+    ("name", "stored", "other"),
+    [("STRIPE_SECRET_KEY", OTHER_KEY, KEY), ("SMTP_URL", URL, "off"), ("GOOGLE_API_KEY", "AIza-hunter2", "AIza-2")],
+    ids=OWNER_SECRETS,
+)
+def test_a_variable_that_differs_from_a_stored_secret_stops_the_start_until_either_is_changed(
+    bookstore: Command,
+    up: Command,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    *,
+    name: str,
+    stored: str,
+    other: str,
+    suffix: str,
 ) -> None:
-    (file := shop.with_name("key")).write_text(OTHER_KEY)
-    monkeypatch.setenv(variable, str(file) if variable.endswith("_FILE") else OTHER_KEY)
-    assert f"the variable {variable} of this terminal overrides it" in bookstore("secrets set STRIPE_SECRET_KEY", KEY)
-    assert f"a live key (from the variable {variable} of this terminal; it overrides" in bookstore("secrets list")
-    assert key_at_start(shop) == OTHER_KEY
-    monkeypatch.setenv(variable, "")
+    variable = name + suffix
+    bookstore(f"secrets set {name}", stored)
+    export(monkeypatch, variable, f"{other}\n", tmp_path / "value")
+    output = up()
+    assert all(way_out in output for way_out in (f"`unset {variable}`", f"secrets set {name}`")), output
+    assert "STARTED" not in output
+    assert f"the variable {variable} of this terminal; it differs" in bookstore("secrets list")
+    with monkeypatch.context() as patch:
+        patch.setenv(variable, "")
+        assert "STARTED" in up()
+    bookstore(f"secrets set {name}", other)
+    assert "STARTED" in up()
+
+
+def test_process_settings_and_an_unreadable_file_cannot_override_a_stored_secret_either(
+    bookstore: Command, up: Command, tmp_path: Path
+) -> None:
+    bookstore("secrets set STRIPE_SECRET_KEY", OTHER_KEY)
+    settings = tmp_path / "settings.json"
+    settings.write_bytes(msgspec.json.encode({PAYMENT: {"STRIPE_SECRET_KEY_FILE": str(tmp_path / "missing")}}))
+    assert "STRIPE_SECRET_KEY_FILE (its file cannot be read" in up(f"--process-settings {settings}")
+
+
+@pytest.mark.parametrize("variable", ["STRIPE_SECRET_KEY", "STRIPE_SECRET_KEY_FILE"])
+def test_a_variable_supplies_a_secret_that_is_not_stored_and_no_other_value_can_be_stored_beside_it(
+    bookstore: Command, up: Command, shop: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, variable: str
+) -> None:
+    export(monkeypatch, variable, KEY, tmp_path / "value")
+    output = bookstore("secrets set STRIPE_SECRET_KEY", OTHER_KEY)
+    assert all(fact in output for fact in ("Nothing was changed", f"{variable} of this terminal")), output
+    assert "STARTED" in up()
     assert key_at_start(shop) == KEY
 
 
@@ -207,7 +264,7 @@ async def payment_log(shop: Path, bookstore: Command, request: pytest.FixtureReq
         return f"{supervisor.processes[PAYMENT].pid} " in log.read_text()
 
     def write_state() -> None:
-        rows = msgspec.convert([*supervisor.processes.values()], tuple[state.ProcessState, ...], from_attributes=True)
+        rows = msgspec.convert([*supervisor.processes.values()], tuple[ProcessState, ...], from_attributes=True)
         state.write_state(shop, state.SystemState(os.getpid(), ready=True, page="", processes=rows))
         if supervisor.all_healthy:
             is_up.set()
@@ -232,12 +289,16 @@ async def test_a_running_shop_restarts_the_process_with_each_change(bookstore: C
 
 
 @pytest.mark.parametrize("payment_log", [{"STRIPE_SECRET_KEY": OTHER_KEY}], indirect=True)
-async def test_a_variable_of_the_running_shop_is_named_and_nothing_restarts(
-    bookstore: Command, payment_log: Path
+async def test_a_value_that_differs_from_a_variable_of_the_running_shop_is_not_stored(
+    bookstore: Command, shop: Path, payment_log: Path
 ) -> None:
     output = await asyncio.to_thread(bookstore, "secrets set STRIPE_SECRET_KEY", KEY)
-    assert all(fact in output for fact in ("variable STRIPE_SECRET_KEY", "overrides")), output
+    assert all(fact in output for fact in ("FAILED", "STRIPE_SECRET_KEY of the running shop")), output
+    assert not OWNER_SECRETS["STRIPE_SECRET_KEY"].is_stored(shop)
     assert keys_in(payment_log) == [OTHER_KEY]
+    await asyncio.to_thread(bookstore, "secrets set STRIPE_SECRET_KEY", OTHER_KEY)
+    output = await asyncio.to_thread(bookstore, "secrets remove STRIPE_SECRET_KEY")
+    assert "STRIPE_SECRET_KEY of the running shop still supplies" in output
 
 
 @pytest.mark.parametrize("payment_log", [{}], indirect=True)

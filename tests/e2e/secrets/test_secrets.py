@@ -17,7 +17,7 @@ import psutil
 import pytest
 
 from bookstore.launcher.postgres import database_url
-from bookstore.launcher.system import ORCHESTRATOR, POSTGRES, VERIFICATION_SERVICES
+from bookstore.launcher.system import POSTGRES
 from bookstore.testing.running import RunningSystem
 from orchestrator.web.edge import BODY_BYTES_MAX
 from tests.support.command import output_of
@@ -30,6 +30,7 @@ from tests.support.secrets.tables import tables_of
 from tests.support.shop import SLOW_HEARTBEATS
 from tests.support.waiting import eventually
 from utils import portability
+from utils.cluster.topology import ORCHESTRATOR, VERIFICATION_SERVICES
 from utils.rpc.blocking import BlockingRuntime
 
 pytestmark = pytest.mark.system

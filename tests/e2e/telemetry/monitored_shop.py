@@ -12,15 +12,16 @@ from typing import Any, Final
 import httpx
 import psutil
 
-from bookstore.launcher.certificates import call_as
 from bookstore.launcher.ports import reserve_ports
-from bookstore.launcher.system import HOST, PAYMENT, PORTS, POSTGRES
+from bookstore.launcher.system import PORTS, POSTGRES
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import database_of, order_body, runtime, with_channel
+from bookstore.testing.shop_client import database_of, runtime, with_channel
 from tests.e2e.telemetry.prometheus import INTERVAL_S, Prometheus, running_prometheus
 from tests.support.otlp import OtlpReceiver
 from tests.support.shop import FIXED_PAYMENT_OUTCOMES
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
+from utils.cluster.topology import HOST, PAYMENT
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import price_key, stock_key
 
@@ -144,10 +145,6 @@ def running_shop(directory: Path, **settings: str) -> Iterator[MonitoredShop]:
             RunningSystem(directory / "bookstore", settings, own) as system,
             httpx.Client(base_url=system.orchestrator_url, timeout=_TIMEOUT_S, trust_env=False) as http,
         ):
-            call_as(system.state.tls_dir)
-            try:
-                shop = MonitoredShop(system, http, receiver, ports)
-                shop.stock(BOOK, 10_000)
-                yield shop
-            finally:
-                call_as("")
+            shop = MonitoredShop(system, http, receiver, ports)
+            shop.stock(BOOK, 10_000)
+            yield shop

@@ -12,11 +12,12 @@ from typing import Any, Final
 import httpx
 import yaml
 
-from bookstore.launcher.system import HOST, free_ports
+from bookstore.launcher.system import free_ports
 from deploy.compose_file import ROOT
 from tests.e2e.telemetry.remote_write import remote_write
 from tests.support.needs import needs
 from tests.support.waiting import eventually
+from utils.cluster.topology import HOST
 
 PROGRAM: Final = shutil.which("prometheus")
 needs_prometheus = needs(

@@ -8,12 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.launcher.system import DB_NODES, PAYMENT, POSTGRES
-from bookstore.testing.shop_client import order_body
+from bookstore.launcher.system import DB_NODES, POSTGRES
 from tests.e2e.telemetry.monitored_shop import APPROVED, BOOK, MonitoredShop, Monitors, running_shop
 from tests.e2e.telemetry.prometheus import needs_prometheus
 from tests.support.command import output_of
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
+from utils.cluster.topology import PAYMENT
 from utils.identity.authority import Authorities
 from utils.identity.distribution import CertificateOwner, distribute
 from utils.identity.files import CERTIFICATE

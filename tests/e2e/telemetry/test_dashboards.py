@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from bookstore.launcher.system import DB_NODES, EXECUTOR_NODES, QUEUE_NODES
-from bookstore.testing.shop_client import order_body
 from tests.e2e.telemetry.monitored_shop import APPROVED, BOOK, SERVICES, MonitoredShop, Monitors, running_shop
 from tests.e2e.telemetry.prometheus import PANELS, Prometheus, needs_prometheus
 from tests.support.shop import bank_transfer_body, leader, stock
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
 
 # Not in CI: it needs a monitored shop of its own, and CI does not install Prometheus.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]

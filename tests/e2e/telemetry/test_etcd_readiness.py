@@ -11,11 +11,12 @@ import httpx
 import pytest
 
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body, runtime
+from bookstore.testing.shop_client import runtime
 from tests.support.etcd import WAIT_S_MAX, EtcdMembers, needs_etcd
 from tests.support.shop import FIXED_PAYMENT_OUTCOMES, executor_leader
 from tests.support.waiting import eventually
 from tests.support.whole_shop.shop_http import shop_http
+from utils.api.sample_order import order_body
 
 # Not in CI: it needs a shop of its own, with an engine that is off by default.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_etcd]

@@ -11,14 +11,15 @@ from typing import Any, Final
 import httpx
 import pytest
 
-from bookstore.launcher.certificates import call_as
-from bookstore.launcher.system import PAYMENT, PORTS, POSTGRES, QUEUE_NODES
+from bookstore.launcher.system import PORTS, POSTGRES, QUEUE_NODES
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body, runtime
+from bookstore.testing.shop_client import runtime
 from tests.support.otlp import OtlpReceiver, Span
 from tests.support.shop import FIXED_PAYMENT_OUTCOMES, bank_transfer_body, leader
 from tests.support.waiting import eventually
 from tests.support.whole_shop.shop_http import shop_http
+from utils.api.sample_order import order_body
+from utils.cluster.topology import PAYMENT
 from utils.pb import refund_pb2, refund_pb2_grpc
 from utils.rpc.cluster import ClusterChannel
 from utils.verification.events import CAUSAL_ORDER
@@ -61,9 +62,7 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[TracedShop]:
             "MUTUAL_TLS": "on",
         }
         with RunningSystem(tmp_path_factory.mktemp("bookstore"), settings) as system:
-            call_as(system.state.tls_dir)
             yield TracedShop(system, receiver)
-            call_as("")
 
 
 @pytest.fixture

@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.launcher.system import PAYMENT
 from bookstore.testing.shop_client import CLUSTERS
 from lab.faults.in_process import POINTS, points_of
 from tests.support.chaos.processes import Processes
 from tests.support.chaos.run import Plan, new_seed, play
 from tests.support.chaos.schedule import Fault, Kind, Target
 from tests.support.shop import FIXED_PAYMENT_OUTCOMES
+from utils.cluster.topology import PAYMENT
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(900)]
 

@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, PORTS, POSTGRES, VERIFICATION_SERVICES
+from bookstore.launcher.system import PORTS, POSTGRES
 from bookstore.testing.shop_client import CLUSTERS
 from lab.faults.in_process import POINTS
 from tests.faults.chaos.__main__ import parse
@@ -24,6 +24,7 @@ from tests.support.chaos.schedule import (
     schedule,
 )
 from utils import portability
+from utils.cluster.topology import ORCHESTRATOR, PAYMENT, VERIFICATION_SERVICES
 
 # The faults that local processes support.
 LOCALLY = (Kind.KILL, Kind.CRASH, Kind.PAUSE, Kind.KEEP_DOWN, Kind.KILL_ALL, Kind.RESTART, *CUTS)

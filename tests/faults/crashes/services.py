@@ -20,7 +20,7 @@ from db_node.database_machine import (
 )
 from lab.faults.in_process import Point
 from order_executor.ports import Claimed, ClaimedOrder, LeaderStatus, UnfinishedRefund
-from order_queue.shop import commands
+from order_queue.shop import commands, log_format
 from order_queue.shop.machine import ShopMachine
 from payment.simulated_gateway import SimulatedGateway
 from shop_rules.changes.money import FinishRefund, RefundAll
@@ -117,7 +117,7 @@ class Queue(Service):
 
     async def dequeue(self, epoch: int, held_order_ids: Sequence[str], max_orders: int, wait_s: float) -> Claimed:
         held = set(held_order_ids)
-        if not self.machine.first_pending(1, excluding=held):
+        if not self.machine.queue.first_pending(1, excluding=held):
             self._arrived.clear()
             try:
                 async with asyncio.timeout(wait_s):
@@ -126,9 +126,9 @@ class Queue(Service):
                 return Claimed()
 
         def hand_out() -> Claimed:
-            records = self.machine.first_pending(max_orders, excluding=held)
+            records = self.machine.queue.first_pending(max_orders, excluding=held)
             orders = [ClaimedOrder(record.order, record.position) for record in records if record.order is not None]
-            first_pending = self.machine.first_pending_position()
+            first_pending = self.machine.queue.first_pending_position()
             return Claimed(orders, first_pending if first_pending is not None else self._index + 1)
 
         claimed: Claimed = await self.call("dequeue", hand_out)
@@ -175,7 +175,7 @@ class Queue(Service):
 
     def _apply(self, command: commands.Command) -> Any:
         self._index += 1
-        return self.machine.apply(self._index, commands.encode(command))
+        return self.machine.apply(self._index, log_format.encode(command))
 
 
 class Database(Service):

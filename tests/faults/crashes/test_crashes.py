@@ -18,12 +18,13 @@ from order_executor.executor import Executor
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.shop.refunds import Refunds
 from payment.payments import PaymentState
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from tests.faults.crashes.services import Database, Log, Payment, Queue, Trap
 from tests.faults.simulation.loop import SimulatedLoop
 from tests.support.waiting import eventually_async
 from utils.db_client.keys import stock_key
 from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
+from utils.domain.order_result import OrderState
 from utils.two_phase_commit.io.participant_service import Participant
 
 STOCK = {"Book A": 10, "The Last Copy": 1}
@@ -115,7 +116,7 @@ class System:
 
     @property
     def _is_done(self) -> bool:
-        has_ended = self.log.decisions.finished_count == len(ORDERS) and self.queue.machine.pending_count == 0
+        has_ended = self.log.decisions.finished_count == len(ORDERS) and self.queue.machine.queue.pending_count == 0
         return has_ended and self.refunds_requested and not self.queue.machine.unfinished_refunds(1)
 
     def check(self) -> None:

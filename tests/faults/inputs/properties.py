@@ -28,7 +28,7 @@ from utils.two_phase_commit.decision_log import RecordDecision
 # Each service's methods. A method that is listed repeatedly is called more often.
 Methods = dict[str, Sequence[str]]
 FROM_CLIENTS: Final[Methods] = {
-    "database": [f"DatabaseService.{name}" for name in ("Write", "Write", "WriteAll", "Transact", "DecrementStock")],
+    "database": [f"DatabaseService.{name}" for name in ("Write", "WriteAll", "Transact", "DecrementStock")],
     "queue": [
         *["OrderQueueService.Enqueue"] * 3,
         *["ChangeService.ChangeOrder", "RefundService.RequestRefund", "BillService.ChangeBill"] * 2,
@@ -95,7 +95,7 @@ async def serve_clients(services: Services, rng: random.Random) -> None:
     if refusals:
         raise AssertionError(f"a service did not accept the executors' request: {refusals[0]}") from refusals[0]
     queue = services.queue.machine
-    assert not queue.pending_count, "an order stays pending"
+    assert not queue.queue.pending_count, "an order stays pending"
     assert not services.executors.machine.unfinished(), "a decision is never fully acknowledged"
     assert not queue.unfinished_refunds(1), "a refund never completes"
     assert all(step.kind is not StepKind.RESTOCK for step in queue.work.steps.values()), "copies are never restocked"
@@ -119,7 +119,7 @@ async def send_requests(services: Services, rng: random.Random, methods: Methods
     # Each run has only some of the methods, so that they meet each other's results (swarm testing).
     calls = rng.sample(calls, rng.randint(len(calls) // 4, len(calls)))
     # A value matters once an order reads it, and most other methods need an order.
-    writes = [("database", "DatabaseService.Write")] * rng.choice((0, 6, 6))
+    writes = [("database", "DatabaseService.Transact")] * rng.choice((0, 6, 6))
     orders = [("queue", "OrderQueueService.Enqueue")] * rng.randint(0, len(ORDER_IDS))
     snapshot_at = rng.randrange(REQUESTS)
     for number, (service, name) in enumerate([*writes, *orders, *rng.choices(calls, k=REQUESTS)]):

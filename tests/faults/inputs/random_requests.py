@@ -111,9 +111,9 @@ class RandomRequests:
             message.ClearField("reasons")
         elif isinstance(message, database_pb2.WriteAllRequest):
             self._fill(message.values[self._rng.choice(_KEYS)])
-        elif isinstance(message, database_pb2.WriteRequest) and not message.key.startswith(STOCK_PREFIX):
+        elif isinstance(message, database_pb2.Operation) and not message.key.startswith(STOCK_PREFIX):
             # A key keeps the type of its first value, so an integer would keep all JSON out of it.
-            message.value.text = self._rng.choice(_JSON)
+            message.put.text = self._rng.choice(_JSON)
 
     def _fill_part(self, message: Any, field: FieldDescriptor) -> None:
         part = getattr(message, field.name)

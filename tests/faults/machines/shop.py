@@ -12,12 +12,13 @@ from typing import Any
 
 import yaml
 
-from bookstore.launcher.system import DB_NODES, PAYMENT, QUEUE_NODES
+from bookstore.launcher.system import DB_NODES, QUEUE_NODES
 from tests.faults.machines.cluster import CONTROL_ADDRESS, KEYS, POD_LOGS, STATE, Cluster, is_ready
 from tests.faults.machines.programs import CACHE, run, unpack_images
 from tests.support.compose import BUILD_TIMEOUT_S, ROOT, Compose
 from tests.support.released import released_code
 from tests.support.waiting import eventually
+from utils.cluster.topology import PAYMENT
 from utils.identity.files import CERTIFICATE, TlsFiles
 from utils.rpc.transport import MutualTls, use_credentials
 from utils.storage.durable_files import write_file
@@ -200,7 +201,8 @@ class KubernetesShop:
         (_OVERLAY / "kustomization.yaml").write_text(yaml.safe_dump(overlay))
 
     def _apply_secrets(self, code: Path) -> None:
-        secrets = run(sys.executable, "-m", "deploy.kubernetes.secrets", _SECRETS, cwd=code, **self._secrets)
+        variables = {**self._secrets, **self._cluster.environment}
+        secrets = run(sys.executable, "-m", "deploy.kubernetes.secrets", _SECRETS, cwd=code, **variables)
         self._kubectl("apply", "--filename=-", stdin=secrets)
 
     def _run_upgrade(self, say: Callable[[str], None], kill_after: str = "") -> int:

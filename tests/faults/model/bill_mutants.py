@@ -8,7 +8,8 @@ from msgspec.structs import replace
 
 from shop_rules.billing import bill_events as events, bill_rules
 from shop_rules.billing.bill_steps import Step, StepKind, next_step
-from shop_rules.record.bill import Bill, Closing, DisputeState, RefundState
+from shop_rules.record.bill import Bill, Closing, RefundState
+from shop_rules.record.disputes import DisputeState
 from shop_rules.record.order_record import OrderRecord
 from tests.faults.model import bill_explorer as guarantees
 from tests.faults.model.bill_world import BillRules

@@ -14,16 +14,19 @@ model assumes:
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from operator import attrgetter
+from operator import methodcaller
 from typing import NamedTuple
 
 import msgspec
 
 from shop_rules.billing import bill_events as events, bill_rules, bill_steps
 from shop_rules.billing.bill_steps import Step, StepKind
-from shop_rules.record.bill import OWED, Bill, BillState, DisputeState, RefundState
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.bill import OWED, Bill, BillState, RefundState
+from shop_rules.record.disputes import DisputeState
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import Transition
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
+from utils.domain.order_result import OrderState
 
 # The order has two copies at 2, and delivery costs 1.
 BOOK, COPIES, TOTAL = "book", 2, 5
@@ -51,7 +54,7 @@ class BillRules:
 
     apply: Callable[[QueuedOrder, Bill, events.BillEvent, int], Bill] = bill_rules.apply
     next_step: Callable[[Bill], Step | None] = bill_steps.next_step
-    is_to_be_sent: Callable[[OrderRecord], bool] = attrgetter("is_to_be_sent")
+    is_to_be_sent: Callable[[OrderRecord], bool] = methodcaller("allows", Transition.HAND_OVER)
 
 
 @dataclass(frozen=True)

@@ -22,7 +22,7 @@ from order_queue.shop.machine import ShopMachine
 from shop_rules.billing import bill_events as events
 from shop_rules.billing.bill_steps import StepKind, next_step
 from shop_rules.billing.bookings import Payment, Reversal, Settlement
-from shop_rules.changes.change import Cause, Change, ChangeRefusedError, changed
+from shop_rules.changes.change import Cause, Change, changed
 from shop_rules.changes.customer import CloseWithdrawals, GiveUp, Withdraw
 from shop_rules.changes.fulfilment import Pack, ReturnUnpaid, Ship, Unpack, Unship
 from shop_rules.changes.money import EditBill, KeepRest, RecordBooking, RefundAll, ReportOnBill
@@ -31,7 +31,8 @@ from shop_rules.orders.order_status import Finding, findings
 from shop_rules.record.bill import OWED, Bill, RefundState
 from shop_rules.record.disputes import Case, Details, Disputed, DisputeState, DisputeStatus
 from shop_rules.record.entries import EntryKind, standing
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import ChangeRefusedError
 from tests.support.order_queue.in_memory import NO_BOUNDS
 from utils.domain.order import (
     BillTerms,
@@ -42,7 +43,7 @@ from utils.domain.order import (
     Reason,
     Tender,
 )
-from utils.domain.order_result import OrderResult
+from utils.domain.order_result import OrderResult, OrderState
 
 BOOK, COPIES, PRICE, DELIVERY = "Emma", 2, 1_000, 300
 TOTAL = COPIES * PRICE + DELIVERY

@@ -3,12 +3,14 @@
 import pytest
 
 from shop_rules.record.bill import BillState
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import PaymentState, Transition
 from shop_rules.released.disputes import for_handover
 from tests.faults.model.order_explorer import EDGES, LONG_ORDERS, ORDER_SCENARIOS, SHORT_ORDERS, Edge, explore_order
 from tests.faults.model.order_mutants import ORDER_MUTANTS
 from tests.faults.model.order_world import OrderScenario
 from utils.domain.order import PaymentMethod
+from utils.domain.order_result import OrderState
 
 
 def checked(scenario: OrderScenario) -> set[Edge]:
@@ -16,7 +18,11 @@ def checked(scenario: OrderScenario) -> set[Edge]:
     assert explored.counter_example is None, f"{scenario.name}:\n{explored.counter_example}"
     for record in records:
         logged = for_handover(record, 14)
-        assert (logged.is_sold, logged.is_to_be_sent, logged.is_to_be_packed) == as_released(record), record
+        assert (
+            logged.payment is PaymentState.PAID,
+            logged.allows(Transition.HAND_OVER),
+            logged.allows(Transition.MARK_READY),
+        ) == as_released(record), record
     return edges
 
 

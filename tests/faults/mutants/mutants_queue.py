@@ -10,7 +10,8 @@ from order_queue.claims import Claims
 from order_queue.order_heap import OrderHeap
 from order_queue.queue_machine import QueueCore
 from order_queue.servicer import QueueServicer
-from order_queue.shop.commands import MarkRecorded, encode
+from order_queue.shop.commands import MarkRecorded
+from order_queue.shop.log_format import encode
 from order_queue.shop.records.recorder import BATCH_MAX, OrderRecorder
 from order_queue.shop.replica import Replica
 from shop_rules.record.order_record import OrderRecord

@@ -15,8 +15,9 @@ from order_queue.shop.records import record_store
 from payment.payments import Payment, Payments, PaymentState
 from shop_rules.changes.change import Cause
 from shop_rules.changes.money import RefundAll
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from tests.faults.simulation.mutation import mutant
+from utils.domain.order_result import OrderState
 from utils.rpc.errors import Unavailable
 
 _QUEUE = "tests/unit/order_queue/test_refunds.py::test_"

@@ -1,7 +1,7 @@
 """Runs the deterministic simulation of Raft, and its mutation tests.
 
 python -m tests.faults.simulation --seed 7                  run one seed and print its report
-python -m tests.faults.simulation --seed 7 --trust-disks    the same without RAFT_RECOVERY, so damage can do harm
+python -m tests.faults.simulation --seed 7 --trust-disks    the same with RAFT_RECOVERY=off, so damage can do harm
 python -m tests.faults.simulation --mutants [NAME ...]      test all or the named mutants, and show what kills each
 python -m tests.faults.simulation --search [NAME ...]       count the seeds after which random runs find a mutant
 python -m tests.faults.simulation --seeds 20000             run until 20000 seeds count, then run scenarios and mutants
@@ -34,7 +34,7 @@ def main() -> int:
     )
     parser.add_argument("--seed", type=int, default=0, help="the seed to run, or the first one with --seeds")
     parser.add_argument("--seeds", type=int, help="the number of seeds that must have enough activity to count")
-    parser.add_argument("--trust-disks", action="store_true", help="run one seed without RAFT_RECOVERY")
+    parser.add_argument("--trust-disks", action="store_true", help="run one seed with RAFT_RECOVERY=off")
     parser.add_argument("--new-base", action="store_true", help="start from a random seed")
     parser.add_argument("--mutants", "--planted", nargs="*", metavar="NAME", help="run only mutation tests")
     parser.add_argument("--search", nargs="*", type=_mutant, metavar="NAME", help="run seeds with each mutant")

@@ -28,7 +28,7 @@ CRASH_POINTS = (
 class Disks(enum.StrEnum):
     """Which disks lose data in a run."""
 
-    # Only disks whose nodes know it, and get RAFT_JOIN. These are the only runs without RAFT_RECOVERY.
+    # Only disks whose nodes know it, and get RAFT_JOIN. These are the only runs with RAFT_RECOVERY=off.
     REPLACED = "replaced"
     # Any disks, unannounced, as long as the nodes that have not recovered are a minority.
     MINORITY = "minority"

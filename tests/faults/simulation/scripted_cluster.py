@@ -92,6 +92,10 @@ class CoreCluster:
             election_ticks=_ELECTION_TICKS,
             heartbeat_ticks=_HEARTBEAT_TICKS,
             limits=CoreLimits(entries_per_message=1),
+            # The scripts show the paper's algorithm, which has no foundings and trusts its disks.
+            may_be_new=False,
+            new_founding_id=0,
+            recovers=False,
         )
 
     def _work(self, name: str, *received: RaftMessage) -> None:

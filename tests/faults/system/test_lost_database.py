@@ -3,11 +3,16 @@
 import asyncio
 import re
 
+import pytest
+
 from db_node.keyspace import COPIES_MAX
+from shop_rules.settings import stored
 from tests.faults.system import faults
 from tests.faults.system.run import simulate
 from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.world.system import DATABASE, QUEUE, Setup
+from utils.pb.billing_pb2 import SetLiveRequest
+from utils.pb.billing_pb2_grpc import BillServiceStub
 from utils.pb.witness_pb2 import AcceptStoreLossRequest
 from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
 
@@ -32,6 +37,32 @@ def test_an_order_that_the_database_has_lost_can_be_cancelled() -> None:
             await shop.customers.refund(order)
         assert await shop.database.read(STOCK, timeout_s=5) == before
         assert await shop.status() == ""
+
+    simulate(scenario)
+
+
+@pytest.mark.parametrize(("is_live", "methods"), [(True, ()), (False, ("card", "bankTransfer"))])
+def test_a_live_shop_that_loses_its_settings_accepts_no_test_card(is_live: bool, methods: tuple[str, ...]) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
+        shop.events.expected_alarms.add("alarm: a store has lost data")
+        nodes = shop.clusters[DATABASE]
+        images = [node.disk.image() for node in nodes]
+        await shop.customers.buy()
+        async with shop.stub(BillServiceStub, QUEUE) as queue:
+            await queue.SetLive(SetLiveRequest(live=is_live), timeout=10)
+        with faults.together(map(faults.dead, nodes)):
+            for node, image in zip(nodes, images, strict=True):
+                node.disk.restore(image)
+        await asyncio.sleep(3)
+        async with shop.stub(CrossCheckServiceStub, QUEUE) as queue:
+            accepted = await queue.AcceptStoreLoss(AcceptStoreLossRequest(stores=[DATABASE]), timeout=10)
+        entries = await shop.database.read_all(stored.PREFIX, timeout_s=5)
+        settings = stored.decode({entry.key: entry.value for entry in entries})
+        assert (settings.payment_methods, settings.is_catching_up, accepted.must_catch_up) == (
+            methods,
+            is_live,
+            is_live,
+        )
 
     simulate(scenario)
 

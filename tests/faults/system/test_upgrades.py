@@ -17,6 +17,7 @@ from tests.faults.system.upgrades import erasable_order, erase, switch
 from tests.faults.system.world.releases import CURRENT, EARLIER, RELEASE_1_0, RELEASE_1_1, RELEASE_1_2, RELEASE_1_4
 from tests.faults.system.world.system import DATABASE, PAYMENT, QUEUE, Setup
 from utils.cluster.upgrades import active_level
+from utils.db_client.client import Operation
 from utils.db_client.keys import details_key
 from utils.pb.backup_pb2 import CaptureStateRequest
 from utils.pb.backup_pb2_grpc import BackupServiceStub
@@ -157,7 +158,7 @@ def test_a_shop_of_release_1_2_keeps_its_level_without_its_queue_and_can_still_r
 
 def test_a_shop_of_release_1_4_upgrades_node_by_node_completes_its_stuck_order_and_goes_back() -> None:
     async def scenario(shop: SimulatedShop) -> None:
-        await shop.database.write(details_key("last"), r'{"title": "A\u0000B"}', timeout_s=5)
+        await shop.database.transact([Operation(details_key("last"), r'{"title": "A\u0000B"}')], timeout_s=5)
         stuck = asyncio.create_task(shop.customers.buy({"last": 10}))
         await asyncio.sleep(4)
         assert "must not hold a NUL character" in await shop.status()

@@ -27,7 +27,7 @@ async def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncItera
     monkeypatch.setattr(command_line, "_STATUS_TIMEOUT_S", 60.0)
     monkeypatch.setattr(stream, "CONNECT_WAIT_S", 60.0)
     monkeypatch.setattr(stream, "SILENCE_S_MAX", 60.0)
-    async with raft_cluster(tmp_path, Journal, recovery="on") as running:
+    async with raft_cluster(tmp_path, Journal) as running:
         leader = await running.leader()
         await leader.node.propose(b"kept", timeout_s=20)
         await running.applied(leader.node.status.last_applied)

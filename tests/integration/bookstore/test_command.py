@@ -14,8 +14,9 @@ from bookstore.cli import hints, running
 from bookstore.launcher import state, system
 from bookstore.launcher.environment import with_own, without_others
 from bookstore.launcher.ports import reserve_ports
-from bookstore.launcher.system import HOST, PORTS, free_ports, ports_in_use, processes, secret, usual_ports
+from bookstore.launcher.system import PORTS, free_ports, ports_in_use, processes, secret, usual_ports
 from tests.support.command import bookstore
+from utils.cluster.topology import HOST, PAYMENT, ProcessState
 from utils.pb import generate
 
 
@@ -79,9 +80,7 @@ def test_a_second_system_in_the_same_directory_is_refused(tmp_path: Path) -> Non
 def test_status_says_what_is_wrong(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
-    node = state.ProcessState(
-        system.PAYMENT, reserve_ports(1)[0], None, healthy=False, restarts=4, problem="Its data are damaged."
-    )
+    node = ProcessState(PAYMENT, reserve_ports(1)[0], None, healthy=False, restarts=4, problem="Its data are damaged.")
     monkeypatch.setattr(system, "DISK_BYTES_FULL", sys.maxsize)
     held = state.lock(tmp_path)
     assert held is not None

@@ -9,9 +9,10 @@ import pytest
 
 from bookstore.launcher import postgres_programs
 from bookstore.launcher.postgres_programs import PostgresError, programs
-from bookstore.launcher.system import HOST, free_ports
+from bookstore.launcher.system import free_ports
 from tests.support.needs import needs
 from tests.support.postgres import programs_or_skip
+from utils.cluster.topology import HOST
 
 needs_conda_forge = needs(
     "conda-forge", is_there=(postgres_programs._HOME / "complete").exists(), otherwise="conda-forge is out of reach"

@@ -12,11 +12,12 @@ from pathlib import Path
 import pytest
 
 from bookstore.launcher import postgres, state
-from bookstore.launcher.system import HOST, free_ports, ports_in_use
+from bookstore.launcher.system import free_ports, ports_in_use
 from bookstore.testing.running import RunningSystem
 from tests.support.command import bookstore as run
 from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually
+from utils.cluster.topology import HOST
 
 WAIT_S = 60
 PROXIES = ("http_proxy", "https_proxy", "all_proxy", "grpc_proxy")

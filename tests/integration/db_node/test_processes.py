@@ -114,8 +114,8 @@ async def test_nodes_form_a_cluster_from_the_five_db_variables_and_keep_their_da
 ) -> None:
     ports = dict(zip(NODE_IDS, reserve_ports(count), strict=False))
     peers = {node_id: f"127.0.0.1:{port}" for node_id, port in ports.items()}
-    # These only keep the test on loopback, and out of the user's own home directory.
-    contained = {"BIND_HOST": "127.0.0.1", "HOME": str(tmp_path), "PATH": os.environ["PATH"]}
+    # These only keep the test out of the user's own home directory.
+    contained = {"HOME": str(tmp_path), "PATH": os.environ["PATH"]}
     for version in (1, 2):
         nodes = []
         try:

@@ -44,7 +44,8 @@ async def test_reads_stay_current_with_old_and_new_primaries_replicas_and_client
     old = released_code(tmp_path / "old", "db_node", "utils", commit=_RELEASE)
     identities = Identities(tmp_path / "identities")
     operator = identities.of("operator/operator")
-    processes = DatabaseProcesses(tmp_path, "127.0.0.1:1", 60, {})
+    # The new nodes start empty, and that release cannot confirm a recovery.
+    processes = DatabaseProcesses(tmp_path, "127.0.0.1:1", 60, {"RAFT_RECOVERY": "off"})
     first, second, third = NODE_IDS
     values = itertools.count()
 

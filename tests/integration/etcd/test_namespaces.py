@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import shutil
 from argparse import Namespace
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -13,11 +14,12 @@ from bookstore.cli.running import _reset
 from bookstore.launcher import etcd_keys, state, system
 from bookstore.launcher.ports import reserve_ports
 from db_node.config import DatabaseConfig
+from tests.support.bookstore.stored_logs import LIVE, settings_command
 from tests.support.etcd import etcd_members, needs_etcd
 from tests.support.journal import Journal
 from tests.support.waiting import eventually_async
 from utils.cluster.engines import claim
-from utils.config import from_environment
+from utils.config import ConfigError, from_environment
 from utils.etcd.client import EtcdClient
 from utils.etcd.layout import Layout
 from utils.etcd.node import EtcdNode
@@ -40,6 +42,7 @@ def _on_etcd(endpoint: str, monkeypatch: pytest.MonkeyPatch) -> None:
 def up(directory: Path) -> DatabaseConfig:
     """Prepares the directory like `up`, and returns the settings that the launcher gives the database's node."""
     state.lock(directory).close()
+    etcd_keys.claim(directory)
     etcd_keys.remember_endpoints(directory)
     specs = system.processes(directory, system.usual_ports(1), "", {})
     config = from_environment(DatabaseConfig, next(spec for spec in specs if spec.name == "db-node1").environment)
@@ -67,11 +70,11 @@ async def log_of(config: DatabaseConfig, *commands: bytes) -> list[bytes]:
         return log
 
 
-async def reset(directory: Path, capsys: pytest.CaptureFixture[str]) -> str:
+async def reset(directory: Path, capsys: pytest.CaptureFixture[str], confirm: str = "") -> str:
     """Returns the command's output."""
     with pytest.MonkeyPatch.context() as environment:
         environment.delenv("ETCD_ENDPOINTS")
-        await asyncio.to_thread(_reset, directory, Namespace())
+        await asyncio.to_thread(_reset, directory, Namespace(confirm=confirm))
     return capsys.readouterr().out
 
 
@@ -104,6 +107,15 @@ async def test_a_shop_of_an_earlier_release_keeps_its_keys_and_its_successor_ign
     assert await log_of(up(directory)) == []
 
 
+async def test_reset_finds_in_etcd_that_the_shop_has_been_live(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    await log_of(up(tmp_path / "shop"), settings_command(LIVE))
+    with pytest.raises(SystemExit, match="--confirm 'Quay Books'"):
+        await reset(tmp_path / "shop", capsys)
+    assert "Deleted" in await reset(tmp_path / "shop", capsys, "Quay Books")
+
+
 async def test_reset_leaves_the_keys_of_a_running_node(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     config = up(tmp_path / "shop")
     async with leading(config, b"kept"):
@@ -116,6 +128,7 @@ async def test_reset_names_the_keys_if_etcd_is_down(
 ) -> None:
     monkeypatch.setenv("ETCD_ENDPOINTS", f"127.0.0.1:{reserve_ports(1)[0]}")
     monkeypatch.setattr(etcd_keys, "_TIMEOUT_S", 0.1)
+    monkeypatch.setattr("utils.etcd.replica.CALL_TIMEOUT_S", 0.1)
     config = up(tmp_path / "shop")
     assert f"del --prefix /bookstore/v1/{config.etcd_namespace}/db_node/" in await reset(tmp_path / "shop", capsys)
     assert not (tmp_path / "shop").exists()
@@ -128,3 +141,42 @@ async def test_reset_does_not_contact_an_etcd_that_the_shop_does_not_use(
     monkeypatch.setenv("ETCD_ENDPOINTS", f"127.0.0.1:{reserve_ports(1)[0]}")
     up(tmp_path / "shop")
     assert "Warning" not in await reset(tmp_path / "shop", capsys)
+
+
+@pytest.mark.parametrize("is_from_release_1_5", [False, True])
+async def test_a_copy_neither_starts_on_the_keys_of_the_original_nor_deletes_them(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], is_from_release_1_5: bool
+) -> None:
+    original = up(tmp_path / "shop")
+    await log_of(original, b"kept")
+    if is_from_release_1_5:
+        (tmp_path / "shop/last_start.json").unlink()
+        (options := tmp_path / "shop/postgres/postmaster.opts").parent.mkdir()
+        options.write_text(f'/usr/bin/postgres "-D" "{options.parent}" "-p" "5432"\n')
+    copy = shutil.copytree(tmp_path / "shop", tmp_path / "copy")
+    output = await reset(shutil.copytree(copy, tmp_path / "second copy"), capsys)
+    assert await log_of(original) == [b"kept"]
+    assert f"a copy of {tmp_path / 'shop'}" in output
+    assert "etcdctl" not in output
+    with pytest.raises(ConfigError, match=f"a copy of {tmp_path / 'shop'}"):
+        up(copy)
+
+
+async def test_a_copy_that_has_replaced_the_original_starts_and_neither_deletes_the_keys(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    config = up(tmp_path / "shop")
+    await log_of(config, b"kept")
+    renamed = (tmp_path / "shop").rename(tmp_path / "renamed")
+    up(shutil.copytree(renamed, tmp_path / "shop"))
+    await reset(renamed, capsys)
+    assert f"del --prefix /bookstore/v1/{config.etcd_namespace}/db_node/" in await reset(tmp_path / "shop", capsys)
+    assert await log_of(config) == [b"kept"]
+
+
+async def test_a_renamed_directory_still_owns_its_keys(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    await log_of(up(tmp_path / "shop"), b"first")
+    config = up((tmp_path / "shop").rename(tmp_path / "renamed"))
+    assert await log_of(config) == [b"first"]
+    assert "Warning" not in await reset(tmp_path / "renamed", capsys)
+    assert await log_of(config) == []

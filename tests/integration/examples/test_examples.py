@@ -32,12 +32,7 @@ async def start(tmp_path: Path) -> AsyncIterator[Start]:
     processes: list[Process] = []
 
     async def start(example: str, node_id: str, port: int, **settings: str) -> Process:
-        settings |= {
-            "NODE_ID": node_id,
-            "BIND_HOST": "127.0.0.1",
-            "PORT": str(port),
-            "DATA_DIR": str(tmp_path / node_id),
-        }
+        settings |= {"NODE_ID": node_id, "PORT": str(port), "DATA_DIR": str(tmp_path / node_id)}
         processes.append(await start_module(f"examples.{example}", os.environ | settings))
         return processes[-1]
 

@@ -7,7 +7,7 @@ from typing import Any
 import psycopg
 import pytest
 
-from order_queue.shop.records import record_store
+from order_queue.shop.records import record_schema
 from order_queue.shop.records.record_store import RecordStore
 from order_queue.witnesses.marks_store import MarksStore
 from suggestions import book_writer
@@ -39,7 +39,7 @@ async def test_rows_of_every_version_are_read(
     connection = await psycopg.AsyncConnection.connect(postgres.dsn, autocommit=True)
     if is_recorded:
         steps = [(GOLDEN / f"order_records-{number}.sql").read_bytes() for number in range(1, version + 1)]
-        await migrate(connection, record_store.COMPONENT, steps)
+        await migrate(connection, record_schema.COMPONENT, steps)
     else:
         await connection.execute((GOLDEN / "order_records-1.sql").read_bytes())
     for row in rows:
@@ -50,7 +50,7 @@ async def test_rows_of_every_version_are_read(
     records = completed_orders()
     assert [await store.read(record.order_id) for record in records] == records
     await store.close()
-    assert versions(postgres) == [("order_records", number) for number in range(1, len(record_store.STEPS) + 1)]
+    assert versions(postgres) == [("order_records", number) for number in range(1, len(record_schema.STEPS) + 1)]
 
 
 async def test_concurrent_connections_run_each_migration_step_once(postgres: PostgresServer) -> None:
@@ -106,7 +106,7 @@ async def test_tables_of_a_later_version_are_left_alone(postgres: PostgresServer
             connection.execute("CREATE TABLE IF NOT EXISTS schema_versions (component text, version int)")
             connection.execute("INSERT INTO schema_versions VALUES (%s, %s)", (name, len(steps) + 1))
     records = RecordStore(postgres.dsn)
-    later = len(record_store.STEPS) + 1
+    later = len(record_schema.STEPS) + 1
     with pytest.raises(psycopg.NotSupportedError, match=f"schema_versions .* order_records of format {later} cannot"):
         await records.write(completed_orders())
     await records.close()

@@ -2,7 +2,6 @@
 
 import subprocess
 import sys
-import tomllib
 from pathlib import Path
 
 import pytest
@@ -11,7 +10,21 @@ from tests.support.released import NEW_CODE, released_code
 
 pytestmark = pytest.mark.not_in_ci
 
-_RELEASES = tomllib.loads((NEW_CODE / "public_api.toml").read_text())["release"]
+_RELEASES = (
+    "0b82a98",
+    "64cdaf7",
+    "237ea23",
+    "49348a29",
+    "bc8dda85",
+    "f6e4566a",
+    "34aec63",
+    "62656be",
+    "3636c48",
+    "a8c005e",
+    "73c8774",
+    "e243b95",
+    "cbb886e",
+)
 # Release 0.4 gave this field a message with fields, which reads an empty one.
 _WIDENED = {"bookstore.v1.BillEvent.not_opened 2 bookstore.v1.BillEvent.Empty False"}
 # Two versions of a .proto file cannot be loaded into one process.
@@ -47,7 +60,7 @@ def current() -> set[str]:
     return definitions(NEW_CODE)
 
 
-@pytest.mark.parametrize("commit", [release["commit"] for release in _RELEASES])
+@pytest.mark.parametrize("commit", _RELEASES)
 def test_the_definitions_of_a_release_are_unchanged(commit: str, current: set[str], tmp_path: Path) -> None:
     released = definitions(released_code(tmp_path, "utils", commit=commit))
     assert released

@@ -26,7 +26,8 @@ from orchestrator.config import OrchestratorConfig
 from orchestrator.routes import WAIT_S_MAX
 from orchestrator.shop.responses import problem_response
 from orchestrator.web.admission import WAIT_S
-from orchestrator.web.edge import BODY_BYTES_MAX, PROBLEM, Edge
+from orchestrator.web.canned import PROBLEM
+from orchestrator.web.edge import BODY_BYTES_MAX, Edge
 from tests.support.frontend.serving import served
 from tests.support.needs import needs, skip_without
 from tests.support.plain_socket import answered

@@ -10,12 +10,16 @@ from pathlib import Path
 import pytest
 
 from bookstore.cli.warnings import current_warnings
-from bookstore.launcher.state import ProcessState, SystemState, lock, write_state
+from bookstore.launcher.state import SystemState, lock, write_state
 from fraud_detection.second_opinion import RISK
 from shop_rules.catalogue import load_catalogue
 from tests.integration.generative_ai.real_client import KEY, client
 from tests.support.fake_generative_ai import FakeGenerativeAi, in_turn, like_a_model, refuses_the_key, says
 from tests.support.wording import Containing
+from utils.cluster.topology import ProcessState
+from utils.config import from_environment
+from utils.generative_ai.client import GenerativeAi
+from utils.generative_ai.config import GenerativeAiConfig
 from utils.generative_ai.errors import GenerativeAiError
 from utils.rpc.server import RpcServer
 
@@ -38,6 +42,7 @@ async def test_the_check_sends_both_prompts_and_prints_their_latency(fake: FakeG
     fake.reply = in_turn(says('{"risk": 7, "concern": "none"}'), says(json.dumps({"book_ids": [chosen.book_id]})))
     status, output = await check(fake, tmp_path)
     assert status == 0, output
+    assert "GOOGLE_IN_LIVE_SHOP=on" in output
     assert re.search(r"Fraud detection: \d+\.\d\d s\. .* risk 7 of 100", output)
     assert re.search(rf'Suggestions: \d+\.\d\d s\. .* gets "{re.escape(chosen.title)}"', output)
 
@@ -86,3 +91,13 @@ async def test_the_status_gives_googles_reason(fake: FakeGenerativeAi) -> None:
         await server.stop()
     assert warning.startswith("fraud_detection works without generative AI")
     assert "API_KEY_INVALID" in warning
+
+
+@pytest.mark.parametrize(
+    ("choice", "is_live", "warns"), [("", True, True), ("", False, False), ("on", True, False), ("off", True, False)]
+)
+def test_a_live_shop_says_why_its_key_is_unused_until_the_owner_chooses(
+    choice: str, is_live: bool, warns: bool
+) -> None:
+    ai = GenerativeAi(from_environment(GenerativeAiConfig, {"GOOGLE_API_KEY": KEY, "GOOGLE_IN_LIVE_SHOP": choice}))
+    assert ("GOOGLE_IN_LIVE_SHOP=on" in ai.missing_choice(lambda: is_live)) == warns

@@ -12,6 +12,7 @@ from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.config import VerificationConfig
 from orchestrator.verification import Verdict, Verification
 from shop_rules.catalogue import load_catalogue
+from shop_rules.settings.schema import Prepayment, ShopSettings
 from suggestions.book_store import BookStore
 from suggestions.chooser import Chooser
 from suggestions.listings import Listings
@@ -31,6 +32,7 @@ from utils.verification.events import CAUSAL_ORDER, SUGGESTIONS
 
 # These books are on the subjects of "1984", which each test orders.
 FALLBACK = ["brave-new-world", "the-handmaids-tale", "the-republic", "the-prince", "fahrenheit-451"]
+LIVE = ShopSettings(prepayment=Prepayment("Quay Books", "GB82WEST12345698765432"))
 
 
 class HungStore(BookStore):
@@ -45,6 +47,7 @@ async def verifier(
     *,
     timeout_s: float = VerificationConfig.verification_timeout_s,
     store_hangs: bool = False,
+    **options: bool,
 ) -> AsyncIterator[Callable[..., Awaitable[Verdict]]]:
     """Yields a function that verifies an order with the given changes. The candidates are chosen by subject."""
     chooser = Chooser(suggestions_ai) if suggestions_ai else None
@@ -59,7 +62,8 @@ async def verifier(
         runtime = stack.enter_context(closing(BlockingRuntime()))
         calls = VerificationClient(runtime, {service: services.addresses[service] for service in Service})
         stack.push_async_callback(asyncio.to_thread, calls.close)
-        verification = stack.enter_context(closing(Verification(calls, node_id="orchestrator", timeout_s=timeout_s)))
+        verification = Verification(calls, node_id="orchestrator", timeout_s=timeout_s, **options)
+        stack.callback(verification.close)
         yield lambda **changes: asyncio.to_thread(verification.verify, order(**changes), timeout_s=timeout_s)
 
 
@@ -116,6 +120,20 @@ async def test_simulated_customers_send_no_prompt_and_a_person_still_does(fake: 
     assert simulated.risk_score == 0
     assert len(fake.received) == 2
     assert book_ids(person) == chosen(fake)
+
+
+async def test_a_key_alone_sends_google_nothing_about_an_order_of_a_live_shop(fake: FakeGenerativeAi) -> None:
+    fake.reply = like_a_model(0, risk=50)
+    async with client(fake.url) as ai, verifier(ai, ai, timeout_s=30) as verify:
+        verdict = await verify(settings=LIVE, paymentMethod="prepayment")
+    assert (verdict.reasons, verdict.risk_score, fake.received) == ((), 0, [])
+
+
+async def test_a_live_shop_uses_the_model_if_its_owner_has_chosen_that(fake: FakeGenerativeAi) -> None:
+    fake.reply = like_a_model(0, risk=50)
+    async with client(fake.url) as ai, verifier(ai, ai, timeout_s=30, live_shop_uses_model=True) as verify:
+        verdict = await verify(settings=LIVE, paymentMethod="prepayment")
+    assert (verdict.risk_score, book_ids(verdict)) == (15, chosen(fake))
 
 
 async def test_a_hung_model_leaves_time_for_the_fallback_and_then_delays_no_order(fake: FakeGenerativeAi) -> None:

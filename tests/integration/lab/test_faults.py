@@ -11,13 +11,14 @@ from pathlib import Path
 import pytest
 
 from bookstore.launcher.supervisor import Supervised, Supervisor
-from bookstore.launcher.system import HOST, ProcessSpec, free_ports
+from bookstore.launcher.system import ProcessSpec, free_ports
 from lab.faults import injector
 from lab.faults.fault import Fault, FaultKind
 from lab.faults.injector import Faults
 from lab.timeline import Timeline
 from tests.integration.bookstore.fake_prober import WAIT_S, FakeProber
 from tests.support.waiting import eventually_async
+from utils.cluster.topology import HOST
 
 NAME = "echo"
 POINT = "queue-dequeue-before-service"

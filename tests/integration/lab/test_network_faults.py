@@ -16,7 +16,7 @@ from grpc_health.v1.health_pb2_grpc import HealthStub
 
 from bookstore.launcher.ports import is_in_use
 from bookstore.launcher.supervisor import Supervisor
-from bookstore.launcher.system import HOST, ProcessSpec, free_ports
+from bookstore.launcher.system import ProcessSpec, free_ports
 from lab.faults.fault import Fault, FaultKind
 from lab.faults.injector import Faults
 from lab.faults.links import Links
@@ -24,6 +24,7 @@ from lab.faults.packet_loss import Link
 from tests.integration.bookstore.fake_prober import WAIT_S, FakeProber
 from tests.support.waiting import eventually_async
 from tests.support.wording import Containing
+from utils.cluster.topology import HOST
 from utils.pb.links_pb2 import PingRequest, PingResponse
 from utils.pb.links_pb2_grpc import LinkServiceServicer
 from utils.pb.multiplex_pb2 import CallBatch

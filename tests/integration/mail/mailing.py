@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from orchestrator.shop.mail import start_mailer
 from shop_rules.convert import order_record_from_proto
-from shop_rules.record.order_record import OrderState
 from shop_rules.settings.schema import ShopSettings
 from tests.support.mail.examples import DELIVERY, SEALER, SHOP, order_of
 from tests.support.order_queue.harness import approved
@@ -16,6 +15,7 @@ from tests.support.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, LocalQu
 from tests.support.order_queue.words import fingerprint, order_id
 from tests.support.waiting import eventually_async
 from utils.domain.order import Customer, PaymentMethod
+from utils.domain.order_result import OrderState
 from utils.pb import order_queue_pb2 as pb
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.convert import queued_order_to_proto

@@ -7,16 +7,17 @@ from functools import partial
 
 import pytest
 
-from orchestrator.checkout import CheckoutLimits
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import ShutdownDeadline
 from orchestrator.identity import Identities
 from orchestrator.model.problems import OrderUnconfirmed, QueueFull
 from orchestrator.shop.checkout import ShopCheckout
-from shop_rules.record.order_record import OrderRecord, OrderState
+from orchestrator.status.order_lookup import CheckoutLimits
+from shop_rules.record.order_record import OrderRecord
 from tests.integration.orchestrator.cluster import Cluster, Held, Hook, unavailable
 from tests.support.orchestrator.fakes import SEALER, FakePrices, FakeVerifier, body
 from tests.support.waiting import TIMEOUT_S
+from utils.domain.order_result import OrderState
 from utils.pb.order_queue_pb2 import EnqueueRequest
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.errors import NotLeader, ResourceExhausted

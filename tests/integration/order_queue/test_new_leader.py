@@ -11,7 +11,7 @@ from bookstore.launcher.ports import reserve_ports
 from order_queue import node as queue_node
 from order_queue.config import QueueConfig
 from order_queue.servicer import QueueServicer
-from order_queue.shop.commands import encode
+from order_queue.shop.log_format import encode
 from order_queue.shop.replica import Replica
 from order_queue.wakeups import WORK
 from tests.support.fake_consensus import FakeConsensus

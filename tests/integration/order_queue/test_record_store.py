@@ -11,14 +11,16 @@ from msgspec.structs import replace
 from psycopg.rows import dict_row
 from psycopg.types.range import Range
 
-from order_queue.shop.commands import ChangeOrder, Command, Enqueue, encode
+from order_queue.shop.commands import ChangeOrder, Command, Enqueue
+from order_queue.shop.log_format import encode
 from order_queue.shop.records import record_store
-from order_queue.shop.records.record_store import OrderFilter, RecordStore
+from order_queue.shop.records.record_store import RecordStore
 from shop_rules.billing import bill_events
 from shop_rules.changes.customer import CloseWithdrawals, Withdraw
 from shop_rules.changes.fulfilment import Ship, Unship
 from shop_rules.changes.money import FinishRefund, RefundAll
 from shop_rules.changes.personal_data import Erase, EraseAll
+from shop_rules.orders.order_filter import OrderFilter
 from shop_rules.record.order_record import OrderRecord
 from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer, distant

@@ -352,8 +352,9 @@ def test_the_mark_decides_whether_an_order_is_the_labs(history: History, where: 
 
 def test_sums_follow_the_days_of_the_shop_and_equal_those_of_the_export(history: History) -> None:
     history.record()
-    days = reports.daily_sales(history.shop, date(2030, 3, 19), 3, "GBP", "Asia/Tokyo")
-    assert {day.day: sales.net_cents for day, sales in days.items()} == {17: 0, 18: 12_160, 19: 0}
+    for day, net_cents in ((date(2030, 3, 17), 0), (date(2030, 3, 18), 12_160), (date(2030, 3, 19), 0)):
+        totals = reports.sales_totals(history.shop, day, day, "Asia/Tokyo")
+        assert sum(sales.net_cents for sales in totals if sales.currency == "GBP") == net_cents
     records = orders.list_orders(history.shop, OrderFilter(first_day=date(2030, 3, 18)), "Asia/Tokyo")
     rows = list(csv.DictReader(exports.export_orders(records, ".csv").decode("utf-8-sig").splitlines()))
     columns = ("amount paid", "amount refunded", "net", "tax", "tax refunded")

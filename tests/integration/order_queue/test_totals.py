@@ -5,7 +5,8 @@ from collections.abc import Sequence
 
 import pytest
 
-from order_queue.shop.commands import Command, encode
+from order_queue.shop.commands import Command
+from order_queue.shop.log_format import encode
 from order_queue.shop.records import totals
 from order_queue.shop.records.record_store import RecordStore
 from order_queue.shop.records.totals import CountingMachine, Outcome

@@ -18,12 +18,13 @@ from shop_rules.billing.bill_events import BillEvent, Expired, Opened
 from shop_rules.billing.bill_steps import Step, StepKind
 from shop_rules.convert import event_from_proto, order_record_to_proto
 from shop_rules.record.bill import Bill, BillRefund, RefundState
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from tests.support.fake_stripe import FakeStripe
 from tests.support.order_queue.in_memory import Context
 from tests.support.payment.payment_process import payment_process
 from tests.support.two_phase_commit.builders import attempt, commit, order_id, transaction
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
+from utils.domain.order_result import OrderState
 from utils.pb import billing_pb2 as pb
 from utils.rpc.convert import payment_method_to_proto
 from utils.rpc.errors import InvalidArgument, Unavailable
@@ -140,3 +141,14 @@ async def test_the_check_names_the_step_that_failed() -> None:
         config = StripeConfig(secret_key=stripe.key, api_base=stripe.url)
         with pytest.raises(sandbox_check.CheckFailedError, match=r"a partial refund returns €1\.00.*charged back"):
             await sandbox_check.run(config, 2_000, "EUR", owner)
+
+
+async def test_the_check_finds_a_key_that_may_not_read_disputes() -> None:
+    def owner(text: str) -> None:
+        if stripe.url in text:
+            stripe.pay(stripe.sessions()[-1]["id"])
+
+    with FakeStripe() as stripe:
+        stripe.forbidden = {"disputes.list"}
+        with pytest.raises(Unavailable, match="lacks a permission"):
+            await sandbox_check.run(StripeConfig(secret_key=stripe.key, api_base=stripe.url), 2_000, "EUR", owner)

@@ -200,6 +200,21 @@ async def test_a_sandbox_page_lapses_once_the_key_is_live(provider, monkeypatch)
     )
 
 
+async def test_a_test_cards_payment_is_refunded_without_money_once_the_key_is_live(provider, monkeypatch) -> None:
+    monkeypatch.setattr(provider, "_is_live", True)
+    billed = new_order()
+    billed = replace(billed, bill=replace(billed.bill, session_id="cs_test_1", payment_id="pi_1"))
+    report = await provider.refund(billed, PART)
+    assert (report.state, report.refund_id, report.amount_cents) == (RefundState.SUCCEEDED, PART.refund_id, 500)
+
+
+async def test_a_missing_permission_is_not_blamed_on_the_key(provider, stripe) -> None:
+    stripe.forbidden = {"events.list"}
+    with capture_logs() as lines, pytest.raises(Unavailable, match="403"):
+        await provider.events(0)
+    assert alarms(lines) == ["alarm: STRIPE_SECRET_KEY lacks a permission"]
+
+
 async def test_a_rejected_key_raises_an_alarm_and_is_never_shown(provider, stripe, monkeypatch, caplog) -> None:
     error = {"type": "invalid_request_error", "message": f"Invalid API Key provided: {stripe.key}"}
     monkeypatch.setattr(stripe, "_respond", lambda *_: (401, {"error": error}))

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from structlog.testing import capture_logs
 
 from bookstore.backup import tables
-from order_queue.shop.commands import encode
+from order_queue.shop.log_format import encode
 from order_queue.shop.records.record_store import RecordStore
 from shop_rules.record.order_record import OrderRecord, Sent
 from tests.support.order_queue import words

@@ -70,6 +70,8 @@ async def running_target(
         cluster_id=cluster_id,
         data_dir=str(directory),
         election_timeout_ms=60_000,
+        # The test plays the peers, and they take no part in a recovery.
+        recovery="off",
     )
     node = RaftNode(config, Journal(), credentials=credentials, random_ticks=lambda fewest, _: fewest)
     server = RpcServer(peers[config.node_id], node_id=config.node_id, credentials=credentials)

@@ -93,7 +93,7 @@ async def empty_with_raft_join(cluster: RaftCluster[Journal], *node_ids: str) ->
 
 
 async def test_a_node_with_raft_join_that_recovers_as_a_member_stops_joining(tmp_path: Path) -> None:
-    async with raft_cluster(tmp_path, Journal, recovery="on") as cluster, traffic_on(cluster) as traffic:
+    async with raft_cluster(tmp_path, Journal) as cluster, traffic_on(cluster) as traffic:
         await traffic.progresses()
         await empty_with_raft_join(cluster, "node_2")
         node = cluster.members["node_2"].node
@@ -102,7 +102,7 @@ async def test_a_node_with_raft_join_that_recovers_as_a_member_stops_joining(tmp
 
 
 async def test_a_new_node_reports_no_disk_fault(tmp_path: Path) -> None:
-    async with raft_cluster(tmp_path, Journal, recovery="on") as cluster:
+    async with raft_cluster(tmp_path, Journal) as cluster:
         cluster.add_config("node_4", tmp_path, join=(await cluster.leader()).address)
         node = (await cluster.start("node_4")).node
         assert node.status.doubt is Doubt.DAMAGED
@@ -111,6 +111,6 @@ async def test_a_new_node_reports_no_disk_fault(tmp_path: Path) -> None:
 
 
 async def test_empty_nodes_with_raft_join_count_as_damaged_so_they_found_no_cluster(tmp_path: Path) -> None:
-    async with raft_cluster(tmp_path, Journal, recovery="on") as cluster:
+    async with raft_cluster(tmp_path, Journal) as cluster:
         await empty_with_raft_join(cluster, *cluster.configs)
         assert [it.node.status.doubt for it in cluster.members.values()] == [Doubt.DAMAGED] * 3

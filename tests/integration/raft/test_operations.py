@@ -49,7 +49,8 @@ async def shown(via: Member[Journal], condition: Callable[[dict[str, list[str]]]
 async def test_nodes_are_added_removed_and_replaced_and_a_restart_with_the_old_environment_keeps_that(
     tmp_path: Path,
 ) -> None:
-    async with raft_cluster(tmp_path, Journal, snapshot_entries=50) as cluster:
+    # Only a node that does not recover by itself has to be replaced after it has lost its disk.
+    async with raft_cluster(tmp_path, Journal, snapshot_entries=50, recovery="off") as cluster:
         async with traffic_on(cluster) as traffic:
             first = await cluster.leader()
             second, third = others_than(cluster, first)
@@ -93,7 +94,7 @@ async def test_nodes_are_added_removed_and_replaced_and_a_restart_with_the_old_e
 
 async def test_initial_voters_still_elect_a_leader_after_a_restart_with_raft_join(tmp_path: Path) -> None:
     """Kubernetes gives all nodes of a cluster the same settings, whether they have lost their disk or not."""
-    async with raft_cluster(tmp_path, Journal) as cluster:
+    async with raft_cluster(tmp_path, Journal, recovery="off") as cluster:
         first = await cluster.leader()
         await first.node.propose(b"before", timeout_s=20)
         await cluster.applied(first.node.status.last_applied)

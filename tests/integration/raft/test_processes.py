@@ -20,7 +20,7 @@ async def follows(queue: QueueProcesses, node_id: str, term: int) -> None:
     await eventually_async(is_following, f"{node_id} follows a leader", TIMEOUT_S)
 
 
-async def test_a_paused_leader_is_replaced_and_a_node_with_a_damaged_log_does_not_start(
+async def test_a_paused_leader_is_replaced_and_a_node_with_a_damaged_log_recovers(
     tmp_path: Path,
 ) -> None:
     async with queue_processes(tmp_path) as queue:
@@ -40,9 +40,8 @@ async def test_a_paused_leader_is_replaced_and_a_node_with_a_damaged_log_does_no
         data[len(data.rstrip(b"\0")) // 2] ^= 1
         path.write_bytes(data)
         await queue.start(damaged.node_id)
-        assert await queue.processes.pop(damaged.node_id).wait() == 1
+        await eventually_async(lambda: "data is confirmed" in queue.log(damaged.node_id), "it recovers", TIMEOUT_S)
         assert f"{path} is damaged" in queue.log(damaged.node_id)
-        assert "With RAFT_RECOVERY=on, it recovers" in queue.log(damaged.node_id)
 
 
 async def test_a_leader_whose_port_is_closed_is_suspected_before_the_election_timeout(tmp_path: Path) -> None:

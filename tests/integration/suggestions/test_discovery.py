@@ -15,7 +15,7 @@ from tests.support.postgres import PostgresServer
 from tests.support.suggestions.examples import ADA, completed, write
 from tests.support.suggestions.service_process import NOT_SERVING, SERVING, Service, running, store_vectors
 from tests.support.waiting import eventually_async
-from utils.db_client.client import DatabaseClient
+from utils.db_client.client import DatabaseClient, Operation
 from utils.db_client.keys import details_key, stock_key
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc
 from utils.rpc.errors import InvalidArgument, Unavailable
@@ -131,11 +131,12 @@ async def test_search_finds_a_corrected_title_and_every_copy(postgres: PostgresS
             await eventually_async(are_found, f"{query} finds {books}")
 
         await service.eventually_healthy(SERVING)
-        await client.write(details_key(first), encode(BookDetails(isbn="9780451524935", sku="U-1")), timeout_s=20)
+        details = BookDetails(isbn="9780451524935", sku="U-1")
+        await client.transact([Operation(details_key(first), encode(details))], timeout_s=20)
         await expect("u-1", (first, first))
         for key, sku in ((first, "U-1"), (second, "U-2")):
             details = BookDetails(title=second, isbn="9780451524935", sku=sku)
-            await client.write(details_key(key), encode(details), timeout_s=20)
+            await client.transact([Operation(details_key(key), encode(details))], timeout_s=20)
         for query in ("0-451-52493-4", "quiet mill"):
             await expect(query, (first, second), (second, second))
         await expect("U-2", (second, second))

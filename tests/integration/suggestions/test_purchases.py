@@ -4,9 +4,9 @@ import psycopg
 import pytest
 from msgspec.structs import replace
 
-from order_queue.shop.records.record_store import STEPS
+from order_queue.shop.records.record_schema import STEPS
 from shop_rules.record.bill import Bill
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from suggestions import book_store as module
 from suggestions.book_store import BookStore
 from tests.support.order_queue import words
@@ -15,6 +15,7 @@ from tests.support.suggestions.examples import ADA, BOB, completed, write
 from tests.support.suggestions.service_process import NOT_SERVING, running
 from tests.support.waiting import eventually_async
 from utils.domain.order import PricedItem
+from utils.domain.order_result import OrderState
 
 
 def rejected_by_verification(number: int) -> OrderRecord:
@@ -37,6 +38,12 @@ async def test_titles_of_approved_orders_of_the_same_customer(store: BookStore, 
     assert await store.bought(ADA, timeout_s=5) == {"Dune", "Emma", "1984"}
     assert await store.bought(BOB, timeout_s=5) == {"Faust"}
     assert await store.bought("c" * 32, timeout_s=5) == frozenset()
+
+
+async def test_a_real_order_is_never_a_purchase_that_personalises(store: BookStore, postgres: PostgresServer) -> None:
+    real = replace(words.billed(2), customer_hash=ADA, items=(PricedItem("Living with HIV", 1, 999),))
+    await write(postgres, completed(1, ADA, "Dune"), replace(completed(2, ADA), order=real, bill=Bill()))
+    assert await store.bought(ADA, timeout_s=5) == {"Dune"}
 
 
 async def test_only_the_latest_orders_are_read(

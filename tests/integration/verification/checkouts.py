@@ -4,7 +4,6 @@ import gc
 import secrets
 from typing import Any
 
-from bookstore.testing.shop_client import order_body
 from fraud_detection.rules import OrderFacts
 from orchestrator.clients.verification import Service
 from orchestrator.clients.verification_client import VerificationClient
@@ -12,11 +11,13 @@ from orchestrator.model.stages import PricedCheckout
 from orchestrator.shop.schemas import parse_checkout
 from orchestrator.verification import Verification
 from shop_rules.catalogue import load_catalogue
+from shop_rules.settings.schema import DEMONSTRATION, ShopSettings
 from suggestions.chooser import Chooser
 from tests.integration.generative_ai.real_client import client
 from tests.integration.verification.services import VerificationServices
 from tests.support.fake_generative_ai import FakeGenerativeAi, hangs
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
 from utils.domain.order import OrderItem, PricedItem
 from utils.generative_ai.client import GenerativeAi
 from utils.pb import fraud_detection_pb2, suggestions_pb2, transaction_verification_pb2
@@ -97,10 +98,10 @@ async def _choose(ai: GenerativeAi) -> None:
     await Chooser(ai).choose(["Dune"], books, 5, timeout_s=60)
 
 
-def order(**changes: Any) -> PricedCheckout:
+def order(settings: ShopSettings = DEMONSTRATION, **changes: Any) -> PricedCheckout:
     return PricedCheckout(
         order_id=secrets.token_hex(16),
-        request=parse_checkout(order_body(("1984", 1), **changes)),
+        request=parse_checkout(order_body(("1984", 1), **changes), settings),
         requested=(OrderItem("1984", 1),),
         items=(PricedItem("1984", 1, 1000),),
         unknown_titles=(),

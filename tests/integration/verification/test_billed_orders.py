@@ -5,10 +5,11 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from bookstore.testing.shop_client import order_body
 from orchestrator.shop.schemas import parse_checkout
-from shop_rules.settings.schema import DeliveryOption, Prepayment, ShopSettings
+from shop_rules.settings.schema import Prepayment, ShopSettings
 from tests.integration.verification.checkouts import VerificationStage, order
+from utils.api.sample_order import order_body
+from utils.domain.delivery import DeliveryOption
 from utils.rpc.blocking import BlockingRuntime
 
 SETTINGS = ShopSettings(

@@ -15,6 +15,7 @@ from flask.testing import FlaskClient
 from werkzeug.serving import make_server
 from werkzeug.test import TestResponse
 
+from bookstore.back_office import faults
 from bookstore.back_office.app import connect, create_app
 from bookstore.back_office.config import BackOfficeConfig
 from bookstore.back_office.database_store import DatabaseStore
@@ -170,7 +171,7 @@ def local_office(folder: Path, **settings: Any) -> Iterator[LocalOffice]:
         mock.patch.object(connection, "DatabaseClient", database.client),
         mock.patch.object(connection, "ClusterChannel", return_value=queue),
         # The addresses are placeholders, so Today must not probe them.
-        mock.patch.object(today, "_nodes", health.Nodes),
+        mock.patch.object(faults, "_nodes", return_value=health.Nodes()),
         mock.patch.object(today, "_WAIT_S", TIMEOUT_S * PATIENCE),
         mock.patch.object(orders_page, "_COUNT_WAIT_S", TIMEOUT_S * PATIENCE),
         connect(config) as shop,

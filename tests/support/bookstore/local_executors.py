@@ -9,12 +9,12 @@ from shop_rules.billing import bill_events as events
 from shop_rules.billing.bill_steps import StepKind, next_step
 from shop_rules.orders.copies import ordered_copies
 from shop_rules.record.bill import RefundState
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from tests.support.bookstore.local_database import LocalDatabase
 from tests.support.bookstore.local_queue import LocalQueue
 from tests.support.order_queue import words
 from tests.support.two_phase_commit.builders import attempt
-from utils.domain.order_result import OrderResult
+from utils.domain.order_result import OrderResult, OrderState
 from utils.two_phase_commit.messages import Decision, VoteKind
 
 # The orders of `LocalDatabase.reserve` have lower positions.

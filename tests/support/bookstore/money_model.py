@@ -23,8 +23,8 @@ from shop_rules.accounts.ledger import entries_of, is_simulated
 from shop_rules.billing import bill_events as events, bookings
 from shop_rules.changes.money import EditBill, RecordBooking, ReportOnBill
 from shop_rules.invoices.document import Document, document_of
-from shop_rules.record.bill import OWED, RETURNED, BillState, DisputeState, RefundState
-from shop_rules.record.disputes import Case, Details
+from shop_rules.record.bill import OWED, RETURNED, BillState, RefundState
+from shop_rules.record.disputes import Case, Details, DisputeState
 from shop_rules.record.entries import Entry, EntryKind, balance_cents, standing
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import Transition

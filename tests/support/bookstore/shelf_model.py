@@ -270,8 +270,11 @@ class Bookshop(RuleBasedStateMachine):
     @rule(pick=picks)
     def ship(self, pick: int) -> None:
         order = self.pick(pick, Stage.PAID)
-        if all(self.books[key].shelf >= copies for key, copies in order.copies.items()):
-            self.change(words.change(order.order_id, Ship("list"), 1, "ada", bounds=NO_BOUNDS))
+        command = words.change(order.order_id, Ship("list"), 1, "ada", bounds=NO_BOUNDS)
+        if self.record(order).lacks_money:
+            assert isinstance(self.queue.commit(command), commands.ChangeRefused), "a disputed order was shipped"
+        elif all(self.books[key].shelf >= copies for key, copies in order.copies.items()):
+            self.change(command)
             order.stage = Stage.SHIPPED
             self.move(order.copies, -1)
 

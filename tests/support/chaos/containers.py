@@ -10,13 +10,14 @@ from typing import Any
 
 import httpx
 
-from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, POSTGRES, VERIFICATION_SERVICES
+from bookstore.launcher.system import POSTGRES
 from bookstore.testing.shop_client import CLUSTERS
 from tests.support.chaos.healing import unready_components
 from tests.support.chaos.machines import Harm
 from tests.support.chaos.schedule import Kind
 from tests.support.compose import ORCHESTRATOR_URL, Compose, docker, docker_logs, is_ready
 from tests.support.waiting import eventually
+from utils.cluster.topology import ORCHESTRATOR, PAYMENT, VERIFICATION_SERVICES
 
 READY_TIMEOUT_S = 240
 STOP_S = 10

@@ -13,14 +13,15 @@ import msgspec
 import psycopg
 from msgspec.structs import replace
 
-from bookstore.launcher.system import DB_NODES, ORCHESTRATOR, PAYMENT, QUEUE_NODES, VERIFICATION_SERVICES
+from bookstore.launcher.system import DB_NODES, QUEUE_NODES
 from bookstore.testing.shop_client import CLUSTERS
 from shop_rules.settings import stored
 from shop_rules.settings.schema import ShopSettings
 from tests.support.chaos.evidence import Capture, Evidence, HandOut, Record, StockLevel
 from tests.support.chaos.machines import Machines
 from tests.support.waiting import eventually
-from utils.db_client.client import DatabaseClient
+from utils.cluster.topology import ORCHESTRATOR, PAYMENT, VERIFICATION_SERVICES
+from utils.db_client.client import DatabaseClient, Operation
 from utils.pb import (
     database_pb2,
     database_pb2_grpc,
@@ -131,7 +132,8 @@ class Observer:
 
     def write_settings(self, settings: ShopSettings) -> None:
         async def write(database: DatabaseClient) -> None:
-            await database.write_all(stored.encode(settings), timeout_s=RPC_TIMEOUT_S)
+            operations = [Operation(key, value) for key, value in stored.encode(settings).items()]
+            await database.transact(operations, timeout_s=RPC_TIMEOUT_S)
 
         addresses = [self._machines.address(node) for node in DB_NODES]
         self._runtime.run(_with_channel(lambda: DatabaseClient(addresses), write))

@@ -16,7 +16,7 @@ from bookstore.launcher import state
 from bookstore.launcher.health import Prober
 from bookstore.launcher.memory import memory_by_process
 from bookstore.launcher.postgres import database_url
-from bookstore.launcher.system import BACK_OFFICE, HOST, ORCHESTRATOR, PAGE, PORTS, POSTGRES, ProcessSpec
+from bookstore.launcher.system import PAGE, PORTS, POSTGRES, ProcessSpec
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import runtime
 from lab.faults import in_process
@@ -26,6 +26,7 @@ from tests.support.chaos.schedule import Kind
 from tests.support.network import NetworkThread
 from tests.support.waiting import eventually
 from utils import portability
+from utils.cluster.topology import BACK_OFFICE, HOST, ORCHESTRATOR
 
 _END_TIMEOUT_S = 60.0
 # It can take a long time to reach a crash point, because orders may have to wait for a cluster to elect a leader.

@@ -7,9 +7,10 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
-from bookstore.launcher.system import BACK_OFFICE, ORCHESTRATOR, PAGE, PAYMENT, POSTGRES, VERIFICATION_SERVICES
+from bookstore.launcher.system import PAGE, POSTGRES
 from bookstore.testing.shop_client import CLUSTERS
 from lab.faults.in_process import points_of
+from utils.cluster.topology import BACK_OFFICE, ORCHESTRATOR, PAYMENT, VERIFICATION_SERVICES
 
 PAUSE_S = (1.0, 8.0)
 CUT_S = (1.0, 8.0)

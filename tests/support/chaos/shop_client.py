@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from bookstore.launcher.system import HOST
-from bookstore.testing.shop_client import expiration, order_body
 from tests.support.chaos.history import Exchange, PaymentMethod, Purchase, Recorder, Route
 from tests.support.shop import bank_transfer_body
+from utils.api.sample_order import expiration, order_body
+from utils.cluster.topology import HOST
 
 SHIPPING_METHODS = {0: "Standard", 499: "Express", 999: "Next-Day"}
 COLLECTION = "Collection"

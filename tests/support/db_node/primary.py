@@ -44,6 +44,11 @@ class Primary(DatabaseServicer):
         }
         await self.WriteAll(pb.WriteAllRequest(values=kinds, request_id=self.request_id()), Context())
 
+    async def put_all(self, texts: Mapping[str, str]) -> None:
+        """Writes in a transaction, as the shop writes its own keys."""
+        operations = [pb.Operation(key=key, put=pb.Value(text=text)) for key, text in texts.items()]
+        await self.Transact(pb.TransactRequest(operations=operations, request_id=self.request_id()), Context())
+
     async def read(self, key: str, consistency: pb.Consistency.ValueType = LINEARIZABLE) -> pb.ReadResponse:
         return await self.Read(pb.ReadRequest(key=key, consistency=consistency), Context())
 

@@ -12,8 +12,8 @@ from shop_rules.billing import bill_events as events, bookings
 from shop_rules.changes.fulfilment import Pack, Ship
 from shop_rules.changes.money import EditBill, RefundAll, ReportOnBill
 from shop_rules.changes.personal_data import digest
-from shop_rules.record.bill import Bill, DisputeState, RefundState
-from shop_rules.record.disputes import Case
+from shop_rules.record.bill import Bill, RefundState
+from shop_rules.record.disputes import Case, DisputeState
 from shop_rules.record.mail import MailState
 from shop_rules.record.order_record import OrderRecord, Ready, Sent
 from shop_rules.record.withdrawal import Withdrawal

@@ -14,6 +14,7 @@ from db_node.remembered_requests import RequestId
 from db_node.values import Operation
 from order_queue.shop import commands as queue
 from order_queue.shop.log_format import LoggedCommand
+from order_queue.shop.released import commands as old
 from payment import payment_machine as payment
 from payment.commits import Commit, Commits
 from payment.payments import Charge, Payment, PaymentState
@@ -23,13 +24,12 @@ from shop_rules.catalogue.details import BookDetails
 from shop_rules.changes import customer, fulfilment, money, outbox, personal_data
 from shop_rules.changes.change import Change
 from shop_rules.changes.personal_data import digest
-from shop_rules.record.bill import DisputeState, RefundState
-from shop_rules.record.disputes import Case, Details
+from shop_rules.record.bill import RefundState
+from shop_rules.record.disputes import Case, Details, DisputeState
 from shop_rules.record.mail import MailState
-from shop_rules.record.order_record import OrderRecord, OrderState, Ready, Sent
+from shop_rules.record.order_record import OrderRecord, Ready, Sent
 from shop_rules.record.withdrawal import Withdrawal
 from shop_rules.settings.schema import (
-    DeliveryOption,
     Notice as ShopNotice,
     OnCollection,
     Pause,
@@ -43,6 +43,7 @@ from shop_rules.settings.schema import (
 from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT, HistoryEvent, pack, pack_clock
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.amounts import AmountLine
+from utils.domain.delivery import DeliveryOption
 from utils.domain.movements import Cause, MovementKind
 from utils.domain.order import (
     BillTerms,
@@ -57,7 +58,7 @@ from utils.domain.order import (
     Tender,
     UnpaidLimits,
 )
-from utils.domain.order_result import OrderResult
+from utils.domain.order_result import OrderResult, OrderState
 from utils.etcd.layout import EtcdLeader, SnapshotPointer
 from utils.raft.core.configuration import Configuration
 from utils.raft.core.messages import EntryKind, LogEntry, RaftSnapshot
@@ -218,15 +219,15 @@ QUEUE_COMMANDS: Final[dict[str, LoggedCommand]] = {
     ),
     "MarkRecorded": queue.MarkRecorded(3),
     "Forget": queue.Evict(3, 100),
-    "RequestRefund": queue.RequestRefund(_FIRST, "ada", "The parcel was lost.", True, 1_767_225_700_000, _BOUNDS),
-    "CompleteRefund": queue.CompleteRefund(_FIRST, "REF-1", _HISTORY),
+    "RequestRefund": old.RequestRefund(_FIRST, "ada", "The parcel was lost.", True, 1_767_225_700_000, _BOUNDS),
+    "CompleteRefund": old.CompleteRefund(_FIRST, "REF-1", _HISTORY),
     "Enqueue with delivery": queue.Enqueue(_DELIVERED, b"\x04fingerprint", _BOUNDS, delivery=b"\x01sealed"),
     "Complete of it": queue.CompleteOrders(
         (OrderResult(_DELIVERED.order_id, 3, approved=True, confirmation_code="P"),)
     ),
-    "MarkSent": queue.MarkSent(_DELIVERED.order_id, Sent("ada", "2026-01-01-abcd", 1_767_225_800_000), _BOUNDS),
-    "ErasePersonalData": queue.ErasePersonalData(_FIRST, _BOUNDS),
-    "TakeBackSent": queue.TakeBackSent(_DELIVERED.order_id, _BOUNDS, packing_list="2026-01-01-abcd"),
+    "MarkSent": old.MarkSent(_DELIVERED.order_id, Sent("ada", "2026-01-01-abcd", 1_767_225_800_000), _BOUNDS),
+    "ErasePersonalData": old.ErasePersonalData(_FIRST, _BOUNDS),
+    "TakeBackSent": old.TakeBackSent(_DELIVERED.order_id, _BOUNDS, packing_list="2026-01-01-abcd"),
     "Enqueue with a label": queue.Enqueue(_LABELLED, b"\x05fingerprint", _BOUNDS),
     "SetLive": queue.SetLive(live=True),
     "Enqueue with a bill": queue.Enqueue(
@@ -234,26 +235,26 @@ QUEUE_COMMANDS: Final[dict[str, LoggedCommand]] = {
     ),
     "Complete with a bill": queue.CompleteOrders((OrderResult(_BILLED.order_id, 3, True, "B"),)),
     **{
-        f"ChangeBill: {event.__struct_config__.tag}": queue.ChangeBill(_BILLED.order_id, event, 1_767_225_900_000)
+        f"ChangeBill: {event.__struct_config__.tag}": old.ChangeBill(_BILLED.order_id, event, 1_767_225_900_000)
         for event in _BILL_EVENTS
     },
-    "FinishMail": queue.FinishMail(_BILLED.order_id, 0, MailState.SENT),
+    "FinishMail": old.FinishMail(_BILLED.order_id, 0, MailState.SENT),
     "MarkEventsRead": queue.MarkEventsRead(1_767_226_000_000),
     "Enqueue for review": queue.Enqueue(_SUSPECT, b"\x07fingerprint", _BOUNDS, delivery=b"\x01sealed"),
     "Complete for review": queue.CompleteOrders((OrderResult(_SUSPECT.order_id, 3, True, "S"),)),
-    "CorrectDelivery": queue.CorrectDelivery(
+    "CorrectDelivery": old.CorrectDelivery(
         _SUSPECT.order_id, hashlib.sha256(b"\x01sealed").digest(), b"\x01corrected", _BOUNDS
     ),
-    "ChangeBill: paid for review": queue.ChangeBill(_SUSPECT.order_id, bill_events.Received(900), 1_767_226_050_000),
-    "ChangeBill: reviewed": queue.ChangeBill(_SUSPECT.order_id, bill_events.Release(("review",)), 1_767_226_060_000),
-    "MarkSent with a tracking link": queue.MarkSent(_SUSPECT.order_id, _TRACKED, _BOUNDS),
-    "EraseWithTexts": queue.EraseWithTexts(_FIRST, _BOUNDS),
-    "CorrectContact": queue.CorrectContact(
+    "ChangeBill: paid for review": old.ChangeBill(_SUSPECT.order_id, bill_events.Received(900), 1_767_226_050_000),
+    "ChangeBill: reviewed": old.ChangeBill(_SUSPECT.order_id, bill_events.Release(("review",)), 1_767_226_060_000),
+    "MarkSent with a tracking link": old.MarkSent(_SUSPECT.order_id, _TRACKED, _BOUNDS),
+    "EraseWithTexts": old.EraseWithTexts(_FIRST, _BOUNDS),
+    "CorrectContact": old.CorrectContact(
         _SUSPECT.order_id, hashlib.sha256(b"\x01corrected").digest(), b"\x01contact", _BOUNDS, customer_hash="76543210"
     ),
-    "SendMailAgain": queue.SendMailAgain(_BILLED.order_id, 0, _BOUNDS),
+    "SendMailAgain": old.SendMailAgain(_BILLED.order_id, 0, _BOUNDS),
     **{
-        f"ChangeBill: {name}": queue.ChangeBill(_BILLED.order_id, event, 1_767_226_200_000)
+        f"ChangeBill: {name}": old.ChangeBill(_BILLED.order_id, event, 1_767_226_200_000)
         for name, event in {
             "not opened, with a reason": bill_events.NotOpened("The account is not activated.", is_repeat=True),
             "another refund": bill_events.Refund(operator="ada"),
@@ -271,7 +272,7 @@ QUEUE_COMMANDS: Final[dict[str, LoggedCommand]] = {
         tuple(OrderResult(order.order_id, 3, True, "C") for order in (_COUNTER_SALE, _ADJUSTED)), 1_767_226_300_000
     ),
     **{
-        f"AddBooking: {name}": queue.AddBooking(_COUNTER_SALE.order_id, booking, 1_767_226_500_000, "ada")
+        f"AddBooking: {name}": old.AddBooking(_COUNTER_SALE.order_id, booking, 1_767_226_500_000, "ada")
         for name, booking in {
             "reversal": bookings.Reversal(1),
             "payment": bookings.Payment("first", 885, Tender.TERMINAL),
@@ -280,23 +281,21 @@ QUEUE_COMMANDS: Final[dict[str, LoggedCommand]] = {
             "repayment": bookings.Settlement(900, repay=True),
         }.items()
     },
-    "ChangeBill: lost, from before the ledger": queue.ChangeBill(
+    "ChangeBill: lost, from before the ledger": old.ChangeBill(
         _BILLED.order_id, bill_events.Disputed("dp_2", DisputeState.LOST, 1_000), 1_767_226_600_000
     ),
-    "ChangeBill: with an author": queue.ChangeBill(
+    "ChangeBill: with an author": old.ChangeBill(
         _COUNTER_SALE.order_id, bill_events.Refund("torn", amount_cents=300), 1_767_226_700_000, operator="bob"
     ),
-    "TakeBackSent for collection": queue.TakeBackSent(_SUSPECT.order_id, _BOUNDS),
-    "MarkReady": queue.MarkReady(_SUSPECT.order_id, Ready("ada", "2026-01-03-abcd", 1_767_226_800_000), _BOUNDS),
-    "SetNote": queue.SetNote(_SUSPECT.order_id, hashlib.sha256(b"").digest(), b"\x01note", _BOUNDS),
+    "TakeBackSent for collection": old.TakeBackSent(_SUSPECT.order_id, _BOUNDS),
+    "MarkReady": old.MarkReady(_SUSPECT.order_id, Ready("ada", "2026-01-03-abcd", 1_767_226_800_000), _BOUNDS),
+    "SetNote": old.SetNote(_SUSPECT.order_id, hashlib.sha256(b"").digest(), b"\x01note", _BOUNDS),
     "Enqueue with a payee": queue.Enqueue(_TRANSFER, b"\x0bfingerprint", _BOUNDS, delivery=b"\x01sealed"),
     "Complete with a payee": queue.CompleteOrders((OrderResult(_TRANSFER.order_id, 3, True, "T"),), 1_767_226_900_000),
-    "SendLink": queue.SendLink(_TRANSFER.order_id, 1_767_227_000_000),
-    "ChangeBill: customer_cancel": queue.ChangeBill(
-        _TRANSFER.order_id, bill_events.CustomerCancel(), 1_767_227_100_000
-    ),
-    "AddWithdrawal": queue.AddWithdrawal(_SUSPECT.order_id, Withdrawal(1_767_227_200_000, True, "0a1b", b"\x01words")),
-    "CloseWithdrawals": queue.CloseWithdrawals(_SUSPECT.order_id, 1, 1_767_227_300_000, "ada", _BOUNDS),
+    "SendLink": old.SendLink(_TRANSFER.order_id, 1_767_227_000_000),
+    "ChangeBill: customer_cancel": old.ChangeBill(_TRANSFER.order_id, bill_events.CustomerCancel(), 1_767_227_100_000),
+    "AddWithdrawal": old.AddWithdrawal(_SUSPECT.order_id, Withdrawal(1_767_227_200_000, True, "0a1b", b"\x01words")),
+    "CloseWithdrawals": old.CloseWithdrawals(_SUSPECT.order_id, 1, 1_767_227_300_000, "ada", _BOUNDS),
     **{
         f"Enqueue {order_id[0]}, to change": queue.Enqueue(order, b"\x0cfingerprint", _BOUNDS, delivery=b"\x01sealed")
         for order_id, order in _CHANGED.items()

@@ -11,9 +11,9 @@ import msgspec
 import psycopg
 
 from db_node.database_machine import COMMAND, SNAPSHOT as DATABASE_SNAPSHOT, DatabaseMachine
-from order_queue.shop.commands import COMMAND as QUEUE_COMMAND
+from order_queue.shop.log_format import COMMAND as QUEUE_COMMAND
 from order_queue.shop.machine import ShopMachine
-from order_queue.shop.records import record_store
+from order_queue.shop.records import record_schema, record_store
 from order_queue.shop.snapshot_format import SNAPSHOT as QUEUE_SNAPSHOT
 from payment import journal_format
 from payment.payment_machine import COMMAND as PAYMENT_COMMAND, SNAPSHOT as PAYMENT_SNAPSHOT, PaymentMachine
@@ -62,7 +62,7 @@ MACHINES: Final[dict[str, tuple[Format[Any], type[Machine] | Any]]] = {
     "database": (DATABASE_SNAPSHOT, DatabaseMachine),
     "decision_log": (DECISION_SNAPSHOT, DecisionLog),
 }
-STEPS: Final = {"order_records": record_store.STEPS, "books": book_writer.STEPS, "covers": cover_store.STEPS}
+STEPS: Final = {"order_records": record_schema.STEPS, "books": book_writer.STEPS, "covers": cover_store.STEPS}
 
 
 def applied(name: str, commands: Iterable[bytes]) -> Machine:
@@ -182,7 +182,7 @@ async def written_rows(dsn: str) -> dict[str, bytes]:
         query = "SELECT to_jsonb(r) - 'recorded_at' FROM order_records r ORDER BY order_id"
         rows = [row for (row,) in await (await connection.execute(query)).fetchall()]
     text = json.dumps(rows, indent=1, ensure_ascii=False) + "\n"
-    return {f"order_records-{len(record_store.STEPS)}.json": text.encode()}
+    return {f"order_records-{len(record_schema.STEPS)}.json": text.encode()}
 
 
 def read(path: Path) -> dict[str, bytes]:

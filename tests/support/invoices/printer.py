@@ -1,18 +1,22 @@
-"""Prints documents with the code of any release that has invoices. As a program, it reads and writes JSON.
-
-It uses the paths of release 0.4, which every later release still resolves.
-"""
+"""Prints documents with the code of any release that has invoices. As a program, it reads and writes JSON."""
 
 import re
 import sys
 
 import msgspec
-from utils.domain.order_record import OrderRecord
-from utils.invoices.document import document_of
-from utils.invoices.rendering import render_documents
 
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address, Customer
+
+try:
+    # Every release up to 1.5 resolves these paths.
+    from utils.domain.order_record import OrderRecord
+    from utils.invoices.document import document_of
+    from utils.invoices.rendering import render_documents
+except ModuleNotFoundError:
+    from shop_rules.invoices.document import document_of
+    from shop_rules.invoices.rendering import render_documents
+    from shop_rules.record.order_record import OrderRecord
 
 
 class Specimen(msgspec.Struct):

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from shop_rules.record.bill import Bill, BillRefund
 from shop_rules.record.entries import LOST_DISPUTE, Entry, EntryKind, EntryLine, LineKind
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from tests.support.invoices.printer import Specimen
 from utils.domain.amounts import AmountLine
 from utils.domain.order import (
@@ -23,6 +23,7 @@ from utils.domain.order import (
     Seller,
     Tender,
 )
+from utils.domain.order_result import OrderState
 from utils.i18n.countries import CODES, country_name
 from utils.i18n.translation import catalogue
 

@@ -7,11 +7,12 @@ from orchestrator.shop.mail.smtp_url import parse_smtp_url
 from orchestrator.shop.order_links import OrderLinks
 from shop_rules.billing import bill_events, bill_rules
 from shop_rules.record.mail import Mail, MailKind
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from shop_rules.settings.schema import Prepayment, ShopSettings, Texts
 from tests.support.mail_server import ReceivedMail
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address, BillTerms, Customer, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
+from utils.domain.order_result import OrderState
 from utils.storage.sealing import Sealer
 
 ORDER_ID = "0123456789abcdef" * 2

@@ -24,7 +24,7 @@ from orchestrator.verification import Verdict
 from order_queue.shop import commands
 from shop_rules.billing import bill_events
 from shop_rules.catalogue.details import BookDetails, encode
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from shop_rules.settings import stored
 from shop_rules.settings.schema import ShopSettings
 from tests.support.order_queue import words
@@ -35,6 +35,7 @@ from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import DETAILS_CHANGED, details_key, price_key, stock_key
 from utils.db_client.watch import Changes
 from utils.domain.order import Book, PaymentInstrument, PaymentMethod, QueuedOrder, Reason, UnpaidLimits
+from utils.domain.order_result import OrderState
 from utils.pb.change_pb2_grpc import ChangeServiceStub
 from utils.pb.customer_pb2_grpc import CustomerServiceStub
 from utils.rpc.errors import DeadlineExceeded, NotFound, ServiceError, Unavailable

@@ -6,7 +6,8 @@ from collections.abc import Iterable
 from typing import Any
 from wsgiref.types import StartResponse, WSGIEnvironment
 
-from orchestrator.web.edge import PROBLEM, Edge, Send
+from orchestrator.web.canned import PROBLEM
+from orchestrator.web.edge import Edge, Send
 from orchestrator.web.json_body import DEPTH_MAX
 
 NOT_A_BODY = {

@@ -7,7 +7,6 @@ from flask.testing import FlaskClient
 from msgspec.structs import replace
 
 from orchestrator.app import create_app
-from orchestrator.checkout import CheckoutLimits
 from orchestrator.clients.database import Stock
 from orchestrator.identity import Identities
 from orchestrator.model.readiness import Component
@@ -19,11 +18,12 @@ from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
 from orchestrator.shop.catalogue.discovery import Discovery
 from orchestrator.shop.checkout import ShopCheckout
 from orchestrator.shop.order_links import OrderLinks
+from orchestrator.status.order_lookup import CheckoutLimits
 from orchestrator.verification import Verdict
 from shop_rules.billing import bill_events
 from shop_rules.catalogue import CatalogueBook
 from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings.schema import DeliveryOption, OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
+from shop_rules.settings.schema import OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
 from tests.support.orchestrator.api import check_response
 from tests.support.orchestrator.fakes import (
     PASSED,
@@ -37,6 +37,7 @@ from tests.support.orchestrator.fakes import (
     body,
 )
 from utils.clocks.vector_clock import VectorClock
+from utils.domain.delivery import DeliveryOption
 from utils.domain.order import BillTerms, Reason, UnpaidLimits
 
 LINKS = OrderLinks("a secret of some length")

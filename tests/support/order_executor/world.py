@@ -6,11 +6,10 @@ from typing import Any
 
 from order_queue.shop import commands, validation
 from shop_rules.changes.money import RefundAll
-from shop_rules.record.order_record import OrderState
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import MemoryQueue
 from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
-from utils.domain.order_result import OrderResult
+from utils.domain.order_result import OrderResult, OrderState
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, Unavailable
 from utils.two_phase_commit.messages import (
     Acknowledgement,
@@ -199,7 +198,7 @@ class ObservedQueue(MemoryQueue):
 
     @property
     def is_done(self) -> bool:
-        return self.machine.pending_count == 0
+        return self.machine.queue.pending_count == 0
 
     @property
     def highest_epoch(self) -> int:

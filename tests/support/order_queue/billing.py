@@ -4,7 +4,7 @@ import asyncio
 from typing import Any
 
 from order_queue.servicer import QueueServicer
-from order_queue.shop import commands
+from order_queue.shop import commands, log_format
 from order_queue.shop.mail.outbox_servicer import OutboxServicer
 from order_queue.shop.released.rpcs import ReleasedBillServicer
 from order_queue.shop.replica import Replica
@@ -47,7 +47,7 @@ class Queue(Harness):
         self.commit(*(words.on_bill(FIRST, event, 1) for event in happened))
 
     def accepts(self, command: commands.ChangeOrder) -> bool:
-        return isinstance(self.consensus.apply(commands.encode(command)), commands.Changed)
+        return isinstance(self.consensus.apply(log_format.encode(command)), commands.Changed)
 
     def evict_all(self) -> None:
         self.archive.records[FIRST] = self.record

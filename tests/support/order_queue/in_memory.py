@@ -127,6 +127,6 @@ class MemoryQueue:
     @property
     def records(self) -> dict[str, OrderRecord]:
         """The records that the queue has in memory, by order id and in order of arrival."""
-        pending = [record.order_id for record in self.machine.first_pending(self.machine.pending_count)]
+        pending = [record.order_id for record in self.machine.queue.first_pending(self.machine.queue.pending_count)]
         found = filter(None, map(self.machine.record, (*pending, *self.machine.completed_ids())))
         return {record.order_id: record for record in sorted(found, key=lambda record: record.position)}

@@ -10,9 +10,9 @@ from shop_rules.billing.bookings import Booking
 from shop_rules.changes import money
 from shop_rules.changes.change import Change
 from shop_rules.changes.customer import GiveUp
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from utils.domain.order import BillTerms, Book, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
-from utils.domain.order_result import OrderResult
+from utils.domain.order_result import OrderResult, OrderState
 
 BOUNDS = Bounds(pending_max=100, unrecorded_max=100)
 NO_STOCK = Reason("out_of_stock", "Book A is sold out.", "/items/0")

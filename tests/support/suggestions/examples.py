@@ -4,7 +4,7 @@ import msgspec
 
 from order_queue.shop.records.record_store import RecordStore
 from shop_rules.catalogue import CatalogueBook, load_catalogue
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from suggestions.book_rows import text_of
 from suggestions.book_store import BookStore
 from suggestions.book_writer import BookWriter
@@ -12,6 +12,7 @@ from suggestions.encoder import DIMENSIONS
 from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer
 from utils.domain.order import PricedItem
+from utils.domain.order_result import OrderState
 
 BOOKS = load_catalogue()[:4]
 A, B, C, D = BOOKS

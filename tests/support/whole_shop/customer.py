@@ -8,9 +8,9 @@ import httpx
 import pytest
 
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.support.shop import bank_transfer_body, missed_suggestions
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
 
 Json = dict[str, Any]
 _DECLINED_CARD = "4000000000000002"

@@ -7,9 +7,9 @@ from typing import Any
 import httpx
 
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from tests.support.shop import captures, stock
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
 
 TITLES = ("Harry Potter", "The Great Gatsby", "To Kill a Mockingbird", "Pride and Prejudice")
 COMPLETION_TIMEOUT_S = 60

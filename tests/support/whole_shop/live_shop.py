@@ -20,11 +20,12 @@ from bookstore.shop.fulfilment import packing
 from bookstore.shop.sales import orders, refunds
 from bookstore.shop.shop_book import ShopBook
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import order_body
 from shop_rules.record.bill import Bill, BillState
 from tests.support.fake_stripe import FakeStripe
 from tests.support.shop import WITHOUT_MODEL, stock
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
+from utils.cluster.topology import PAYMENT
 
 SETTINGS = """
 name = "Quay Books"
@@ -35,6 +36,9 @@ currency = "{currency}"
 
 [texts]
 terms = "We ship after your payment."
+
+[tax]
+percent = "0"
 
 [[delivery]]
 name = "Standard"
@@ -54,7 +58,7 @@ class LiveShop:
     def configure(self, *, currency: str = "GBP", country: str = "GB") -> None:
         text = SETTINGS.format(currency=currency, country=country)
         preview = settings.preview_settings(self.library, settings.read_file(io.BytesIO(text.encode())))
-        settings.apply_settings(self.library, preview, keep_prices=True)
+        settings.apply_settings(self.library, preview, keep_prices=True, confirm=preview.after.name)
 
         def is_applied() -> bool:
             shown = self.http.get("/shop").json()
@@ -171,6 +175,7 @@ def live_shop(
         Shop(
             database_nodes=[system.address(node) for node in system.state.nodes("db_node")],
             queue_nodes=[system.address(node) for node in system.state.nodes("order_queue")],
+            payment_node=system.address(PAYMENT),
             customers=CustomerData((system.data_directory / "secrets" / "order_id_key").read_text()),
         ) as library,
     ):

@@ -13,10 +13,10 @@ from bookstore.shop.sales import orders, refunds
 from shop_rules.changes.fulfilment import Ship
 from shop_rules.changes.personal_data import Erase
 from shop_rules.record.mail import MailKind
-from shop_rules.sealed_texts import seal_texts
 from tests.support.back_office.local_office import LocalOffice, local_office
 from tests.support.bookstore.local_queue import ADA
 from tests.support.order_queue import words
+from tests.support.order_queue.old_texts import seal_texts
 from tests.unit.back_office.order_pages import opened, press
 from utils.domain.delivery import TRACKING_URL_LENGTH_MAX
 from utils.domain.order import TEXT_LENGTH_MAX

@@ -16,6 +16,7 @@ from bookstore.shop.books import catalogue
 from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.back_office.stocking import add, hold, latest, stop_queue
 from tests.support.bookstore.local_database import lose_response, no_fault
+from tests.support.bookstore.onix_feed import onix_feed
 from tests.support.speed import PATIENCE
 from tests.support.wording import Containing
 
@@ -206,6 +207,22 @@ def test_a_repeated_delivery_needs_consent_and_counts_once_if_its_last_response_
     assert "already imported" in page.text
     assert "Import 1 change" not in page.text
     assert inventory(office) == {"Kelp": (500, 4)}
+
+
+def test_a_corrected_delivery_note_is_a_question(office: LocalOffice) -> None:
+    office.submit(upload(office, "Title,RRP,Received\nKelp,5,5"), "Import 1 change")
+    page = upload(office, "Title,RRP,Received\nKelp,5,6")
+    assert "Does this list correct an earlier delivery?" in office.post(f"{page.path}/apply").text
+    office.submit(answer(office, page, "Correct the delivery of 5 copies"), "Import 1 change")
+    assert (inventory(office), latest(office)[:2]) == ({"Kelp": (500, 6)}, ("correction", 1))
+
+
+def test_a_suppliers_stock_is_a_question(office: LocalOffice) -> None:
+    catalogue.add_book(office.shop, "Kelp", price="5", copies="2")
+    page = upload(office, onix_feed(Kelp=(500, 40), Nori=(80, 21)), "feed.xml")
+    assert "2 questions about this list" in page.text
+    office.submit(answer(office, page, "Keep your stock", "Keep your books on sale"), "Import 2 changes")
+    assert inventory(office) == {"Kelp": (900, 2), "Nori": (900, 0)}
 
 
 def test_a_running_import_shows_its_progress_and_blocks_another(

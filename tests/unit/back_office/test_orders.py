@@ -20,6 +20,7 @@ from tests.support.order_queue import words
 from tests.support.order_queue.harness import FakeArchive, Harness
 from tests.support.wording import Containing
 from tests.unit.back_office.order_pages import listed
+from utils.db_client.client import Operation
 from utils.db_client.keys import details_key
 from utils.domain.amounts import AmountLine, Amounts
 from utils.domain.order import Address, Customer, PricedItem, Reason
@@ -176,7 +177,7 @@ def test_an_order_shows_its_history(office: LocalOffice) -> None:
 
 def test_slips_show_the_books_and_change_nothing(office: LocalOffice) -> None:
     details = BookDetails(author="Frank Herbert", isbn="9780441172719")
-    office.shop.run(office.shop.database.write, details_key("Dune"), encode(details), timeout_s=10)
+    office.shop.run(office.shop.database.transact, [Operation(details_key("Dune"), encode(details))], timeout_s=10)
     number = office.queue.paid_order(items=(PricedItem("Dune", 1, 2_500, "Dune (Used - Good)", location="A2"),))
     unpaid = office.queue.order()
     page = office.get("/office/orders/slips", order=[number, unpaid])

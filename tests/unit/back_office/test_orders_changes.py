@@ -4,7 +4,8 @@ import pytest
 
 from order_queue.shop import commands
 from shop_rules.billing import bill_events as events
-from shop_rules.record.bill import BillState, DisputeState, RefundState
+from shop_rules.record.bill import BillState, RefundState
+from shop_rules.record.disputes import DisputeState
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.wording import Containing
 from tests.unit.back_office.order_pages import STALE, confirm, opened, press

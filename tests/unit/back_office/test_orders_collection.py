@@ -11,6 +11,7 @@ from bookstore.shop.fulfilment import packing
 from shop_rules.orders.copies import taken_copies
 from shop_rules.record.entries import standing
 from shop_rules.record.mail import MailKind
+from shop_rules.record.order_states import FulfilmentState, Transition
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.stocking import add
 from tests.support.bookstore.local_queue import ADA
@@ -56,7 +57,10 @@ def test_an_interrupted_collection_takes_the_rest_once(office: LocalOffice, lost
     queue.lose = lost
     assert "safe to repeat" in queue.run("collected", number, "--method", "cash")[1]
     assert queue.output("collected", number, "--method", "cash") == Containing("collected", "No payment")
-    assert (queue.bill(number).received_cents, queue.record(number).is_collected) == (2_790, True)
+    assert (queue.bill(number).received_cents, queue.record(number).fulfilment is FulfilmentState.COLLECTED) == (
+        2_790,
+        True,
+    )
 
 
 def test_no_payment_is_taken_for_an_order_that_cannot_be_handed_over(office: LocalOffice) -> None:
@@ -88,7 +92,7 @@ def test_the_shipping_commands_work_for_a_collection(office: LocalOffice) -> Non
     assert "already been collected" in queue.output("unsend", "--packing-list", ready.packing_list)
     assert " collected " in queue.output("list")
     queue.output("unsend", number)
-    assert queue.record(number).is_to_be_packed
+    assert queue.record(number).allows(Transition.MARK_READY)
 
 
 def test_a_queue_that_is_not_upgraded_yet_is_named_as_the_cause(office: LocalOffice) -> None:
@@ -96,7 +100,7 @@ def test_a_queue_that_is_not_upgraded_yet_is_named_as_the_cause(office: LocalOff
     with mock.patch.object(office.shop.changes, "ChangeOrder", side_effect=ShopError("", code="unimplemented")):
         (note,) = packing.pack(office.shop, office.queue.folder / "packing", operator="Ann").notes
     assert note == Containing("nothing was changed", "queue", "not upgraded")
-    assert office.queue.record(number).is_to_be_packed
+    assert office.queue.record(number).allows(Transition.MARK_READY)
 
 
 def test_the_commands_set_and_remove_one_mark_each(office: LocalOffice) -> None:

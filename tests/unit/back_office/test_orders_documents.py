@@ -10,8 +10,7 @@ from msgspec.structs import replace
 from bookstore.shop.sales import reports
 from shop_rules.billing import bill_events as events
 from shop_rules.billing.bill_terms import EDITION, terms_for
-from shop_rules.record.bill import DisputeState
-from shop_rules.record.disputes import Case
+from shop_rules.record.disputes import Case, DisputeState
 from shop_rules.settings.schema import Prepayment, ShopSettings, Tax
 from tests.support.back_office.documents import NEW, TERMS, issued, lines
 from tests.support.back_office.local_office import LocalOffice, Page

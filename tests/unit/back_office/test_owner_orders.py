@@ -10,6 +10,7 @@ from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableEr
 from bookstore.shop.sales import owner_orders
 from shop_rules.accounts.ledger import country_of, entries_of, is_simulated
 from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import FulfilmentState
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.selling import LIVE
 from tests.support.back_office.stocking import add
@@ -30,7 +31,12 @@ def test_a_sale_is_paid_collected_and_taxed_at_the_standard_rate(office: LocalOf
     assert is_simulated(sell(office, {kelp: 1}, key="practice"))
     store(office.shop, LIVE)
     record = sell(office, {kelp: 2})
-    assert (record.is_collected, is_simulated(record), country_of(record), record.mails) == (True, False, "shop", ())
+    assert (record.fulfilment is FulfilmentState.COLLECTED, is_simulated(record), country_of(record), record.mails) == (
+        True,
+        False,
+        "shop",
+        (),
+    )
     assert [(it.kind.value, it.amount_cents, it.tax_cents, it.method, it.author) for it in entries_of(record)] == [
         ("payment", 2_000, 0, "cash", "Ada"),
         ("sale", 2_000, 400, "cash", "Ada"),

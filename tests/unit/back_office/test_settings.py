@@ -16,11 +16,12 @@ from db_node.remembered_requests import RequestId
 from shop_rules.changes.outbox import FinishMail
 from shop_rules.record.mail import MailState
 from shop_rules.settings import stored
-from shop_rules.settings.schema import DeliveryOption, Notice, OnCollection, Pause, Publisher, ShopSettings, Stripe, Tax
+from shop_rules.settings.schema import Notice, OnCollection, Pause, Publisher, ShopSettings, Stripe, Tax
 from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.order_queue import words
 from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import SHOP, WORDMARK, file_of
+from utils.domain.delivery import DeliveryOption
 from utils.rpc.errors import Unavailable
 
 NOT_YET_LIVE = replace(SHOP, stripe=None, prepayment=None, on_collection=None)
@@ -145,7 +146,7 @@ def test_the_language_is_chosen_from_a_list_that_has_the_current_one(office: Loc
 
 def test_the_back_office_of_a_live_french_shop_is_all_english_and_has_no_lab(office: LocalOffice) -> None:
     assert "Lab tests" in office.get("/office/orders/").text
-    store(office, replace(SHOP, locale="fr-FR", address="Lyon\nFrance", tax=Tax(), on_collection=OnCollection()))
+    store(office, replace(SHOP, locale="fr-FR", address="Lyon\nFrance", tax=Tax("0"), on_collection=OnCollection()))
     office.queue.paid_order()
     text = office.get("/office/orders/").text
     assert ("17 Mar 2030" in text, "Lab tests" in text) == (True, False)
@@ -247,7 +248,32 @@ def test_going_live_is_confirmed_with_what_is_still_to_do(office: LocalOffice, *
     assert "Your shop is live." in office.submit(page, "Go live").text
     assert read_settings(office.shop).stripe == Stripe()
     assert office.queue.record(office.queue.order("card")).is_test
-    assert "anybody can order without paying" in save(office, "payments", {"payment.stripe": None}).text
+
+
+def test_going_live_needs_a_tax_rate_which_saving_the_tax_form_does_not_invent(office: LocalOffice) -> None:
+    store(office, replace(NOT_YET_LIVE, tax=Tax()))
+    save(office, "tax", {"tax.number": "DE123"})
+    transfer = {
+        "payment.prepayment": "on",
+        "payment.prepayment.account_holder": "Ada",
+        "payment.prepayment.account": "1",
+    }
+    assert save(office, "payments", transfer).text == Containing("“Standard rate (%)” is missing", "See Tax.")
+    save(office, "tax", {"tax.percent": "0"})
+    assert "Your shop is live." in office.submit(save(office, "payments", transfer), "Go live").text
+
+
+def test_a_shop_without_a_payment_method_stays_live_until_its_name_is_typed(office: LocalOffice) -> None:
+    store(office, replace(NOT_YET_LIVE, stripe=Stripe()))
+    review = save(office, "payments", {"payment.stripe": None})
+    assert "takes no online orders" in review.text
+    saved = office.submit(review, "Confirm and save")
+    assert "has no payment method, so it takes no online orders" in office.get("/office/").text
+    asked = office.submit(saved, "Return to test mode")
+    assert asked.text == Containing("Your payment methods are removed", "To confirm, type “Heron & Quill”")
+    assert read_settings(office.shop).is_live
+    assert "in test mode again" in office.submit(asked, "Confirm", confirm="Heron & Quill").text
+    assert read_settings(office.shop) == NOT_YET_LIVE
 
 
 def test_saving_again_completes_a_change_that_the_queue_did_not_confirm(office: LocalOffice) -> None:
@@ -270,19 +296,19 @@ def test_the_setup_guide_follows_the_facts(office: LocalOffice) -> None:
     def guide() -> str:
         return office.get("/office/settings/").text
 
-    assert "0 of 7 steps done" in guide()
+    assert "0 of 8 steps done" in guide()
     store(office, NOT_YET_LIVE)
     catalogue.add_book(office.shop, "Emma", price="12.50", copies="3", publisher="S. Fischer")
     record = office.queue.record(office.queue.order("card", notify=True))
-    assert "8 of 11 steps done" in guide()
+    assert "9 of 12 steps done" in guide()
     office.queue.harness.commit(words.change(record.order_id, FinishMail(0, MailState.SENT)))
-    assert "9 of 11 steps done" in guide()
+    assert "10 of 12 steps done" in guide()
     with mock.patch("bookstore.shop.checks.health.last_backup_ms", return_value=1):
         store(office, SHOP)
-        assert re.search("Your shop is live.* 10 of 11 steps done.* no tax number", guide())
+        assert re.search("Your shop is live.* 11 of 12 steps done.* no tax number", guide())
         assert "fails 1 check of the rules for online shops" in office.get("/office/").text
         store(office, replace(SHOP, tax=replace(SHOP.tax, number="GB123")))
         assert ("steps done" in guide(), "rules for online shops" in office.get("/office/").text) == (False, False)
-        assert "11 of 11 steps done" in office.get("/office/settings/?guide=1").text
+        assert "12 of 12 steps done" in office.get("/office/settings/?guide=1").text
     office.queue.lose = "ListOrders"
     assert "Cannot check now" in guide()

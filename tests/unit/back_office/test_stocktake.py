@@ -10,10 +10,11 @@ from msgspec.structs import replace
 from bookstore.back_office.pages import books
 from bookstore.shop import storage
 from bookstore.shop.books import catalogue, stocktake
-from bookstore.shop.fulfilment import collection, packing
+from bookstore.shop.fulfilment import packing
 from bookstore.shop.sales import bills, refunds
 from db_node.database_machine import Restock
 from shop_rules.billing import bill_events as events
+from shop_rules.changes.fulfilment import Pack
 from shop_rules.settings.schema import ShopSettings
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.selling import copies as available, scan, sell
@@ -91,7 +92,7 @@ def test_a_count_below_the_committed_copies_names_the_weakest_claim(office: Loca
 def test_an_order_that_is_ready_keeps_its_copy_although_it_is_unpaid(office: LocalOffice, path: str) -> None:
     office.database.sell("Kelp")
     ready, paid = office.queue.order("onCollection", items=KELP), order(office, is_paid=True)
-    collection.set_ready(office.shop, office.queue.record(ready).order_id, operator="Ada", packing_list="0" * 32)
+    office.shop.change(office.queue.record(ready).order_id, Pack("monday"), operator="Ada")
     assert f"so order {paid} cannot be filled." in count(office, path, 1).text
 
 

@@ -5,15 +5,18 @@ import re
 import pytest
 from msgspec.structs import replace
 
+from bookstore.shop.settings import return_to_test_mode
 from shop_rules.accounts.ledger import country_of, is_simulated
 from shop_rules.record.mail import MailKind
-from shop_rules.settings.schema import DeliveryOption, Pause, ShopSettings
+from shop_rules.record.order_states import Transition
+from shop_rules.settings.schema import Pause, ShopSettings
 from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.back_office.selling import LIVE, website_sells_first
 from tests.support.back_office.stocking import HOBBIT, add
 from tests.support.bookstore.local_executors import LocalExecutors
 from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import store
+from utils.domain.delivery import DeliveryOption
 
 ADA = {"name": "Ada", "contact": "ada@example.com"}
 ADDRESS = {"street": "1 Main St", "city": "Austin", "zip": "78701", "country": "USA"}
@@ -54,10 +57,11 @@ def test_an_order_is_placed_only_in_the_shown_currency(
 
 def test_a_collection_needs_no_address(office: LocalOffice, form: Page, executors: LocalExecutors) -> None:
     office.submit(office.submit(form, "Show total", name="Ada", contact="020 7946 0000"), "Place order")
-    assert [(it.is_to_be_packed, country_of(it)) for it in executors.records] == [(True, "shop")]
+    assert [(it.allows(Transition.MARK_READY), country_of(it)) for it in executors.records] == [(True, "shop")]
 
 
 def test_a_shop_that_is_not_live_only_practises(office: LocalOffice, form: Page, executors: LocalExecutors) -> None:
+    return_to_test_mode(office.shop, confirm=LIVE.name)
     store(office.shop, ShopSettings())
     form = office.submit(form, "Show total", **PARCEL | {"delivery": "Standard"})
     assert "this order is for practice" in form.text

@@ -68,7 +68,7 @@ def test_today_shows_the_work_of_the_day(office: LocalOffice, monkeypatch: pytes
     catalogue.add_book(office.shop, "Sanditon", price="9", copies="1", format="Paperback")
     catalogue.add_book(office.shop, "Middlemarch", price="9", copies="30")
     monkeypatch.setattr(
-        health, "problems", lambda *_: [health.HealthProblem("backup", "The last backup is 9 days old.")]
+        health, "problems", lambda *_, **__: [health.HealthProblem("backup", "The last backup is 9 days old.")]
     )
     text = office.get("/office/").text
     assert "To pack 1 Unpaid 3 Needs attention 4" in text

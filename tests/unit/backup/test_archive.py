@@ -14,13 +14,18 @@ import pyrage
 import pytest
 from msgspec.structs import replace
 
-from bookstore.backup import archive, create, keys
+from bookstore.backup import archive, keys, ownership
+from bookstore.backup.series import Series
 from bookstore.shop.errors import InvalidInputError, RefusedError
 
 MANIFEST = archive.Manifest(
     created_at=datetime(2030, 3, 17, tzinfo=UTC), sample_books="on", clusters={}, journals={}, tables={}
 )
-PARTS = {"secrets/key": b"a secret", "large": random.Random(1).randbytes(archive.PIECE_BYTES + 5), "empty": b""}
+PARTS = {
+    ownership.ORDER_ID_KEY: b"a secret",
+    "large": random.Random(1).randbytes(archive.PIECE_BYTES + 5),
+    "empty": b"",
+}
 IDENTITY = pyrage.x25519.Identity.generate()
 with_and_without_a_key = pytest.mark.parametrize("recipients", [[], [IDENTITY.to_public()]], ids=["plain", "encrypted"])
 
@@ -55,12 +60,23 @@ def test_an_archive_returns_its_parts_and_only_its_owner_can_read_it(path: Path,
 
 def test_age_and_tar_can_open_an_archive_with_a_key_from_the_key_file(path: Path) -> None:
     key_file = path.with_name("backup.key")
-    write(path, keys.parse_recipients(f"{IDENTITY.to_public()}, {keys.create_key(key_file)}"))
+    recipients = keys.parse_recipients(f"{IDENTITY.to_public()}, {keys.create_key(key_file)}")
+    write(path, [*recipients, ownership.label("a shop")])
     plain = pyrage.decrypt(path.read_bytes(), keys.read_identities(key_file))
     with tarfile.open(fileobj=io.BytesIO(plain)) as tar:
-        assert tar.getnames()[:4] == ["manifest.json/000000", "secrets/key/000000", "large/000000", "large/000001"]
+        assert tar.getnames()[:4] == [
+            "manifest.json/000000",
+            "secrets/order_id_key/000000",
+            "large/000000",
+            "large/000001",
+        ]
     with pytest.raises(FileExistsError):
         keys.create_key(key_file)
+
+
+def test_the_label_of_a_shop_is_the_same_in_every_release(path: Path) -> None:
+    write(path, [IDENTITY.to_public(), ownership.label("0123456789abcdef")])
+    assert b"\n-> ssh-ed25519 UpM0yQ " in path.read_bytes()
 
 
 def test_a_missing_or_wrong_key_is_named_as_the_cause(path: Path) -> None:
@@ -135,10 +151,15 @@ def test_a_directory_is_not_replaced(tmp_path: Path) -> None:
         write(tmp_path)
 
 
-def test_only_the_oldest_dated_backups_are_removed_and_never_the_new_one(path: Path) -> None:
+def test_only_the_oldest_dated_backups_are_removed_and_never_the_new_one(
+    path: Path, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    shop = tmp_path_factory.mktemp("shop")
+    (shop / "secrets").mkdir()
+    (shop / ownership.ORDER_ID_KEY).write_bytes(PARTS[ownership.ORDER_ID_KEY])
     dated = [path.with_name(f"shop-2020031{day}T120000Z.backup") for day in range(4)]
     others = [path, path.with_name("shop-monday.backup"), path.with_name("other-20200301T120000Z.backup")]
     for file in dated + others:
-        file.touch()
-    assert create.remove_old(path, 2, newest=dated[0]) == dated[1:3]
+        write(file)
+    assert Series(path, shop).remove_old(2, newest=dated[0]) == dated[1:3]
     assert set(path.parent.iterdir()) == {dated[0], dated[3], *others}

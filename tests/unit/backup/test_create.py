@@ -10,7 +10,7 @@ from unittest import mock
 
 import pytest
 
-from bookstore.backup import create, report, tables
+from bookstore.backup import create, ownership, report, tables
 from bookstore.shop.checks import health
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, UnavailableError
@@ -27,7 +27,7 @@ SOURCE = create.Source(Path(), {"order_queue": []}, "", "on")
 def require_intact(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch) -> Iterator[mock.Mock]:
     monkeypatch.chdir(tmp_path_factory.mktemp("shop"))
     Path("secrets").mkdir()
-    Path(create.ORDER_ID_KEY).write_text("the key\n")
+    Path(ownership.ORDER_ID_KEY).write_text("the key\n")
     with mock.patch.object(Shop, "require_intact") as check:
         yield check
 
@@ -36,6 +36,11 @@ def require_intact(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest
 def open_session() -> Iterator[mock.AsyncMock]:
     with mock.patch.object(tables, "open_session", return_value=mock.AsyncMock(Connection)) as opening:
         yield opening
+
+
+@pytest.fixture(autouse=True)
+def _every_file_is_this_shops(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ownership, "owner_of", lambda *_: ownership.Owner.THIS_SHOP)
 
 
 @pytest.fixture

@@ -192,9 +192,11 @@ def test_a_question_about_free_text_shows_the_doubtful_values(owner: Owner) -> N
     assert notes.listing.endswith("and many more, including reserved for Ann")
 
 
-def test_a_shelf_that_may_be_a_reservation_is_pointed_out(owner: Owner) -> None:
-    (note,) = owner.read(*column("B2", "reserved for Ann", heading="Shelf")).notes
+def test_a_shelf_that_may_be_a_reservation_is_a_question_for_each_file(owner: Owner) -> None:
+    lines = column("B2", "reserved for Ann", heading="Shelf")
+    (note,) = owner.read(*lines, columns={"location": "Shelf"}).notes
     assert note == Containing("“reserved for Ann”", "not for sale")
+    assert [each.field for each in owner.unclear(*lines).questions] == ["location"]
 
 
 @pytest.mark.parametrize(

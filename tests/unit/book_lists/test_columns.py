@@ -7,7 +7,7 @@ import re
 
 import pytest
 
-from bookstore.shop.book_lists.columns import Column, suggestion
+from bookstore.shop.book_lists.columns import Column, suggestions
 from bookstore.shop.errors import InvalidInputError
 from tests.support.wording import Containing
 from tests.unit.book_lists.reading import asked, read, values
@@ -242,15 +242,15 @@ def test_confirming_a_status_keeps_a_recognised_flag_but_adopts_no_unknown_one()
 @pytest.mark.parametrize(
     ("heading", "cells"),
     [("Signed", "yes no"), ("Grade", "A D"), ("Difference", "0 0 1 -1"), ("Series", "Hidden Tides Moor"),
-     ("Reading status", "reserved"), ("Website", "shop.example no")],
+     ("Reading status", "ended"), ("Website", "shop.example no")],
 )  # fmt: skip
 def test_a_column_that_only_resembles_a_status_is_no_question(heading: str, cells: str) -> None:
     found = read(f"Title,Price,{heading}", *(f"Kelp,9,{cell}" for cell in cells.split()))
     assert found.notes == [f"These columns are not used: {heading}."]
 
 
-def test_the_released_suggestion_is_the_best_column_or_none() -> None:
+def test_the_best_column_is_suggested_first() -> None:
     note, mixed, numbers = (Column(index, name) for index, name in enumerate("ABC"))
     body = [["Signed", "9.50", "4.00"], ["Torn", "ask", "5.00"]]
-    assert suggestion("price", [note, mixed, numbers], body) == numbers
-    assert suggestion("price", [note], body) is None
+    assert suggestions("price", [note, mixed, numbers], body) == [numbers, mixed]
+    assert suggestions("price", [note], body) == []

@@ -31,7 +31,7 @@ def test_the_price_and_the_stock_are_found_among_other_columns(headings: str, ce
 @pytest.mark.parametrize(
     ("heading", "cell", "for_sale"),
     [
-        ("Notes", "SOLD", False), ("Notes", "Sold as seen", None), ("Notes", "Incomplete", None),
+        ("Notes", "SOLD", False), ("Notes", "Incomplete", None),
         ("Online", "see website", None), ("Location", "SOLD", False), ("On hold", "Y", False),
         ("Sold to", "J. Smith", False), ("Live", "FALSE", False),
         ("State", "draft", False), ("is_deleted", "1", False), ("Online", "no", False), ("Status", "Ended", False),
@@ -154,6 +154,12 @@ def test_zeros_mean_that_a_book_has_no_isbn(heading: str, zeros: str) -> None:
 
 
 def test_a_status_in_place_of_the_condition_takes_the_book_off_sale() -> None:
-    found = read("Title,Price,Copies,Condition", "Hazel,5,1,sold", "Rowan,6,1,Good", "Ash,7,1,Sold as seen")
+    found = read(
+        "Title,Price,Copies,Condition",
+        "Hazel,5,1,sold",
+        "Rowan,6,1,Good",
+        "Ash,7,1,Sold as seen",
+        columns={"condition": "Condition"},
+    )
     assert values(found, "title", "for_sale") == [("Hazel", False), ("Rowan", None), ("Ash", None)]
     assert found.notes[-1] == Containing("“Sold as seen”", "not for sale")

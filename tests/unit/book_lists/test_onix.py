@@ -250,7 +250,7 @@ def test_the_notes_count_what_the_bookseller_should_check() -> None:
     test, several = tag("Product", KELP, NotificationType="89"), tag("Product", KELP, supply(price("12"), price("13")))
     found = read(message(test, several, REFERENCE))
     assert [row[4] if row else None for row in found.tables[0].rows[1:]] == [None, 12, Decimal("12.50")]
-    causes = ("test records", "stock that the ONIX supplier", "copies=0", "several consumer prices")
+    causes = ("test records", "copies=0", "several consumer prices")
     assert found.notes == [Containing(cause, "(1 of 3 records)") for cause in causes]
 
 

@@ -12,7 +12,7 @@ from bookstore.shop.errors import InvalidInputError
 
 def read(currency: str, *prices: str, header: str = "Price") -> BookRows:
     lines = [f"Title;{header}", *(f"Book {number};{price}" for number, price in enumerate(prices))]
-    return read_list(io.BytesIO("\n".join(lines).encode()), currency=currency)
+    return read_list(io.BytesIO("\n".join(lines).encode()), currency=currency, is_strict=False)
 
 
 @pytest.mark.parametrize(

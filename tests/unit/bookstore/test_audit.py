@@ -196,13 +196,13 @@ def test_the_owner_is_told_if_there_is_no_loss_to_accept(books: Books, command: 
     assert command(accept_loss=["order_queue"]) == (0, [Containing("nothing to accept")])
 
 
-def test_the_owner_is_told_that_a_lost_database_leaves_test_mode(books: Books, command: Callable[..., Any]) -> None:
-    books.shop.cross_check.AcceptStoreLoss.return_value = AcceptStoreLossResponse(missing=["Something is lost."])
-    status, lines = command(accept_loss=["db_node"])
-    assert status == 0
-    assert lines[-1] == Containing("Warning", "no settings", "test mode")
-    assert "settings import shop.toml --yes`" in lines[-1]
-    assert "test mode" not in str(command(accept_loss=["order_executor"]))
+def test_the_owner_is_told_how_to_reopen_after_a_loss(books: Books, command: Callable[..., Any]) -> None:
+    accepted = AcceptStoreLossResponse(missing=["Something is lost."], must_catch_up=True)
+    books.shop.cross_check.AcceptStoreLoss.return_value = accepted
+    assert command(accept_loss=["db_node"]) == (
+        0,
+        ["Something is lost.", Containing("sells and packs nothing", "settings reopen`")],
+    )
 
 
 def test_lost_records_are_a_mismatch(books: Books, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -349,7 +349,7 @@ def test_a_sandbox_payment_is_not_taken_for_real_money(queue: LocalQueue) -> Non
     number, warning = queue.order("stripe", page="cs_test_1"), "paid in Stripe's sandbox, with no real money"
     queue.happens(number, events.Received(2_790, "cs_test_1", "pi_1"))
     assert warning in queue.output("show", number)
-    assert warning in "".join(queue.run("pack"))
+    assert f"Order {number} was not packed: a test card paid it" in queue.output("pack")
     assert exported(queue)[number]["payment"] == warning
 
 

@@ -14,6 +14,7 @@ from bookstore.launcher.code import Code
 from bookstore.launcher.ports import reserve_ports
 from bookstore.launcher.versions import version_by_process
 from tests.support.command import output_of
+from utils.cluster.topology import ProcessState
 from utils.identity.permissions import PARTICIPANTS
 from utils.rpc import server as rpc_server
 from utils.source import PACKAGES
@@ -30,8 +31,8 @@ def write(path: Path, text: str) -> None:
 def status(directory: Path, started_with: Code | None, dev_socket: str = "") -> tuple[list[str], str]:
     """Returns the versions of a process and of one that has restarted, and the whole output."""
     processes = (
-        state.ProcessState("orchestrator", 1, os.getpid(), healthy=True, restarts=0),
-        state.ProcessState("frontend", 2, os.getpid(), healthy=True, restarts=1),
+        ProcessState("orchestrator", 1, os.getpid(), healthy=True, restarts=0),
+        ProcessState("frontend", 2, os.getpid(), healthy=True, restarts=1),
     )
     with state.lock(directory), mock.patch.object(warnings, "print_advice"):
         system = state.SystemState(
@@ -106,7 +107,7 @@ async def test_a_grpc_service_reports_its_own_version(
     server = rpc_server.RpcServer("127.0.0.1:0", node_id="db-node1")
     await server.start()
     ports = {"db-node1": server.port, "db-node2": reserve_ports(1)[0]}
-    processes = tuple(state.ProcessState(name, port, 1, healthy=True, restarts=0) for name, port in ports.items())
+    processes = tuple(ProcessState(name, port, 1, healthy=True, restarts=0) for name, port in ports.items())
     try:
         system = state.SystemState(1, ready=True, page="", processes=processes)
         assert await version_by_process(system, has_code_changed=False) == {"db-node1": shown, "db-node2": "-"}

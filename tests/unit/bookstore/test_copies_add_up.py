@@ -118,7 +118,7 @@ class Bookseller(RuleBasedStateMachine):
     def import_list(self, rows: list[BookRow], faults: Steps, *, again: bool = False) -> None:
         def attempt() -> None:
             nonlocal again
-            planned = imports.preview_import(self.shop, BookRows(rows, [], []), again=again)
+            planned = imports.preview_import(self.shop, BookRows(rows, [], []), again=again, corrects="")
             assert not planned.problems
             try:
                 imports.apply_import(self.shop, planned)

@@ -15,9 +15,9 @@ from bookstore.shop.fulfilment import delivery
 from bookstore.shop.fulfilment.packing import mark_shipped
 from bookstore.shop.fulfilment.privacy import erase_customer, erase_order
 from bookstore.shop.sales.orders import get_order
-from shop_rules.settings.schema import DeliveryOption, ShopSettings, Tax
+from shop_rules.settings.schema import ShopSettings, Tax
 from tests.support.bookstore.local_queue import ADA, KEY, LocalQueue
-from utils.domain.delivery import Delivery
+from utils.domain.delivery import Delivery, DeliveryOption
 from utils.domain.order import Address
 
 SETTINGS = ShopSettings(

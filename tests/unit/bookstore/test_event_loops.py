@@ -11,6 +11,7 @@ from bookstore.cli import backup, running, upgrade, warnings
 from bookstore.launcher import state
 from bookstore.launcher.ports import reserve_ports
 from tests.support.command import output_of
+from utils.cluster.topology import ProcessState
 
 NAMES = ("order_queue_1", "payment-service")
 
@@ -35,7 +36,7 @@ def test_the_steps_of_a_command_share_one_loop(tmp_path: Path, monkeypatch: pyte
     monkeypatch.setattr(upgrade, "finish", step(None))
     (tmp_path / "sample_books").write_text("on")
     ports = zip(NAMES, reserve_ports(2), strict=True)
-    processes = tuple(state.ProcessState(name, port, os.getpid(), healthy=True, restarts=0) for name, port in ports)
+    processes = tuple(ProcessState(name, port, os.getpid(), healthy=True, restarts=0) for name, port in ports)
     with state.lock(tmp_path):
         state.write_state(tmp_path, state.SystemState(os.getpid(), ready=True, page="", processes=processes))
         output_of(tmp_path, *command.split())

@@ -2,12 +2,14 @@
 
 import errno
 import os
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 from unittest import mock
 
 import pytest
 
+from bookstore.backup import archive, keys
 from bookstore.cli.export_file import export_file
 
 
@@ -62,3 +64,16 @@ def test_a_hard_link_shows_the_new_export(earlier: Path) -> None:
     link.hardlink_to(earlier)
     export(earlier)
     assert link.read_bytes() == b"new"
+
+
+@pytest.mark.parametrize("name", ["backup.key", "plain.backup", "encrypted.backup"])
+def test_an_export_replaces_no_backup_and_no_key(tmp_path: Path, name: str) -> None:
+    recipients = keys.parse_recipients(keys.create_key(tmp_path / "backup.key"))
+    manifest = archive.Manifest(created_at=datetime.now(UTC), sample_books="on", clusters={}, journals={}, tables={})
+    for backup, encrypted_for in {"plain.backup": [], "encrypted.backup": recipients}.items():
+        with (tmp_path / backup).open("wb") as file, archive.writing(file, manifest, encrypted_for):
+            pass
+    content = (tmp_path / name).read_bytes()
+    with pytest.raises(SystemExit, match="nothing was exported"):
+        export(tmp_path / name)
+    assert (tmp_path / name).read_bytes() == content

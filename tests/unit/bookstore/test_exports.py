@@ -15,10 +15,9 @@ from openpyxl import load_workbook
 from bookstore.shop.sales import reports
 from order_queue.shop import commands
 from order_queue.shop.fulfilment import fulfilment_servicer
-from shop_rules.accounts import sales
 from shop_rules.billing import bill_events as events, bookings
 from shop_rules.changes.money import RecordBooking
-from shop_rules.record.bill import Bill, RefundState
+from shop_rules.record.bill import RefundState
 from shop_rules.settings.schema import ShopSettings
 from tests.support.bookstore.local_queue import NOW_MS, LocalQueue
 from tests.support.order_queue import words
@@ -97,15 +96,6 @@ def test_a_transfer_that_arrived_in_a_closed_period_counts_when_it_is_recorded(q
     assert (file.read_bytes(), b"arrived" in march) == (march, False)
     ledger(queue, "export", file)
     assert cells(file, "date", "amount", "arrived") == ["2030-04-07 5.00 2030-03-20"]
-
-
-def test_the_released_summary_of_an_order_reads_the_ledger() -> None:
-    bill = Bill(12_000, received_cents=6_000, is_paid=True, written_off_cents=6_000)
-    assert sales.sale_of(12_000, 2_000, bill, is_approved=True, is_refunded=False) == sales.Sales(
-        0, "", 1, 6_000, 0, 2_000, 1_000
-    )
-    assert sales.sale_of(120, 20, None, is_approved=True, is_refunded=True) == sales.Sales(0, "", 1, 120, 120, 20, 20)
-    assert sales.sale_of(120, 20, None, is_approved=False, is_refunded=False) == sales.Sales()
 
 
 def test_a_workbook_does_not_say_when_it_was_written(queue: LocalQueue) -> None:

@@ -194,13 +194,9 @@ def test_the_preview_says_which_column_was_taken_for_each_field(file: Path, caps
 VITRINE = "Title,Price,Copies,Vitrine,Bought\nFiasco,5,1,oui,2026-01-03\nEden,6,2,cave,2026-01-04\n"
 
 
-def test_yes_alone_warns_about_each_unknown_column_and_remembers_nothing(
-    shop: Shop, file: Path, capsys: Output
-) -> None:
+def test_yes_alone_remembers_nothing(shop: Shop, file: Path) -> None:
     file.write_text(VITRINE)
-    run("books", "import", file, "--yes", "--ignore", "Bought")
-    warned = capsys.readouterr().err
-    assert ("“Vitrine” has: oui · cave" in warned, "Bought" in warned) == (True, False)
+    run("books", "import", file, "--yes", "--ignore", "Bought", "--ignore", "Vitrine")
     assert stock(shop) == {"Fiasco": 1, "Eden": 2}
     with pytest.raises(SystemExit, match="“Bought” has"):
         run("books", "import", file, "--strict")

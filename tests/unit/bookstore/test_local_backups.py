@@ -1,5 +1,6 @@
 """Where `bookstore up` puts a live shop's backups, and when it starts their process."""
 
+import argparse
 import asyncio
 import contextlib
 import errno
@@ -9,6 +10,8 @@ from unittest import mock
 
 import pytest
 
+from bookstore.backup import keys
+from bookstore.cli import backup
 from bookstore.launcher import lifecycle, state, supervisor
 from bookstore.launcher.backups import LocalBackups
 from tests.support.bookstore.runners import unstarted
@@ -109,3 +112,16 @@ async def test_a_process_that_could_not_be_started_is_tried_again(shop: Path, mo
         await asyncio.wait_for(retried.wait(), 10)
     finally:
         await supervising.stop()
+
+
+@pytest.mark.parametrize("is_encrypted", [False, True])
+def test_a_shop_from_an_encrypted_backup_goes_on_encrypting(shop: Path, is_encrypted: bool) -> None:
+    file, key_file = shop.with_name("shop.backup"), shop.with_name("backup.key")
+    public_key = keys.create_key(key_file)
+    file.write_bytes(b"age-encryption.org/v1" if is_encrypted else b"plain")
+    backup.add_parser((parser := argparse.ArgumentParser()).add_subparsers())
+    arguments = parser.parse_args(["restore", str(file), "--identity", str(key_file)])
+    with mock.patch.multiple(backup, restore=mock.DEFAULT, signal=mock.DEFAULT, _show=mock.DEFAULT):
+        arguments.run(shop, arguments)
+    environment = LocalBackups(shop).prepare().environment
+    assert environment["BACKUP_ENCRYPT_TO"] == (public_key if is_encrypted else "")

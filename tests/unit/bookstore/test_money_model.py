@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from order_queue.shop import change_servicer, commands, log_format
 from shop_rules.billing import bill_events as events
+from shop_rules.record.order_states import FulfilmentState
 from tests.support.bookstore.money_model import START_MS, Accountant, deeds
 from tests.support.bookstore.order_lives import OPENED, billed, follow_an_order, lives, methods, upgrades
 from tests.support.bookstore.shelf_model import Bookshop, Order, Return, Stage, Trouble, baskets, picks
@@ -69,7 +70,7 @@ class BookshopWithAccounts(Bookshop):
         self.place_an_order(copies, "billed", steps=3)
         self.tender, order = None, self.orders[-1]
         if order.stage is not Stage.ENDED:
-            assert self.record(order).is_collected
+            assert self.record(order).fulfilment is FulfilmentState.COLLECTED
             order.stage = Stage.SHIPPED
             self.move(order.copies, -1)
             self.accountant.received[order.order_id] = 1_250 * order.copies.total()

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.sales.order_timeline import Event, timeline
-from order_queue.shop import commands
+from order_queue.shop import commands, log_format
 from order_queue.shop.machine import ShopMachine
 from shop_rules.billing import bill_events as events, bookings
 from shop_rules.changes import customer, fulfilment, money, outbox, personal_data
@@ -29,15 +29,15 @@ class Order:
     def __init__(self, method: PaymentMethod = PaymentMethod.PREPAYMENT) -> None:
         order = words.order(1) if method.is_simulated else words.billed(1, method)
         self.machine, self.count = ShopMachine(), 0
-        self.machine.apply(1, commands.encode(replace(words.enqueue(1), order=order, delivery=b"sealed")))
-        self.machine.apply(2, commands.encode(words.complete(words.approved(1))))
+        self.machine.apply(1, log_format.encode(replace(words.enqueue(1), order=order, delivery=b"sealed")))
+        self.machine.apply(2, log_format.encode(words.complete(words.approved(1))))
 
     def change(self, *changes: Change, is_upgraded: bool = True) -> None:
         for change in changes:
             self.count += 1
             at_ms, operator = PLACED_MS + self.count, "ada" * (change.by is Role.OWNER)
             command = commands.ChangeOrder(words.order_id(1), change, at_ms, operator, starts_timelines=is_upgraded)
-            assert isinstance(self.machine.apply(2 + self.count, commands.encode(command)), commands.Changed)
+            assert isinstance(self.machine.apply(2 + self.count, log_format.encode(command)), commands.Changed)
 
     @property
     def record(self) -> OrderRecord:
@@ -99,7 +99,9 @@ def test_any_released_order_keeps_its_timeline_when_it_is_changed() -> None:
     for index, order_id in enumerate(machine.completed_ids(), len(log.entries) + 1):
         before = timeline(order_record_from_proto(order_record_to_proto(old := machine.record(order_id))))
         change = personal_data.SetNote(personal_data.digest(old.note), b"new")
-        result = machine.apply(index, commands.encode(commands.ChangeOrder(order_id, change, 7, starts_timelines=True)))
+        result = machine.apply(
+            index, log_format.encode(commands.ChangeOrder(order_id, change, 7, starts_timelines=True))
+        )
         if isinstance(result, commands.Changed):
             after = timeline(order_record_from_proto(order_record_to_proto(result.record)))
             after.remove(Event("The note was changed.", 7))

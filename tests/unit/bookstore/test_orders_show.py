@@ -10,8 +10,9 @@ from pathlib import Path
 import pytest
 
 from bookstore.cli import orders
-from bookstore.launcher.system import HOST, ORCHESTRATOR, PORTS
+from bookstore.launcher.system import PORTS
 from tests.support.lab.scenes import trace
+from utils.cluster.topology import HOST, ORCHESTRATOR
 
 UNKNOWN = "abc"
 LIVE = "live"

@@ -27,11 +27,12 @@ from bookstore.shop.sales.orders import OrderFilter, OrderOutcome
 from orchestrator.identity import Identities
 from shop_rules.changes.fulfilment import Ship
 from shop_rules.changes.money import RefundAll
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import MemoryQueue, name_of
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address, Customer, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
+from utils.domain.order_result import OrderState
 from utils.pb import fulfilment_pb2 as pb
 from utils.rpc.errors import Unavailable
 from utils.storage.sealing import Sealer
@@ -188,7 +189,7 @@ def test_a_mistyped_id_does_not_keep_other_orders_marked(shop: Shop, queue: Queu
     queue.ship(SECOND)
     typo, second = packing.mark_not_shipped(shop, ["typo", SECOND], operator="ada")
     assert isinstance(typo.error, InvalidInputError)
-    assert (second, second.number) == (OrderOutcome(SECOND), "000-013")
+    assert second == OrderOutcome(SECOND, number="000-013")
     assert not queue.records[SECOND].is_sent
 
 
@@ -225,9 +226,13 @@ def test_a_customer_is_matched_by_a_phone_number_with_different_spacing(contact:
     assert CUSTOMERS.was_placed_by(order, contact) is is_theirs
 
 
+def slips_page(parcel: slips.Parcel) -> str:
+    return slips.as_page("monday", slips.render_sheets("monday", [parcel], None, {}))
+
+
 def test_a_slip_has_the_delivery_details_and_escapes_customer_input() -> None:
     gift = delivery("Ada <script>", "Next-Day", gift_wrapping=True, gift_message="Happy & well", comment="<b>Ring</b>")
-    text = slips.render_slips("monday", [(record(FIRST).order, gift)])
+    text = slips_page(slips.Parcel(record(FIRST).order, gift))
     for expected in (
         "Ada &lt;script&gt;",
         "London\nSW1Y 4JH\nUnited Kingdom",
@@ -269,7 +274,7 @@ def test_the_pick_list_has_one_row_per_book_in_the_order_of_the_shelves() -> Non
 
 
 def test_every_sheet_shows_the_location_and_none_shows_the_key() -> None:
-    _, pick_list, slip = slips.render_slips("monday", [(sold(USED_COPY).order, delivery("Ada"))]).split("<section>")
+    _, pick_list, slip = slips_page(slips.Parcel(sold(USED_COPY).order, delivery("Ada"))).split("<section>")
     texts = ("Dune (Used - Good)", "U-17", "A2", "0a1b2c3d")
     assert [text for text in texts if text in pick_list] == ["Dune (Used - Good)", "U-17", "A2"]
     assert [text for text in texts if text in slip] == ["Dune (Used - Good)", "U-17", "A2"]

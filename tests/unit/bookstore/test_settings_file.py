@@ -8,7 +8,6 @@ from bookstore.shop.settings import export_settings
 from bookstore.shop.settings_file.logo import to_data_url
 from bookstore.shop.settings_file.reading import InvalidSettingsError
 from shop_rules.settings.schema import (
-    DeliveryOption,
     Notice,
     OnCollection,
     Pause,
@@ -23,6 +22,7 @@ from shop_rules.settings.schema import (
 from tests.support.formats.samples import SHOP_SETTINGS_BY_VERSION
 from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import EXAMPLE, EXAMPLE_FILE, SAMPLE, read
+from utils.domain.delivery import DeliveryOption
 from utils.domain.order import UnpaidLimits
 
 
@@ -215,7 +215,9 @@ def test_the_table_has_a_row_for_every_field_and_the_guide_names_it() -> None:
         "texts", "tax", "by_country", "delivery", "stripe", "prepayment", "on_collection", "unpaid_limits", "pause",
         "notice", "publishers",
     }  # fmt: skip
+    set_by_the_shop = {"stays_live", "is_catching_up"}
     guide = (EXAMPLE_FILE.parent / "shop/settings.md").read_text()
     for table, struct in structs.items():
-        assert settings_in(table).keys() == {name.removesuffix("_cents") for name in struct.__struct_fields__} - tables
+        fields = {name.removesuffix("_cents") for name in struct.__struct_fields__}
+        assert settings_in(table).keys() == fields - tables - set_by_the_shop
         assert [key for key in settings_in(table) if f"`{key}`" not in guide] == []

@@ -10,9 +10,10 @@ from bookstore.shop.settings_file.reading import InvalidSettingsError, read_file
 from bookstore.shop.settings_file.writing import differences, export_settings
 from shop_rules.settings.charges import options_serving
 from shop_rules.settings.country import home_country
-from shop_rules.settings.schema import DeliveryOption, ShopSettings, Tax
+from shop_rules.settings.schema import ShopSettings, Tax
 from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import SHOP
+from utils.domain.delivery import DeliveryOption
 from utils.i18n.countries import CODES
 
 

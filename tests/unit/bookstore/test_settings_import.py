@@ -7,6 +7,7 @@ from typing import Any
 from unittest import mock
 
 import httpx2
+import msgspec
 import pytest
 from msgspec.structs import replace
 
@@ -14,7 +15,7 @@ from bookstore.cli import settings as command
 from bookstore.shop.books import catalogue, imports
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotConfiguredError, RefusedError, UnavailableError
-from bookstore.shop.settings import apply_settings, preview_settings, read_file, read_settings
+from bookstore.shop.settings import apply_settings, preview_settings, read_file, read_settings, return_to_test_mode
 from bookstore.shop.storage import ConflictError, samples
 from db_node.database_machine import WriteAll
 from db_node.remembered_requests import RequestId
@@ -24,12 +25,13 @@ from tests.support.back_office.stocking import after
 from tests.support.bookstore.local_database import LocalDatabase, lose_response, preview, run
 from tests.support.order_queue.in_memory import MemoryQueue
 from tests.support.wording import Containing
-from tests.unit.bookstore.example_settings import EXAMPLE_FILE, WORDMARK, store
+from tests.unit.bookstore.example_settings import EXAMPLE, EXAMPLE_FILE, WORDMARK, read, store
+from utils.domain.shop_identity import Identity
 from utils.pb.billing_pb2_grpc import BillServiceStub
 from utils.rpc.errors import Unavailable
 
 Output = pytest.CaptureFixture[str]
-DEMO, LIVE = ShopSettings(), ShopSettings(stripe=Stripe())
+DEMO, LIVE = ShopSettings(), ShopSettings(name="Moor Books", stripe=Stripe(), tax=Tax("0"))
 POUNDS, YEN = ShopSettings(currency="GBP"), ShopSettings(currency="JPY")
 APPLY = ("--queue-nodes", "127.0.0.1:1", "--yes")
 
@@ -86,6 +88,17 @@ def test_the_preview_explains_going_live_and_changes_nothing(
     ):
         assert expected in shown
     assert (read_settings(shop), queue.machine.is_live) == (DEMO, False)
+
+
+def test_sample_books_are_sold_for_real_money_only_after_a_confirmation(
+    shop: Shop, database: LocalDatabase, queue: Queue
+) -> None:
+    database.seed("Book A", price_cents=samples()["Book A"].price_cents)
+    with pytest.raises(SystemExit, match=r"(?s)Sample books are still on sale \(1\).*--confirm 'Heron & Quill'"):
+        run("settings", "import", EXAMPLE_FILE, *APPLY)
+    assert (read_settings(shop), queue.machine.is_live) == (DEMO, False)
+    run("settings", "import", EXAMPLE_FILE, *APPLY, "--confirm", "Heron & Quill")
+    assert read_settings(shop).is_live
 
 
 def test_a_logo_beside_the_file_is_imported_and_survives_an_export(shop: Shop, capsys: Output, tmp_path: Path) -> None:
@@ -156,9 +169,7 @@ def test_the_settings_are_fetched_again_only_after_a_change(shop: Shop, database
     assert read_settings(shop) == DEMO
 
 
-def test_imported_settings_are_exported_again(queue: Queue, capsys: Output, tmp_path: Path) -> None:
-    demo = tmp_path / "demo.toml"
-    run("settings", "export", demo)
+def test_imported_settings_are_exported_again(queue: Queue, capsys: Output) -> None:
     with pytest.raises(SystemExit, match="needs both --nodes for the database and --queue-nodes"):
         run("settings", "import", EXAMPLE_FILE, "--yes")
     run("settings", "import", EXAMPLE_FILE, *APPLY)
@@ -166,9 +177,81 @@ def test_imported_settings_are_exported_again(queue: Queue, capsys: Output, tmp_
     capsys.readouterr()
     run("settings", "export")
     assert read_file(io.BytesIO(capsys.readouterr().out.encode())) == read_file(io.BytesIO(EXAMPLE_FILE.read_bytes()))
-    run("settings", *APPLY[:2], "import", demo, "--yes")
-    assert "The shop stops being live" in capsys.readouterr().out
-    assert not queue.machine.is_live
+
+
+def test_a_file_without_a_payment_table_stops_the_orders_of_a_live_shop(
+    shop: Shop, queue: Queue, capsys: Output, tmp_path: Path
+) -> None:
+    store(shop, LIVE)
+    (tmp_path / "shop.toml").write_text('name = "Moor Books"\ntax.percent = 0')
+    for _ in range(2):
+        run("settings", *APPLY[:2], "import", tmp_path / "shop.toml", "--yes")
+        assert "has no payment method, so it takes no online orders" in capsys.readouterr().out
+        closed = read_settings(shop)
+        assert (closed.is_live, closed.payment_methods, closed.is_paused, queue.machine.is_live) == (
+            True,
+            (),
+            True,
+            True,
+        )
+    store(shop, LIVE)
+    assert read_settings(shop) == LIVE
+
+
+def test_only_the_shops_name_returns_it_to_test_mode(shop: Shop, queue: Queue) -> None:
+    store(shop, LIVE)
+    for typed in ((), ("--confirm", "Quay Books")):
+        with pytest.raises(SystemExit, match=r"(?s)without paying.*Nothing was changed.*--confirm 'Moor Books'"):
+            run("settings", "test-mode", *APPLY[:2], *typed)
+    assert read_settings(shop) == LIVE
+    run("settings", "test-mode", *APPLY[:2], "--confirm", " moor  books")
+    assert (read_settings(shop), queue.machine.is_live) == (replace(LIVE, stripe=None), False)
+
+
+def test_a_terminal_is_asked_for_the_shops_name(shop: Shop, capsys: Output, monkeypatch: pytest.MonkeyPatch) -> None:
+    store(shop, LIVE)
+    monkeypatch.setattr("sys.stdin", mock.Mock(readline=mock.Mock(side_effect=["yes\n", "Moor Books\n"])))
+    with pytest.raises(SystemExit, match="“yes” is not “Moor Books”"):
+        run("settings", "test-mode", *APPLY[:2])
+    assert "To confirm, type “Moor Books”" in capsys.readouterr().err
+    run("settings", "test-mode", *APPLY[:2])
+    assert not read_settings(shop).is_live
+
+
+def test_going_live_needs_a_stated_tax_rate_which_an_export_does_not_invent(shop: Shop, tmp_path: Path) -> None:
+    store(shop, replace(read(EXAMPLE), tax=Tax(), prepayment=None, on_collection=None))
+    file = tmp_path / "shop.toml"
+    run("settings", "export", file)
+    file.write_text(file.read_text() + "[payment.stripe]")
+    with pytest.raises(SystemExit, match=r"tax\.percent: is missing.*or 0 if you charge no tax"):
+        run("settings", "import", file, *APPLY)
+    assert not read_settings(shop).is_live
+    file.write_text(file.read_text().replace('percent = ""', "percent = 0"))
+    run("settings", "import", file, *APPLY)
+    assert (read_settings(shop).is_live, read_settings(shop).tax) == (True, Tax("0"))
+
+
+def test_a_live_shop_keeps_selling_without_a_tax_rate_but_cannot_lose_one(shop: Shop, database: LocalDatabase) -> None:
+    without_rate = replace(LIVE, tax=Tax())
+    overwrite(database, stored.encode(without_rate))
+    store(shop, replace(without_rate, phone="555 0100"))
+    store(shop, replace(LIVE, tax=Tax("7")))
+    with pytest.raises(InvalidInputError, match=r"tax\.percent: is missing"):
+        store(shop, without_rate)
+
+
+def test_a_shop_that_has_lost_its_settings_waits_through_imports_until_it_is_reopened(
+    shop: Shop, database: LocalDatabase, capsys: Output
+) -> None:
+    overwrite(database, {key: str(value) for key, value in stored.after_loss(None).items()})
+    assert (read_settings(shop).is_live, read_settings(shop).payment_methods) == (True, ())
+    store(shop, LIVE)
+    assert read_settings(shop).is_paused
+    with pytest.raises(SystemExit, match=r"(?s)Record again the parcels.*Count the books.*--confirm 'Moor Books'"):
+        run("settings", "reopen", *APPLY[:2])
+    for told in ("The shop has reopened.", "was not waiting"):
+        run("settings", "reopen", *APPLY[:2], "--confirm", "Moor Books")
+        assert (told in capsys.readouterr().out, read_settings(shop)) == (True, LIVE)
 
 
 def test_the_command_waits_until_the_storefront_has_the_version(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -202,6 +285,16 @@ def test_an_import_repairs_damaged_settings(shop: Shop, database: LocalDatabase,
     assert read_settings(shop) == POUNDS
 
 
+def test_a_live_shop_stays_live_when_its_damaged_settings_are_replaced(
+    shop: Shop, database: LocalDatabase, queue: Queue
+) -> None:
+    store(shop, LIVE)
+    identity = msgspec.json.encode(Identity(version=1, test_below=queue.machine.test_below)).decode()
+    overwrite(database, {stored.HEADER_KEY: "oops", "identity:1": identity})
+    store(shop, POUNDS)
+    assert (read_settings(shop).payment_methods, queue.machine.is_live) == ((), True)
+
+
 def test_a_shop_does_not_go_live_without_its_queue(shop: Shop, queue: Queue) -> None:
     queue.before_call = fail
     with pytest.raises(UnavailableError):
@@ -211,15 +304,15 @@ def test_a_shop_does_not_go_live_without_its_queue(shop: Shop, queue: Queue) -> 
     assert read_settings(shop) == DEMO
 
 
-def test_a_repeat_repairs_an_import_that_stopped_between_database_and_queue(
+def test_a_repeat_repairs_a_change_that_stopped_between_database_and_queue(
     shop: Shop, database: LocalDatabase, queue: Queue
 ) -> None:
     store(shop, LIVE)
     database.faults.append(lose_response)
     with pytest.raises(UnavailableError):
-        store(shop, DEMO)
-    assert (read_settings(shop), queue.machine.is_live) == (DEMO, True)
-    store(shop, DEMO)
+        return_to_test_mode(shop, confirm=LIVE.name)
+    assert (read_settings(shop).is_live, queue.machine.is_live) == (False, True)
+    return_to_test_mode(shop, confirm=LIVE.name)
     assert not queue.machine.is_live
 
 

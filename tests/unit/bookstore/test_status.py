@@ -11,9 +11,11 @@ import pytest
 from bookstore.cli import main, warnings
 from bookstore.launcher import environment, state
 from bookstore.launcher.ports import reserve_ports
-from bookstore.launcher.system import ORCHESTRATOR, PAGE
+from bookstore.launcher.system import PAGE
 from bookstore.shop.checks.advice import Advice
+from shop_rules.settings.schema import OnCollection, ShopSettings
 from tests.support.frontend.serving import served
+from utils.cluster.topology import ORCHESTRATOR, ProcessState
 from utils.observe import bugs
 from utils.rpc.errors import Unavailable
 from utils.rpc.server import RpcServer
@@ -28,7 +30,7 @@ def test_status_prints_the_warnings_and_says_if_some_are_unknown(
     monkeypatch.setattr(warnings, "current_warnings", mock.AsyncMock(return_value=found))
     monkeypatch.setattr(warnings, "advise", mock.AsyncMock(return_value=[Advice("A node is down.")]))
     monkeypatch.setattr(sys, "argv", ["bookstore", "--data-dir", str(tmp_path), "status"])
-    process = state.ProcessState("payment-service", reserve_ports(1)[0], os.getpid(), healthy=True, restarts=0)
+    process = ProcessState("payment-service", reserve_ports(1)[0], os.getpid(), healthy=True, restarts=0)
     with state.lock(tmp_path):
         state.write_state(tmp_path, state.SystemState(os.getpid(), ready=True, page="", processes=(process,)))
         main.main()
@@ -42,7 +44,7 @@ def test_status_prints_the_warnings_and_says_if_some_are_unknown(
 async def test_an_outage_of_postgresql_hides_no_other_warning(monkeypatch, mail_problems):
     archive = mock.Mock(CheckArchive=mock.AsyncMock(side_effect=Unavailable("PostgreSQL is unavailable")))
     monkeypatch.setattr(warnings, "DatabaseClient", lambda _: mock.AsyncMock())
-    monkeypatch.setattr(warnings.stored, "decode", lambda _: mock.Mock(is_live=True, stripe=False, currency="EUR"))
+    monkeypatch.setattr(warnings.stored, "decode", lambda _: ShopSettings(on_collection=OnCollection()))
     monkeypatch.setattr(warnings.providers, "mail_problems", mock.AsyncMock(return_value=mail_problems))
     monkeypatch.setattr(warnings, "ArchiveServiceStub", lambda _: archive)
     system = mock.Mock(addresses=lambda _: [f"127.0.0.1:{reserve_ports(1)[0]}"])
@@ -68,7 +70,7 @@ async def test_up_prints_each_lasting_problem_once_and_at_startup_only_what_need
     monkeypatch.setattr(warnings, "advise", mock.AsyncMock(side_effect=checks))
     monkeypatch.setattr(warnings, "ADVICE_PAUSE_S_MIN", 0)
     changes, waits = asyncio.Queue(), []
-    payment = state.ProcessState("payment-service", 15080, 1, healthy=True, restarts=0)
+    payment = ProcessState("payment-service", 15080, 1, healthy=True, restarts=0)
     changes.put_nowait(state.SystemState(1, ready=False, page="", processes=(payment,)))
     lines = warnings.lasting_advice(tmp_path, changes, waits.append)
     assert [await anext(lines) for _ in range(3)] == [*["Warning: Stopped."] * 2, "The problems above are resolved."]
@@ -85,7 +87,7 @@ async def test_status_names_the_bugs_of_services_that_serve_http_or_grpc(monkeyp
     await verifier.start()
     with served(closed_port, token="secret") as page:
         ports = {PAGE: page.port, ORCHESTRATOR: closed_port, "transaction_verification": verifier.port}
-        processes = tuple(state.ProcessState(name, port, 1, healthy=True, restarts=0) for name, port in ports.items())
+        processes = tuple(ProcessState(name, port, 1, healthy=True, restarts=0) for name, port in ports.items())
         system = state.SystemState(1, ready=True, page="", processes=processes, token_file=str(token_file))
         found, _ = await warnings.current_warnings(system, fresh=True)
     await verifier.stop()

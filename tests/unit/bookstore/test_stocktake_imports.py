@@ -94,7 +94,7 @@ def test_a_header_says_what_its_total_means(header: str, counts: Counts | None) 
 )
 def test_each_row_of_a_shopify_inventory_has_its_own_meaning(rows: list[str], counts: Counts | None) -> None:
     text = SHOPIFY + "\n".join(f"kelp,Kelp,Default Title,{row}" for row in rows)
-    (row,) = imports.read_list(io.BytesIO(text.encode())).rows
+    (row,) = imports.read_list(io.BytesIO(text.encode()), is_strict=False).rows
     assert (row.copies, row.counts) == (2, counts)
 
 
@@ -243,7 +243,7 @@ def test_without_the_queue_released_lists_keep_their_meaning(office: LocalOffice
     for text, counts in ((sheet(released, "1"), None), ("Title,Qty\nKelp,1", Counts.ON_HAND)):
         with pytest.raises(NotConfiguredError, match="needs the order queue"):
             preview(released, text, counts=counts)
-    for header, copies in (("Qty", 2), ("On hand", 3)):
+    for header, copies in (("Copies", 2), ("On hand", 3)):
         assert import_text(released, f"Title,{header}\nKelp,{copies}").warnings == [totals.QUEUE_UNKNOWN]
         assert level(office) == Level(copies, 1)
 
@@ -263,7 +263,7 @@ def test_only_a_count_needs_the_queue_to_be_up(office: LocalOffice, monkeypatch:
 def test_the_import_command_asks(office: LocalOffice, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     number, file = hold(office), tmp_path / "list.csv"
     file.write_text("Title,Qty\nKelp,0\nDulse,2")
-    with pytest.raises(SystemExit, match="Add --counts on-hand"):
+    with pytest.raises(SystemExit, match="--counts on-hand"):
         books("import", file, "--yes")
     assert f"committed to order {number}" in capsys.readouterr().out
     for more in ((), ("--yes",)):
@@ -289,10 +289,10 @@ def test_the_import_command_asks_all_its_questions_together(office: LocalOffice,
     (file := tmp_path / "list.csv").write_text("Title,Qty,Price,New price,Stage\nKelp,3,5,6,live\nDulse,3,5,6,draft")
     with pytest.raises(SystemExit) as raised:
         books("import", file, "--yes")
-    answers = ("--column price='New price'", "--column status=Stage", "--counts on-hand")
-    assert [each for each in answers if each not in str(raised.value)] == []
+    answers = ("--column price='New price'", "--counts on-hand")
+    assert [each for each in (*answers, "“Stage” has: live · draft") if each not in str(raised.value)] == []
     assert level(office) == Level(0, 1)
-    books("import", file, "--yes", *shlex.split(" ".join(answers)))
+    books("import", file, "--yes", "--column", "status=Stage", *shlex.split(" ".join(answers)))
     assert [(book.title, book.price_cents, book.copies) for book in catalogue.list_books(office.shop)] == [
         ("Kelp", 600, 2)
     ]

@@ -15,8 +15,9 @@ from bookstore.cli import up
 from bookstore.launcher import lifecycle, runner, state, system
 from bookstore.launcher.lifecycle import CannotStart
 from bookstore.launcher.runner import Runner
-from bookstore.launcher.system import ORCHESTRATOR, PAGE, PORTS
+from bookstore.launcher.system import PAGE, PORTS
 from tests.support.bookstore.runners import unstarted
+from utils.cluster.topology import BACK_OFFICE, ORCHESTRATOR, PAYMENT
 
 
 async def reports_until(event: asyncio.Event, bookstore: Runner) -> None:
@@ -132,8 +133,10 @@ def test_each_secret_reaches_only_the_process_that_uses_it(monkeypatch: pytest.M
         monkeypatch.setenv(f"{name}_FILE", "hunter2")
     specs = system.processes(tmp_path, PORTS, "", {})
     assert {(spec.name, name) for spec in specs for name, value in spec.environment.items() if value == "hunter2"} == {
-        (system.PAYMENT, "STRIPE_SECRET_KEY"),
-        (system.PAYMENT, "STRIPE_SECRET_KEY_FILE"),
+        (PAYMENT, "STRIPE_SECRET_KEY"),
+        (PAYMENT, "STRIPE_SECRET_KEY_FILE"),
         (ORCHESTRATOR, "SMTP_URL"),
         (ORCHESTRATOR, "SMTP_URL_FILE"),
+        (BACK_OFFICE, "SMTP_URL"),
+        (BACK_OFFICE, "SMTP_URL_FILE"),
     }

@@ -2,11 +2,10 @@
 
 import pytest
 
-from db_node.json_values import IDENTITY_KEY
 from tests.support.db_node.primary import Context, Primary
 from tests.support.db_node.words import Database
 from tests.support.two_phase_commit.builders import attempt
-from utils.domain.shop_identity import Identity
+from utils.db_client.keys import IDENTITY_KEY
 from utils.pb import database_pb2 as pb
 from utils.rpc.errors import InvalidArgument
 
@@ -43,13 +42,7 @@ def test_a_logged_order_names_a_book_by_its_current_title_or_else_by_its_key(det
     [
         pytest.param("book:Book B", nested(1_500), id="details that crash a replica of release 1.4"),
         pytest.param(IDENTITY_KEY, 7, id="an identity that is a number"),
-        pytest.param(IDENTITY_KEY, "mine", id="an identity that is no JSON"),
-        *(
-            pytest.param(IDENTITY_KEY, f'{{"{field}": []}}', id=f"an identity with a wrong type of {field}")
-            for field in Identity.__struct_fields__
-        ),
-        pytest.param(IDENTITY_KEY, '{"accepted": 1}', id="an identity with a number for its accepted losses"),
-        pytest.param(IDENTITY_KEY, nested(1_500), id="a deep identity"),
+        pytest.param(IDENTITY_KEY, '{"shop_id": "mine"}', id="the identity of another shop"),
     ],
 )
 async def test_a_value_that_would_stop_the_shop_is_not_proposed(key: str, value: str | int) -> None:
@@ -71,8 +64,7 @@ async def test_harmless_values_are_accepted_whatever_they_look_like() -> None:
         "book:no object": "[" * 1_500,
         "book:NUL": r'{"title": "\u0000"}',
         "notes": nested(1_500),
-        IDENTITY_KEY: '{"shop_id": "mine"}',
     }
     primary = Primary()
-    await primary.write_all(values)
+    await primary.put_all(values)
     assert {key: (await primary.read(key)).entry.value.text for key in values} == values

@@ -12,7 +12,7 @@ from shop_rules.catalogue import load_catalogue
 from tests.support.db_node.primary import STALE, Context, Primary
 from tests.support.two_phase_commit.builders import attempt, commit, compensation, transaction
 from utils.clocks.history import unpack
-from utils.db_client.keys import details_key, price_key, stock_key
+from utils.db_client.keys import IDENTITY_KEY, details_key, price_key, stock_key
 from utils.domain.order import TITLE_LENGTH_MAX
 from utils.identity.permissions import BACK_OFFICE, LAB, OPERATOR, ORCHESTRATOR, SUGGESTIONS
 from utils.pb import database_pb2 as pb, two_phase_commit_pb2
@@ -124,7 +124,7 @@ async def test_the_lab_writes_only_its_own_books(primary: Primary) -> None:
 async def test_only_the_back_office_and_operators_read_its_keys(primary: Primary, service: str) -> None:
     revision = primary.db.changes.revision
     primary.consensus.become(last_applied=revision)
-    await primary.write_all(dict.fromkeys(("oak", "office:1", "office:2", "office:3", "owl"), "text"))
+    await primary.put_all(dict.fromkeys(("oak", "office:1", "office:2", "office:3", "owl"), "text"))
     is_allowed, context = service in (BACK_OFFICE, OPERATOR), Context(service)
     expected = ["oak", "office:1", "office:2", "office:3", "owl"] if is_allowed else ["oak", "owl"]
     keys, more = [""], True
@@ -297,3 +297,11 @@ async def test_a_restock_is_replicated_and_returns_only_sold_copies() -> None:
     primary.consensus.lose_leadership()
     with pytest.raises(NotLeader):
         await participant.Compensate(request, Context())
+
+
+async def test_a_shop_that_was_started_without_the_sample_books_never_gets_them() -> None:
+    primary = Primary()
+    primary.db.keyspace.write(IDENTITY_KEY, "{}", None)
+    # Book A plays one of the shop's own books.
+    await seed(primary.consensus, primary.db, [book for book in load_catalogue() if book.title != "Book A"])
+    assert primary.consensus.commands == []

@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from db_node.json_values import IDENTITY_KEY
 from db_node.witness import DatabaseWitness
 from tests.support.db_node.primary import Context, Primary
+from utils.db_client.keys import IDENTITY_KEY
 from utils.pb.witness_pb2 import GetMarksRequest, SettleRequest
 from utils.rpc.errors import FailedPrecondition, NotLeader
 

@@ -27,7 +27,8 @@ from shop_rules.billing.bill_events import (
 from shop_rules.billing.bill_rules import apply, new_bill
 from shop_rules.billing.bill_steps import Step, StepKind, next_step
 from shop_rules.convert import event_from_proto, event_to_proto
-from shop_rules.record.bill import Bill, BillState, Closing, DisputeState, RefundState
+from shop_rules.record.bill import Bill, BillState, Closing, RefundState
+from shop_rules.record.disputes import DisputeState
 from tests.support.order_queue import words
 from utils.domain.order import PaymentMethod, QueuedOrder
 

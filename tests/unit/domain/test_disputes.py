@@ -10,16 +10,17 @@ from order_queue.shop import commands, log_format
 from order_queue.shop.completed.mail_rules import with_mails
 from shop_rules.accounts.ledger import Posting, posted
 from shop_rules.billing import bill_events as events, bill_rules
-from shop_rules.changes.change import Cause, ChangeRefusedError
+from shop_rules.changes.change import Cause
 from shop_rules.changes.fulfilment import Pack, Ship
 from shop_rules.changes.money import ReportOnBill
 from shop_rules.convert import event_from_proto, event_to_proto
 from shop_rules.record.bill import Bill, RefundState
 from shop_rules.record.disputes import Case, Details, Disputed, DisputeState, DisputeStatus
 from shop_rules.record.entries import EntryKind, balance_cents, standing
-from shop_rules.record.order_record import OrderRecord, OrderState, Ready
-from shop_rules.record.order_states import Transition
+from shop_rules.record.order_record import OrderRecord, Ready
+from shop_rules.record.order_states import ChangeRefusedError, Transition
 from tests.support.order_queue import words
+from utils.domain.order_result import OrderState
 
 OPEN, LOST, WON = DisputeState
 INQUIRY = Disputed("du_1", OPEN, 10_000, Case.INQUIRY)

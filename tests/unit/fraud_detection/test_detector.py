@@ -284,3 +284,12 @@ def test_a_flat_is_not_the_house_whose_number_has_the_same_digits() -> None:
     for number in range(4):
         ours.judge(neighbour(number, instrument=None, billing_address=flat), 0.0)
     assert not ours.judge(neighbour(4, instrument=None, billing_address=house), 0.0).review
+
+
+def test_the_score_of_a_simulated_order_reveals_nothing_about_real_ones() -> None:
+    """A shop that has returned to test mode publishes its scores."""
+    ours = detector()
+    for number in range(5):
+        ours.judge(facts(instrument=None, customer=Customer("John Doe", f"john{number}@example.com")), 0)
+    ours.judge(facts(instrument=None), 0)
+    assert ours.judge(facts(card(1)), 1).score == 0

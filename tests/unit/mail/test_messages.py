@@ -10,7 +10,6 @@ from shop_rules.mail.outbox import is_true
 from shop_rules.record.bill import RefundState
 from shop_rules.record.mail import Mail, MailKind, MailState
 from shop_rules.record.order_record import OrderRecord
-from shop_rules.sealed_texts import seal_texts
 from shop_rules.settings.schema import ShopSettings, Texts
 from tests.support.logos import logo
 from tests.support.mail.examples import DELIVERY, LINKS, ORDER_ID, SEALER, SHOP, mail_about, record_of
@@ -26,6 +25,7 @@ from tests.support.mail.histories import (
     expect,
     reported,
 )
+from tests.support.order_queue.old_texts import seal_texts
 from utils.domain.amounts import AmountLine, Amounts
 from utils.domain.order import Address, Customer, PaymentMethod, Reason
 

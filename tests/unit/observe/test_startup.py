@@ -116,6 +116,14 @@ def test_a_node_that_stays_alone_logs_one_pre_vote_and_later_one_warning(start: 
     assert messages(logs) == [ROLE, WAITING, NO_MAJORITY]
 
 
+def test_a_new_node_says_that_a_majority_is_not_enough(start: Startup) -> None:
+    roles = RoleLog(is_new=True)
+    with capture_logs() as logs:
+        for _ in range(2):
+            roles.add(PRE_VOTE)
+    assert logs[-1]["why"] == "a first start needs every voter"
+
+
 def test_a_new_node_logs_only_the_result_of_its_first_election() -> None:
     roles = RoleLog(is_new=True)
     following = RoleChanged(RaftRole.FOLLOWER, 1, "node_2", "heard from the leader")

@@ -10,8 +10,8 @@ from typing import Any
 import grpc
 import pytest
 
-from bookstore.launcher.system import HOST
 from tests.support.otlp import OtlpReceiver
+from utils.cluster.topology import HOST
 from utils.config import ConfigError
 from utils.observe.telemetry import start_telemetry
 

@@ -2,9 +2,9 @@
 
 from typing import Any
 
-from orchestrator.checkout import CheckoutLimits
 from orchestrator.identity import Identities
 from orchestrator.shop.checkout import ShopCheckout
+from orchestrator.status.order_lookup import CheckoutLimits
 from orchestrator.status.recent_orders import RecentOrders
 from orchestrator.verification import Verdict
 from shop_rules.record.order_record import OrderRecord

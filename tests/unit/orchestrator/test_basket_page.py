@@ -14,9 +14,10 @@ from orchestrator.shop.storefront.info import info_pages
 from orchestrator.shop.storefront.pages import catalogue_pages
 from orchestrator.shop.storefront.site import Site
 from shop_rules.catalogue import CatalogueBook
-from shop_rules.settings.schema import DEMONSTRATION, DeliveryOption, Notice, Publisher, ShopSettings, Stripe, Tax
+from shop_rules.settings.schema import DEMONSTRATION, Notice, Publisher, ShopSettings, Stripe, Tax
 from tests.support.frontend.fake_catalogue import FakeCatalogue
 from tests.support.logos import logo
+from utils.domain.delivery import DeliveryOption
 from utils.i18n.countries import CODES
 
 LIVE = ShopSettings(

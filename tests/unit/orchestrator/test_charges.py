@@ -8,9 +8,10 @@ from msgspec.structs import replace
 from orchestrator.model.problems import NotOffered
 from orchestrator.shop.schemas import parse_checkout
 from shop_rules.settings.charges import charges_for
-from shop_rules.settings.schema import DeliveryOption, OnCollection, Prepayment, ShopSettings, Tax
+from shop_rules.settings.schema import OnCollection, Prepayment, ShopSettings, Tax
 from tests.support.orchestrator.fakes import body
 from utils.domain.amounts import Amounts
+from utils.domain.delivery import DeliveryOption
 from utils.domain.order import Address, PricedItem
 
 COLLECTION = DeliveryOption("Collection", collect=True)

@@ -6,7 +6,6 @@ from concurrent.futures import ThreadPoolExecutor
 import msgspec
 import pytest
 
-from orchestrator.checkout import CheckoutLimits
 from orchestrator.model.problems import (
     ComponentUnavailable,
     KeyReused,
@@ -16,10 +15,11 @@ from orchestrator.model.problems import (
     RequestInvalid,
     TotalRaised,
 )
+from orchestrator.status.order_lookup import CheckoutLimits
 from orchestrator.status.recent_orders import AVAILABLE_S, REMEMBERED_MAX, RecentOrders
 from orchestrator.verification import Verdict
 from order_queue.shop import commands
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from tests.support.orchestrator.fakes import (
     BOOK,
     CARD_NUMBER,
@@ -38,6 +38,7 @@ from utils.clocks.vector_clock import VectorClock
 from utils.cluster.upgrades import not_finished
 from utils.domain.delivery import Delivery
 from utils.domain.order import OrderItem, PricedItem, Reason
+from utils.domain.order_result import OrderState
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, NotLeader, ResourceExhausted
 
 REJECTED = Verdict((Reason("card_expired", "The card has expired."),), 9, VectorClock(), None, ())

@@ -12,7 +12,8 @@ import pytest
 
 from orchestrator.config import OrchestratorConfig
 from orchestrator.model.problems import Problem
-from orchestrator.web.edge import _LARGE_BODIES_MAX, BODY_BYTES_MAX, PROBLEM, Edge
+from orchestrator.web.canned import PROBLEM
+from orchestrator.web.edge import _LARGE_BODIES_MAX, BODY_BYTES_MAX, Edge
 from orchestrator.web.wsgi import BUFFERED_BYTES_MAX
 from tests.support.orchestrator.raw_requests import Request, echo
 from utils.config import ConfigError, from_environment

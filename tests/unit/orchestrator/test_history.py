@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from orchestrator.model.history import Claim, OrderHistory
-from shop_rules.record.order_record import OrderRecord, OrderState, WholeRefund
+from shop_rules.record.order_record import OrderRecord, WholeRefund
 from tests.support.orchestrator.api import check_response
 from tests.support.orchestrator.fakes import INSTRUMENT
 from tests.support.orchestrator.shop import AppOnFakes
@@ -14,6 +14,7 @@ from tests.support.shiviz import parse
 from utils.clocks.history import HistoryEvent
 from utils.clocks.vector_clock import TRACE_PREFIX, VectorClock
 from utils.domain.order import PricedItem, QueuedOrder, Reason
+from utils.domain.order_result import OrderState
 
 ORDER_ID = "0" * 31 + "7"
 ORDER = QueuedOrder(ORDER_ID, (PricedItem("Book A", 1, 1999),), 0, 1999, INSTRUMENT)

@@ -187,10 +187,14 @@ def test_only_the_key_gets_the_path_of_the_order_s_page_and_no_log_has_it(shop: 
     assert secret not in repr((logs, shop.state(order_id), shop.cancel(order_id).get_json()))
 
 
-def test_a_key_that_can_be_guessed_does_not_reveal_the_order_s_page(shop: LiveShop) -> None:
+def test_a_key_that_can_be_guessed_neither_reveals_nor_withdraws_a_real_order(shop: LiveShop) -> None:
     key = {"Idempotency-Key": "order-1"}
-    assert "orderPath" in shop.order(headers=key).get_json()
-    assert "orderPath" not in shop.post("/v2/checkout/outcome", headers=key).get_json()
+    assert error(shop.post("/v2/checkout/outcome", headers=key)) == (400, "idempotency_key_invalid")
+    placed = shop.order(headers=key).get_json()
+    assert shop.order(headers=key).get_json()["orderPath"] == placed["orderPath"]
+    for settings in (SETTINGS, ShopSettings()):
+        shop.import_settings(settings)
+        assert error(shop.post("/v2/checkout/outcome", headers=key)) == (400, "idempotency_key_invalid")
 
 
 def test_a_collection_shows_what_is_missing_and_is_ready_and_then_collected(shop: LiveShop) -> None:
@@ -358,6 +362,17 @@ def test_a_pause_refuses_an_order_without_using_up_its_key(path: str) -> None:
     shop.import_settings(replace(PAUSED, pause=replace(PAUSED.pause, active=False)))
     assert "Monday" not in shop.get("/shop").text
     assert shop.order(path=path, headers=KEY).status_code == 200
+
+
+@pytest.mark.parametrize(
+    "settings", [ShopSettings(stays_live=True), replace(SETTINGS, is_catching_up=True)], ids=["no payment", "restored"]
+)
+@pytest.mark.parametrize("method", ["card", "prepayment"])
+def test_a_live_shop_that_cannot_sell_refuses_orders_as_in_a_pause(settings: ShopSettings, method: str) -> None:
+    shop = LiveShop(replace(settings, pause=replace(PAUSED.pause, active=False)))
+    notice = "Online orders are paused."
+    assert shop.order(paymentMethod=method).get_json()["error"] == {"code": "orders_paused", "message": notice}
+    assert (shop.get("/shop").get_json()["pauseNotice"], shop.queue.records) == (notice, {})
 
 
 def test_a_paused_shop_stays_ready_and_its_orders_can_be_paid(shop: LiveShop) -> None:

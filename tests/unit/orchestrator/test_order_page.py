@@ -17,8 +17,8 @@ from shop_rules.billing.bookings import Payment
 from shop_rules.changes.fulfilment import Pack
 from shop_rules.changes.money import RecordBooking, RefundAll
 from shop_rules.changes.personal_data import Erase
-from shop_rules.record.bill import Closing, DisputeState, RefundState
-from shop_rules.record.disputes import Case
+from shop_rules.record.bill import Closing, RefundState
+from shop_rules.record.disputes import Case, DisputeState
 from shop_rules.record.order_record import OrderRecord, Sent
 from shop_rules.settings.schema import Prepayment, Tax
 from shop_rules.text.display import display_date

@@ -8,7 +8,7 @@ import pytest
 from fraud_detection.rules import Suspect, Thresholds, assess
 from orchestrator.verification import Verdict
 from shop_rules.convert import order_record_to_proto
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from tests.support.orchestrator.fakes import (
     PASSED,
 )
@@ -16,6 +16,7 @@ from tests.support.order_queue import words
 from tests.unit.orchestrator.checkout_on_fakes import CheckoutOnFakes
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import Address, Customer, OrderItem, Reason
+from utils.domain.order_result import OrderState
 from utils.verification import rules
 
 

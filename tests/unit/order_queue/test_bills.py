@@ -16,7 +16,7 @@ from shop_rules.record.mail import MailKind, MailState
 from tests.support.order_queue import words
 from tests.support.order_queue.billing import ERASE, FIRST, LONG, OPENED, PAID, SHIP, Queue
 from tests.support.order_queue.harness import started
-from utils.domain.order import PaymentMethod, QueuedOrder
+from utils.domain.order import PaymentMethod, QueuedOrder, UnpaidLimits
 from utils.pb import bill_pb2, billing_pb2 as pb, order_queue_pb2
 from utils.rpc.convert import queued_order_to_proto
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, NotLeader, ResourceExhausted
@@ -113,7 +113,7 @@ async def test_a_simulated_order_has_no_bill() -> None:
 
 @pytest.mark.parametrize(
     ("contact", "client", "quantity", "limit"),
-    [(1, 9, 2, "per_contact"), (9, 1, 3, "per_client_address"), (9, 9, 3, "in_total")],
+    [(1, 1, 2, "per_contact"), (9, 1, 3, "per_client_address"), (9, 9, 3, "in_total")],
 )
 async def test_unpaid_copies_are_limited_until_they_are_paid(
     contact: int, client: int, quantity: int, limit: str
@@ -131,6 +131,15 @@ async def test_unpaid_copies_are_limited_until_they_are_paid(
     queue.happen(OPENED, PAID)
     await queue.servicer.Enqueue(request, LONG)
     assert queue.machine.is_pending(words.order_id(3))
+
+
+async def test_a_stranger_who_types_a_contact_cannot_tell_that_it_has_an_unpaid_order() -> None:
+    queue = Queue(words.billed(1, contact=1, client=1))
+    # This order alone reaches the default limit, so a refusal would reveal the other one.
+    probe = words.billed(2, quantity=UnpaidLimits().per_contact, contact=1, client=2)
+    request = order_queue_pb2.EnqueueRequest(order=queued_order_to_proto(probe), fingerprint=words.fingerprint(1))
+    for _attempt in range(2):
+        assert (await queue.servicer.Enqueue(request, LONG)).record.order_id == probe.order_id
 
 
 @pytest.mark.parametrize("is_upgraded", [False, True])

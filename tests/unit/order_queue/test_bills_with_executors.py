@@ -12,18 +12,20 @@ from bookstore.backup import restore
 from bookstore.shop.books import movements
 from bookstore.shop.sales.order_timeline import timeline
 from db_node.database_machine import DatabaseMachine
-from db_node.json_values import IDENTITY_KEY
 from db_node.replicated_participant import ReplicatedParticipant
 from order_executor.failing_steps import FailingSteps
 from order_executor.shop.bills import Bills
 from shop_rules.billing import bill_events as events
 from shop_rules.billing.bill_steps import next_step
 from shop_rules.convert import event_from_proto, event_to_proto
-from shop_rules.record.bill import BillState, Closing, DisputeState, RefundState
+from shop_rules.record.bill import BillState, Closing, RefundState
+from shop_rules.record.disputes import DisputeState
+from shop_rules.record.order_states import PaymentState
 from tests.support.order_queue import words
 from tests.support.order_queue.billing import FIRST, OPENED, PAID, Peer, Queue
 from tests.support.order_queue.in_memory import stub_of
 from utils.clocks.history import DATABASE, PAYMENT
+from utils.db_client.keys import IDENTITY_KEY
 from utils.domain.movements import MovementKind
 from utils.domain.order import PaymentMethod
 from utils.observe.counters import counters
@@ -232,7 +234,7 @@ async def test_only_a_refund_of_the_bills_own_payment_is_booked() -> None:
     own = events.RefundReported(RefundState.SUCCEEDED, "", "re_1", 500, payment_id=PAID.payment_id)
     async with executing(queue, listing((FIRST, other), (FIRST, own))):
         pass
-    assert (queue.record.is_sold, queue.record.bill.refunded_cents) == (True, 500)
+    assert (queue.record.payment is PaymentState.PAID, queue.record.bill.refunded_cents) == (True, 500)
     assert not any(b"payment_id" in command for command in queue.consensus.commands if b"re_1" in command)
 
 

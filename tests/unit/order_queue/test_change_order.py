@@ -5,7 +5,6 @@ from typing import Any
 
 import pytest
 
-from order_queue.shop import commands
 from order_queue.shop.bills.refund_servicer import RefundServicer
 from order_queue.shop.change_servicer import ChangeServicer
 from order_queue.shop.released import commands as released_commands
@@ -134,7 +133,7 @@ async def test_no_timeline_is_stored_until_a_caller_shows_that_all_nodes_are_upg
 def test_each_released_command_converts_to_a_change_and_back() -> None:
     record = OrderRecord(ID, "approved", 1, b"", order=words.order(1))
     released = [one for one in QUEUE_COMMANDS.values() if isinstance(one, released_commands.Change)]
-    kept = [one for one in released if not isinstance(one, commands.ErasePersonalData)]
+    kept = [one for one in released if not isinstance(one, released_commands.ErasePersonalData)]
     for one in kept:
         assert released_commands.downgraded(released_commands.upgraded(one), record) == one
 

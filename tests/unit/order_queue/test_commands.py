@@ -3,13 +3,15 @@
 import pytest
 from msgspec.structs import replace
 
-from order_queue.shop.commands import COMMAND, Command, Enqueue, encode
-from shop_rules.record.order_record import OrderRecord, OrderState
+from order_queue.shop.commands import Command, Enqueue
+from order_queue.shop.log_format import COMMAND, encode
+from shop_rules.record.order_record import OrderRecord
 from tests.support.formats.samples import QUEUE_COMMANDS
 from tests.support.formats.written import GOLDEN, read
 from tests.support.order_queue import words
 from utils.domain.amounts import AmountLine
 from utils.domain.order import PricedItem
+from utils.domain.order_result import OrderState
 
 REFUND = words.released(words.request_refund(1))
 

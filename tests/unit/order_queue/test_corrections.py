@@ -6,7 +6,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from order_queue.shop import commands
+from order_queue.shop import log_format
 from order_queue.shop.change_servicer import OrderChanger
 from order_queue.shop.released.rpcs import ReleasedFulfilmentServicer
 from order_queue.shop.replica import Replica
@@ -204,4 +204,4 @@ def test_an_order_with_a_copied_message_needs_version_10_even_for_an_older_comma
     queue.commit(words.released(words.change(FIRST, FinishMail(0, MailState.SENT))))
     before, refund = queue.record, words.released(REFUND)
     queue.commit(words.released(words.change(FIRST, ResendMail(0))))
-    assert [commands.encode(replace(refund, archived=record))[0] for record in (before, queue.record)] == [8, 10]
+    assert [log_format.encode(replace(refund, archived=record))[0] for record in (before, queue.record)] == [8, 10]

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from order_queue.shop import commands
+from order_queue.shop import commands, log_format
 from order_queue.shop.machine import ShopMachine
 from shop_rules.billing import bill_events as events, bookings
 from shop_rules.changes.customer import (
@@ -23,6 +23,7 @@ from shop_rules.orders.order_status import OrderProblem, findings
 from shop_rules.record.bill import BillState, RefundState
 from shop_rules.record.mail import MailState
 from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import Transition
 from shop_rules.record.withdrawal import Withdrawal
 from tests.support.formats.samples import QUEUE_COMMANDS
 from tests.support.order_queue import words
@@ -157,7 +158,7 @@ def test_unverified_withdrawals_only_alert_the_owner_and_never_block_the_custome
     queue = Queue(PaymentMethod.ON_COLLECTION, paid_cents=0)
     queue.commit(*(withdraw(key, is_verified=False) for key in range(9)))
     assert (len(queue.record.withdrawals), queue.send_mail()) == (OPEN_UNVERIFIED_MAX, [])
-    assert queue.record.is_to_be_packed
+    assert queue.record.allows(Transition.MARK_READY)
     assert [finding.problem for finding in findings(queue.record)] == [OrderProblem.WITHDRAWAL_UNVERIFIED]
     for key in range(9, 30):
         queue.commit(close(99), withdraw(key, is_verified=False))
@@ -279,7 +280,7 @@ def test_an_order_of_the_lab_gets_no_email() -> None:
 
 
 def test_only_the_features_of_version_13_need_it() -> None:
-    newest = {name for name, command in QUEUE_COMMANDS.items() if commands.encode(command)[0] == 13}
+    newest = {name for name, command in QUEUE_COMMANDS.items() if log_format.encode(command)[0] == 13}
     assert newest == {
         "Enqueue with a payee", "SendLink", "ChangeBill: customer_cancel", "AddWithdrawal", "CloseWithdrawals",
     }  # fmt: skip
@@ -288,4 +289,4 @@ def test_only_the_features_of_version_13_need_it() -> None:
         queue.put(words.order(1), delivery=b"sealed")
         queue.execute(ID)
         archived = queue.commit(words.released(change)).record
-        assert commands.encode(replace(words.released(SHIP), archived=archived))[0] == 13
+        assert log_format.encode(replace(words.released(SHIP), archived=archived))[0] == 13

@@ -12,11 +12,12 @@ from order_queue.shop import log_format
 from order_queue.shop.commands import Bounds, Enqueue
 from order_queue.shop.fulfilment import fulfilment_servicer
 from order_queue.shop.fulfilment.eraser import Eraser
-from order_queue.shop.records.record_store import OrderFilter
 from order_queue.shop.released.rpcs import ReleasedFulfilmentServicer
 from order_queue.shop.replica import Replica
 from shop_rules.changes.personal_data import Erase, EraseAll
+from shop_rules.orders.order_filter import OrderFilter
 from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import Transition
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Context, FakeArchive, Harness
 from utils.identity.permissions import BACK_OFFICE, OPERATOR, ORCHESTRATOR, ORDER_QUEUE, SERVICES, may_call
@@ -42,7 +43,7 @@ class Archive(FakeArchive):
         return found[:count]
 
     async def erasable(self, age_s: float, count: int, test_below: int = 0, *, with_codes: bool = False) -> list[str]:
-        due = (it for it in self.records.values() if not it.is_to_be_sent)
+        due = (it for it in self.records.values() if not it.allows(Transition.HAND_OVER))
         return [it.order_id for it in due if not it.is_erased or (with_codes and it.order.discount_code)][:count]
 
 

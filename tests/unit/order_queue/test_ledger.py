@@ -9,13 +9,16 @@ from msgspec.structs import replace
 
 from bookstore.backup import restore
 from orchestrator.shop.mail.moment import moment_of
-from order_queue.shop import commands
+from order_queue.shop import commands, log_format
+from order_queue.shop.released.versions import opens_ledger
 from shop_rules.accounts.ledger import entries_of
 from shop_rules.billing import bill_events as events
 from shop_rules.billing.bookings import Booking, Payment, Reversal, Settlement
 from shop_rules.changes.fulfilment import Ship
-from shop_rules.record.bill import BillState, DisputeState, RefundState
+from shop_rules.record.bill import BillState, RefundState
+from shop_rules.record.disputes import DisputeState
 from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import PaymentState, Transition
 from tests.support.formats.samples import QUEUE_COMMANDS
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import NO_BOUNDS, MemoryQueue
@@ -89,20 +92,20 @@ def test_a_short_transfer_tells_the_customer_and_can_be_written_off() -> None:
     assert order.entries() == ["payment 2984", "sale 2999 INV-000001", "write-off -15 CN-000001"]
     assert [entry.tax_cents for entry in order.record.entries] == [0, 500, -3]
     assert order.mails() == ["instructions", "instructions", "receipt"]
-    assert order.record.is_to_be_sent
+    assert order.record.allows(Transition.HAND_OVER)
 
 
 def test_a_second_payment_is_repaid_without_cancelling_the_sale() -> None:
     order = Order().then(Payment("a", 2_999), Payment("b", 2_999, Tender.CASH), Settlement(2_999, repay=True)).repay()
     assert order.entries() == ["payment 2999", "sale 2999 INV-000001", "payment 2999", "refund -2999"]
     assert [entry.method for entry in order.record.entries] == ["prepayment", "prepayment", "cash", "cash"]
-    assert (order.record.bill.state, order.record.is_to_be_sent) == (BillState.PAID, True)
+    assert (order.record.bill.state, order.record.allows(Transition.HAND_OVER)) == (BillState.PAID, True)
 
 
 def test_a_payment_on_the_wrong_order_is_reversed_with_a_credit_note() -> None:
     order = Order().then(Payment("a", 2_999), Reversal(1), Payment("a", 2_999))
     assert order.entries()[2:] == ["reversal of 1 -2999", "reversal of 2 -2999 CN-000001"]
-    assert (order.record.bill.state, order.record.is_to_be_sent) == (BillState.DUE, False)
+    assert (order.record.bill.state, order.record.allows(Transition.HAND_OVER)) == (BillState.DUE, False)
     assert order.then(Payment("b", 2_999)).entries()[4:] == ["payment 2999", "sale 2999 INV-000002"]
 
 
@@ -120,7 +123,7 @@ def test_a_refund_does_not_make_a_mistyped_payment_permanent() -> None:
     assert [refund.amount_cents for refund in order.record.bill.refunds] == [2_999]
     order.then(Reversal(1))
     assert order.entries()[3:] == ["cancellation -2999 CN-000001", "reversal of 3 -130000", "reversal of 1 -2999"]
-    assert (order.record.bill.state, order.record.is_sold) == (BillState.REFUNDED, False)
+    assert (order.record.bill.state, order.record.payment is PaymentState.PAID) == (BillState.REFUNDED, False)
     assert order.mails() == ["instructions", "receipt"]
 
 
@@ -221,7 +224,7 @@ def test_an_earlier_bill_keeps_its_implied_entries_when_it_changes() -> None:
 
 
 def test_no_earlier_version_can_apply_a_command_that_opens_the_ledger() -> None:
-    assert min(commands.encode(one)[0] for one in QUEUE_COMMANDS.values() if commands.opens_ledger(one)) == 12
+    assert min(log_format.encode(one)[0] for one in QUEUE_COMMANDS.values() if opens_ledger(one)) == 12
 
 
 @pytest.mark.parametrize(

@@ -85,7 +85,7 @@ def test_a_large_state_is_captured_whole_and_unaffected_by_later_commands(large_
     queue = MemoryQueue()
     queue.machine.restore(large_snapshot)
     encode = capture(WakingMachine(queue.machine, queue.wakeups))
-    queue.execute(queue.machine.first_pending(1)[0].order_id)
+    queue.execute(queue.machine.queue.first_pending(1)[0].order_id)
     queue.commit(
         words.rejection(2, bounds=NO_BOUNDS),
         ClosePeriod(7),
@@ -142,7 +142,7 @@ async def test_a_state_over_the_budget_opens_whole_and_shrinks_without_a_new_ord
     queue.machine.restore(large_snapshot)
     queue.machine.skipped = 10**6
     queue.commit(words.mark_recorded(10**6))
-    assert (queue.machine.remembered_count, queue.machine.pending_count) == (COMPLETED, PENDING)
+    assert (queue.machine.remembered_count, queue.machine.queue.pending_count) == (COMPLETED, PENDING)
     assert queue.machine.memory.should_evict
     async with recording(queue, FakeStore()):
         await eventually_async(lambda: not queue.machine.memory.should_evict, "the surplus is evicted")

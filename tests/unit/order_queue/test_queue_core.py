@@ -2,8 +2,8 @@
 
 from order_queue.queue_commands import Completed, Registered
 from order_queue.queue_machine import QueueCore
-from shop_rules.record.order_record import OrderState
 from tests.support.order_queue.words import approved, complete, enqueue, order_id, rejection
+from utils.domain.order_result import OrderState
 
 
 class Dictionary(dict):

@@ -4,24 +4,16 @@ from typing import Any
 import msgspec
 import pytest
 
-from order_queue.shop.commands import (
-    Bounds,
-    Command,
-    Completed,
-    Evicted,
-    Full,
-    InArchive,
-    Registered,
-    ResultAlarm,
-    encode,
-)
+from order_queue.shop.commands import Bounds, Command, Completed, Evicted, Full, InArchive, Registered, ResultAlarm
+from order_queue.shop.log_format import encode
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.snapshot_format import SNAPSHOT
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from tests.support.order_queue import words
 from tests.support.order_queue.words import approved, complete, enqueue, mark_recorded, order_id, rejected, rejection
 from utils.clocks.history import append_event
 from utils.clocks.vector_clock import VectorClock
+from utils.domain.order_result import OrderState
 
 
 def applied(machine: ShopMachine, *commands: Command, start: int = 1) -> list[Any]:
@@ -30,7 +22,7 @@ def applied(machine: ShopMachine, *commands: Command, start: int = 1) -> list[An
 
 
 def waiting(machine: ShopMachine) -> list[str]:
-    return [record.order_id for record in machine.first_pending(1_000)]
+    return [record.order_id for record in machine.queue.first_pending(1_000)]
 
 
 @pytest.mark.parametrize("first", [enqueue(1, 3, body=1), rejection(1, body=1)], ids=["enqueued", "rejected"])
@@ -140,4 +132,4 @@ def test_an_evicted_order_does_not_run_again() -> None:
     assert machine.apply(4, encode(words.evict(2))) == Evicted(1)
     assert machine.apply(5, encode(words.enqueue(1))) == InArchive()
     assert machine.apply(6, encode(words.rejection(1))) == InArchive()
-    assert (machine.pending_count, machine.completed_count) == (0, 1)
+    assert (machine.queue.pending_count, machine.completed_count) == (0, 1)

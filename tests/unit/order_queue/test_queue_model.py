@@ -11,10 +11,9 @@ from order_queue.shop.commands import (
     Evict,
     MarkRecorded,
     RecordRejection,
-    encode,
 )
+from order_queue.shop.log_format import encode
 from shop_rules.changes.money import FinishRefund, RefundAll
-from shop_rules.record.order_record import OrderState
 from tests.support.order_queue import words
 from tests.support.order_queue.words import (
     approved,
@@ -26,6 +25,7 @@ from tests.support.order_queue.words import (
     rejection,
     request_refund,
 )
+from utils.domain.order_result import OrderState
 
 _BOUNDS = Bounds(pending_max=6, unrecorded_max=5)
 _numbers = st.integers(1, 12)
@@ -134,9 +134,9 @@ def test_the_machine_agrees_with_its_model_and_with_a_copy_restored_on_the_way(
 
         excluded_ids = {order_id(number) for number in excluded}
         by_priority = model.by_priority()
-        assert [record.order_id for record in machine.first_pending(99)] == by_priority
+        assert [record.order_id for record in machine.queue.first_pending(99)] == by_priority
         without_excluded = [waiting_id for waiting_id in by_priority if waiting_id not in excluded_ids]
-        first = machine.first_pending(2, excluding=excluded_ids)
+        first = machine.queue.first_pending(2, excluding=excluded_ids)
         assert [record.order_id for record in first] == without_excluded[:2]
         assert [(r.changed_index, r.order_id) for r in machine.first_unrecorded(99)] == model.unrecorded
         unfinished = {refunded_id for refunded_id, is_done in model.refunds.items() if not is_done}
@@ -146,7 +146,7 @@ def test_the_machine_agrees_with_its_model_and_with_a_copy_restored_on_the_way(
         }
         for place, waiting_id in enumerate(by_priority):
             ahead = [other for other in by_priority[:place] if other not in excluded_ids]
-            assert machine.ahead_of(waiting_id, excluding=excluded_ids) == len(ahead)
+            assert machine.queue.ahead_of(waiting_id, excluding=excluded_ids) == len(ahead)
     for number in range(1, 13):
         record = machine.record(order_id(number))
         end = model.completed.get(order_id(number))

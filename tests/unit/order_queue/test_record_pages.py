@@ -6,8 +6,9 @@ import pytest
 
 from order_queue.shop.completed import record_pages
 from order_queue.shop.completed.record_pages import RecordPages, compressed, decode_record, encoded_records
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord
 from tests.support.order_queue.words import order_id
+from utils.domain.order_result import OrderState
 
 
 def test_pages_and_their_earlier_captures_match_a_dictionary(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -6,17 +6,8 @@ import psycopg
 import pytest
 import structlog
 
-from order_queue.queue_machine import QueueMachine
-from order_queue.shop.commands import (
-    Bounds,
-    Changed,
-    ChangeOrder,
-    ChangeRefused,
-    Full,
-    InArchive,
-    RefundCompleted,
-    encode,
-)
+from order_queue.shop.commands import Bounds, Changed, ChangeOrder, ChangeRefused, Full, InArchive
+from order_queue.shop.log_format import encode
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.released.rpcs import ReleasedRefundServicer
 from order_queue.shop.replica import Replica
@@ -82,20 +73,6 @@ def test_a_refund_is_completed_once() -> None:
     (again,) = apply(machine, request_refund(1))
     assert again == Changed(record, is_new=False)
     assert unfinished(machine) == [], "refunded twice"
-
-
-def test_the_released_machine_has_its_own_result_for_a_completed_refund() -> None:
-    machine, identity = QueueMachine(), words.order_id(1)
-    done, other = words.released(completion(1)), words.released(completion(1, "REF-2"))
-    apply(machine, words.enqueue(1), words.complete(words.approved(1)), words.released(request_refund(1)))
-    assert apply(machine, done, done, other) == [
-        RefundCompleted(identity, is_new=True, is_alarm=False),
-        RefundCompleted(identity, is_new=False, is_alarm=False),
-        RefundCompleted(identity, is_new=False, is_alarm=True),
-    ]
-    apply(machine, words.mark_recorded(6), words.evict(6))
-    assert machine.is_evicted(identity)
-    assert apply(machine, done) == [RefundCompleted(identity, is_new=False, is_alarm=False)]
 
 
 def test_refunds_are_bounded() -> None:

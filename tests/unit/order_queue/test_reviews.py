@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from shop_rules.billing import bill_events as events
 from shop_rules.record.bill import REVIEW
+from shop_rules.record.order_states import HoldReason
 from tests.support.order_queue import words
 from tests.support.order_queue.billing import OPENED, PAID, SHIP, Queue
 from utils.domain.order import Reason
@@ -50,5 +51,5 @@ async def test_the_review_ends_only_if_the_order_can_never_be_shipped(
 ) -> None:
     queue = Queue(FLAGGED)
     queue.happen(OPENED, *happened)
-    assert queue.record.is_held_for_review == is_held
+    assert queue.record.has_hold(HoldReason.REVIEW) == is_held
     assert not queue.accepts(SHIP)

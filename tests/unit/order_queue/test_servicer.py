@@ -7,7 +7,6 @@ import psycopg
 import pytest
 import structlog
 
-from order_queue.servicer import OrderQueueServicer
 from order_queue.shop.commands import Bounds
 from order_queue.wakeups import completion_of
 from tests.support.order_queue import words
@@ -39,15 +38,6 @@ async def test_enqueue_returns_the_first_record_of_an_order() -> None:
         risk_score=12,
     )
     assert await queue.enqueue(1, 9, body=8) == first
-
-
-async def test_the_released_constructor_takes_the_arguments_of_the_replica() -> None:
-    queue = Harness()
-    first = await queue.enqueue(1)
-    await queue.complete(approved(1))
-    queue.evict(1)
-    queue.servicer = OrderQueueServicer(*queue.shared, archive=queue.archive)
-    assert (await queue.get(1)).fingerprint == first.fingerprint
 
 
 async def test_a_later_enqueue_returns_the_stored_rejection() -> None:
@@ -290,7 +280,7 @@ async def test_an_evicted_order_is_served_from_the_archive() -> None:
     assert await queue.get(1) == await queue.enqueue(1) == completed
     rejection = await queue.servicer.RecordRejection(rejection_request(1), Context())
     assert (rejection.record, completed.fingerprint) == (completed, first.fingerprint)
-    assert queue.machine.pending_count == 0
+    assert queue.machine.queue.pending_count == 0
     # A follower also serves the evicted order from the archive.
     queue.lose_leadership()
     assert await queue.get(1) == completed
@@ -320,7 +310,7 @@ async def test_without_its_archive_an_evicted_order_is_neither_run_again_nor_unk
     for ask in (queue.get, queue.enqueue):
         with pytest.raises(Unavailable, match="was evicted"):
             await ask(1)
-    assert queue.machine.pending_count == 0
+    assert queue.machine.queue.pending_count == 0
 
 
 async def test_a_late_result_for_an_evicted_order_is_ignored_without_an_alarm() -> None:

@@ -13,10 +13,10 @@ from order_queue.shop.texts import TextCipher
 from shop_rules.changes.change import Change
 from shop_rules.changes.fulfilment import Ship
 from shop_rules.changes.personal_data import Erase, EraseAll
-from shop_rules.sealed_texts import seal_texts
 from tests.support.bookstore.local_queue import ADA, KEY
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import TEXTS, MemoryQueue
+from tests.support.order_queue.old_texts import seal_texts
 from utils.config import from_environment
 from utils.pb import change_pb2, order_queue_pb2 as pb
 from utils.rpc.convert import queued_order_to_proto

@@ -81,5 +81,4 @@ def test_every_benchmark_and_fault_run_isolates_itself_first() -> None:
         "benchmarks/load.py",
         "tests/faults/model",
         "tests/support/fake_stripe",
-        "tests/support/public_api",
     }

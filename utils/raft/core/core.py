@@ -59,8 +59,9 @@ class RaftCore:
         election_ticks: int,
         heartbeat_ticks: int,
         limits: CoreLimits,
-        may_be_new: bool = False,
-        new_founding_id: int = 0,
+        may_be_new: bool,
+        new_founding_id: int,
+        recovers: bool = True,
     ) -> None:
         """Starts as a follower, from the state that was read from disk.
 
@@ -71,10 +72,15 @@ class RaftCore:
         the ids of ReadIndex requests and recoveries, which must not repeat after a restart. With `may_be_new`, the
         cluster may not have added this node yet, although `voters` lists it.
 
-        `new_founding_id` is a random number, which identifies the cluster if this node founds it (founding.py). An
-        owner that passes one must put `founding_id` into its snapshots. Without it, foundings are not told apart.
+        `new_founding_id` is a random number from 1 to FOUNDING_ID_MAX, which identifies the cluster if this node founds
+        it (founding.py). The owner must put `founding_id` into its snapshots. With 0, foundings are not told apart.
+
+        A node that `recovers` starts in doubt if it has stored nothing, because it may have lost its disk. An owner
+        that finds its files damaged says so in `hard_state.doubt` (recovery.py).
         """
         log = RaftLog(snapshot, base, entries, Configuration(dict(voters)))
+        if recovers and hard_state == HardState() and not log.last_index:
+            hard_state = HardState(doubt=Doubt.EMPTY)
         recovery_id = random_ticks(1, _RECOVERY_ID_MAX) if hard_state.doubt else 0
         timer = ElectionTimer(election_ticks, random_ticks)
         self._state = NodeState(node_id, hard_state, log, timer, recovery_id, new_founding_id=new_founding_id)
@@ -188,8 +194,6 @@ class RaftCore:
         """
         state = self._state
         return state.hears_leader and sender != state.leader_id and sender not in self.configuration.members
-
-    is_stranger = is_known_non_member  # a released name
 
     def is_from_another_founding(self, message: RaftMessage) -> bool:
         own = self.founding_id
@@ -317,8 +321,6 @@ class RaftCore:
         """Supplies the latest durable snapshot, in response to a Ready with `needs_snapshot`."""
         if self.replication is not None:
             self.replication.provide_snapshot(snapshot)
-
-    bring_snapshot = provide_snapshot  # a released name
 
     # Output
 

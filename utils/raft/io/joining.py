@@ -4,7 +4,7 @@ The node may have been a member before, and have forgotten its votes and entries
 passes through old configurations in which it was a voter, and by which it could help to elect a second leader. So it
 starts in doubt (core/recovery.py), whatever RAFT_RECOVERY says, and counts in no majority until it has the log.
 
-With RAFT_RECOVERY=on, a node that is still a member recovers as that member, and stops calling. Otherwise it ignores
+A node that is still a member recovers as that member, and stops calling. With RAFT_RECOVERY=off, it instead ignores
 all messages until it has joined, which the leader refuses until the operator has removed the former member.
 """
 

@@ -102,7 +102,7 @@ class RaftNode:
         """Reads the log and starts the node. With `RaftConfig.join` and an empty disk, it first joins the cluster.
 
         Raises FormatTooNewError, ConfigError if the log belongs to another node, StorageFullError if it needs a new
-        file and the disk is full, and LogDamagedError unless `RaftConfig.recovery` is on.
+        file and the disk is full, and LogDamagedError if `RaftConfig.recovery` is off.
         """
         if self._owner.core is not None:
             raise RuntimeError("a RaftNode starts only once; after a stop, create another one")
@@ -261,9 +261,9 @@ class RaftNode:
     def receive(self, messages: list[RaftMessage], address: str = "", direct_port: int = 0) -> None:
         """Queues messages from the peer that advertises `address`. Never blocks.
 
-        The node drops messages until it has read its log and, without RAFT_RECOVERY, until it has joined its cluster.
-        `direct_port`, the peer's optional port for a direct connection, is accepted and not used, because all messages
-        travel over gRPC.
+        The node drops messages until it has read its log and, with RAFT_RECOVERY=off, until it has joined its
+        cluster. `direct_port`, the peer's optional port for a direct connection, is accepted and not used, because all
+        messages travel over gRPC.
         """
         core = self._owner.core
         if core is None:
@@ -288,8 +288,6 @@ class RaftNode:
         """See `RaftCore.is_known_non_member`."""
         core = self._owner.core
         return core is not None and core.is_known_non_member(sender)
-
-    is_stranger = is_known_non_member  # a released name
 
     def stream_ended(self, peer: str) -> None:
         """Handles the closing of a stream from `peer`. If `peer` is the leader, checks whether the leader crashed."""

@@ -252,6 +252,7 @@ class Owner:
             limits=self._limits,
             may_be_new=bool(config.join) and not is_initial_voter,
             new_founding_id=self._random_ticks(1, FOUNDING_ID_MAX),
+            recovers=config.recovers,
         )
 
     def _round(self, core: RaftCore) -> None:

@@ -31,6 +31,9 @@ class RoleLog:
             self._has_warned = False
             write = log.debug if self._awaits_first_leader else log.info
             write("the role of this node changed", role=role.value, term=term, leader_id=leader_id, why=change.why)
-        elif not self._has_warned and not startup.is_waiting(ELECTION_STEP, "no majority yet"):
+        elif not self._has_warned and not startup.is_waiting(ELECTION_STEP, self._why_no_leader()):
             self._has_warned = True
-            log.warning("this node's pre-votes get no majority", term=term)
+            log.warning("this node's pre-votes get no majority", term=term, why=self._why_no_leader())
+
+    def _why_no_leader(self) -> str:
+        return "a first start needs every voter" if self._awaits_first_leader else "no majority yet"

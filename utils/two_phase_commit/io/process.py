@@ -23,7 +23,7 @@ from utils.two_phase_commit.participant import Work
 @dataclass(frozen=True, kw_only=True)
 class ParticipantConfig:
     node_id: str = variable("NODE_ID")
-    bind_host: str = variable("BIND_HOST", default="0.0.0.0")
+    bind_host: str = variable("BIND_HOST", default="127.0.0.1")
     port: int = variable("PORT", default=50053, minimum=0, maximum=65535)
     # The directory of the journal.
     data_dir: str = variable("DATA_DIR")

@@ -103,7 +103,7 @@ class _Table:
         self.has_price_without_tax = False
         self._header = Element("Header")
         self._today = f"{shop_today():%Y%m%d}"
-        self._tests = self._without_stock = self._with_stock = self._with_several_prices = 0
+        self._tests = self._without_stock = self._with_several_prices = 0
 
     def add(self, record: Element) -> None:
         for element in record.iter():
@@ -133,7 +133,6 @@ class _Table:
                 self.has_price_without_tax = True
             elif not isinstance(any_price.amount, BrokenCell):
                 any_price = price
-        self._with_stock += copies != ""
         self._with_several_prices += any_price.is_one_of_several
         cells: dict[str, Cell] = {
             **product.description(record, self._header),
@@ -151,7 +150,6 @@ class _Table:
         prices = f"consumer prices in {shop_currency().name}"
         counted = {
             "ONIX test records are left out": self._tests,
-            "The copies are the stock that the ONIX supplier has on hand": self._with_stock,
             "ONIX records without stock need a default, such as copies=0, to add a book": self._without_stock,
             f"Of several {prices}, the fixed price or else the first is used": self._with_several_prices,
         }

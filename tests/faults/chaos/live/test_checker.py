@@ -15,7 +15,7 @@ from shop_rules.billing.bill_events import WHOLE, Refund, refund_id_of
 from shop_rules.record.bill import Bill, BillRefund, Closing, Notice, RefundState
 from shop_rules.record.disputes import Dispute, DisputeStatus
 from shop_rules.record.mail import Mail, MailKind, MailState
-from shop_rules.record.order_record import OrderRecord, OrderState, Sent
+from shop_rules.record.order_record import OrderRecord, Sent
 from tests.support.chaos.checker import Rule
 from tests.support.chaos.history import APPROVED, REJECTED, Exchange, History, PaymentMethod, Purchase, Route
 from tests.support.chaos.live.checker import OWNER_EMAIL, LiveRule, check_live
@@ -34,6 +34,7 @@ from tests.support.chaos.live.journal import (
 from tests.support.fake_stripe import Entry
 from utils.domain import order as domain
 from utils.domain.movements import MovementKind
+from utils.domain.order_result import OrderState
 
 BOOK = "Book A"
 PART = Refund("part", "chaos", restock=True, copies={BOOK: 1})

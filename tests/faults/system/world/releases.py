@@ -81,6 +81,6 @@ def _extracted(release: Release) -> str:
         file.write_text(text.replace("_descriptor_pool.Default()", f"__import__('{name}').POOL"))
     package = sys.modules[name] = ModuleType(name)
     vars(package).update(__path__=[str(root)], POOL=DescriptorPool())
-    # This module would install the release's aliases for this checkout's modules.
+    # Releases up to 1.5 have this module, which would install their aliases for this checkout's modules.
     sys.modules[f"{name}.utils.moved"] = ModuleType("moved")
     return name

@@ -12,11 +12,12 @@ from msgspec.structs import replace
 
 from shop_rules.billing.bill_events import WHOLE, Cancel, OwnerRequest, Received, Refund, Release, Repaid, refund_id_of
 from shop_rules.billing.bookings import Booking, Payment, Reversal, Settlement
-from shop_rules.convert import booking_to_proto, event_to_proto, order_record_from_proto
+from shop_rules.convert import event_to_proto, order_record_from_proto
 from shop_rules.record.bill import OWED, Bill, BillState, RefundState
 from shop_rules.record.disputes import DisputeStatus
 from shop_rules.record.entries import EntrySum
 from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import Transition
 from tests.support.chaos.actor import Actor
 from tests.support.chaos.history import APPROVED, Recorder
 from tests.support.chaos.live.journal import Account, BankCase, Deed, Deeds, Report
@@ -24,6 +25,7 @@ from tests.support.chaos.live.shelf import Shelf
 from tests.support.chaos.observer import Observer
 from tests.support.fake_stripe import FakeStripe
 from tests.support.fake_stripe.parameters import Refusal
+from utils.pb import ledger_pb2
 from utils.pb.billing_pb2 import AddBookingRequest, ChangeBillRequest
 from utils.pb.billing_pb2_grpc import BillServiceStub
 from utils.pb.fulfilment_pb2 import MarkSentRequest, SumSalesRequest
@@ -31,7 +33,7 @@ from utils.pb.fulfilment_pb2_grpc import FulfilmentServiceStub
 from utils.pb.order_queue_pb2 import GetOrderRequest
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.rpc.errors import FailedPrecondition, ServiceError
-from utils.rpc.mirror import struct_from_proto
+from utils.rpc.mirror import fields_of, struct_from_proto
 
 OPERATOR = "chaos"
 THINK_S = (0.0, 0.1)
@@ -102,7 +104,7 @@ class Owner(Actor):
         bill, is_hosted = record.bill, record.order.instrument.method.is_hosted
         # The weights. The owner also tries what the shop must refuse, such as packing an unpaid order.
         choices: dict[Callable[[OrderRecord, Account], None], int] = {
-            self._pack: 5 if record.is_to_be_sent else 1,
+            self._pack: 5 if record.allows(Transition.HAND_OVER) else 1,
             self._cancel: 1,
             self._refund_all: 1,
             self._refund_part: 4 * bill.is_paid,
@@ -253,7 +255,7 @@ class Owner(Actor):
     def _change(self, record: OrderRecord, event: OwnerRequest | Booking) -> OrderRecord | None:
         """Returns the changed order, or None if the shop refused the event. Some requests are sent twice."""
         if isinstance(event, Booking):
-            method, request = "AddBooking", AddBookingRequest(booking=booking_to_proto(event))
+            method, request = "AddBooking", AddBookingRequest(booking=_booking_to_proto(event))
         else:
             method, request = "ChangeBill", ChangeBillRequest(event=event_to_proto(event))
         request.order_id, request.operator = record.order_id, OPERATOR
@@ -290,6 +292,11 @@ class Bookkeeper(Owner):
                 self._desk.reports.append(Report(start_ms, end_ms, sums))
                 self._deeds.add(Deed.REPORTED)
                 start_ms = end_ms
+
+
+def _booking_to_proto(booking: Booking) -> ledger_pb2.Booking:
+    fields = fields_of(booking)
+    return ledger_pb2.Booking(**{fields.pop("type"): fields})
 
 
 def _is_short(record: OrderRecord, account: Account) -> bool:

@@ -15,7 +15,7 @@ import msgspec
 from shop_rules.accounts.audit import through_provider
 from shop_rules.convert import order_record_from_proto
 from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings.schema import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe
+from shop_rules.settings.schema import OnCollection, Prepayment, ShopSettings, Stripe, Tax
 from tests.support.chaos.checker import Violation, check_orders
 from tests.support.chaos.history import APPROVED, PENDING, REJECTED, Exchange, History, PaymentMethod
 from tests.support.chaos.live.bank import Bank
@@ -37,6 +37,7 @@ from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
 from tests.support.speed import PATIENCE
 from tests.support.waiting import eventually
+from utils.domain.delivery import DeliveryOption
 from utils.domain.order import UnpaidLimits
 from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.pb.fulfilment_pb2_grpc import FulfilmentServiceStub
@@ -50,6 +51,7 @@ SETTINGS = ShopSettings(
     email=OWNER_EMAIL,
     url="https://shop.example",
     delivery=(*ShopSettings().delivery, DeliveryOption(COLLECTION, collect=True)),
+    tax=Tax("0"),
     stripe=Stripe(),
     prepayment=Prepayment("Chaos Books", iban="GB82WEST12345698765432"),
     on_collection=OnCollection(),

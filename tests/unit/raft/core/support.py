@@ -100,6 +100,8 @@ class Bench:
             limits=self.limits,
             may_be_new=may_be_new,
             new_founding_id=new_founding_id,
+            # A test that wants a doubt puts it into the hard state.
+            recovers=False,
         )
 
     def _draw(self, low: int, high: int) -> int:

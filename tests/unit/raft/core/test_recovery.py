@@ -5,6 +5,7 @@ import pytest
 from tests.unit.raft.core.members import leader_with_learner
 from tests.unit.raft.core.support import ELECTION_TICKS, FIVE, HEARTBEAT_TICKS, Bench, entries_of, leader
 from utils.raft.core.configuration import Remove
+from utils.raft.core.core import RaftCore
 from utils.raft.core.messages import (
     AppendEntriesRequest,
     AppendEntriesResponse,
@@ -19,6 +20,7 @@ from utils.raft.core.messages import (
     TimeoutNowRequest,
 )
 from utils.raft.core.ready import HardState, RaftRole
+from utils.raft.core.replication import CoreLimits
 from utils.raft.errors import TransferFailedError
 
 NONE, UNCONFIRMED, EMPTY, DAMAGED = Doubt
@@ -302,3 +304,30 @@ def test_a_node_that_knows_no_voters_stays_in_doubt() -> None:
     bench = in_doubt(DAMAGED, voters=())
     request = AppendEntriesRequest(2, 0, 0, entries_of(2), 0, recovery_id=recovery_id(bench), recovery_index=1)
     assert bench.response_to("b", request, AppendEntriesResponse).doubt is DAMAGED
+
+
+# Defaults
+
+_EMPTY_NODE = {
+    "node_id": "a",
+    "voters": dict.fromkeys("abc", ""),
+    "hard_state": HardState(),
+    "snapshot": RaftSnapshot(),
+    "base": LogBase(),
+    "entries": (),
+    "random_ticks": max,
+    "election_ticks": ELECTION_TICKS,
+    "heartbeat_ticks": HEARTBEAT_TICKS,
+    "limits": CoreLimits(),
+}
+
+
+def test_a_core_that_starts_with_nothing_is_in_doubt_although_its_owner_does_not_say_so() -> None:
+    core = RaftCore(**_EMPTY_NODE, may_be_new=False, new_founding_id=ID)
+    assert core.doubt is EMPTY
+
+
+@pytest.mark.parametrize("given", [{"may_be_new": False}, {"new_founding_id": ID}])
+def test_an_owner_cannot_switch_a_check_off_by_omitting_its_argument(given: dict[str, int]) -> None:
+    with pytest.raises(TypeError, match="missing 1 required"):
+        RaftCore(**_EMPTY_NODE, **given)

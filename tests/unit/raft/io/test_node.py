@@ -162,11 +162,11 @@ async def test_a_node_accepts_the_calls_of_a_transport_with_direct_connections()
     node = RaftNode(config, Journal(), storage=MemoryStorage(), transport=MemoryNetwork().transport("node_1"))
     async with asyncio.timeout(_WAIT_S):
         await node.start()
-        assert not node.is_stranger("node_4")
+        assert not node.is_known_non_member("node_4")
         node.receive([RaftMessage("node_2", "node_1", AppendEntriesRequest(1, 0, 0, (), 0))], direct_port=9)
         while node.status.leader_id != "node_2":
             await node.changed()
-        assert [node.is_stranger(sender) for sender in ("node_3", "node_4")] == [False, True]
+        assert [node.is_known_non_member(sender) for sender in ("node_3", "node_4")] == [False, True]
         await node.stop()
 
 

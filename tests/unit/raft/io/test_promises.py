@@ -6,7 +6,7 @@ from tests.support.journal import Journal
 from tests.unit.raft.io.disks import HeldStorage
 from tests.unit.raft.io.memory import MemoryNetwork
 from utils.raft.config import RaftConfig
-from utils.raft.core.messages import RaftMessage, RequestVoteRequest, RequestVoteResponse
+from utils.raft.core.messages import Doubt, RaftMessage, RequestVoteRequest, RequestVoteResponse
 from utils.raft.core.ready import HardState
 from utils.raft.io.node import RaftNode
 
@@ -40,6 +40,6 @@ async def test_a_vote_is_sent_only_when_it_is_durable(held: HeldStorage) -> None
         disk.let.release()
         for _ in range(2):
             [response] = await sent.get()
-            assert response.body == RequestVoteResponse(5, granted=True)
-            assert disk.hard_state == HardState(5, "node_2")
+            assert response.body == RequestVoteResponse(5, granted=True, doubt=Doubt.EMPTY)
+            assert disk.hard_state == HardState(5, "node_2", Doubt.EMPTY)
         await node.stop()

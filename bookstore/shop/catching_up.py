@@ -1,0 +1,52 @@
+"""Keeps a live shop from selling and packing after a restore or a loss of data, until its owner has caught up.
+
+Such a shop offers copies that it has sold since, and lists orders that it has shipped. The owner can still record
+shipments, payments, refunds and stock counts, because that is how they catch up.
+"""
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from bookstore.shop import settings
+from bookstore.shop.books.levels import DISPLAY_TIMEOUT_S
+from bookstore.shop.confirmation import require_confirmation
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import RefusedError, ShopError
+from shop_rules.settings import stored
+from shop_rules.settings.schema import ShopSettings
+
+WAITING: Final = "The shop's latest changes are lost, so it sells and packs nothing until you have caught up."
+STEPS: Final = (
+    "Record again the parcels that you shipped, the payments that you received and the money that you returned.",
+    "Look for lost orders among your emails about new orders, and contact those customers.",
+    "Count the books that you sold or received, and repeat any changes to books and settings.",
+    "Erase again any customers whom you had erased.",
+)
+HOW: Final = "Open the back office for the steps, or run `bookstore settings reopen`."
+
+
+def require_caught_up(current: ShopSettings) -> None:
+    """Raises RefusedError."""
+    if current.is_catching_up:
+        raise RefusedError(f"{WAITING} {HOW}")
+
+
+def is_known_to_wait(shop: Shop) -> bool:
+    """Returns False if the database does not say, so that orders can be packed while it is down."""
+    try:
+        return bool(shop.run(shop.database.read, stored.CATCHING_UP_KEY, timeout_s=DISPLAY_TIMEOUT_S).value)
+    except ShopError:
+        return False
+
+
+def reopen(shop: Shop, *, confirm: str = "") -> bool:
+    """Lets the shop sell and pack again. Returns False if it was not waiting. Raises UnconfirmedError."""
+    preview = settings.preview_change(shop, lambda current: replace(current, is_catching_up=False))
+    if not preview.before.is_catching_up:
+        return False
+    steps = (f"{number}. {step}" for number, step in enumerate(STEPS, 1))
+    consequence = "\n".join(("Confirm that the stock and the orders are right, and that you have done this:", *steps))
+    require_confirmation(confirm, name=preview.before.name, consequence=consequence)
+    settings.apply_settings(shop, preview)
+    return True

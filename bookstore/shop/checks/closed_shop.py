@@ -1,0 +1,13 @@
+"""Says why a live shop takes no orders although its owner has not paused it."""
+
+from bookstore.shop import catching_up
+from shop_rules.settings.schema import ShopSettings
+
+
+def reasons(settings: ShopSettings) -> list[str]:
+    found = []
+    if settings.is_catching_up:
+        found.append(f"{catching_up.WAITING} {catching_up.HOW}")
+    if not settings.payment_methods:
+        found.append("The shop is live, but has no payment method, so it takes no online orders.")
+    return found

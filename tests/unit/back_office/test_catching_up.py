@@ -1,0 +1,58 @@
+"""A restored shop waits until its owner has confirmed its stock and orders."""
+
+from pathlib import Path
+
+import pytest
+
+from bookstore.backup.restore import restored_database
+from bookstore.shop import catching_up
+from bookstore.shop.books import catalogue
+from bookstore.shop.fulfilment import packing
+from bookstore.shop.settings import read_settings
+from shop_rules.settings.schema import ShopSettings
+from tests.support.back_office.local_office import LocalOffice
+from tests.support.back_office.selling import LIVE, copies, sell
+from tests.support.back_office.stocking import HOBBIT
+from tests.support.wording import Containing
+from tests.unit.bookstore.example_settings import store
+
+
+def restore(office: LocalOffice, settings: ShopSettings) -> None:
+    store(office.shop, settings)
+    machine = office.database.machine
+    machine.restore(restored_database(machine.snapshot()))
+
+
+def test_a_restored_demonstration_does_not_wait(office: LocalOffice) -> None:
+    restore(office, ShopSettings(name="Moor Books"))
+    assert read_settings(office.shop) == ShopSettings(name="Moor Books")
+
+
+@pytest.mark.usefixtures("executors")
+def test_a_restored_shop_sells_only_after_its_owner_has_typed_its_name(office: LocalOffice) -> None:
+    catalogue.add_book(office.shop, "Kelp", price="12.50", copies="1", isbn=HOBBIT)
+    restore(office, LIVE)
+    assert office.get("/office/orders/").text == Containing("Do not pack orders yet", "Catch up and reopen")
+    assert ("sells and packs nothing" in sell(office).text, copies(office)) == (True, 1)
+
+    steps = office.get("/office/settings/catch-up")
+    assert steps.text == Containing("sells and packs nothing", "Record again the parcels")
+    asked = office.submit(steps, "Reopen the shop", confirm="yes")
+    assert ("“yes” is not “Bookstore”" in asked.text, read_settings(office.shop).is_paused) == (True, True)
+    assert "Reopened the shop." in office.submit(asked, "Confirm", confirm="Bookstore").text
+    assert read_settings(office.shop) == LIVE
+
+
+def test_a_restored_shop_packs_nothing_but_records_what_has_left(office: LocalOffice, tmp_path: Path) -> None:
+    left, waiting = office.queue.paid_order(), office.queue.paid_order()
+    restore(office, LIVE)
+    result = packing.pack(office.shop, tmp_path, operator="Mia")
+    assert (result.page, result.notes[0]) == (None, Containing(f"Order {left} was not packed", "may have left already"))
+    assert f"Your order {left}" not in office.get("/office/orders/slips").text
+
+    asked = office.submit(office.get(f"/office/orders/{left}"), "Mark as shipped")
+    assert ("only to record what you have done" in asked.text, office.queue.record(left).is_sent) == (True, False)
+    office.submit(asked, "Confirm", confirm=left)
+    catching_up.reopen(office.shop, confirm=LIVE.name)
+    slips = office.get("/office/orders/slips").text
+    assert (f"Your order {left}" in slips, f"Your order {waiting}" in slips) == (False, True)
