@@ -7,11 +7,11 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+from bookstore.book_lists.choices import Choices
+from bookstore.book_lists.rows import BookRows, UnclearListError
 from bookstore.cli import book_questions, book_stock
 from bookstore.cli.book_output import NOT_APPLIED, SHOWN_MAX, console, describe_change, print_first, progress_bar, warn
 from bookstore.cli.nodes import Commands, addressed_nodes, operator_of
-from bookstore.shop.book_lists.choices import Choices
-from bookstore.shop.book_lists.rows import BookRows, UnclearListError
 from bookstore.shop.books import imports
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError

@@ -1,20 +1,8 @@
 """The errors of shop operations. Their messages are written for the shop's owner."""
 
+from bookstore.errors import InvalidInputError, ShopError
 
-class ShopError(Exception):
-    """`code` is the gRPC status if a service reported the error.
-
-    `argument` names an argument that can fix the error.
-    """
-
-    def __init__(self, message: str, *, code: str = "", argument: str = "") -> None:
-        super().__init__(message)
-        self.code = code
-        self.argument = argument
-
-
-class InvalidInputError(ShopError):
-    """An argument or an imported file is invalid."""
+__all__ = ["InvalidInputError", "NotConfiguredError", "NotFoundError", "RefusedError", "ShopError", "UnavailableError"]
 
 
 class NotFoundError(ShopError):

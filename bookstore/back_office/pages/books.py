@@ -13,8 +13,8 @@ from msgspec.structs import replace
 from bookstore.back_office import forms
 from bookstore.back_office.context import operator, record, settings, shop
 from bookstore.back_office.stock_display import WAIT_S, levels_of, stock_text
-from bookstore.shop.book_lists.layouts import FIELDS
-from bookstore.shop.book_lists.problems import FieldsError
+from bookstore.book_lists.layouts import FIELDS
+from bookstore.book_lists.problems import FieldsError
 from bookstore.shop.books import (
     browsing,
     catalogue,

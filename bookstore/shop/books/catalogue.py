@@ -11,13 +11,13 @@ from typing import Any, Final, TypedDict, Unpack
 
 from msgspec.structs import replace
 
+from bookstore.book_lists import names
+from bookstore.book_lists.currencies import prices_in
+from bookstore.book_lists.rows import BookRow, read_fields
 from bookstore.shop import storage
-from bookstore.shop.book_lists import names
-from bookstore.shop.book_lists.changes import Comparison
-from bookstore.shop.book_lists.currencies import prices_in
-from bookstore.shop.book_lists.rows import BookRow, read_fields
 from bookstore.shop.books import catalogue_cache
 from bookstore.shop.books.browsing import low_stock
+from bookstore.shop.books.comparison import Comparison
 from bookstore.shop.books.lookup import find_book, search
 from bookstore.shop.books.stock import StockChange, adjust_stock
 from bookstore.shop.connection import TIMEOUT_S, Shop

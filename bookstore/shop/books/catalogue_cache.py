@@ -14,8 +14,8 @@ from typing import Final
 
 from sortedcontainers import SortedList
 
+from bookstore.book_lists import names
 from bookstore.shop import storage
-from bookstore.shop.book_lists import names
 from bookstore.shop.books import lookup
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import UnavailableError

@@ -10,14 +10,14 @@ from typing import IO, Final
 
 import msgspec
 
+from bookstore.book_lists.choices import Choices
+from bookstore.book_lists.currencies import prices_in
+from bookstore.book_lists.memory import Memory, Recall
+from bookstore.book_lists.outline import Outline, outline_of
+from bookstore.book_lists.rows import BookRows, read_rows
+from bookstore.book_lists.shop_locale import shop_in
+from bookstore.book_lists.tables import read_tables
 from bookstore.shop import storage
-from bookstore.shop.book_lists.choices import Choices
-from bookstore.shop.book_lists.currencies import prices_in
-from bookstore.shop.book_lists.memory import Memory, Recall
-from bookstore.shop.book_lists.outline import Outline, outline_of
-from bookstore.shop.book_lists.rows import BookRows, read_rows
-from bookstore.shop.book_lists.shop_locale import shop_in
-from bookstore.shop.book_lists.tables import read_tables
 from bookstore.shop.books import catalogue_cache, deliveries, totals
 from bookstore.shop.books.import_preview import (
     ImportPreview,

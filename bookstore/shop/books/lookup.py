@@ -3,10 +3,10 @@
 import re
 from collections.abc import Callable, Sequence
 
-from bookstore.shop.book_lists import names
-from bookstore.shop.book_lists.matching import candidates
-from bookstore.shop.book_lists.problems import CellError
-from bookstore.shop.book_lists.rows import read_isbn
+from bookstore.book_lists import names
+from bookstore.book_lists.problems import CellError
+from bookstore.book_lists.rows import read_isbn
+from bookstore.shop.books.matching import candidates
 from bookstore.shop.errors import InvalidInputError, NotFoundError
 from bookstore.shop.shop_book import ShopBook
 from utils.domain import spelling

@@ -10,7 +10,7 @@ from typing import IO, Any, Final
 
 from msgspec.structs import replace
 
-from bookstore.shop.book_lists.encodings import unicode_encoding
+from bookstore.book_lists.encodings import unicode_encoding
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.settings_file import values
 from bookstore.shop.settings_file.problems import SettingsProblem, problem, problem_of

@@ -7,9 +7,9 @@ from decimal import Decimal
 
 import pytest
 
-from bookstore.shop.book_lists import texts
-from bookstore.shop.book_lists.cells import BrokenCell, Cell, FileTable, FileTables
-from bookstore.shop.book_lists.rows import BookRow, BookRows, read_fields, read_rows
+from bookstore.book_lists import texts
+from bookstore.book_lists.cells import BrokenCell, Cell, FileTable, FileTables
+from bookstore.book_lists.rows import BookRow, BookRows, read_fields, read_rows
 from bookstore.shop.errors import InvalidInputError
 from shop_rules.catalogue.attributes import DETAIL_FIELDS
 from shop_rules.catalogue.details import BookDetails, encode

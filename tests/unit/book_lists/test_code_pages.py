@@ -4,7 +4,7 @@ import io
 
 import pytest
 
-from bookstore.shop.book_lists.code_pages import guess
+from bookstore.book_lists.code_pages import guess
 from bookstore.shop.books.imports import read_list
 from tests.unit.book_lists.reading import values
 

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.shop.book_lists import cells
-from bookstore.shop.book_lists.delimited import SEPARATORS
-from bookstore.shop.book_lists.rows import read_rows
-from bookstore.shop.book_lists.tables import BYTES_MAX, BrokenCell, Row, read_tables
+from bookstore.book_lists import cells
+from bookstore.book_lists.delimited import SEPARATORS
+from bookstore.book_lists.rows import read_rows
+from bookstore.book_lists.tables import BYTES_MAX, BrokenCell, Row, read_tables
 from bookstore.shop.errors import InvalidInputError
 from tests.support.wording import Containing
 

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
+from bookstore.book_lists.rows import BookRow, BookRows
 from bookstore.shop import storage
-from bookstore.shop.book_lists.rows import BookRow, BookRows
 from bookstore.shop.books import catalogue, imports
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from bookstore.shop.book_lists.rows import BookRow
+from bookstore.book_lists.rows import BookRow
 from bookstore.shop.books.catalogue import EDITABLE, BookFields
 from shop_rules.catalogue import CatalogueBook
 from shop_rules.catalogue.attributes import ATTRIBUTES, PUBLIC_FIELDS, TEXT_FIELDS, AddedAttributes
