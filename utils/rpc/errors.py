@@ -33,6 +33,8 @@ class ServiceError(Exception):
     outcome_unknown = False
     # True if the callee may just not be up (utils/observe/startup.py).
     is_outage: ClassVar[bool] = False
+    # True if the caller has stopped waiting. Unlike a refused connection, that does not show that the callee is down.
+    timed_out = False
 
     def __init__(self, message: str, **metadata: str) -> None:
         super().__init__(message)
@@ -111,6 +113,7 @@ class NotLeader(Unavailable):
 class DeadlineExceeded(ServiceError):
     grpc_code = code_pb2.DEADLINE_EXCEEDED
     is_outage = True
+    timed_out = True
     outcome_unknown = True
 
 

@@ -118,7 +118,7 @@ class Peer:
             error.outcome_unknown = False
             raise error
         if self._is_handshake_overdue():
-            raise unreachable(self.address, "still connecting", outcome_unknown=False)
+            raise unreachable(self.address, "still connecting", outcome_unknown=False, timed_out=True)
         return await self._live_stream().call(method, request, timeout_s * self._starvation.factor, calls)
 
     def ping(self) -> None:

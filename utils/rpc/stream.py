@@ -124,7 +124,7 @@ class Stream:
         if self._late is None:
             self._late = self._loop.call_later(LATE_S * self._starvation.factor, self._report_late)
 
-    def close(self, why: str = CLOSED) -> None:
+    def close(self, why: str = CLOSED, *, timed_out: bool = False) -> None:
         if self.closed:
             return
         self.closed = True
@@ -135,13 +135,14 @@ class Stream:
             metrics.record("bookstore.connections.open", -1)
         for future in self._pending.values():
             if not future.done():
-                future.set_exception(unreachable(self._address, why, outcome_unknown=self.has_connected))
+                error = unreachable(self._address, why, outcome_unknown=self.has_connected, timed_out=timed_out)
+                future.set_exception(error)
         self._pending.clear()
 
-    def _fail(self, why: str) -> None:
+    def _fail(self, why: str, *, timed_out: bool = False) -> None:
         if not self.closed:
             self._health.failed_at = self._loop.time()
-            self.close(why)
+            self.close(why, timed_out=timed_out)
 
     def _time_out(self, call_id: int, method: str, timeout_s: float) -> None:
         call = self._pending.get(call_id)
@@ -183,11 +184,11 @@ class Stream:
         now += PING_INTERVAL_S / 10
         stretch = self._health.stretch
         if self._is_connecting() and now - self._opened_at > CONNECT_WAIT_S * stretch:
-            self._fail(f"not connected after {CONNECT_WAIT_S * stretch} s")
+            self._fail(f"not connected after {CONNECT_WAIT_S * stretch} s", timed_out=True)
         elif now - self._silent_since > SILENCE_S_MAX * stretch:
             self.fell_silent = True
             self._health.silences.gave_up(self._address)
-            self._fail(f"silent for {SILENCE_S_MAX * stretch} s")
+            self._fail(f"silent for {SILENCE_S_MAX * stretch} s", timed_out=True)
         else:
             self.ping()
 
@@ -294,7 +295,8 @@ class Stream:
             self._health.is_late = False
 
 
-def unreachable(address: str, why: str, *, outcome_unknown: bool) -> Unreachable:
+def unreachable(address: str, why: str, *, outcome_unknown: bool, timed_out: bool = False) -> Unreachable:
     error = Unreachable(f"{address} is unavailable: {why}")
     error.outcome_unknown = outcome_unknown
+    error.timed_out = timed_out
     return error

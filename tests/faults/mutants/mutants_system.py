@@ -87,10 +87,10 @@ def trusts_an_unanswered_stream(patch: pytest.MonkeyPatch) -> None:
     """Mutant: the first request on a connection counts as not delivered if its response is lost."""
     close = Stream.close
 
-    def close_as_unconnected(self: Stream, *why: str) -> None:
+    def close_as_unconnected(self: Stream, *why: str, timed_out: bool = False) -> None:
         has_connected = self.has_connected
         self.has_connected = self._has_response.is_set()
-        close(self, *why)
+        close(self, *why, timed_out=timed_out)
         self.has_connected = has_connected
 
     patch.setattr(Stream, "close", close_as_unconnected)

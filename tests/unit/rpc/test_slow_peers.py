@@ -113,8 +113,9 @@ def test_fragments_cannot_exceed_the_limit_of_a_message() -> None:
 async def seconds_to_notice_silence(network: MemoryNetwork, channel: Channel) -> float:
     network.delays["caller", "payment"] = SILENT
     began = now()
-    with pytest.raises(errors.Unreachable, match="silent"):
+    with pytest.raises(errors.Unreachable, match="silent") as raised:
         await echo(channel, "a", timeout_s=60)
+    assert raised.value.timed_out
     del network.delays["caller", "payment"]
     return now() - began
 
