@@ -12,10 +12,6 @@ from suggestions.listings import Listings
 from utils.db_client.client import DatabaseClient, DatabaseEntry
 from utils.db_client.keys import DETAILS_PREFIX
 from utils.db_client.watch import Watcher
-from utils.observe.logging import get_logger
-from utils.storage.formats import FormatTooNewError
-
-log = get_logger()
 
 CURRENT_S: Final = 10.0
 _PREFIXES: Final = (stored.PREFIX, DETAILS_PREFIX)
@@ -63,12 +59,7 @@ class LiveCatalogue:
         return [sample for key, sample in self._samples.items() if key not in self._edited_samples]
 
     def is_shop_live(self) -> bool:
-        """Whether the shop takes real payments. It is assumed to if its settings are unreadable."""
-        try:
-            return stored.decode(self._settings).is_live
-        except (FormatTooNewError, ValueError) as error:
-            log.warning("the shop's settings cannot be read: counting only real sales", cause=str(error))
-            return True
+        return stored.may_be_live(self._settings)
 
     def id_of(self, key: str) -> str:
         """Returns the id of the book with this key, even if the book has been removed."""

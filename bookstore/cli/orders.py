@@ -41,7 +41,6 @@ set PAYMENT_SERVICE to pack card orders.
 """
 
 import argparse
-import functools
 import os
 import sys
 from dataclasses import dataclass
@@ -179,13 +178,12 @@ def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
             if_empty = f"Packing list {arguments.again} has no parcels: `orders show` names an order's list."
             _show_packing(packing.reprint(shop, slips_folder, arguments.again, read_settings_or_warn(shop)), if_empty)
         case "pack":
-            show = functools.partial(_show_packing, if_empty="There is nothing to pack.")
             only = arguments.order_id or None
             settings = read_settings_or_warn(shop)
-            packing.pack(shop, slips_folder, operator=operator, only=only, deliver=show, settings=settings)
+            packing.pack(shop, slips_folder, operator=operator, only=only, deliver=_show_packing, settings=settings)
         case "slips":
             result = packing.save_slips(shop, slips_folder, arguments.order_id or None, read_settings_or_warn(shop))
-            _show_packing(result, "There is nothing to pack.")
+            _show_packing(result)
         case "unsend":
             ids = arguments.order_id
             name = arguments.packing_list
@@ -202,8 +200,11 @@ def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
             arguments.change(shop, arguments, operator)
 
 
-def _show_packing(result: packing.PackingResult, if_empty: str) -> None:
-    last = f"The packing slips are ready. Open and print {result.page.as_uri()}" if result.page else if_empty
+def _show_packing(result: packing.PackingResult, if_empty: str = "There is nothing to pack.") -> None:
+    if result.page:
+        last = f"The packing slips are ready. Open and print {result.page.as_uri()}"
+    else:
+        last = "No packing slips were written." if result.notes else if_empty
     # The packing list cannot be resumed once this function returns, so flush to make sure that the user sees the path.
     print(*result.notes, last, sep="\n", flush=True)
 

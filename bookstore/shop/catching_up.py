@@ -11,10 +11,11 @@ from msgspec.structs import replace
 from bookstore.shop import settings
 from bookstore.shop.books.levels import DISPLAY_TIMEOUT_S
 from bookstore.shop.confirmation import require_confirmation
-from bookstore.shop.connection import Shop
-from bookstore.shop.errors import RefusedError, ShopError
+from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.errors import NotConfiguredError, NotFoundError, RefusedError, ShopError
 from shop_rules.settings import stored
 from shop_rules.settings.schema import ShopSettings
+from utils.pb.fulfilment_pb2 import CheckShipmentsRequest
 
 WAITING: Final = "The shop's latest changes are lost, so it sells and packs nothing until you have caught up."
 STEPS: Final = (
@@ -32,12 +33,33 @@ def require_caught_up(current: ShopSettings) -> None:
         raise RefusedError(f"{WAITING} {HOW}")
 
 
-def is_known_to_wait(shop: Shop) -> bool:
-    """Returns False if the database does not say, so that orders can be packed while it is down."""
+def packing_obstacle(shop: Shop) -> str:
+    """Returns why an order that is listed as not shipped may have left already, or "". Raises ShopError.
+
+    Only the database knows whether the owner has caught up. Without it, the queue says whether it has ever lost
+    changes, so that a shop that has not can go on packing.
+    """
     try:
-        return bool(shop.run(shop.database.read, stored.CATCHING_UP_KEY, timeout_s=DISPLAY_TIMEOUT_S).value)
-    except ShopError:
-        return False
+        flag = shop.run(shop.database.read, stored.CATCHING_UP_KEY, timeout_s=DISPLAY_TIMEOUT_S)
+    except NotFoundError:
+        return ""
+    except ShopError as error:
+        if not _may_lack_shipments(shop):
+            return ""
+        remedy = "Add --database-nodes" if isinstance(error, NotConfiguredError) else "Try again when it responds"
+        return f"only the database can confirm that the shop is not catching up after a restore. {remedy}"
+    return "the shop's latest changes are lost. Catch up and reopen the shop first" if flag.value else ""
+
+
+def _may_lack_shipments(shop: Shop) -> bool:
+    try:
+        response = shop.run(shop.fulfilment.CheckShipments, CheckShipmentsRequest(), timeout=TIMEOUT_S)
+    except ShopError as error:
+        if error.code != "unimplemented":
+            raise
+        # A queue of release 1.5 cannot tell.
+        return True
+    return bool(response.may_be_incomplete)
 
 
 def reopen(shop: Shop, *, confirm: str = "") -> bool:

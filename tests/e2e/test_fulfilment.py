@@ -61,7 +61,7 @@ def test_an_order_is_packed_sent_and_its_customer_erased(
     assert all(text in page.read_text() for text in ("Grace Hopper", TITLE, "Ring twice.", "Wrap it"))
     assert order_id not in page.read_text(), "the id would show the gift's price"
     assert http.get(f"/v2/orders/{order_id}").json()["sentAt"]
-    assert "nothing to pack" in run(system, "pack", order_id)
+    assert "No packing slips" in run(system, "pack", order_id)
     run(system, "export", str(tmp_path / "orders.csv"), "--id", order_id)
     (exported,) = csv.DictReader((tmp_path / "orders.csv").read_text("utf-8-sig").splitlines())
     assert exported["sent"]

@@ -75,6 +75,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "SumSales": _OWNER,
         "SumEntries": _OWNER,
         "ReopenPeriod": (OPERATOR,),
+        "CheckShipments": _OWNER,
         "SumCommitted": _OWNER,
         "MarkSent": _OWNER,
         "MarkReady": _OWNER,

@@ -55,6 +55,11 @@ class FulfilmentServiceStub:
                 request_serializer=utils_dot_pb_dot_fulfilment__pb2.ReopenPeriodRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_fulfilment__pb2.ReopenPeriodResponse.FromString,
                 _registered_method=True)
+        self.CheckShipments = channel.unary_unary(
+                '/bookstore.v1.FulfilmentService/CheckShipments',
+                request_serializer=utils_dot_pb_dot_fulfilment__pb2.CheckShipmentsRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_fulfilment__pb2.CheckShipmentsResponse.FromString,
+                _registered_method=True)
         self.SumCommitted = channel.unary_unary(
                 '/bookstore.v1.FulfilmentService/SumCommitted',
                 request_serializer=utils_dot_pb_dot_fulfilment__pb2.SumCommittedRequest.SerializeToString,
@@ -127,6 +132,13 @@ class FulfilmentServiceServicer:
 
     def ReopenPeriod(self, request, context):
         """Reopens the time that is closed although it has not passed yet, by the leader's clock. No entry changes.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def CheckShipments(self, request, context):
+        """Needs no other store, so it tells whether orders may be packed while the database is down.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -218,6 +230,11 @@ def add_FulfilmentServiceServicer_to_server(servicer, server):
                     servicer.ReopenPeriod,
                     request_deserializer=utils_dot_pb_dot_fulfilment__pb2.ReopenPeriodRequest.FromString,
                     response_serializer=utils_dot_pb_dot_fulfilment__pb2.ReopenPeriodResponse.SerializeToString,
+            ),
+            'CheckShipments': grpc.unary_unary_rpc_method_handler(
+                    servicer.CheckShipments,
+                    request_deserializer=utils_dot_pb_dot_fulfilment__pb2.CheckShipmentsRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_fulfilment__pb2.CheckShipmentsResponse.SerializeToString,
             ),
             'SumCommitted': grpc.unary_unary_rpc_method_handler(
                     servicer.SumCommitted,
@@ -374,6 +391,33 @@ class FulfilmentService:
             '/bookstore.v1.FulfilmentService/ReopenPeriod',
             utils_dot_pb_dot_fulfilment__pb2.ReopenPeriodRequest.SerializeToString,
             utils_dot_pb_dot_fulfilment__pb2.ReopenPeriodResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CheckShipments(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.FulfilmentService/CheckShipments',
+            utils_dot_pb_dot_fulfilment__pb2.CheckShipmentsRequest.SerializeToString,
+            utils_dot_pb_dot_fulfilment__pb2.CheckShipmentsResponse.FromString,
             options,
             channel_credentials,
             insecure,

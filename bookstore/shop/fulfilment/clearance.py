@@ -6,7 +6,7 @@
 | A test card has paid, and the shop's address is not on loopback. | The order stays. The owner refunds it. |
 | A test card has paid, and the settings cannot be read. | The order stays until they can. |
 | The shop is catching up after a restore. | The order may have left. The owner confirms its number to record that. |
-| The same, but the database is down, or its address is not given. | The wait is not noticed, so the order may leave. |
+| The database is down, or its address is not given. | The same, but only if the shop was ever restored. |
 
 An override is recorded with the operator's name, so the order's history shows it.
 """
@@ -15,7 +15,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from bookstore.shop import catching_up
+from bookstore.shop.catching_up import packing_obstacle
 from bookstore.shop.confirmation import require_confirmation
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError, RefusedError, ShopError
@@ -33,17 +33,17 @@ _OPERATOR_LENGTH_MAX: Final = 100
 class Clearance:
     """The causes that keep orders in the shop, by order id. The owner can override only those in `doubts`.
 
-    While the shop `is_catching_up`, each order needs the owner's confirmation.
+    `catching_up` is a cause that applies to all orders, and each then needs the owner's confirmation.
     """
 
     refusals: Mapping[str, str]
     doubts: Mapping[str, str]
-    is_catching_up: bool = False
+    catching_up: str = ""
 
     def obstacle(self, record: OrderRecord) -> str:
         """Returns "" if the order may leave with its batch."""
-        if self.is_catching_up and not record.is_sent:
-            return "the shop's latest changes are lost, so it may have left already. Catch up and reopen the shop first"
+        if self.catching_up and not record.is_sent:
+            return f"it may have left already, because {self.catching_up}"
         if doubt := self.doubts.get(record.order_id):
             return f"{doubt}. To override this check, mark the order by itself"
         return self.refusals.get(record.order_id, "")
@@ -54,8 +54,7 @@ def check_clearance(shop: Shop, records: Iterable[OrderRecord]) -> Clearance:
     leaving = [record for record in records if not record.is_sent]
     refusals = _test_card_refusals(shop, leaving)
     doubts = unconfirmed_payments(shop, [record for record in leaving if record.order_id not in refusals])
-    is_catching_up = bool(leaving) and catching_up.is_known_to_wait(shop)
-    return Clearance(refusals=refusals, doubts=doubts, is_catching_up=is_catching_up)
+    return Clearance(refusals=refusals, doubts=doubts, catching_up=packing_obstacle(shop) if leaving else "")
 
 
 def require_clearance(shop: Shop, record: OrderRecord, *, operator: str, confirm: str) -> str:
@@ -67,9 +66,10 @@ def require_clearance(shop: Shop, record: OrderRecord, *, operator: str, confirm
     if refusal := clearance.refusals.get(record.order_id):
         raise RefusedError(f"order {record.number} must stay in the shop: {refusal}")
     consequences = []
-    if clearance.is_catching_up:
+    if clearance.catching_up:
         consequences.append(
-            f"{catching_up.WAITING} Mark order {record.number} only to record what you have done already."
+            f"Order {record.number} may have left already, because {clearance.catching_up}. "
+            "Mark it now only to record what you have done already."
         )
     if doubt := clearance.doubts.get(record.order_id):
         consequences.append(

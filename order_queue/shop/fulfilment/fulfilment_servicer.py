@@ -64,6 +64,14 @@ class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         sales = sales_from(one for one in sums if one.is_simulated != has_real_money)
         return pb.SumSalesResponse(sales=[fields_of(sale) for sale in sales])
 
+    async def CheckShipments(
+        self, request: pb.CheckShipmentsRequest, context: CallContext
+    ) -> pb.CheckShipmentsResponse:
+        await self._replica.confirm_leadership(context)
+        has_been_live = self._machine.test_below > 0
+        # Only a restore and an accepted loss of the queue give the invoices a series.
+        return pb.CheckShipmentsResponse(may_be_incomplete=has_been_live and bool(self._machine.ledger.series))
+
     async def SumCommitted(self, request: pb.SumCommittedRequest, context: CallContext) -> pb.SumCommittedResponse:
         """Counts each order exactly once, in a state that it had during the call. Raises Unavailable if it cannot."""
         wanted = set(request.book_keys)

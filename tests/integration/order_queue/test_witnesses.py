@@ -18,12 +18,14 @@ from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.servicer import SKIPPED_INDEXES
 from order_queue.witnesses.stand_in_marks import StandInMarks
 from shop_rules.record.order_number import order_number
+from shop_rules.settings import stored
 from tests.integration.order_queue.stores import DATABASE, EXECUTORS, KEY, QUEUE, Stores
 from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer
 from tests.support.wording import Containing
 from utils.identity.spiffe import Identity
 from utils.pb import witness_pb2 as pb
+from utils.pb.fulfilment_pb2 import CheckShipmentsRequest
 from utils.raft.errors import NotLeaderError
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unavailable, Unimplemented
 from utils.storage.format_levels import FIRST_LEVEL, NEWEST_LEVEL
@@ -106,6 +108,18 @@ async def test_the_queue_restores_its_orders_and_uses_no_number_again(stores: St
     copy = ShopMachine()
     copy.restore(machine.snapshot())
     assert copy.skipped == machine.skipped
+
+
+@pytest.mark.parametrize("is_live", [True, False])
+async def test_a_live_shop_waits_for_its_owner_after_the_loss_of_the_queue_alone(stores: Stores, is_live: bool) -> None:
+    await stores.propose(commands.SetLive(live=is_live))
+    await stores.sell(1)
+    await stores.verdict()
+    stores.lose(QUEUE)
+    await stores.accept(QUEUE)
+    settings = stored.decode({key: entry.value for key, entry in stores.database.keyspace.stored.items()})
+    shipments = await stores.queue.call("CheckShipments", CheckShipmentsRequest())
+    assert (settings.is_catching_up, shipments.may_be_incomplete) == (is_live, is_live)
 
 
 @pytest.mark.parametrize(

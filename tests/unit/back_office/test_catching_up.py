@@ -1,26 +1,33 @@
 """A restored shop waits until its owner has confirmed its stock and orders."""
 
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
-from bookstore.backup.restore import restored_database
+from bookstore.backup.restore import Restored, restored_database, restored_queue
 from bookstore.shop import catching_up
 from bookstore.shop.books import catalogue
 from bookstore.shop.fulfilment import packing
 from bookstore.shop.settings import read_settings
+from order_queue.shop.commands import SetLive
+from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
 from shop_rules.settings.schema import ShopSettings
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.selling import LIVE, copies, sell
 from tests.support.back_office.stocking import HOBBIT
 from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import store
+from utils.rpc.errors import Unavailable, Unimplemented
 
 
 def restore(office: LocalOffice, settings: ShopSettings) -> None:
     store(office.shop, settings)
     machine = office.database.machine
     machine.restore(restored_database(machine.snapshot()))
+    queue = office.queue.harness.machine
+    snapshot, _ = restored_queue(queue.snapshot(), queue.last_command or 0, Restored(mock.Mock()))
+    queue.restore(snapshot)
 
 
 def test_a_restored_demonstration_does_not_wait(office: LocalOffice) -> None:
@@ -56,3 +63,32 @@ def test_a_restored_shop_packs_nothing_but_records_what_has_left(office: LocalOf
     catching_up.reopen(office.shop, confirm=LIVE.name)
     slips = office.get("/office/orders/slips").text
     assert (f"Your order {left}" in slips, f"Your order {waiting}" in slips) == (False, True)
+
+
+@pytest.mark.parametrize(
+    ("is_live", "is_restored", "packs"), [(True, True, False), (True, False, True), (False, True, True)]
+)
+def test_without_the_database_only_a_restored_live_shop_stops_packing(
+    office: LocalOffice, tmp_path: Path, is_live: bool, is_restored: bool, packs: bool
+) -> None:
+    office.queue.harness.commit(SetLive(live=is_live))
+    first, second = office.queue.paid_order("prepayment"), office.queue.paid_order("prepayment")
+    if is_restored:
+        restore(office, LIVE if is_live else ShopSettings())
+
+    with mock.patch.object(office.shop.database, "read", side_effect=Unavailable("no node responds")):
+        result = packing.pack(office.shop, tmp_path, operator="Mia", only=[office.queue.record(first).order_id])
+    assert (office.queue.record(first).is_sent, "Try again" in result.notes[0]) == (packs, not packs)
+
+    # This command has --nodes, but no --database-nodes.
+    printed = office.queue.output("pack", second)
+    assert (office.queue.record(second).is_sent, "--database-nodes" in printed) == (packs, not packs)
+    assert "nothing to pack" not in printed
+
+
+def test_without_the_database_a_queue_of_release_1_5_ships_only_a_confirmed_order(office: LocalOffice) -> None:
+    number = office.queue.paid_order("prepayment")
+    with mock.patch.object(FulfilmentServicer, "CheckShipments", side_effect=Unimplemented("unknown method")):
+        assert office.queue.run("ship", number)[1] == Containing("--database-nodes", f"--confirm {number}")
+        office.queue.output("ship", number, "--confirm", number)
+    assert office.queue.record(number).is_sent

@@ -193,7 +193,7 @@ def test_pack_skips_unpaid_held_and_test_orders_and_says_why(queue: LocalQueue) 
     assert queue.output("pack").splitlines() == [
         Containing("2 orders", "waiting for payment"),
         Containing("1 order", "held"),
-        Containing("nothing to pack"),
+        Containing("No packing slips"),
     ]
     assert f"Order {unpaid} is waiting for payment" in queue.output("pack", unpaid)
     assert queue.output("release", held) == f"Released: {notice.text}\nOrder {held} can be packed.\n"

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from db_node.node import seed
+from db_node.node import _sample_problem, seed
 from db_node.servicer import TEXT_LENGTH_MAX, DatabaseServicer
 from shop_rules.catalogue import load_catalogue
 from tests.support.db_node.primary import STALE, Context, Primary
@@ -305,3 +305,15 @@ async def test_a_shop_that_was_started_without_the_sample_books_never_gets_them(
     # Book A plays one of the shop's own books.
     await seed(primary.consensus, primary.db, [book for book in load_catalogue() if book.title != "Book A"])
     assert primary.consensus.commands == []
+
+
+def test_a_node_with_the_sample_books_says_so_only_in_a_shop_without_them() -> None:
+    machine = Primary().db
+    # Book A has a price, as in a shop that has got its sample books.
+    machine.keyspace.write("price:Book A", 1_000, None)
+    samples = load_catalogue()
+    never_seeded = [book for book in samples if book.title != "Book A"]
+    assert _sample_problem(machine, never_seeded) == "", "a new shop is about to get them"
+    machine.keyspace.write(IDENTITY_KEY, "{}", None)
+    assert "SAMPLE_BOOKS=off" in _sample_problem(machine, never_seeded)
+    assert (_sample_problem(machine, samples), _sample_problem(machine, [])) == ("", "")

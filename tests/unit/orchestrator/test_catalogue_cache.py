@@ -66,6 +66,14 @@ def test_the_cache_is_ready_once_it_has_every_book(shop: CacheOnFakes) -> None:
     assert shop.cache.component().ready
 
 
+def test_a_database_without_any_sample_book_names_the_missing_variable(shop: CacheOnFakes) -> None:
+    shop.database.prices_cents.clear()
+    shop.database.stocks.clear()
+    shop.follower.refresh()
+    component = shop.cache.component()
+    assert (component.ready, "SAMPLE_BOOKS=off" in component.detail) == (False, True)
+
+
 def test_books_are_the_catalogue_with_prices_and_stock(shop: CacheOnFakes) -> None:
     response = shop.listing()
     assert [book["title"] for book in response["books"]] == ["Book A", "Book B"]

@@ -1,7 +1,5 @@
 """LiveCatalogue knows whether the shop takes real payments."""
 
-from structlog.testing import capture_logs
-
 from shop_rules.settings import stored
 from shop_rules.settings.schema import ShopSettings, Stripe
 from suggestions.catalogue import LiveCatalogue
@@ -21,6 +19,4 @@ async def test_the_shop_is_live_as_its_settings_say_and_if_they_are_unreadable()
     assert not await is_live_after({})
     assert await is_live_after(stored.encode(ShopSettings(stripe=Stripe())))
     assert not await is_live_after(stored.encode(ShopSettings()))
-    with capture_logs() as logs:
-        assert await is_live_after({stored.HEADER_KEY: "damaged"})
-    assert [line["log_level"] for line in logs] == ["warning"]
+    assert await is_live_after({stored.HEADER_KEY: "damaged"})
