@@ -22,7 +22,7 @@ from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decide, Vo
 from utils.two_phase_commit.participant import MemoryRecords, ParticipantCore, Phase, Record
 
 
-class Write(msgspec.Struct, frozen=True, tag=True):
+class Write(msgspec.Struct, frozen=True, tag="Write"):
     key: str
     value: Value
     # An expected version of None makes the write unconditional. With version 0, the key must not exist yet.
@@ -30,14 +30,14 @@ class Write(msgspec.Struct, frozen=True, tag=True):
     request_id: RequestId
 
 
-class WriteAll(msgspec.Struct, frozen=True, tag=True):
+class WriteAll(msgspec.Struct, frozen=True, tag="WriteAll"):
     """Writes all values atomically, without checking their versions."""
 
     values: dict[str, Value]
     request_id: RequestId
 
 
-class Transact(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
+class Transact(msgspec.Struct, frozen=True, tag="Transact", omit_defaults=True):
     """Applies all operations or none. With a `cause`, its changes of stock are recorded as movements."""
 
     operations: tuple[Operation, ...]
@@ -45,13 +45,13 @@ class Transact(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
     cause: Cause | None = None
 
 
-class DecrementStock(msgspec.Struct, frozen=True, tag=True):
+class DecrementStock(msgspec.Struct, frozen=True, tag="DecrementStock"):
     title: str
     quantity: int
     request_id: RequestId
 
 
-class Seed(msgspec.Struct, frozen=True, tag=True):
+class Seed(msgspec.Struct, frozen=True, tag="Seed"):
     """Writes only the keys that do not exist yet."""
 
     integers: dict[str, int]
@@ -66,12 +66,12 @@ class OrderedCopies(msgspec.Struct, frozen=True):
     clock: PackedClock = b""
 
 
-class Prepare(msgspec.Struct, frozen=True, tag=True):
+class Prepare(msgspec.Struct, frozen=True, tag="Prepare"):
     orders: tuple[OrderedCopies, ...]
     finished_below: int
 
 
-class Restock(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
+class Restock(msgspec.Struct, frozen=True, tag="Restock", omit_defaults=True):
     """Returns refunded copies to the inventory. Idempotent by `refund_id` if it is set, and otherwise by order id."""
 
     order_id: str
@@ -81,7 +81,7 @@ class Restock(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
     refund_id: str = ""
 
 
-class RaiseEpoch(msgspec.Struct, frozen=True, tag=True):
+class RaiseEpoch(msgspec.Struct, frozen=True, tag="RaiseEpoch"):
     """Starts a new epoch for an executor that has won a Bully election."""
 
     expected_number: int
@@ -89,7 +89,7 @@ class RaiseEpoch(msgspec.Struct, frozen=True, tag=True):
     incarnation: str
 
 
-class RecordDecisions(msgspec.Struct, frozen=True, tag=True):
+class RecordDecisions(msgspec.Struct, frozen=True, tag="RecordDecisions"):
     """Appends to the executors' decision log, but only if `epoch` is still the current epoch."""
 
     epoch: Epoch

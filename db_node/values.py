@@ -42,11 +42,11 @@ class Operation(msgspec.Struct, frozen=True, array_like=True, gc=False):
     expected_version: int | None = None
 
 
-class Written(msgspec.Struct, frozen=True, tag=True):
+class Written(msgspec.Struct, frozen=True, tag="Written"):
     version: int
 
 
-class StockLeft(msgspec.Struct, frozen=True, tag=True):
+class StockLeft(msgspec.Struct, frozen=True, tag="StockLeft"):
     stock: int
     version: int
 
@@ -62,7 +62,7 @@ class RefusalReason(enum.StrEnum):
     NOT_COMMITTED = "not_committed"
 
 
-class Refusal(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
+class Refusal(msgspec.Struct, frozen=True, tag="Refusal", omit_defaults=True):
     """The result of a write that was refused and changed nothing."""
 
     reason: RefusalReason

@@ -18,7 +18,7 @@ class Bounds(msgspec.Struct, frozen=True):
     unrecorded_max: int
 
 
-class Enqueue(msgspec.Struct, frozen=True, tag=True):
+class Enqueue(msgspec.Struct, frozen=True, tag="Enqueue"):
     order: QueuedOrder
     fingerprint: bytes
     bounds: Bounds
@@ -30,7 +30,7 @@ class Enqueue(msgspec.Struct, frozen=True, tag=True):
     unpaid_limits: UnpaidLimits | None = None
 
 
-class RecordRejection(msgspec.Struct, frozen=True, tag=True):
+class RecordRejection(msgspec.Struct, frozen=True, tag="RecordRejection"):
     """Records an order that verification rejected. Such an order is stored as completed, and is never pending."""
 
     order_id: str

@@ -36,7 +36,7 @@ class ChargedOrder(msgspec.Struct, frozen=True):
     clock: PackedClock = b""
 
 
-class Prepare(msgspec.Struct, frozen=True, tag=True):
+class Prepare(msgspec.Struct, frozen=True, tag="Prepare"):
     orders: tuple[ChargedOrder, ...]
     finished_below: int
 
@@ -49,15 +49,15 @@ class RefundPayment(msgspec.Struct, frozen=True, tag="Refund"):
     position: int = 0
 
 
-class Restore(msgspec.Struct, frozen=True, tag=True):
+class Restore(msgspec.Struct, frozen=True, tag="Restore"):
     commits: Commits
 
 
-class FinishRebuild(msgspec.Struct, frozen=True, tag=True):
+class FinishRebuild(msgspec.Struct, frozen=True, tag="FinishRebuild"):
     """Records that the journal has every committed order."""
 
 
-class LimitPayments(msgspec.Struct, frozen=True, tag=True):
+class LimitPayments(msgspec.Struct, frozen=True, tag="LimitPayments"):
     """From this command on, every node evicts the oldest payments (retention.py)."""
 
     payments_max: int

@@ -32,7 +32,7 @@ else:
     from shop_rules.changes import AnyChange
 
 
-class ChangeOrder(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
+class ChangeOrder(msgspec.Struct, frozen=True, tag="ChangeOrder", omit_defaults=True):
     """Makes any change to a completed order. shop_rules/changes has the changes and their rules."""
 
     order_id: str
@@ -47,7 +47,7 @@ class ChangeOrder(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
     starts_timelines: bool = False
 
 
-class MarkRecorded(msgspec.Struct, frozen=True, tag=True):
+class MarkRecorded(msgspec.Struct, frozen=True, tag="MarkRecorded"):
     """Records that PostgreSQL has stored every change made to completed orders up to the given log index."""
 
     up_to_index: int
@@ -64,31 +64,31 @@ class Evict(msgspec.Struct, frozen=True, tag="Forget"):
     orders_max: int
 
 
-class ClosePeriod(msgspec.Struct, frozen=True, tag=True):
+class ClosePeriod(msgspec.Struct, frozen=True, tag="ClosePeriod"):
     """Guarantees that no new entry of the ledger is dated before this Unix time."""
 
     before_ms: int
 
 
-class ReopenPeriod(msgspec.Struct, frozen=True, tag=True):
+class ReopenPeriod(msgspec.Struct, frozen=True, tag="ReopenPeriod"):
     """Undoes `ClosePeriod` from this Unix time on, which was the present when the owner asked for it."""
 
     from_ms: int
 
 
-class SetLive(msgspec.Struct, frozen=True, tag=True):
+class SetLive(msgspec.Struct, frozen=True, tag="SetLive"):
     """Records whether the shop takes real payments. See `OrderRecord.is_test`."""
 
     live: bool
 
 
-class MarkEventsRead(msgspec.Struct, frozen=True, tag=True):
+class MarkEventsRead(msgspec.Struct, frozen=True, tag="MarkEventsRead"):
     """Records that the payment provider's events before this Unix time have been applied to their bills."""
 
     read_to_ms: int
 
 
-class Resume(msgspec.Struct, frozen=True, tag=True):
+class Resume(msgspec.Struct, frozen=True, tag="Resume"):
     """Continues after the queue has lost data: at the log index `index`, and with a new series of documents."""
 
     index: int
@@ -97,7 +97,7 @@ class Resume(msgspec.Struct, frozen=True, tag=True):
     test_below: int
 
 
-class Adopt(msgspec.Struct, frozen=True, tag=True):
+class Adopt(msgspec.Struct, frozen=True, tag="Adopt"):
     """Replaces the queue's copies of orders with PostgreSQL's. `evicted_ids` are the orders without open work."""
 
     records: tuple[OrderRecord, ...]

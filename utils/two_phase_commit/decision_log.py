@@ -19,17 +19,17 @@ from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.messages import Attempt, Resolution, ResolutionKind
 
 
-class RecordDecision(msgspec.Struct, frozen=True, tag=True):
+class RecordDecision(msgspec.Struct, frozen=True, tag="RecordDecision"):
     decision: OrderDecision
 
 
-class RecordFinished(msgspec.Struct, frozen=True, tag=True):
+class RecordFinished(msgspec.Struct, frozen=True, tag="RecordFinished"):
     """Records that every participant has acknowledged the order's decision and that the queue has the result."""
 
     order_id: str
 
 
-class PublishFinished(msgspec.Struct, frozen=True, tag=True):
+class PublishFinished(msgspec.Struct, frozen=True, tag="PublishFinished"):
     """Advances the garbage-collection watermark.
 
     The queue has reported that all orders at positions below `ended_below` are completed.

@@ -83,7 +83,7 @@ class Decision(msgspec.Struct, frozen=True):
     clock: PackedClock = b""
 
 
-class Decide(msgspec.Struct, frozen=True, tag=True):
+class Decide(msgspec.Struct, frozen=True, tag="Decide"):
     """A batch of decisions, as a command in the log of a replicated participant. This is a stored format."""
 
     decisions: tuple[Decision, ...]

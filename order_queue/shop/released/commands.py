@@ -24,7 +24,7 @@ class _OfOrder(msgspec.Struct, frozen=True):
     order_id: str
 
 
-class RequestRefund(_OfOrder, frozen=True, tag=True):
+class RequestRefund(_OfOrder, frozen=True, tag="RequestRefund"):
     operator: str
     reason: str
     restock: bool
@@ -33,7 +33,7 @@ class RequestRefund(_OfOrder, frozen=True, tag=True):
     archived: OrderRecord | None = None
 
 
-class CompleteRefund(_OfOrder, frozen=True, tag=True, omit_defaults=True):
+class CompleteRefund(_OfOrder, frozen=True, tag="CompleteRefund", omit_defaults=True):
     """This command was also written in format 14."""
 
     refund_code: str
@@ -41,87 +41,87 @@ class CompleteRefund(_OfOrder, frozen=True, tag=True, omit_defaults=True):
     at_ms: int = 0
 
 
-class MarkSent(_OfOrder, frozen=True, tag=True):
+class MarkSent(_OfOrder, frozen=True, tag="MarkSent"):
     sent: Sent
     bounds: Bounds
     archived: OrderRecord | None = None
 
 
-class TakeBackSent(_OfOrder, frozen=True, tag=True):
+class TakeBackSent(_OfOrder, frozen=True, tag="TakeBackSent"):
     bounds: Bounds
     archived: OrderRecord | None = None
     packing_list: str = ""
 
 
-class ErasePersonalData(_OfOrder, frozen=True, tag=True):
+class ErasePersonalData(_OfOrder, frozen=True, tag="ErasePersonalData"):
     bounds: Bounds
     archived: OrderRecord | None = None
 
 
-class EraseWithTexts(ErasePersonalData, frozen=True, tag=True):
+class EraseWithTexts(ErasePersonalData, frozen=True, tag="EraseWithTexts"):
     """Also erases the texts that may be about the customer, and skips the email that is still waiting."""
 
 
-class CorrectDelivery(_OfOrder, frozen=True, tag=True):
+class CorrectDelivery(_OfOrder, frozen=True, tag="CorrectDelivery"):
     before_digest: bytes
     after: bytes
     bounds: Bounds
     archived: OrderRecord | None = None
 
 
-class CorrectContact(CorrectDelivery, frozen=True, tag=True, kw_only=True):
+class CorrectContact(CorrectDelivery, frozen=True, tag="CorrectContact", kw_only=True):
     """Corrects the customer's email address or phone number and its hash, even if the order is shipped."""
 
     customer_hash: str
 
 
-class ChangeBill(_OfOrder, frozen=True, tag=True):
+class ChangeBill(_OfOrder, frozen=True, tag="ChangeBill"):
     event: BillEvent
     at_ms: int
     archived: OrderRecord | None = None
     operator: str = ""
 
 
-class AddBooking(_OfOrder, frozen=True, tag=True):
+class AddBooking(_OfOrder, frozen=True, tag="AddBooking"):
     booking: Booking
     at_ms: int
     operator: str
     archived: OrderRecord | None = None
 
 
-class MarkReady(_OfOrder, frozen=True, tag=True):
+class MarkReady(_OfOrder, frozen=True, tag="MarkReady"):
     ready: Ready | None
     bounds: Bounds
     archived: OrderRecord | None = None
 
 
-class SetNote(CorrectDelivery, frozen=True, tag=True):
+class SetNote(CorrectDelivery, frozen=True, tag="SetNote"):
     """Replaces the encrypted note, unless it has changed since the operator read it."""
 
 
-class FinishMail(_OfOrder, frozen=True, tag=True):
+class FinishMail(_OfOrder, frozen=True, tag="FinishMail"):
     number: int
     state: MailState
     archived: OrderRecord | None = None
 
 
-class SendMailAgain(_OfOrder, frozen=True, tag=True):
+class SendMailAgain(_OfOrder, frozen=True, tag="SendMailAgain"):
     number: int
     bounds: Bounds
     archived: OrderRecord | None = None
 
 
-class SendLink(_OfOrder, frozen=True, tag=True):
+class SendLink(_OfOrder, frozen=True, tag="SendLink"):
     at_ms: int
     archived: OrderRecord | None = None
 
 
-class AddWithdrawal(_OfOrder, frozen=True, tag=True):
+class AddWithdrawal(_OfOrder, frozen=True, tag="AddWithdrawal"):
     withdrawal: Withdrawal
     archived: OrderRecord | None = None
 
 
-class CloseWithdrawals(_OfOrder, frozen=True, tag=True):
+class CloseWithdrawals(_OfOrder, frozen=True, tag="CloseWithdrawals"):
     count: int
     at_ms: int
     operator: str

@@ -17,7 +17,7 @@ from order_queue.shop import machine as queue_machine
 from order_queue.shop.completed import record_pages
 from payment import payment_machine
 from tests.support.formats import samples
-from tests.support.formats.released_log import ReleasedLog
+from tests.support.formats.recorded_logs import RELEASES, log_of
 from tests.support.formats.written import COMMANDS, GOLDEN, MACHINES, read
 from tests.support.released import released_code
 from utils.cluster.digest_service import ObservedMachine, digest_of
@@ -57,13 +57,6 @@ def sample_log(name: str) -> list[bytes]:
     return [encoding.encode(command) for command in commands.values()]
 
 
-def queue_log(version: int) -> list[bytes]:
-    log = ReleasedLog(version, seed=version)
-    for number in range(1, 81):
-        log.add_order(number, opens_ledger=number > 15)
-    return log.entries
-
-
 async def digest(machine: Any) -> bytes:
     return await digest_of(machine.contents())
 
@@ -96,7 +89,7 @@ async def test_the_queue_s_page_boundaries_and_encodings_do_not_matter(
         return zlib.compress(msgspec.msgpack.encode(reordered))
 
     monkeypatch.setattr(queue_machine.snapshot_format, "compressed", compressed_differently)
-    log = queue_log(16)
+    log = log_of("1.2").entries
     half = len(log) // 2
     restored = new("order_queue", snapshot=new("order_queue", log[:half])._captured().encode_paged())
     for index, command in enumerate(log[half:], half + 1):
@@ -106,19 +99,18 @@ async def test_the_queue_s_page_boundaries_and_encodings_do_not_matter(
     assert await digest(restored) == await digest(replayed)
 
 
-@pytest.mark.parametrize(
-    ("commit", "queue_format", "payment_format"),
-    [("3636c48", 15, 2), ("a8c005e", 16, 3), ("73c8774", 17, 3), ("e243b95", 17, 3), ("cbb886e", 17, 3)],
-)
+@pytest.mark.parametrize("release", [release for release in RELEASES if release >= "1.0"])
 async def test_the_snapshots_of_a_release_agree_with_today_s_replay(
-    new: NewMachine, tmp_path: Path, commit: str, queue_format: int, payment_format: int
+    new: NewMachine, tmp_path: Path, release: str
 ) -> None:
     def golden(name: str) -> list[bytes]:
         return list(read(GOLDEN / f"{name}.json").values())
 
-    code = released_code(tmp_path, commit=commit)
+    queue = log_of(release)
+    assert await digest(new("order_queue", snapshot=queue.snapshot)) == await digest(new("order_queue", queue.entries))
+    code = released_code(tmp_path, commit=queue.commit)
+    payment_format = 2 if release == "1.0" else 3
     for name, kind, log in (
-        ("order_queue", "order_queue.shop_machine:ShopMachine", queue_log(queue_format)),
         ("database", "db_node.database_machine:DatabaseMachine", golden("database_commands-7")),
         ("decision_log", "utils.two_phase_commit.decision_log:DecisionLog", golden("decision_log_commands-3")),
         ("payment", "payment.payment_machine:PaymentMachine", golden(f"payment_log-{payment_format}")),

@@ -13,7 +13,7 @@ from shop_rules.convert import order_record_from_proto, order_record_to_proto
 from shop_rules.orders.timeline import ITEMS_MAX, with_item
 from shop_rules.record.mail import MailState
 from shop_rules.record.order_record import OrderRecord
-from tests.support.formats.released_log import ReleasedLog
+from tests.support.formats.recorded_logs import log_of
 from tests.support.order_queue import words
 from tests.support.wording import Containing
 from utils.domain.order import PaymentMethod
@@ -91,9 +91,7 @@ def test_an_old_order_keeps_an_event_whose_field_a_later_change_removes() -> Non
 
 
 def test_any_released_order_keeps_its_timeline_when_it_is_changed() -> None:
-    log, machine, compared = ReleasedLog(14, seed=1), ShopMachine(), 0
-    for number in range(1, 41):
-        log.add_order(number, opens_ledger=number > 10)
+    log, machine, compared = log_of("0.5"), ShopMachine(), 0
     for index, command in enumerate(log.entries, 1):
         machine.apply(index, command)
     for index, order_id in enumerate(machine.completed_ids(), len(log.entries) + 1):

@@ -1,0 +1,50 @@
+"""Runs inside a release's code, for record_log.py: encodes and applies commands as that release does.
+
+Each line of the input is a command in hexadecimal. The response is the release's log entry, or an empty line if it has
+no such command. The release's snapshot follows the last one.
+"""
+
+import importlib
+import inspect
+import sys
+import threading
+from pathlib import Path
+
+import msgspec
+
+
+def first_module(*names):
+    name = next(name for name in names if Path("order_queue", f"{name}.py").exists())
+    return importlib.import_module(f"order_queue.{name.replace('/', '.')}")
+
+
+def new_machine():
+    module = first_module("shop/machine", "shop_machine", "queue_machine")
+    kind = getattr(module, "ShopMachine", None) or module.QueueMachine
+    if "heap" in inspect.signature(kind).parameters:
+        return kind(first_module("order_heap").OrderHeap(threading.Lock()))
+    return kind()
+
+
+def main():
+    log_format = first_module("shop/log_format", "log_format", "commands")
+    stored = getattr(log_format, "COMMAND", None) or log_format.FORMAT
+    machine = new_machine()
+    index = 0
+    for line in sys.stdin:
+        data = bytes.fromhex(line)
+        try:
+            command = stored.decode(data)
+        except msgspec.ValidationError:
+            print(flush=True)
+            continue
+        is_activation = command == getattr(log_format, "ACTIVATION", None)
+        entry = log_format.activation(data[0]) if is_activation else log_format.encode(command)
+        index += 1
+        machine.apply(index, entry)
+        print(entry.hex(), flush=True)
+    print(machine.snapshot().hex())
+
+
+if __name__ == "__main__":
+    main()
