@@ -333,7 +333,7 @@ async def _recover(
     witnesses: witness_pb2_grpc.CrossCheckServiceStub | None,
 ) -> None:
     state = cluster.state
-    if state.down and not state.has_leader:
+    if state.unresponsive and not state.has_leader:
         sys.exit(cluster.with_advice("Nothing was changed, because every voter must take part in a recovery."))
     if not state.has_lost_majority:
         # An interrupted recovery leaves a cluster that has a leader, and a loss that is not accepted.
@@ -398,7 +398,7 @@ async def _replace(cluster: _Cluster, arguments: argparse.Namespace) -> None:
                 await cluster.call_leader(lambda admin: admin.AddNode, request)
 
     # A voter cannot recover while another one is down, but a learner can.
-    if not repairs_itself() or (cluster.state.nodes[node].status.doubt and cluster.state.down):
+    if not repairs_itself() or (cluster.state.nodes[node].status.doubt and cluster.state.unresponsive):
         await cluster.call_leader(lambda admin: admin.RemoveNode, raft_pb2.RemoveNodeRequest(node_id=node))
         start = f"start it with an empty data directory and RAFT_JOIN={cluster.leader_address}"
         print(f"{node} is removed. Waiting for its replacement: {start if arguments.nodes else 'start it'}")

@@ -209,7 +209,7 @@ class Owner:
 
     def status_without_timeouts(self) -> str:
         """While another test starts a shop, this process may get too little CPU time to reach the nodes in time."""
-        timeout = "does not respond: start it"
+        timeout = "not respond in time"
         return eventually(lambda: "" if timeout in (it := self.status()) else it, self.status, WAIT_S, pause_s_max=1)
 
     def wait_for_warning(self, text: str) -> None:

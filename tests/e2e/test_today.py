@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow]
 PASSWORD = "correct horse battery"
 
 
-def test_today_shows_a_sale_and_later_that_the_queue_is_down(tmp_path: Path) -> None:
+def test_today_shows_a_sale_and_later_that_the_queue_does_not_respond(tmp_path: Path) -> None:
     settings = {"MUTUAL_TLS": "on", "PAYMENT_CARD_SUCCESS_RATE": "1"}
     with RunningSystem(tmp_path, settings) as system, httpx.Client(timeout=120, trust_env=False) as browser:
         link = system.back_office_link()
@@ -36,7 +36,7 @@ def test_today_shows_a_sale_and_later_that_the_queue_is_down(tmp_path: Path) -> 
         for pid in pids:
             os.kill(pid, signal.SIGSTOP)
         try:
-            wait_for("To pack –", "storage is down", "Sales cannot be shown")
+            wait_for("To pack –", "storage does not respond in time", "Sales cannot be shown")
             assert "Stock cannot be shown" not in text()
         finally:
             for pid in pids:

@@ -2,7 +2,7 @@
 
 import shlex
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 
 from babel.lists import format_list
@@ -12,7 +12,7 @@ from utils.cluster.node_status import ask_each
 from utils.pb import raft_pb2
 from utils.pb.raft_pb2_grpc import RaftAdminServiceStub
 from utils.rpc.channel import StubChannel
-from utils.rpc.errors import PermissionDenied, Unimplemented
+from utils.rpc.errors import PermissionDenied, ServiceError, Unimplemented
 from utils.rpc.transport import Credentials
 
 Description = raft_pb2.DescribeClusterResponse
@@ -34,6 +34,8 @@ class ClusterState:
     size: int
     nodes: dict[str, Description]
     addresses: dict[str, str]
+    # The addresses at which our request has timed out. Any other node that is not in `nodes` is down.
+    timed_out: set[str] = field(default_factory=set)
 
     @property
     def newest(self) -> Description:
@@ -58,8 +60,18 @@ class ClusterState:
         return [member.node_id for member in members if member.voter]
 
     @property
-    def down(self) -> list[str]:
+    def unresponsive(self) -> list[str]:
+        """The voters that are down or late."""
         return [voter for voter in self.voters if voter not in self.nodes]
+
+    @property
+    def late(self) -> list[str]:
+        """The voters that have not responded in time, and may well be running."""
+        addresses = {member.node_id: member.address for member in self.newest.members}
+        if self.timed_out - set(addresses.values()):
+            # An address that the cluster does not use may belong to any of them.
+            return self.unresponsive
+        return [voter for voter in self.unresponsive if addresses.get(voter) in self.timed_out]
 
     @property
     def without_data(self) -> list[str]:
@@ -78,7 +90,7 @@ class ClusterState:
     @property
     def is_whole(self) -> bool:
         """Whether every voter responds, and counts in majorities."""
-        return not self.down and not any(self.nodes[voter].status.doubt for voter in self.voters)
+        return not self.unresponsive and not any(self.nodes[voter].status.doubt for voter in self.voters)
 
     @property
     def has_lost_majority(self) -> bool:
@@ -104,6 +116,8 @@ async def describe(
                 raise Unimplemented(f"{address} is not a Raft node: {cause}")
             if isinstance(found, PermissionDenied):
                 raise found
+            if isinstance(found, ServiceError) and found.timed_out:
+                state.timed_out.add(address)
             if isinstance(found, Description) and found.status.node_id not in state.nodes:
                 state.nodes[found.status.node_id], state.addresses[found.status.node_id] = found, address
 
@@ -151,10 +165,10 @@ def _why_no_leader(state: ClusterState, command: FormatCommand) -> str:
     text = f"The cluster {state.name} has no leader."
     if state.has_lost_majority:
         text = f"The cluster {state.name} has stopped: the data of {and_list(state.without_data)} is lost or damaged."
-    if state.down:
+    if state.unresponsive:
         return (
-            f"{text} It waits for {and_list(state.down)}, which may have the only copy of the latest changes. "
-            "Start every node, with an empty disk only if its own is lost."
+            f"{text} It waits for {and_list(state.unresponsive)}, which may have the only copy of the latest "
+            "changes. Start every node, with an empty disk only if its own is lost."
         )
     if state.has_lost_majority:
         recover = command("cluster", "recover", state.name)
@@ -164,7 +178,15 @@ def _why_no_leader(state: ClusterState, command: FormatCommand) -> str:
 
 def _about_voters(state: ClusterState, command: FormatCommand) -> Iterator[str]:
     voters, members = state.voters, {member.node_id: member for member in state.newest.members}
-    causes = {node: f"{node} does not respond: start it, or check its log." for node in state.down}
+    inactive = {node for node, member in members.items() if member.HasField("active") and not member.active}
+    # A late node still counts as a voter, unless the leader misses it too.
+    only_late = [node for node in state.late if node not in inactive]
+    causes = {}
+    for node in state.unresponsive:
+        if node not in state.late:
+            causes[node] = f"{node} is down: start it, or check its log."
+        elif node in inactive:
+            causes[node] = f"{node} does not respond in time: check its machine, its load and its network."
     for node, description in state.nodes.items():
         if node not in members and len(voters) < state.size:
             add = command("cluster", "add", state.name, node, own_address(state, node))
@@ -173,12 +195,20 @@ def _about_voters(state: ClusterState, command: FormatCommand) -> Iterator[str]:
             causes[node] = f"{node} is recovering from its peers, which needs every voter to respond."
         elif node in members and not members[node].voter:
             causes[node] = f"{node} is a learner, and votes once it has caught up."
-        elif node in members and members[node].HasField("active") and not members[node].active:
+        elif node in inactive:
             causes[node] = f"{node} does not respond to the leader: check its log, its free space and its network."
     working, wanted = len(set(voters) - causes.keys()), max(state.size, len(voters))
     if working < wanted:
         why = " ".join(causes.values()) or "A node was removed. Start it, and add it again."
-        yield f"The cluster {state.name} has only {working} of {wanted} voters, so another failure may stop it. {why}"
+        # A node names its leader for a while after the cluster has lost the majority.
+        effect = "another failure may stop it" if 2 * working > len(voters) else "orders may wait"
+        yield f"The cluster {state.name} has only {working} of {wanted} voters, so {effect}. {why}"
+    if only_late:
+        verb = "does" if len(only_late) == 1 else "do"
+        yield (
+            f"The cluster {state.name} has a leader, but {and_list(only_late)} {verb} not respond in time. "
+            "If that lasts, check the machines, their load and their network."
+        )
 
 
 def _faults(state: ClusterState) -> Iterator[str]:

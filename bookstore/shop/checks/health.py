@@ -7,13 +7,13 @@ import time
 from collections.abc import Awaitable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import partial
 from typing import Final, Literal
 
 import msgspec
 
-from bookstore.shop.checks import closed_shop, dates, providers
+from bookstore.shop.checks import closed_shop, dates, providers, servers
 from bookstore.shop.checks.advice import Advice, advise
-from bookstore.shop.checks.probes import confirmed
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from shop_rules.catalogue.covers import ALL_COVERS
@@ -189,7 +189,10 @@ async def _archive_problems(shop: Shop) -> list[HealthProblem]:
 
 
 async def _cover_problems(shop: Shop, entries: tuple[str, ...]) -> list[HealthProblem]:
-    if all((await _serving(shop, await _addresses(entries), ALL_COVERS)).values()):
+    resolved = [address for address in await _addresses(entries) if not address.startswith(DNS_PREFIX)]
+    has_all_covers = partial(is_serving, part=ALL_COVERS, timeout_s=_PROBE_TIMEOUT_S)
+    # A process that does not respond, or has not checked its covers yet, yields an error.
+    if False not in await ask_each(resolved, has_all_covers, shop.credentials):
         return []
     return [
         HealthProblem(
@@ -203,21 +206,17 @@ async def _service_problems(
 ) -> list[HealthProblem]:
     name, effect = _SERVICES[field]
     addresses = await _addresses(getattr(nodes, field))
-    # A node of a cluster is healthy only while it knows a leader, so one healthy node means that the cluster works.
-    serving = await confirmed(
-        lambda: _serving(shop, addresses),
-        is_bad=lambda serving: not all(map(serving.get, addresses)),
-        timeout_s=_PROBE_TIMEOUT_S,
-    )
-    if not (down := [address for address in addresses if not serving.get(address)]):
+    states = await servers.states_of(addresses, shop.credentials, timeout_s=_PROBE_TIMEOUT_S)
+    if all(state is servers.State.SERVING for state in states.values()):
         return []
-    if down == addresses:
-        return [HealthProblem("node", f"The {name} is down. {effect}", hides_others=True)]
+    if servers.State.SERVING not in states.values():
+        text = servers.about_outage(name, states, effect)
+        # An outage stays the same fault while its servers change between late and down.
+        return [HealthProblem("node", text, topic=f"The {name} is down", hides_others=True)]
     if any(advice.cluster == _CLUSTERS.get(field) for advice in await advised):
         # The advice names these servers, and says why they do not count.
         return []
-    servers = f"{len(down)} of the {len(addresses)} servers for {name} {'is' if len(down) == 1 else 'are'} down"
-    text = f"{servers} ({', '.join(down)}). The shop still works, but another failure may stop it."
+    text = servers.about_some(name, states, is_cluster=field in _CLUSTERS)
     return [HealthProblem("node", text, topic=f"servers for {name}")]
 
 
@@ -233,10 +232,3 @@ async def _replicas(entry: str) -> list[str]:
             async with asyncio.timeout(_PROBE_TIMEOUT_S):
                 return sorted(await resolve(entry.removeprefix(DNS_PREFIX)))
     return [entry]
-
-
-async def _serving(shop: Shop, addresses: list[str], part: str = "") -> dict[str, bool]:
-    """Leaves out each process that does not respond, or has not reported on `part`."""
-    resolved = [address for address in addresses if not address.startswith(DNS_PREFIX)]
-    found = await ask_each(resolved, lambda node: is_serving(node, part, timeout_s=_PROBE_TIMEOUT_S), shop.credentials)
-    return {address: it for address, it in zip(resolved, found, strict=True) if not isinstance(it, ServiceError)}

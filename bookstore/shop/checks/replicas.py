@@ -97,7 +97,7 @@ class _ClusterComparison:
             self._skip_cluster("they have the data of different clusters")
             return {}
         self._size = len(state.voters)
-        for node in state.down:
+        for node in state.unresponsive:
             self._skip(node, "it does not respond")
         return {node: state.addresses[node] for node in state.voters if node in state.addresses}
 

@@ -6,12 +6,13 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from bookstore.shop.checks import clusters, health, replicas, witnesses
+from bookstore.shop.checks import clusters, health, replicas, servers, witnesses
 from bookstore.shop.checks.advice import _about_cluster, _about_witnesses
 from bookstore.shop.checks.probes import confirmed
+from tests.support.wording import Containing
 from utils.pb.raft_pb2 import DOUBT_DAMAGED, DOUBT_EMPTY, DOUBT_UNCONFIRMED, GetRaftStatusResponse, Member
 from utils.pb.witness_pb2 import Verdict
-from utils.rpc.errors import DeadlineExceeded
+from utils.rpc.errors import DeadlineExceeded, Unreachable
 from utils.witnesses import POSTGRES
 
 RECOVER = "`bookstore cluster recover db_node`"
@@ -34,7 +35,7 @@ def cluster(voters: str = "abc", size: int = 3, **nodes: dict[str, Any]) -> clus
 @pytest.mark.parametrize(
     ("state", "parts"),
     [
-        (cluster(a=LEADER, b=FOLLOWER), ["only 2 of 3 voters", "c does not respond"]),
+        (cluster(a=LEADER, b=FOLLOWER), ["only 2 of 3 voters", "c is down", "another failure"]),
         (cluster(a=LEADER, b=FOLLOWER, c=FOLLOWER | DAMAGED), ["only 2 of 3 voters", "c is recovering"]),
         (cluster("ab", a=LEADER, b=FOLLOWER, c={}), ["only 2 of 3 voters", "`bookstore cluster add db_node c c:2`"]),
         (cluster("ab", a=LEADER, b=FOLLOWER), ["only 2 of 3 voters", "A node was removed"]),
@@ -47,6 +48,7 @@ def cluster(voters: str = "abc", size: int = 3, **nodes: dict[str, Any]) -> clus
         (cluster(a=LEADER, b=FOLLOWER, c=FOLLOWER | {"disk_problem": "is full"}), ["The disk of c is full."]),
         # The followers of a new leader have not yet copied its log.
         (cluster(a=LEADER, b=EMPTY, c=EMPTY), ["only 1 of 3 voters"]),
+        (cluster(a=LEADER), ["only 1 of 3 voters, so orders may wait.", "b is down", "c is down"]),
         (cluster(a=INTACT, b=EMPTY, c=DAMAGED), ["the data of b and c is lost", RECOVER]),
         (cluster(a=DAMAGED, b=EMPTY, c=EMPTY), ["the data of a, b and c is lost", RECOVER]),
         (cluster("a", 1, a=DAMAGED), ["the data of a is lost", RECOVER]),
@@ -76,10 +78,33 @@ def test_a_voter_that_only_we_can_reach_does_not_count() -> None:
     assert "c does not respond to the leader" in clusters.advice(state)[0]
 
 
+@pytest.mark.parametrize("port", [1, 2], ids=["the members' addresses", "other addresses"])
+@pytest.mark.parametrize("responding", [LEADER, {"leader_id": "b"}], ids=["the leader", "a follower"])
+async def test_late_voters_are_not_down_and_still_count(
+    monkeypatch: pytest.MonkeyPatch, responding: dict[str, str], port: int
+) -> None:
+    results = {f"a:{port}": cluster(a=responding).nodes["a"]}
+    results |= {f"{node}:{port}": DeadlineExceeded("late") for node in "bc"}
+
+    async def ask_each(addresses: list[str], *_: object) -> list[object]:
+        return [results.get(address, Unreachable("no such name")) for address in addresses]
+
+    monkeypatch.setattr(clusters, "ask_each", ask_each)
+    (text,) = clusters.advice(await clusters.describe("db_node", list(results), timeout_s=1))
+    assert text.startswith("The cluster db_node has a leader, but b and c do not respond in time.")
+
+
+def test_a_late_voter_does_not_count_if_the_leader_misses_it_too() -> None:
+    state = cluster(a=LEADER, b=FOLLOWER)
+    state.timed_out.add("c:1")
+    state.nodes["a"].members[2].active = False
+    assert clusters.advice(state) == [Containing("only 2 of 3 voters", "c does not respond in time")]
+
+
 def test_the_later_term_survives_rather_than_the_longer_log_and_knows_the_voters() -> None:
     state = cluster(a={"last_log_term": 1, "last_log_index": 50, "term": 7} | DAMAGED, b=INTACT, c=EMPTY)
     state.nodes["b"].members.add(node_id="d", voter=True)
-    assert (state.survivor.status.node_id, state.down) == ("b", ["d"])
+    assert (state.survivor.status.node_id, state.unresponsive) == ("b", ["d"])
 
 
 def test_the_intact_node_survives_although_the_damaged_ones_have_copied_its_log() -> None:
@@ -117,7 +142,7 @@ class TestOnlyASecondMissedProbeIsReported:
         assert len(await _about_witnesses(Mock(), clusters.plain_command)) == misses - 1
 
     async def test_for_a_service(self, monkeypatch: pytest.MonkeyPatch, misses: int) -> None:
-        monkeypatch.setattr(health, "_serving", AsyncMock(side_effect=[{}] * misses + [{"a:1": True}]))
+        monkeypatch.setattr(servers, "ask_each", AsyncMock(side_effect=[[False]] * misses + [[True]]))
         found = await health._service_problems(Mock(), health.Nodes(payment=("a:1",)), "payment", Mock())
         assert len(found) == misses - 1
 

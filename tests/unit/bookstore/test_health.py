@@ -1,9 +1,11 @@
 """What the owner is told about services that are down, backups and lost orders."""
 
+import asyncio
 import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -13,10 +15,13 @@ from shop_rules.catalogue.covers import ALL_COVERS
 from tests.support.identities import Identities
 from tests.support.wording import Containing
 from utils.pb.archive_pb2 import CheckArchiveResponse
+from utils.rpc.errors import DeadlineExceeded, Unreachable
 from utils.rpc.server import RpcServer
 
 DAY_MS = 86_400_000
 NOW_MS = int(time.time() * 1_000)
+LATE = DeadlineExceeded("no response")
+REFUSED = Unreachable("connection refused")
 
 
 @pytest.fixture
@@ -42,12 +47,62 @@ def test_services_that_are_down_are_named_with_their_effect(
 ) -> None:
     monkeypatch.setattr(health, "_PROBE_TIMEOUT_S", 60)
     up, leaderless, stopped = servers
-    nodes = health.Nodes(database=(up, up, stopped), executors=(leaderless, stopped), payment=(up,))
+    nodes = health.Nodes(
+        database=(up, up.replace("127.0.0.1", "localhost"), stopped), executors=(leaderless, stopped), payment=(up,)
+    )
     assert [problem.text for problem in health.problems(shop, nodes)] == [
-        Containing("1 of the 3", "inventory", f"{stopped}", "still works"),
+        Containing("1 of the 3", "inventory", f"is down ({stopped})", "inventory still works"),
         Containing("order processing", "down", "orders wait"),
         Containing("order history", "unavailable", "backup"),
     ]
+
+
+async def problems_of(
+    monkeypatch: pytest.MonkeyPatch, field: str, **results: list[object]
+) -> list[health.HealthProblem]:
+    """`results` has the results of each server's probes, of which the last repeats. The clusters give no advice."""
+
+    async def ask_each(addresses: list[str], *_: object) -> list[object]:
+        found = [results[it].pop(0) if len(results[it]) > 1 else results[it][0] for it in addresses]
+        if LATE in found:
+            await asyncio.sleep(0.02)
+        return found
+
+    monkeypatch.setattr(health, "_PROBE_TIMEOUT_S", 0.01)
+    monkeypatch.setattr("bookstore.shop.checks.servers.ask_each", ask_each)
+    advised = asyncio.ensure_future(AsyncMock(return_value=[])())
+    return await health._service_problems(Mock(), health.Nodes(**{field: tuple(results)}), field, advised)
+
+
+@pytest.mark.parametrize("field", ["database", "queue", "executors", "payment"])
+@pytest.mark.parametrize(
+    ("result", "words"), [(LATE, "do not respond in time"), (REFUSED, "are down"), (False, "are not ready")]
+)
+async def test_a_cluster_without_a_majority_of_healthy_servers_is_not_said_to_work(
+    monkeypatch: pytest.MonkeyPatch, field: str, result: object, words: str
+) -> None:
+    (problem,) = await problems_of(monkeypatch, field, a=[True], b=[result], c=[result])
+    name, _ = health._SERVICES[field]
+    assert problem.text == f"2 of the 3 servers for {name} {words} (b, c). This may slow down or stop the shop."
+
+
+async def test_one_replica_suffices_for_a_service_that_is_no_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+    (problem,) = await problems_of(monkeypatch, "fraud_detection", a=[True], b=[LATE], c=[REFUSED])
+    assert problem.text == Containing("is down (c)", "does not respond in time (b)", "The fraud check still works")
+
+
+async def test_a_server_that_is_late_once_is_not_named_beside_a_silent_one(monkeypatch: pytest.MonkeyPatch) -> None:
+    (problem,) = await problems_of(monkeypatch, "database", a=[True], b=[LATE, True], c=[LATE])
+    assert problem.text == Containing("1 of the 3", "does not respond in time (c)", "The inventory still works")
+
+
+async def test_a_late_service_is_not_called_down_but_is_the_same_fault(monkeypatch: pytest.MonkeyPatch) -> None:
+    (late,) = await problems_of(monkeypatch, "queue", a=[LATE], b=[LATE], c=[REFUSED])
+    (down,) = await problems_of(monkeypatch, "queue", a=[REFUSED], b=[REFUSED], c=[REFUSED])
+    assert late.text == Containing("order storage does not respond in time", "Otherwise, customers cannot order.")
+    assert down.text == "The order storage is down. Customers cannot order."
+    # Release 1.5 has stored this identity for a fault that it has reported.
+    assert late.identity == down.identity == "The order storage is down"
 
 
 def test_every_replica_of_a_list_or_a_name_is_checked(
