@@ -22,9 +22,13 @@ from order_queue.history_servicer import HistoryServicer
 from order_queue.servicer import QueueServicer
 from order_queue.shop.backup.archive_servicer import ArchiveServicer
 from order_queue.shop.backup.backup_servicer import QueueBackupServicer
+from order_queue.shop.bills.bill_servicer import BillServicer
+from order_queue.shop.bills.refund_servicer import RefundServicer
 from order_queue.shop.change_servicer import ChangeServicer
 from order_queue.shop.commands import Bounds
+from order_queue.shop.fulfilment.customer_servicer import CustomerServicer
 from order_queue.shop.fulfilment.eraser import Eraser
+from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.mail.outbox_servicer import OutboxServicer
 from order_queue.shop.records.archive_keeper import ArchiveKeeper
@@ -32,7 +36,6 @@ from order_queue.shop.records.archive_store import ArchiveStore
 from order_queue.shop.records.record_store import RecordStore
 from order_queue.shop.records.recorder import OrderRecorder
 from order_queue.shop.records.totals import CountingMachine
-from order_queue.shop.released import rpcs
 from order_queue.shop.replica import Replica
 from order_queue.shop.snapshot_format import SNAPSHOT
 from order_queue.shop.texts import TextCipher
@@ -123,16 +126,16 @@ class QueueNode(Service):
         )
         self._eraser = Eraser(replica)
         self._outbox = OutboxServicer(replica)
-        bills = rpcs.ReleasedBillServicer(replica, read_interval_s=config.bill_read_interval_s)
+        bills = BillServicer(replica, read_interval_s=config.bill_read_interval_s)
         add_servicers(
             self._server,
             QueueServicer(replica, check_bill=bills.check_soon),
             HistoryServicer(replica),
             ChangeServicer(replica),
             ArchiveServicer(replica),
-            rpcs.ReleasedFulfilmentServicer(replica),
-            rpcs.ReleasedCustomerServicer(replica),
-            rpcs.ReleasedRefundServicer(replica),
+            FulfilmentServicer(replica),
+            CustomerServicer(replica),
+            RefundServicer(replica),
             bills,
             self._outbox,
         )

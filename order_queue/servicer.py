@@ -95,7 +95,9 @@ class QueueServicer(StatusServicer):
             self._check_bill(order_id)
         # The second lookup finds an evicted order. A restarted leader may also have replayed an Evict meanwhile.
         record = await self._until_completed(order_id, deadline) or await self._replica.read(order_id)
-        can_change = record is not None and (_wants_leader(request) or record.bill or not record.ended_index)
+        # A follower could return an address that has been corrected or erased.
+        wants_leader = request.from_leader or request.with_delivery
+        can_change = record is not None and (wants_leader or record.bill or not record.ended_index)
         if can_change and not request.may_be_stale:
             await self._replica.confirm_leadership(context)
             record = await self._replica.read(order_id)
@@ -249,16 +251,6 @@ class QueueServicer(StatusServicer):
             applied = self._node.status.last_applied
             log.info("orders handed out", order_ids=order_ids, epoch=self._claims.epoch, applied=applied)
         return records
-
-
-def _wants_leader(request: pb.GetOrderRequest) -> bool:
-    if request.with_delivery:
-        # A follower could return an address that has been corrected or erased.
-        return True
-    if request.HasField("from_leader"):
-        return request.from_leader
-    # Callers up to release 1.0 lack that field, and rely on this one instead.
-    return request.check_bill
 
 
 def _log_fields(record: OrderRecord) -> dict[str, object]:

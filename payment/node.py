@@ -14,22 +14,11 @@ from utils.cluster.digest_service import DigestServicer, ObservedMachine
 from utils.cluster.engines import RAFT, consensus_node
 from utils.cluster.leadership import whenever_leading
 from utils.cluster.upgrades import MemberServicer
-from utils.pb import payment_pb2, payment_pb2_grpc
 from utils.pb.servicers import add_servicers
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
-from utils.rpc.dispatch import CallContext
 from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit.io.replica import Replica
-
-
-class _PeerServicer(payment_pb2_grpc.PaymentPeerServiceServicer):
-    """Only a leader of release 1.1 calls this service."""
-
-    async def GetFormat(
-        self, request: payment_pb2.GetFormatRequest, context: CallContext
-    ) -> payment_pb2.GetFormatResponse:
-        return payment_pb2.GetFormatResponse(command_version=COMMAND.version)
 
 
 async def start_node(config: PaymentNodeConfig, server: RpcServer, stack: contextlib.AsyncExitStack) -> None:
@@ -42,7 +31,7 @@ async def start_node(config: PaymentNodeConfig, server: RpcServer, stack: contex
     participant = ReplicatedPayments(node, machine, config.gateway)
     is_behind = asyncio.Event()
     queries = PaymentServicer(participant, participant.payments, lambda: machine.is_rebuilding, is_behind.set)
-    add_servicers(server, queries, _PeerServicer(), MemberServicer(node))
+    add_servicers(server, queries, MemberServicer(node))
     BackupServicer(participant.capture).add_to(server)
     links = Links(
         server, peers=config.peers, callees=config.order_executor, leader_address=lambda: node.status.leader_address

@@ -3,17 +3,15 @@
 from typing import Any
 
 import msgspec
-from google.protobuf.message import Message
 from msgspec.structs import fields, replace
 
 from shop_rules.billing.bill_events import WHOLE, BillEvent, refund_id_of
-from shop_rules.billing.bookings import Booking
 from shop_rules.record.bill import RETURNED
 from shop_rules.record.order_record import OrderRecord, WholeRefund
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.order_result import OrderState
 from utils.domain.reasons import without_typed_text
-from utils.pb import bill_pb2, ledger_pb2, order_queue_pb2
+from utils.pb import bill_pb2, order_queue_pb2
 from utils.rpc.convert import queued_order_from_proto, queued_order_to_proto, reason_from_proto, reason_to_proto
 from utils.rpc.errors import InvalidArgument
 from utils.rpc.mirror import builtins_of, converted, fields_of, flat_from_proto, flat_to_proto, joined, split
@@ -112,15 +110,7 @@ def event_to_proto(event: BillEvent) -> bill_pb2.BillEvent:
 
 def event_from_proto(message: bill_pb2.BillEvent) -> BillEvent | None:
     """Returns None for an empty message. Raises InvalidArgument."""
-    return _chosen(message, "event", BillEvent)  # type: ignore[no-any-return]
-
-
-def booking_from_proto(message: ledger_pb2.Booking) -> Booking | None:
-    """Returns None for an empty message. Raises InvalidArgument."""
-    return _chosen(message, "booking", Booking)  # type: ignore[no-any-return]
-
-
-def _chosen(message: Message, oneof: str, kind: Any) -> Any:
-    if (tag := message.WhichOneof(oneof)) is None:
+    if (tag := message.WhichOneof("event")) is None:
         return None
-    return converted({"type": tag, **builtins_of(getattr(message, tag))}, kind)
+    fields = {"type": tag, **builtins_of(getattr(message, tag))}
+    return converted(fields, BillEvent)  # type: ignore[no-any-return]

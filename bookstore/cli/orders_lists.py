@@ -37,22 +37,24 @@ def _add_filters(parser: argparse.ArgumentParser) -> None:
         "--unpaid", action="store_const", const="unpaid", dest="state", help="only orders with a due bill"
     )
     parser.add_argument("--overdue", action="store_true", help="only unpaid orders whose deadline has passed")
-    parser.add_argument(
-        "--attention", action="store_true", help="only owed refunds, notices, wrong amounts and undeliverable email"
-    )
-    parser.add_argument("--review", action="store_true", help="only orders that wait for a fraud review")
-    parser.add_argument("--withdrawn", action="store_true", help="only orders with an open withdrawal")
+    _add_list(parser, "attention", "only owed refunds, notices, wrong amounts and undeliverable email")
+    _add_list(parser, "review", "only orders that wait for a fraud review")
+    _add_list(parser, "withdrawn", "only orders with an open withdrawal")
     parser.add_argument("--lab", action="store_true", help="only the lab's test orders, which are otherwise left out")
     sent = parser.add_mutually_exclusive_group()
     sent.add_argument("--sent", action="store_const", const=True, help="only shipped orders")
     sent.add_argument("--unsent", action="store_const", const=False, dest="sent", help="only orders waiting to ship")
-    parser.add_argument("--to-pack", action="store_true", help="only orders that need their packing slip")
-    parser.add_argument("--ready", action="store_true", help="only orders that are ready for collection")
+    _add_list(parser, "to-pack", "only orders that need their packing slip")
+    _add_list(parser, "ready", "only orders that are ready for collection")
     parser.add_argument("--day", type=_day, metavar="YYYY-MM-DD", help="the day on which the order was placed")
     add_days(parser)
     parser.add_argument("--title", dest="title_part", metavar="TITLE", help="part of a book's title, as it was sold")
     parser.add_argument("--id", dest="id_prefix", metavar="ID", help="the start of the order id")
     parser.add_argument("--customer", metavar="TEXT", help="an email address, a phone number, a name or a postcode")
+
+
+def _add_list(parser: argparse.ArgumentParser, name: str, description: str) -> None:
+    parser.add_argument(f"--{name}", action="append_const", const=name, dest="lists", default=[], help=description)
 
 
 def add_days(parser: argparse.ArgumentParser) -> None:
@@ -83,7 +85,9 @@ def _list(shop: Shop, arguments: argparse.Namespace, time_zone: str) -> None:
 def _filtered(shop: Shop, given: argparse.Namespace, time_zone: str, *, lab: bool | None) -> Iterator[OrderRecord]:
     """The options of `_add_filters` are stored under the names of OrderFilter's fields."""
     fields = {name: value for name, value in vars(given).items() if name in orders.OrderFilter.__struct_fields__}
-    return orders.iter_matching(shop, replace(orders.OrderFilter(**fields), lab=lab), time_zone)
+    return orders.iter_matching(
+        shop, replace(orders.OrderFilter(**fields), lists=tuple(given.lists), lab=lab), time_zone
+    )
 
 
 class _Counted:

@@ -40,7 +40,6 @@ class OrderChanger:
     def __init__(self, replica: Replica) -> None:
         self._replica = replica
         self._machine = replica.machine
-        self.message_of = replica.message_of
 
     async def change(
         self,
@@ -169,7 +168,7 @@ class ChangeServicer(ShopServicer, change_pb2_grpc.ChangeServiceServicer):
         known_format = max(change.since, log_format.TIMELINES if request.knows_timelines else 0)
         result = await self._changer.change(order_id, change, operator, context, known_format=known_format)
         record = await self._changer.until_settled(result.record, deadline)
-        return pb.ChangeOrderResponse(record=self._changer.message_of(record, with_delivery=True), is_new=result.is_new)
+        return pb.ChangeOrderResponse(record=self._replica.message_of(record, with_delivery=True), is_new=result.is_new)
 
 
 def _awaits_executors(record: OrderRecord) -> bool:

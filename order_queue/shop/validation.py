@@ -85,16 +85,12 @@ def change(text: str) -> Change:
     except (msgspec.DecodeError, RecursionError) as error:
         raise InvalidArgument(f"change is malformed: {error}") from None
     _require_known(sent, decoded)
-    return valid(decoded)
-
-
-def valid(change: Change) -> Change:
     try:
-        change.validate()
+        decoded.validate()
     except ValueError as error:
         raise InvalidArgument(str(error)) from None
-    _storable_field("change", change)
-    return change
+    _storable_field("change", decoded)
+    return decoded
 
 
 def fingerprint(value: bytes) -> bytes:

@@ -1,7 +1,5 @@
 """Which orders a list includes. order_queue/shop/records/record_search.py has the same conditions in SQL."""
 
-from typing import Final
-
 import msgspec
 
 from shop_rules.accounts.ledger import entries_of
@@ -12,12 +10,6 @@ from shop_rules.record.order_record import OrderRecord
 from utils.domain import spelling
 from utils.domain.lab_orders import is_lab_order
 
-_RELEASED_FIELDS: Final = {
-    "to_be_packed": "to-pack", "is_ready": "ready", "to_be_sent": "to-send", "is_sent": "sent",
-    "needs_review": "review", "has_open_withdrawal": "withdrawn", "needs_attention": "attention",
-    "has_waiting_mail": "mail-waiting",
-}  # fmt: skip
-
 
 class OrderFilter(msgspec.Struct, frozen=True):
     """Matches orders whose position is above `after`. The other fields, if set, narrow the match further.
@@ -26,7 +18,6 @@ class OrderFilter(msgspec.Struct, frozen=True):
     """
 
     after: int = 0
-    to_be_sent: bool = False
     packing_list: str = ""
     bill_states: list[str] = []
     # See `ShopMachine.test_below`.
@@ -34,7 +25,6 @@ class OrderFilter(msgspec.Struct, frozen=True):
     newest_first: bool = False
     before: int = 0
     status: str = ""
-    is_sent: bool = False
     placed_from_ms: int = 0
     placed_before_ms: int = 0
     # Normalized with `spelling.key`.
@@ -43,24 +33,13 @@ class OrderFilter(msgspec.Struct, frozen=True):
     customer_hash: str = ""
     or_with_address: bool = False
     due_before_ms: int = 0
-    needs_attention: bool = False
-    needs_review: bool = False
-    has_waiting_mail: bool = False
     from_lab: bool | None = None
     book_key: str = ""
     has_committed_copies: bool = False
-    to_be_packed: bool = False
-    is_ready: bool = False
     entries_from_ms: int = 0
     entries_before_ms: int = 0
-    has_open_withdrawal: bool = False
     lists: tuple[str, ...] = ()
     document: str = ""
-
-    @property
-    def all_lists(self) -> list[str]:
-        """The names of `lists`, and of the lists that have a released field of their own."""
-        return [*self.lists, *(name for field, name in _RELEASED_FIELDS.items() if getattr(self, field))]
 
     @property
     def may_include_pending(self) -> bool:
@@ -68,7 +47,7 @@ class OrderFilter(msgspec.Struct, frozen=True):
         needs_bill = self.bill_states or self.due_before_ms
         needs_entry = self.document or self.entries_before_ms
         needs_copies = self.packing_list or self.has_committed_copies
-        return self.status in ("", "pending") and not (self.all_lists or needs_bill or needs_entry or needs_copies)
+        return self.status in ("", "pending") and not (self.lists or needs_bill or needs_entry or needs_copies)
 
     def rank(self, record: OrderRecord) -> int:
         """The key by which the list is sorted."""
@@ -81,7 +60,7 @@ class OrderFilter(msgspec.Struct, frozen=True):
             (not self.after or record.position > self.after)
             and (not self.before or record.position < self.before)
             and self.from_lab in (None, is_lab_order(record.order))
-            and all(LISTS[name](record) for name in self.all_lists)
+            and all(LISTS[name](record) for name in self.lists)
             and (not self.document or self.document in documents_of(record))
             and (
                 not self.packing_list

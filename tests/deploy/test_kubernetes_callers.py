@@ -39,7 +39,6 @@ SERVED = {
     "bookstore.v1.raft.RaftService": ("order_queue", "order_executor", "db_node", "payment"),
     "bookstore.v1.raft.RaftAdminService": ("order_queue", "order_executor", "db_node", "payment"),
     "bookstore.v1.WitnessService": ("order_executor", "db_node"),
-    "bookstore.v1.PaymentPeerService": ("payment",),
     "bookstore.v1.PaymentWitnessService": ("payment",),
     "bookstore.v1.CrossCheckService": ("order_queue",),
     "bookstore.v1.UpgradeService": ("order_queue",),

@@ -66,7 +66,6 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     # Each change names which of these callers may make it (shop_rules/changes).
     "bookstore.v1.ChangeService": {"ChangeOrder": (ORCHESTRATOR, *_OWNER)},
     "bookstore.v1.RefundService": {
-        "RequestRefund": _OWNER,
         "PollRefunds": (ORDER_EXECUTOR,),
         "CompleteRefund": (ORDER_EXECUTOR,),
     },
@@ -77,20 +76,8 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "ReopenPeriod": (OPERATOR,),
         "CheckShipments": _OWNER,
         "SumCommitted": _OWNER,
-        "MarkSent": _OWNER,
-        "MarkReady": _OWNER,
-        "SetNote": _OWNER,
-        "CloseWithdrawals": _OWNER,
-        "TakeBackSent": _OWNER,
-        "CorrectDelivery": _OWNER,
-        "SendMailAgain": _OWNER,
-        "ErasePersonalData": _OWNER,
     },
-    "bookstore.v1.CustomerService": {
-        "FindOrder": (ORCHESTRATOR,),
-        "SendLink": (ORCHESTRATOR,),
-        "AddWithdrawal": (ORCHESTRATOR,),
-    },
+    "bookstore.v1.CustomerService": {"FindOrder": (ORCHESTRATOR,)},
     "bookstore.v1.ArchiveService": {
         "CheckArchive": _OWNER,
         "RecordBackup": (OPERATOR,),
@@ -99,10 +86,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "ListOutcomes": (ORDER_EXECUTOR,),
     },
     "bookstore.v1.BillService": {
-        "ChangeBill": _OWNER,
-        "AddBooking": _OWNER,
         "SetLive": _OWNER,
-        "WithdrawOrder": (ORCHESTRATOR,),
         "PollBills": (ORDER_EXECUTOR,),
         "ReportBill": (ORDER_EXECUTOR,),
         "MarkEventsRead": (ORDER_EXECUTOR,),
@@ -129,7 +113,6 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "bookstore.v1.CoordinatorService": {"Resolve": (DB_NODE, *PARTICIPANTS), "ListCommits": (PAYMENT,)},
     "bookstore.v1.OrderExecutorService": {"GetExecutorStatus": (ORCHESTRATOR, *_OWNER, LAB)},
     "bookstore.v1.PaymentService": {"GetPayment": (OPERATOR, LAB), "ListCaptures": (OPERATOR,)},
-    "bookstore.v1.PaymentPeerService": {"GetFormat": (SAME,)},
     "bookstore.v1.DatabaseService": {
         "Read": (ORCHESTRATOR, OPERATOR, BACK_OFFICE),
         "ReadAll": (ORCHESTRATOR, SUGGESTIONS, OPERATOR, LAB, BACK_OFFICE),

@@ -36,21 +36,6 @@ class BillServiceStub:
         Args:
             channel: A grpc.Channel.
         """
-        self.ChangeBill = channel.unary_unary(
-                '/bookstore.v1.BillService/ChangeBill',
-                request_serializer=utils_dot_pb_dot_billing__pb2.ChangeBillRequest.SerializeToString,
-                response_deserializer=utils_dot_pb_dot_billing__pb2.ChangeBillResponse.FromString,
-                _registered_method=True)
-        self.AddBooking = channel.unary_unary(
-                '/bookstore.v1.BillService/AddBooking',
-                request_serializer=utils_dot_pb_dot_billing__pb2.AddBookingRequest.SerializeToString,
-                response_deserializer=utils_dot_pb_dot_billing__pb2.ChangeBillResponse.FromString,
-                _registered_method=True)
-        self.WithdrawOrder = channel.unary_unary(
-                '/bookstore.v1.BillService/WithdrawOrder',
-                request_serializer=utils_dot_pb_dot_billing__pb2.WithdrawOrderRequest.SerializeToString,
-                response_deserializer=utils_dot_pb_dot_billing__pb2.WithdrawOrderResponse.FromString,
-                _registered_method=True)
         self.SetLive = channel.unary_unary(
                 '/bookstore.v1.BillService/SetLive',
                 request_serializer=utils_dot_pb_dot_billing__pb2.SetLiveRequest.SerializeToString,
@@ -77,26 +62,6 @@ class BillServiceServicer:
     """Served by the leader of order_queue. Every method is idempotent. A method that names an order fails with NOT_FOUND if
     the order is unknown, and with FAILED_PRECONDITION if it has no bill or its bill does not allow the event.
     """
-
-    def ChangeBill(self, request, context):
-        """Missing associated documentation comment in .proto file."""
-        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
-        context.set_details('Method not implemented!')
-        raise NotImplementedError('Method not implemented!')
-
-    def AddBooking(self, request, context):
-        """Records one payment, reverses an entry, or settles a difference.
-        """
-        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
-        context.set_details('Method not implemented!')
-        raise NotImplementedError('Method not implemented!')
-
-    def WithdrawOrder(self, request, context):
-        """Closes a bill at the customer's request. A paid bill stays paid.
-        """
-        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
-        context.set_details('Method not implemented!')
-        raise NotImplementedError('Method not implemented!')
 
     def SetLive(self, request, context):
         """While the shop is live, every order with a simulated payment is a test order. It remains one afterwards.
@@ -129,21 +94,6 @@ class BillServiceServicer:
 
 def add_BillServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
-            'ChangeBill': grpc.unary_unary_rpc_method_handler(
-                    servicer.ChangeBill,
-                    request_deserializer=utils_dot_pb_dot_billing__pb2.ChangeBillRequest.FromString,
-                    response_serializer=utils_dot_pb_dot_billing__pb2.ChangeBillResponse.SerializeToString,
-            ),
-            'AddBooking': grpc.unary_unary_rpc_method_handler(
-                    servicer.AddBooking,
-                    request_deserializer=utils_dot_pb_dot_billing__pb2.AddBookingRequest.FromString,
-                    response_serializer=utils_dot_pb_dot_billing__pb2.ChangeBillResponse.SerializeToString,
-            ),
-            'WithdrawOrder': grpc.unary_unary_rpc_method_handler(
-                    servicer.WithdrawOrder,
-                    request_deserializer=utils_dot_pb_dot_billing__pb2.WithdrawOrderRequest.FromString,
-                    response_serializer=utils_dot_pb_dot_billing__pb2.WithdrawOrderResponse.SerializeToString,
-            ),
             'SetLive': grpc.unary_unary_rpc_method_handler(
                     servicer.SetLive,
                     request_deserializer=utils_dot_pb_dot_billing__pb2.SetLiveRequest.FromString,
@@ -176,87 +126,6 @@ class BillService:
     """Served by the leader of order_queue. Every method is idempotent. A method that names an order fails with NOT_FOUND if
     the order is unknown, and with FAILED_PRECONDITION if it has no bill or its bill does not allow the event.
     """
-
-    @staticmethod
-    def ChangeBill(request,
-            target,
-            options=(),
-            channel_credentials=None,
-            call_credentials=None,
-            insecure=False,
-            compression=None,
-            wait_for_ready=None,
-            timeout=None,
-            metadata=None):
-        return grpc.experimental.unary_unary(
-            request,
-            target,
-            '/bookstore.v1.BillService/ChangeBill',
-            utils_dot_pb_dot_billing__pb2.ChangeBillRequest.SerializeToString,
-            utils_dot_pb_dot_billing__pb2.ChangeBillResponse.FromString,
-            options,
-            channel_credentials,
-            insecure,
-            call_credentials,
-            compression,
-            wait_for_ready,
-            timeout,
-            metadata,
-            _registered_method=True)
-
-    @staticmethod
-    def AddBooking(request,
-            target,
-            options=(),
-            channel_credentials=None,
-            call_credentials=None,
-            insecure=False,
-            compression=None,
-            wait_for_ready=None,
-            timeout=None,
-            metadata=None):
-        return grpc.experimental.unary_unary(
-            request,
-            target,
-            '/bookstore.v1.BillService/AddBooking',
-            utils_dot_pb_dot_billing__pb2.AddBookingRequest.SerializeToString,
-            utils_dot_pb_dot_billing__pb2.ChangeBillResponse.FromString,
-            options,
-            channel_credentials,
-            insecure,
-            call_credentials,
-            compression,
-            wait_for_ready,
-            timeout,
-            metadata,
-            _registered_method=True)
-
-    @staticmethod
-    def WithdrawOrder(request,
-            target,
-            options=(),
-            channel_credentials=None,
-            call_credentials=None,
-            insecure=False,
-            compression=None,
-            wait_for_ready=None,
-            timeout=None,
-            metadata=None):
-        return grpc.experimental.unary_unary(
-            request,
-            target,
-            '/bookstore.v1.BillService/WithdrawOrder',
-            utils_dot_pb_dot_billing__pb2.WithdrawOrderRequest.SerializeToString,
-            utils_dot_pb_dot_billing__pb2.WithdrawOrderResponse.FromString,
-            options,
-            channel_credentials,
-            insecure,
-            call_credentials,
-            compression,
-            wait_for_ready,
-            timeout,
-            metadata,
-            _registered_method=True)
 
     @staticmethod
     def SetLive(request,

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from utils.pb import order_queue_pb2 as utils_dot_pb_dot_order__queue__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17utils/pb/customer.proto\x12\x0c\x62ookstore.v1\x1a\x1autils/pb/order_queue.proto\"$\n\x10\x46indOrderRequest\x12\x10\n\x08position\x18\x01 \x01(\x04\">\n\x11\x46indOrderResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\"#\n\x0fSendLinkRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\"\x12\n\x10SendLinkResponse\"m\n\x14\x41\x64\x64WithdrawalRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x13\n\x0bis_verified\x18\x02 \x01(\x08\x12\x0b\n\x03key\x18\x03 \x01(\t\x12\x11\n\tstatement\x18\x04 \x01(\x0c\x12\x0e\n\x06notify\x18\x05 \x01(\x08\"R\n\x15\x41\x64\x64WithdrawalResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\x12\x0e\n\x06number\x18\x02 \x01(\r2\x84\x02\n\x0f\x43ustomerService\x12L\n\tFindOrder\x12\x1e.bookstore.v1.FindOrderRequest\x1a\x1f.bookstore.v1.FindOrderResponse\x12I\n\x08SendLink\x12\x1d.bookstore.v1.SendLinkRequest\x1a\x1e.bookstore.v1.SendLinkResponse\x12X\n\rAddWithdrawal\x12\".bookstore.v1.AddWithdrawalRequest\x1a#.bookstore.v1.AddWithdrawalResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17utils/pb/customer.proto\x12\x0c\x62ookstore.v1\x1a\x1autils/pb/order_queue.proto\"$\n\x10\x46indOrderRequest\x12\x10\n\x08position\x18\x01 \x01(\x04\">\n\x11\x46indOrderResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord2_\n\x0f\x43ustomerService\x12L\n\tFindOrder\x12\x1e.bookstore.v1.FindOrderRequest\x1a\x1f.bookstore.v1.FindOrderResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -36,14 +36,6 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_FINDORDERREQUEST']._serialized_end=105
   _globals['_FINDORDERRESPONSE']._serialized_start=107
   _globals['_FINDORDERRESPONSE']._serialized_end=169
-  _globals['_SENDLINKREQUEST']._serialized_start=171
-  _globals['_SENDLINKREQUEST']._serialized_end=206
-  _globals['_SENDLINKRESPONSE']._serialized_start=208
-  _globals['_SENDLINKRESPONSE']._serialized_end=226
-  _globals['_ADDWITHDRAWALREQUEST']._serialized_start=228
-  _globals['_ADDWITHDRAWALREQUEST']._serialized_end=337
-  _globals['_ADDWITHDRAWALRESPONSE']._serialized_start=339
-  _globals['_ADDWITHDRAWALRESPONSE']._serialized_end=421
-  _globals['_CUSTOMERSERVICE']._serialized_start=424
-  _globals['_CUSTOMERSERVICE']._serialized_end=684
+  _globals['_CUSTOMERSERVICE']._serialized_start=171
+  _globals['_CUSTOMERSERVICE']._serialized_end=266
 # @@protoc_insertion_point(module_scope)

@@ -26,8 +26,7 @@ if _version_not_supported:
 
 
 class CustomerServiceStub:
-    """Served by the leader of order_queue. Every method is idempotent, and fails with NOT_FOUND unless the order is approved.
-    A call about an order that is not in the queue's memory fails with UNAVAILABLE while PostgreSQL is down.
+    """Served by the leader of order_queue.
     """
 
     def __init__(self, channel):
@@ -41,38 +40,15 @@ class CustomerServiceStub:
                 request_serializer=utils_dot_pb_dot_customer__pb2.FindOrderRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_customer__pb2.FindOrderResponse.FromString,
                 _registered_method=True)
-        self.SendLink = channel.unary_unary(
-                '/bookstore.v1.CustomerService/SendLink',
-                request_serializer=utils_dot_pb_dot_customer__pb2.SendLinkRequest.SerializeToString,
-                response_deserializer=utils_dot_pb_dot_customer__pb2.SendLinkResponse.FromString,
-                _registered_method=True)
-        self.AddWithdrawal = channel.unary_unary(
-                '/bookstore.v1.CustomerService/AddWithdrawal',
-                request_serializer=utils_dot_pb_dot_customer__pb2.AddWithdrawalRequest.SerializeToString,
-                response_deserializer=utils_dot_pb_dot_customer__pb2.AddWithdrawalResponse.FromString,
-                _registered_method=True)
 
 
 class CustomerServiceServicer:
-    """Served by the leader of order_queue. Every method is idempotent, and fails with NOT_FOUND unless the order is approved.
-    A call about an order that is not in the queue's memory fails with UNAVAILABLE while PostgreSQL is down.
+    """Served by the leader of order_queue.
     """
 
     def FindOrder(self, request, context):
-        """Missing associated documentation comment in .proto file."""
-        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
-        context.set_details('Method not implemented!')
-        raise NotImplementedError('Method not implemented!')
-
-    def SendLink(self, request, context):
-        """Queues an email with the order's link, unless the order has had one recently, or too many.
-        """
-        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
-        context.set_details('Method not implemented!')
-        raise NotImplementedError('Method not implemented!')
-
-    def AddWithdrawal(self, request, context):
-        """A verified withdrawal cancels an unpaid order, holds an unshipped one, and queues email to the customer and the owner.
+        """Fails with NOT_FOUND unless the order is approved. Fails with UNAVAILABLE if the queue has evicted the order and
+        PostgreSQL is down.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -86,16 +62,6 @@ def add_CustomerServiceServicer_to_server(servicer, server):
                     request_deserializer=utils_dot_pb_dot_customer__pb2.FindOrderRequest.FromString,
                     response_serializer=utils_dot_pb_dot_customer__pb2.FindOrderResponse.SerializeToString,
             ),
-            'SendLink': grpc.unary_unary_rpc_method_handler(
-                    servicer.SendLink,
-                    request_deserializer=utils_dot_pb_dot_customer__pb2.SendLinkRequest.FromString,
-                    response_serializer=utils_dot_pb_dot_customer__pb2.SendLinkResponse.SerializeToString,
-            ),
-            'AddWithdrawal': grpc.unary_unary_rpc_method_handler(
-                    servicer.AddWithdrawal,
-                    request_deserializer=utils_dot_pb_dot_customer__pb2.AddWithdrawalRequest.FromString,
-                    response_serializer=utils_dot_pb_dot_customer__pb2.AddWithdrawalResponse.SerializeToString,
-            ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
             'bookstore.v1.CustomerService', rpc_method_handlers)
@@ -105,8 +71,7 @@ def add_CustomerServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class CustomerService:
-    """Served by the leader of order_queue. Every method is idempotent, and fails with NOT_FOUND unless the order is approved.
-    A call about an order that is not in the queue's memory fails with UNAVAILABLE while PostgreSQL is down.
+    """Served by the leader of order_queue.
     """
 
     @staticmethod
@@ -126,60 +91,6 @@ class CustomerService:
             '/bookstore.v1.CustomerService/FindOrder',
             utils_dot_pb_dot_customer__pb2.FindOrderRequest.SerializeToString,
             utils_dot_pb_dot_customer__pb2.FindOrderResponse.FromString,
-            options,
-            channel_credentials,
-            insecure,
-            call_credentials,
-            compression,
-            wait_for_ready,
-            timeout,
-            metadata,
-            _registered_method=True)
-
-    @staticmethod
-    def SendLink(request,
-            target,
-            options=(),
-            channel_credentials=None,
-            call_credentials=None,
-            insecure=False,
-            compression=None,
-            wait_for_ready=None,
-            timeout=None,
-            metadata=None):
-        return grpc.experimental.unary_unary(
-            request,
-            target,
-            '/bookstore.v1.CustomerService/SendLink',
-            utils_dot_pb_dot_customer__pb2.SendLinkRequest.SerializeToString,
-            utils_dot_pb_dot_customer__pb2.SendLinkResponse.FromString,
-            options,
-            channel_credentials,
-            insecure,
-            call_credentials,
-            compression,
-            wait_for_ready,
-            timeout,
-            metadata,
-            _registered_method=True)
-
-    @staticmethod
-    def AddWithdrawal(request,
-            target,
-            options=(),
-            channel_credentials=None,
-            call_credentials=None,
-            insecure=False,
-            compression=None,
-            wait_for_ready=None,
-            timeout=None,
-            metadata=None):
-        return grpc.experimental.unary_unary(
-            request,
-            target,
-            '/bookstore.v1.CustomerService/AddWithdrawal',
-            utils_dot_pb_dot_customer__pb2.AddWithdrawalRequest.SerializeToString,
-            utils_dot_pb_dot_customer__pb2.AddWithdrawalResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -26,7 +26,7 @@ from utils.pb import ledger_pb2 as utils_dot_pb_dot_ledger__pb2
 from utils.pb import order_queue_pb2 as utils_dot_pb_dot_order__queue__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19utils/pb/fulfilment.proto\x12\x0c\x62ookstore.v1\x1a\x15utils/pb/ledger.proto\x1a\x1autils/pb/order_queue.proto\"\xa7\x05\n\x11ListOrdersRequest\x12\r\n\x05\x61\x66ter\x18\x01 \x01(\x04\x12\x12\n\nto_be_sent\x18\x02 \x01(\x08\x12\x14\n\x0cpacking_list\x18\x03 \x01(\t\x12\x13\n\x0b\x62ill_states\x18\x04 \x03(\t\x12\x14\n\x0cnewest_first\x18\x05 \x01(\x08\x12\x0e\n\x06\x62\x65\x66ore\x18\x06 \x01(\x04\x12\r\n\x05\x63ount\x18\x07 \x01(\r\x12\x0e\n\x06status\x18\x08 \x01(\t\x12\x0f\n\x07is_sent\x18\t \x01(\x08\x12\x16\n\x0eplaced_from_ms\x18\n \x01(\x04\x12\x18\n\x10placed_before_ms\x18\x0b \x01(\x04\x12\x12\n\ntitle_part\x18\x0c \x01(\t\x12\x11\n\tid_prefix\x18\r \x01(\t\x12\x15\n\rcustomer_hash\x18\x0e \x01(\t\x12\x17\n\x0for_with_address\x18\x0f \x01(\x08\x12\x15\n\rdue_before_ms\x18\x10 \x01(\x04\x12\x17\n\x0fneeds_attention\x18\x11 \x01(\x08\x12\x14\n\x0cneeds_review\x18\x12 \x01(\x08\x12\x18\n\x10has_waiting_mail\x18\x13 \x01(\x08\x12\x15\n\x08\x66rom_lab\x18\x14 \x01(\x08H\x00\x88\x01\x01\x12\x17\n\x0fsought_position\x18\x15 \x01(\x04\x12\x10\n\x08\x62ook_key\x18\x16 \x01(\t\x12\x1c\n\x14has_committed_copies\x18\x17 \x01(\x08\x12\x14\n\x0cto_be_packed\x18\x18 \x01(\x08\x12\x10\n\x08is_ready\x18\x19 \x01(\x08\x12\x17\n\x0f\x65ntries_from_ms\x18\x1a \x01(\x04\x12\x19\n\x11\x65ntries_before_ms\x18\x1b \x01(\x04\x12\x1b\n\x13has_open_withdrawal\x18\x1c \x01(\x08\x12\r\n\x05lists\x18\x1d \x03(\t\x12\x10\n\x08\x64ocument\x18\x1e \x01(\tB\x0b\n\t_from_lab\"b\n\x12ListOrdersResponse\x12)\n\x06orders\x18\x01 \x03(\x0b\x32\x19.bookstore.v1.OrderRecord\x12\x0c\n\x04next\x18\x02 \x01(\x04\x12\x13\n\x0bis_filtered\x18\x03 \x01(\x08\"(\n\x0fSumSalesRequest\x12\x15\n\rboundaries_ms\x18\x01 \x03(\x04\"\x94\x01\n\x05Sales\x12\x0e\n\x06period\x18\x01 \x01(\r\x12\x10\n\x08\x63urrency\x18\x02 \x01(\t\x12\x0e\n\x06orders\x18\x03 \x01(\x04\x12\x12\n\npaid_cents\x18\x04 \x01(\x04\x12\x16\n\x0erefunded_cents\x18\x05 \x01(\x04\x12\x11\n\ttax_cents\x18\x06 \x01(\x04\x12\x1a\n\x12tax_refunded_cents\x18\x07 \x01(\x04\"6\n\x10SumSalesResponse\x12\"\n\x05sales\x18\x01 \x03(\x0b\x32\x13.bookstore.v1.Sales\":\n\x12SumEntriesResponse\x12$\n\x04sums\x18\x01 \x03(\x0b\x32\x16.bookstore.v1.EntrySum\"\x15\n\x13ReopenPeriodRequest\"*\n\x14ReopenPeriodResponse\x12\x12\n\nwas_closed\x18\x01 \x01(\x08\"\x17\n\x15\x43heckShipmentsRequest\"3\n\x16\x43heckShipmentsResponse\x12\x19\n\x11may_be_incomplete\x18\x01 \x01(\x08\";\n\x13SumCommittedRequest\x12\x11\n\tbook_keys\x18\x01 \x03(\t\x12\x11\n\tafter_key\x18\x02 \x01(\t\"H\n\x0f\x43ommittedCopies\x12\x10\n\x08\x62ook_key\x18\x01 \x01(\t\x12\x11\n\tcommitted\x18\x02 \x01(\x04\x12\x10\n\x08\x63hanging\x18\x03 \x01(\x04\"R\n\x14SumCommittedResponse\x12,\n\x05\x62ooks\x18\x01 \x03(\x0b\x32\x1d.bookstore.v1.CommittedCopies\x12\x0c\n\x04next\x18\x02 \x01(\t\"w\n\x0fMarkSentRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x10\n\x08operator\x18\x02 \x01(\t\x12\x14\n\x0cpacking_list\x18\x03 \x01(\t\x12\x14\n\x0ctracking_url\x18\x04 \x01(\t\x12\x14\n\x0cis_collected\x18\x05 \x01(\x08\"=\n\x10MarkSentResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\"L\n\x10MarkReadyRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x10\n\x08operator\x18\x02 \x01(\t\x12\x14\n\x0cpacking_list\x18\x03 \x01(\t\">\n\x11MarkReadyResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\"S\n\x0eSetNoteRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x10\n\x08operator\x18\x02 \x01(\t\x12\x0e\n\x06\x62\x65\x66ore\x18\x03 \x01(\x0c\x12\r\n\x05\x61\x66ter\x18\x04 \x01(\x0c\"<\n\x0fSetNoteResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\"L\n\x17\x43loseWithdrawalsRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x10\n\x08operator\x18\x02 \x01(\t\x12\r\n\x05\x63ount\x18\x03 \x01(\r\"E\n\x18\x43loseWithdrawalsResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\"O\n\x13TakeBackSentRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x10\n\x08operator\x18\x02 \x01(\t\x12\x14\n\x0cpacking_list\x18\x03 \x01(\t\"A\n\x14TakeBackSentResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\"r\n\x16\x43orrectDeliveryRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x10\n\x08operator\x18\x02 \x01(\t\x12\x0e\n\x06\x62\x65\x66ore\x18\x03 \x01(\x0c\x12\r\n\x05\x61\x66ter\x18\x04 \x01(\x0c\x12\x15\n\rcustomer_hash\x18\x05 \x01(\t\"D\n\x17\x43orrectDeliveryResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\"J\n\x14SendMailAgainRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x0e\n\x06number\x18\x02 \x01(\r\x12\x10\n\x08operator\x18\x03 \x01(\t\"B\n\x15SendMailAgainResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\",\n\x18\x45rasePersonalDataRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\"F\n\x19\x45rasePersonalDataResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord2\xc4\t\n\x11\x46ulfilmentService\x12O\n\nListOrders\x12\x1f.bookstore.v1.ListOrdersRequest\x1a .bookstore.v1.ListOrdersResponse\x12I\n\x08SumSales\x12\x1d.bookstore.v1.SumSalesRequest\x1a\x1e.bookstore.v1.SumSalesResponse\x12M\n\nSumEntries\x12\x1d.bookstore.v1.SumSalesRequest\x1a .bookstore.v1.SumEntriesResponse\x12U\n\x0cReopenPeriod\x12!.bookstore.v1.ReopenPeriodRequest\x1a\".bookstore.v1.ReopenPeriodResponse\x12[\n\x0e\x43heckShipments\x12#.bookstore.v1.CheckShipmentsRequest\x1a$.bookstore.v1.CheckShipmentsResponse\x12U\n\x0cSumCommitted\x12!.bookstore.v1.SumCommittedRequest\x1a\".bookstore.v1.SumCommittedResponse\x12I\n\x08MarkSent\x12\x1d.bookstore.v1.MarkSentRequest\x1a\x1e.bookstore.v1.MarkSentResponse\x12L\n\tMarkReady\x12\x1e.bookstore.v1.MarkReadyRequest\x1a\x1f.bookstore.v1.MarkReadyResponse\x12\x46\n\x07SetNote\x12\x1c.bookstore.v1.SetNoteRequest\x1a\x1d.bookstore.v1.SetNoteResponse\x12\x61\n\x10\x43loseWithdrawals\x12%.bookstore.v1.CloseWithdrawalsRequest\x1a&.bookstore.v1.CloseWithdrawalsResponse\x12U\n\x0cTakeBackSent\x12!.bookstore.v1.TakeBackSentRequest\x1a\".bookstore.v1.TakeBackSentResponse\x12^\n\x0f\x43orrectDelivery\x12$.bookstore.v1.CorrectDeliveryRequest\x1a%.bookstore.v1.CorrectDeliveryResponse\x12X\n\rSendMailAgain\x12\".bookstore.v1.SendMailAgainRequest\x1a#.bookstore.v1.SendMailAgainResponse\x12\x64\n\x11\x45rasePersonalData\x12&.bookstore.v1.ErasePersonalDataRequest\x1a\'.bookstore.v1.ErasePersonalDataResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19utils/pb/fulfilment.proto\x12\x0c\x62ookstore.v1\x1a\x15utils/pb/ledger.proto\x1a\x1autils/pb/order_queue.proto\"\x8b\x05\n\x11ListOrdersRequest\x12\r\n\x05\x61\x66ter\x18\x01 \x01(\x04\x12\x14\n\x0cpacking_list\x18\x03 \x01(\t\x12\x13\n\x0b\x62ill_states\x18\x04 \x03(\t\x12\x14\n\x0cnewest_first\x18\x05 \x01(\x08\x12\x0e\n\x06\x62\x65\x66ore\x18\x06 \x01(\x04\x12\r\n\x05\x63ount\x18\x07 \x01(\r\x12\x0e\n\x06status\x18\x08 \x01(\t\x12\x16\n\x0eplaced_from_ms\x18\n \x01(\x04\x12\x18\n\x10placed_before_ms\x18\x0b \x01(\x04\x12\x12\n\ntitle_part\x18\x0c \x01(\t\x12\x11\n\tid_prefix\x18\r \x01(\t\x12\x15\n\rcustomer_hash\x18\x0e \x01(\t\x12\x17\n\x0for_with_address\x18\x0f \x01(\x08\x12\x15\n\rdue_before_ms\x18\x10 \x01(\x04\x12\x15\n\x08\x66rom_lab\x18\x14 \x01(\x08H\x00\x88\x01\x01\x12\x17\n\x0fsought_position\x18\x15 \x01(\x04\x12\x10\n\x08\x62ook_key\x18\x16 \x01(\t\x12\x1c\n\x14has_committed_copies\x18\x17 \x01(\x08\x12\x17\n\x0f\x65ntries_from_ms\x18\x1a \x01(\x04\x12\x19\n\x11\x65ntries_before_ms\x18\x1b \x01(\x04\x12\r\n\x05lists\x18\x1d \x03(\t\x12\x10\n\x08\x64ocument\x18\x1e \x01(\tB\x0b\n\t_from_labJ\x04\x08\x02\x10\x03J\x04\x08\t\x10\nJ\x04\x08\x11\x10\x14J\x04\x08\x18\x10\x19J\x04\x08\x19\x10\x1aJ\x04\x08\x1c\x10\x1dR\nto_be_sentR\x07is_sentR\x0fneeds_attentionR\x0cneeds_reviewR\x10has_waiting_mailR\x0cto_be_packedR\x08is_readyR\x13has_open_withdrawal\"b\n\x12ListOrdersResponse\x12)\n\x06orders\x18\x01 \x03(\x0b\x32\x19.bookstore.v1.OrderRecord\x12\x0c\n\x04next\x18\x02 \x01(\x04\x12\x13\n\x0bis_filtered\x18\x03 \x01(\x08\"(\n\x0fSumSalesRequest\x12\x15\n\rboundaries_ms\x18\x01 \x03(\x04\"\x94\x01\n\x05Sales\x12\x0e\n\x06period\x18\x01 \x01(\r\x12\x10\n\x08\x63urrency\x18\x02 \x01(\t\x12\x0e\n\x06orders\x18\x03 \x01(\x04\x12\x12\n\npaid_cents\x18\x04 \x01(\x04\x12\x16\n\x0erefunded_cents\x18\x05 \x01(\x04\x12\x11\n\ttax_cents\x18\x06 \x01(\x04\x12\x1a\n\x12tax_refunded_cents\x18\x07 \x01(\x04\"6\n\x10SumSalesResponse\x12\"\n\x05sales\x18\x01 \x03(\x0b\x32\x13.bookstore.v1.Sales\":\n\x12SumEntriesResponse\x12$\n\x04sums\x18\x01 \x03(\x0b\x32\x16.bookstore.v1.EntrySum\"\x15\n\x13ReopenPeriodRequest\"*\n\x14ReopenPeriodResponse\x12\x12\n\nwas_closed\x18\x01 \x01(\x08\"\x17\n\x15\x43heckShipmentsRequest\"3\n\x16\x43heckShipmentsResponse\x12\x19\n\x11may_be_incomplete\x18\x01 \x01(\x08\";\n\x13SumCommittedRequest\x12\x11\n\tbook_keys\x18\x01 \x03(\t\x12\x11\n\tafter_key\x18\x02 \x01(\t\"H\n\x0f\x43ommittedCopies\x12\x10\n\x08\x62ook_key\x18\x01 \x01(\t\x12\x11\n\tcommitted\x18\x02 \x01(\x04\x12\x10\n\x08\x63hanging\x18\x03 \x01(\x04\"R\n\x14SumCommittedResponse\x12,\n\x05\x62ooks\x18\x01 \x03(\x0b\x32\x1d.bookstore.v1.CommittedCopies\x12\x0c\n\x04next\x18\x02 \x01(\t2\x89\x04\n\x11\x46ulfilmentService\x12O\n\nListOrders\x12\x1f.bookstore.v1.ListOrdersRequest\x1a .bookstore.v1.ListOrdersResponse\x12I\n\x08SumSales\x12\x1d.bookstore.v1.SumSalesRequest\x1a\x1e.bookstore.v1.SumSalesResponse\x12M\n\nSumEntries\x12\x1d.bookstore.v1.SumSalesRequest\x1a .bookstore.v1.SumEntriesResponse\x12U\n\x0cReopenPeriod\x12!.bookstore.v1.ReopenPeriodRequest\x1a\".bookstore.v1.ReopenPeriodResponse\x12[\n\x0e\x43heckShipments\x12#.bookstore.v1.CheckShipmentsRequest\x1a$.bookstore.v1.CheckShipmentsResponse\x12U\n\x0cSumCommitted\x12!.bookstore.v1.SumCommittedRequest\x1a\".bookstore.v1.SumCommittedResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,63 +34,31 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'utils.pb.fulfilment_pb2', _
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_LISTORDERSREQUEST']._serialized_start=95
-  _globals['_LISTORDERSREQUEST']._serialized_end=774
-  _globals['_LISTORDERSRESPONSE']._serialized_start=776
-  _globals['_LISTORDERSRESPONSE']._serialized_end=874
-  _globals['_SUMSALESREQUEST']._serialized_start=876
-  _globals['_SUMSALESREQUEST']._serialized_end=916
-  _globals['_SALES']._serialized_start=919
-  _globals['_SALES']._serialized_end=1067
-  _globals['_SUMSALESRESPONSE']._serialized_start=1069
-  _globals['_SUMSALESRESPONSE']._serialized_end=1123
-  _globals['_SUMENTRIESRESPONSE']._serialized_start=1125
-  _globals['_SUMENTRIESRESPONSE']._serialized_end=1183
-  _globals['_REOPENPERIODREQUEST']._serialized_start=1185
-  _globals['_REOPENPERIODREQUEST']._serialized_end=1206
-  _globals['_REOPENPERIODRESPONSE']._serialized_start=1208
-  _globals['_REOPENPERIODRESPONSE']._serialized_end=1250
-  _globals['_CHECKSHIPMENTSREQUEST']._serialized_start=1252
-  _globals['_CHECKSHIPMENTSREQUEST']._serialized_end=1275
-  _globals['_CHECKSHIPMENTSRESPONSE']._serialized_start=1277
-  _globals['_CHECKSHIPMENTSRESPONSE']._serialized_end=1328
-  _globals['_SUMCOMMITTEDREQUEST']._serialized_start=1330
-  _globals['_SUMCOMMITTEDREQUEST']._serialized_end=1389
-  _globals['_COMMITTEDCOPIES']._serialized_start=1391
-  _globals['_COMMITTEDCOPIES']._serialized_end=1463
-  _globals['_SUMCOMMITTEDRESPONSE']._serialized_start=1465
-  _globals['_SUMCOMMITTEDRESPONSE']._serialized_end=1547
-  _globals['_MARKSENTREQUEST']._serialized_start=1549
-  _globals['_MARKSENTREQUEST']._serialized_end=1668
-  _globals['_MARKSENTRESPONSE']._serialized_start=1670
-  _globals['_MARKSENTRESPONSE']._serialized_end=1731
-  _globals['_MARKREADYREQUEST']._serialized_start=1733
-  _globals['_MARKREADYREQUEST']._serialized_end=1809
-  _globals['_MARKREADYRESPONSE']._serialized_start=1811
-  _globals['_MARKREADYRESPONSE']._serialized_end=1873
-  _globals['_SETNOTEREQUEST']._serialized_start=1875
-  _globals['_SETNOTEREQUEST']._serialized_end=1958
-  _globals['_SETNOTERESPONSE']._serialized_start=1960
-  _globals['_SETNOTERESPONSE']._serialized_end=2020
-  _globals['_CLOSEWITHDRAWALSREQUEST']._serialized_start=2022
-  _globals['_CLOSEWITHDRAWALSREQUEST']._serialized_end=2098
-  _globals['_CLOSEWITHDRAWALSRESPONSE']._serialized_start=2100
-  _globals['_CLOSEWITHDRAWALSRESPONSE']._serialized_end=2169
-  _globals['_TAKEBACKSENTREQUEST']._serialized_start=2171
-  _globals['_TAKEBACKSENTREQUEST']._serialized_end=2250
-  _globals['_TAKEBACKSENTRESPONSE']._serialized_start=2252
-  _globals['_TAKEBACKSENTRESPONSE']._serialized_end=2317
-  _globals['_CORRECTDELIVERYREQUEST']._serialized_start=2319
-  _globals['_CORRECTDELIVERYREQUEST']._serialized_end=2433
-  _globals['_CORRECTDELIVERYRESPONSE']._serialized_start=2435
-  _globals['_CORRECTDELIVERYRESPONSE']._serialized_end=2503
-  _globals['_SENDMAILAGAINREQUEST']._serialized_start=2505
-  _globals['_SENDMAILAGAINREQUEST']._serialized_end=2579
-  _globals['_SENDMAILAGAINRESPONSE']._serialized_start=2581
-  _globals['_SENDMAILAGAINRESPONSE']._serialized_end=2647
-  _globals['_ERASEPERSONALDATAREQUEST']._serialized_start=2649
-  _globals['_ERASEPERSONALDATAREQUEST']._serialized_end=2693
-  _globals['_ERASEPERSONALDATARESPONSE']._serialized_start=2695
-  _globals['_ERASEPERSONALDATARESPONSE']._serialized_end=2765
-  _globals['_FULFILMENTSERVICE']._serialized_start=2768
-  _globals['_FULFILMENTSERVICE']._serialized_end=3988
+  _globals['_LISTORDERSREQUEST']._serialized_end=746
+  _globals['_LISTORDERSRESPONSE']._serialized_start=748
+  _globals['_LISTORDERSRESPONSE']._serialized_end=846
+  _globals['_SUMSALESREQUEST']._serialized_start=848
+  _globals['_SUMSALESREQUEST']._serialized_end=888
+  _globals['_SALES']._serialized_start=891
+  _globals['_SALES']._serialized_end=1039
+  _globals['_SUMSALESRESPONSE']._serialized_start=1041
+  _globals['_SUMSALESRESPONSE']._serialized_end=1095
+  _globals['_SUMENTRIESRESPONSE']._serialized_start=1097
+  _globals['_SUMENTRIESRESPONSE']._serialized_end=1155
+  _globals['_REOPENPERIODREQUEST']._serialized_start=1157
+  _globals['_REOPENPERIODREQUEST']._serialized_end=1178
+  _globals['_REOPENPERIODRESPONSE']._serialized_start=1180
+  _globals['_REOPENPERIODRESPONSE']._serialized_end=1222
+  _globals['_CHECKSHIPMENTSREQUEST']._serialized_start=1224
+  _globals['_CHECKSHIPMENTSREQUEST']._serialized_end=1247
+  _globals['_CHECKSHIPMENTSRESPONSE']._serialized_start=1249
+  _globals['_CHECKSHIPMENTSRESPONSE']._serialized_end=1300
+  _globals['_SUMCOMMITTEDREQUEST']._serialized_start=1302
+  _globals['_SUMCOMMITTEDREQUEST']._serialized_end=1361
+  _globals['_COMMITTEDCOPIES']._serialized_start=1363
+  _globals['_COMMITTEDCOPIES']._serialized_end=1435
+  _globals['_SUMCOMMITTEDRESPONSE']._serialized_start=1437
+  _globals['_SUMCOMMITTEDRESPONSE']._serialized_end=1519
+  _globals['_FULFILMENTSERVICE']._serialized_start=1522
+  _globals['_FULFILMENTSERVICE']._serialized_end=2043
 # @@protoc_insertion_point(module_scope)

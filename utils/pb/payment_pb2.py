@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from utils.pb import two_phase_commit_pb2 as utils_dot_pb_dot_two__phase__commit__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16utils/pb/payment.proto\x12\x0c\x62ookstore.v1\x1a\x1futils/pb/two_phase_commit.proto\"%\n\x11GetPaymentRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\"\xe4\x02\n\x12GetPaymentResponse\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x35\n\x05state\x18\x02 \x01(\x0e\x32&.bookstore.v1.GetPaymentResponse.State\x12\x14\n\x0c\x61mount_cents\x18\x03 \x01(\x04\x12\x19\n\x11\x63onfirmation_code\x18\x04 \x01(\t\x12&\n\x07\x61ttempt\x18\x05 \x01(\x0b\x32\x15.bookstore.v1.Attempt\x12\x13\n\x0brefund_code\x18\x06 \x01(\t\x12\x12\n\npayment_id\x18\x07 \x01(\t\"\x82\x01\n\x05State\x12\x15\n\x11STATE_UNSPECIFIED\x10\x00\x12\x14\n\x10STATE_AUTHORISED\x10\x01\x12\x12\n\x0eSTATE_DECLINED\x10\x02\x12\x12\n\x0eSTATE_CAPTURED\x10\x03\x12\x10\n\x0cSTATE_VOIDED\x10\x04\x12\x12\n\x0eSTATE_REFUNDED\x10\x05\"C\n\x13ListCapturesRequest\x12\x16\n\x0e\x61\x66ter_order_id\x18\x01 \x01(\t\x12\x14\n\x0cmax_captures\x18\x02 \x01(\r\"a\n\x07\x43\x61pture\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x14\n\x0c\x61mount_cents\x18\x02 \x01(\x04\x12\x19\n\x11\x63onfirmation_code\x18\x03 \x01(\t\x12\x13\n\x0brefund_code\x18\x04 \x01(\t\"\x85\x01\n\x14ListCapturesResponse\x12\'\n\x08\x63\x61ptures\x18\x01 \x03(\x0b\x32\x15.bookstore.v1.Capture\x12\x16\n\x0eheld_order_ids\x18\x02 \x03(\t\x12\x15\n\ris_rebuilding\x18\x03 \x01(\x08\x12\x15\n\revicted_below\x18\x04 \x01(\x04\"\x12\n\x10GetFormatRequest\",\n\x11GetFormatResponse\x12\x17\n\x0f\x63ommand_version\x18\x01 \x01(\r2\xb8\x01\n\x0ePaymentService\x12O\n\nGetPayment\x12\x1f.bookstore.v1.GetPaymentRequest\x1a .bookstore.v1.GetPaymentResponse\x12U\n\x0cListCaptures\x12!.bookstore.v1.ListCapturesRequest\x1a\".bookstore.v1.ListCapturesResponse2b\n\x12PaymentPeerService\x12L\n\tGetFormat\x12\x1e.bookstore.v1.GetFormatRequest\x1a\x1f.bookstore.v1.GetFormatResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16utils/pb/payment.proto\x12\x0c\x62ookstore.v1\x1a\x1futils/pb/two_phase_commit.proto\"%\n\x11GetPaymentRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\"\xe4\x02\n\x12GetPaymentResponse\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x35\n\x05state\x18\x02 \x01(\x0e\x32&.bookstore.v1.GetPaymentResponse.State\x12\x14\n\x0c\x61mount_cents\x18\x03 \x01(\x04\x12\x19\n\x11\x63onfirmation_code\x18\x04 \x01(\t\x12&\n\x07\x61ttempt\x18\x05 \x01(\x0b\x32\x15.bookstore.v1.Attempt\x12\x13\n\x0brefund_code\x18\x06 \x01(\t\x12\x12\n\npayment_id\x18\x07 \x01(\t\"\x82\x01\n\x05State\x12\x15\n\x11STATE_UNSPECIFIED\x10\x00\x12\x14\n\x10STATE_AUTHORISED\x10\x01\x12\x12\n\x0eSTATE_DECLINED\x10\x02\x12\x12\n\x0eSTATE_CAPTURED\x10\x03\x12\x10\n\x0cSTATE_VOIDED\x10\x04\x12\x12\n\x0eSTATE_REFUNDED\x10\x05\"C\n\x13ListCapturesRequest\x12\x16\n\x0e\x61\x66ter_order_id\x18\x01 \x01(\t\x12\x14\n\x0cmax_captures\x18\x02 \x01(\r\"a\n\x07\x43\x61pture\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x14\n\x0c\x61mount_cents\x18\x02 \x01(\x04\x12\x19\n\x11\x63onfirmation_code\x18\x03 \x01(\t\x12\x13\n\x0brefund_code\x18\x04 \x01(\t\"\x85\x01\n\x14ListCapturesResponse\x12\'\n\x08\x63\x61ptures\x18\x01 \x03(\x0b\x32\x15.bookstore.v1.Capture\x12\x16\n\x0eheld_order_ids\x18\x02 \x03(\t\x12\x15\n\ris_rebuilding\x18\x03 \x01(\x08\x12\x15\n\revicted_below\x18\x04 \x01(\x04\x32\xb8\x01\n\x0ePaymentService\x12O\n\nGetPayment\x12\x1f.bookstore.v1.GetPaymentRequest\x1a .bookstore.v1.GetPaymentResponse\x12U\n\x0cListCaptures\x12!.bookstore.v1.ListCapturesRequest\x1a\".bookstore.v1.ListCapturesResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -44,12 +44,6 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_CAPTURE']._serialized_end=637
   _globals['_LISTCAPTURESRESPONSE']._serialized_start=640
   _globals['_LISTCAPTURESRESPONSE']._serialized_end=773
-  _globals['_GETFORMATREQUEST']._serialized_start=775
-  _globals['_GETFORMATREQUEST']._serialized_end=793
-  _globals['_GETFORMATRESPONSE']._serialized_start=795
-  _globals['_GETFORMATRESPONSE']._serialized_end=839
-  _globals['_PAYMENTSERVICE']._serialized_start=842
-  _globals['_PAYMENTSERVICE']._serialized_end=1026
-  _globals['_PAYMENTPEERSERVICE']._serialized_start=1028
-  _globals['_PAYMENTPEERSERVICE']._serialized_end=1126
+  _globals['_PAYMENTSERVICE']._serialized_start=776
+  _globals['_PAYMENTSERVICE']._serialized_end=960
 # @@protoc_insertion_point(module_scope)

@@ -23,31 +23,26 @@ _sym_db = _symbol_database.Default()
 
 
 from utils.pb import order_pb2 as utils_dot_pb_dot_order__pb2
-from utils.pb import order_queue_pb2 as utils_dot_pb_dot_order__queue__pb2
 from utils.pb import vector_clock_pb2 as utils_dot_pb_dot_vector__clock__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15utils/pb/refund.proto\x12\x0c\x62ookstore.v1\x1a\x14utils/pb/order.proto\x1a\x1autils/pb/order_queue.proto\x1a\x1butils/pb/vector_clock.proto\"l\n\x14RequestRefundRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x10\n\x08operator\x18\x02 \x01(\t\x12\x0e\n\x06reason\x18\x03 \x01(\t\x12\x0f\n\x07restock\x18\x04 \x01(\x08\x12\x0f\n\x07wait_ms\x18\x05 \x01(\r\"B\n\x15RequestRefundResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\"R\n\x12PollRefundsRequest\x12\x16\n\x0eheld_order_ids\x18\x01 \x03(\t\x12\x13\n\x0bmax_refunds\x18\x02 \x01(\r\x12\x0f\n\x07wait_ms\x18\x03 \x01(\r\"\xb0\x01\n\x10UnfinishedRefund\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x10\n\x08position\x18\x02 \x01(\x04\x12\'\n\x05items\x18\x03 \x03(\x0b\x32\x18.bookstore.v1.PricedItem\x12\x14\n\x0c\x61mount_cents\x18\x04 \x01(\x04\x12\x0f\n\x07restock\x18\x05 \x01(\x08\x12(\n\x05\x63lock\x18\x06 \x01(\x0b\x32\x19.bookstore.v1.VectorClock\"F\n\x13PollRefundsResponse\x12/\n\x07refunds\x18\x01 \x03(\x0b\x32\x1e.bookstore.v1.UnfinishedRefund\"M\n\x15\x43ompleteRefundRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x13\n\x0brefund_code\x18\x02 \x01(\t\x12\r\n\x05story\x18\x03 \x03(\x0c\"\x18\n\x16\x43ompleteRefundResponse2\x9a\x02\n\rRefundService\x12X\n\rRequestRefund\x12\".bookstore.v1.RequestRefundRequest\x1a#.bookstore.v1.RequestRefundResponse\x12R\n\x0bPollRefunds\x12 .bookstore.v1.PollRefundsRequest\x1a!.bookstore.v1.PollRefundsResponse\x12[\n\x0e\x43ompleteRefund\x12#.bookstore.v1.CompleteRefundRequest\x1a$.bookstore.v1.CompleteRefundResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15utils/pb/refund.proto\x12\x0c\x62ookstore.v1\x1a\x14utils/pb/order.proto\x1a\x1butils/pb/vector_clock.proto\"R\n\x12PollRefundsRequest\x12\x16\n\x0eheld_order_ids\x18\x01 \x03(\t\x12\x13\n\x0bmax_refunds\x18\x02 \x01(\r\x12\x0f\n\x07wait_ms\x18\x03 \x01(\r\"\xb0\x01\n\x10UnfinishedRefund\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x10\n\x08position\x18\x02 \x01(\x04\x12\'\n\x05items\x18\x03 \x03(\x0b\x32\x18.bookstore.v1.PricedItem\x12\x14\n\x0c\x61mount_cents\x18\x04 \x01(\x04\x12\x0f\n\x07restock\x18\x05 \x01(\x08\x12(\n\x05\x63lock\x18\x06 \x01(\x0b\x32\x19.bookstore.v1.VectorClock\"F\n\x13PollRefundsResponse\x12/\n\x07refunds\x18\x01 \x03(\x0b\x32\x1e.bookstore.v1.UnfinishedRefund\"M\n\x15\x43ompleteRefundRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x13\n\x0brefund_code\x18\x02 \x01(\t\x12\r\n\x05story\x18\x03 \x03(\x0c\"\x18\n\x16\x43ompleteRefundResponse2\xc0\x01\n\rRefundService\x12R\n\x0bPollRefunds\x12 .bookstore.v1.PollRefundsRequest\x1a!.bookstore.v1.PollRefundsResponse\x12[\n\x0e\x43ompleteRefund\x12#.bookstore.v1.CompleteRefundRequest\x1a$.bookstore.v1.CompleteRefundResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'utils.pb.refund_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_REQUESTREFUNDREQUEST']._serialized_start=118
-  _globals['_REQUESTREFUNDREQUEST']._serialized_end=226
-  _globals['_REQUESTREFUNDRESPONSE']._serialized_start=228
-  _globals['_REQUESTREFUNDRESPONSE']._serialized_end=294
-  _globals['_POLLREFUNDSREQUEST']._serialized_start=296
-  _globals['_POLLREFUNDSREQUEST']._serialized_end=378
-  _globals['_UNFINISHEDREFUND']._serialized_start=381
-  _globals['_UNFINISHEDREFUND']._serialized_end=557
-  _globals['_POLLREFUNDSRESPONSE']._serialized_start=559
-  _globals['_POLLREFUNDSRESPONSE']._serialized_end=629
-  _globals['_COMPLETEREFUNDREQUEST']._serialized_start=631
-  _globals['_COMPLETEREFUNDREQUEST']._serialized_end=708
-  _globals['_COMPLETEREFUNDRESPONSE']._serialized_start=710
-  _globals['_COMPLETEREFUNDRESPONSE']._serialized_end=734
-  _globals['_REFUNDSERVICE']._serialized_start=737
-  _globals['_REFUNDSERVICE']._serialized_end=1019
+  _globals['_POLLREFUNDSREQUEST']._serialized_start=90
+  _globals['_POLLREFUNDSREQUEST']._serialized_end=172
+  _globals['_UNFINISHEDREFUND']._serialized_start=175
+  _globals['_UNFINISHEDREFUND']._serialized_end=351
+  _globals['_POLLREFUNDSRESPONSE']._serialized_start=353
+  _globals['_POLLREFUNDSRESPONSE']._serialized_end=423
+  _globals['_COMPLETEREFUNDREQUEST']._serialized_start=425
+  _globals['_COMPLETEREFUNDREQUEST']._serialized_end=502
+  _globals['_COMPLETEREFUNDRESPONSE']._serialized_start=504
+  _globals['_COMPLETEREFUNDRESPONSE']._serialized_end=528
+  _globals['_REFUNDSERVICE']._serialized_start=531
+  _globals['_REFUNDSERVICE']._serialized_end=723
 # @@protoc_insertion_point(module_scope)

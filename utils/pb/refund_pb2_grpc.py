@@ -35,11 +35,6 @@ class RefundServiceStub:
         Args:
             channel: A grpc.Channel.
         """
-        self.RequestRefund = channel.unary_unary(
-                '/bookstore.v1.RefundService/RequestRefund',
-                request_serializer=utils_dot_pb_dot_refund__pb2.RequestRefundRequest.SerializeToString,
-                response_deserializer=utils_dot_pb_dot_refund__pb2.RequestRefundResponse.FromString,
-                _registered_method=True)
         self.PollRefunds = channel.unary_unary(
                 '/bookstore.v1.RefundService/PollRefunds',
                 request_serializer=utils_dot_pb_dot_refund__pb2.PollRefundsRequest.SerializeToString,
@@ -55,15 +50,6 @@ class RefundServiceStub:
 class RefundServiceServicer:
     """Every method is idempotent by order id.
     """
-
-    def RequestRefund(self, request, context):
-        """Responds once the request is in the replicated log. Fails with NOT_FOUND for an unknown order, and with
-        FAILED_PRECONDITION for an order that is not approved. Fails with UNAVAILABLE if the order was evicted from the
-        queue and PostgreSQL is down.
-        """
-        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
-        context.set_details('Method not implemented!')
-        raise NotImplementedError('Method not implemented!')
 
     def PollRefunds(self, request, context):
         """Missing associated documentation comment in .proto file."""
@@ -81,11 +67,6 @@ class RefundServiceServicer:
 
 def add_RefundServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
-            'RequestRefund': grpc.unary_unary_rpc_method_handler(
-                    servicer.RequestRefund,
-                    request_deserializer=utils_dot_pb_dot_refund__pb2.RequestRefundRequest.FromString,
-                    response_serializer=utils_dot_pb_dot_refund__pb2.RequestRefundResponse.SerializeToString,
-            ),
             'PollRefunds': grpc.unary_unary_rpc_method_handler(
                     servicer.PollRefunds,
                     request_deserializer=utils_dot_pb_dot_refund__pb2.PollRefundsRequest.FromString,
@@ -107,33 +88,6 @@ def add_RefundServiceServicer_to_server(servicer, server):
 class RefundService:
     """Every method is idempotent by order id.
     """
-
-    @staticmethod
-    def RequestRefund(request,
-            target,
-            options=(),
-            channel_credentials=None,
-            call_credentials=None,
-            insecure=False,
-            compression=None,
-            wait_for_ready=None,
-            timeout=None,
-            metadata=None):
-        return grpc.experimental.unary_unary(
-            request,
-            target,
-            '/bookstore.v1.RefundService/RequestRefund',
-            utils_dot_pb_dot_refund__pb2.RequestRefundRequest.SerializeToString,
-            utils_dot_pb_dot_refund__pb2.RequestRefundResponse.FromString,
-            options,
-            channel_credentials,
-            insecure,
-            call_credentials,
-            compression,
-            wait_for_ready,
-            timeout,
-            metadata,
-            _registered_method=True)
 
     @staticmethod
     def PollRefunds(request,

@@ -45,13 +45,13 @@ SLIPS_MAX: Final = 100
 # Each view has a label, a filter, and the heading that it shows when it is empty.
 _VIEWS: Final = {
     "": ("All", OrderFilter(), "No orders yet"),
-    "to-pack": ("To pack", OrderFilter(to_pack=True), "Nothing to pack"),
-    "ready": ("Ready", OrderFilter(ready=True), "No order waits for collection"),
+    "to-pack": ("To pack", OrderFilter(lists=("to-pack",)), "Nothing to pack"),
+    "ready": ("Ready", OrderFilter(lists=("ready",)), "No order waits for collection"),
     "unpaid": ("Unpaid", OrderFilter(state="unpaid"), "No unpaid orders"),
     "overdue": ("Overdue", OrderFilter(overdue=True), "No payment is overdue"),
-    "review": ("Fraud review", OrderFilter(review=True), "Nothing to review"),
-    "withdrawn": ("Withdrawals", OrderFilter(withdrawn=True), "No withdrawal is open"),
-    "attention": ("Needs attention", OrderFilter(attention=True), "No order needs attention"),
+    "review": ("Fraud review", OrderFilter(lists=("review",)), "Nothing to review"),
+    "withdrawn": ("Withdrawals", OrderFilter(lists=("withdrawn",)), "No withdrawal is open"),
+    "attention": ("Needs attention", OrderFilter(lists=("attention",)), "No order needs attention"),
     "shipped": ("Shipped or collected", OrderFilter(sent=True), "No order has left the shop"),
     "cancelled": ("Cancelled", OrderFilter(state="lapsed"), "No cancelled orders"),
     "rejected": ("Rejected", OrderFilter(state="rejected"), "No rejected orders"),

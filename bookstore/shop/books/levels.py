@@ -18,7 +18,6 @@ from bookstore.shop.errors import ShopError, UnavailableError
 from bookstore.shop.shop_book import ShopBook
 from shop_rules.convert import order_record_from_proto
 from shop_rules.orders.copies import changing_copies, committed_copies
-from shop_rules.orders.order_filter import OrderFilter
 from shop_rules.orders.order_status import status_of
 from shop_rules.record.order_record import OrderRecord
 from utils.db_client import keys
@@ -132,7 +131,6 @@ def iter_orders_of(
     timeout_s: float = TIMEOUT_S,
 ) -> Iterator[OrderRecord]:
     """Yields a book's orders between two positions, newest first."""
-    wanted = OrderFilter(book_key=key, has_committed_copies=has_committed_copies)
     request = ListOrdersRequest(
         newest_first=True,
         book_key=key,
@@ -142,10 +140,7 @@ def iter_orders_of(
         count=page_size,
     )
     for page in shop.pages(shop.fulfilment.ListOrders, request, "before", timeout_s):
-        records = list(map(order_record_from_proto, page.orders))
-        if not all(map(wanted.includes, records)):
-            raise UnavailableError("the order queue cannot list a book's orders until its upgrade is finished")
-        yield from records
+        yield from map(order_record_from_proto, page.orders)
 
 
 def holders(shop: Shop, key: str, missing: int, *, timeout_s: float = TIMEOUT_S) -> list[Holder]:

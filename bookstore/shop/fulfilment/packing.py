@@ -138,7 +138,7 @@ def _number(shop: Shop, order_id: str) -> str:
 
 
 def orders_to_pack(shop: Shop) -> Iterator[OrderRecord]:
-    return iter_matching(shop, OrderFilter(to_pack=True))
+    return iter_matching(shop, OrderFilter(lists=("to-pack",)))
 
 
 def reprint(shop: Shop, folder: Path, packing_list: str, settings: ShopSettings | None = None) -> PackingResult:
@@ -286,7 +286,7 @@ def _blocked_orders(shop: Shop) -> dict[str, str]:
     blocked = {}
     states = (BillState.DUE, BillState.PAID, BillState.REFUNDING, BillState.REFUND_OWED)
     # An order with a simulated payment has no bill, and only a withdrawal holds it.
-    for record in (*iter_orders(shop, bill_states=states), *iter_matching(shop, OrderFilter(withdrawn=True))):
+    for record in (*iter_orders(shop, bill_states=states), *iter_matching(shop, OrderFilter(lists=("withdrawn",)))):
         if record.fulfilment in (FulfilmentState.WAITING, FulfilmentState.HELD):
             is_unpaid = record.payment is PaymentState.DUE and not parcels.is_paid_on_collection(record)
             cause = parcels.UNPAID if is_unpaid and not record.is_withdrawn else parcels.hold_of(record)

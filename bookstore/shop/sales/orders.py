@@ -11,7 +11,6 @@ import msgspec
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, ShopError, UnavailableError
 from bookstore.shop.sales.order_facts import day_start_ms
-from shop_rules.orders import order_filter
 from shop_rules.orders.order_lists import LISTS
 from shop_rules.orders.order_status import Status
 from shop_rules.record.bill import BillState
@@ -22,7 +21,6 @@ from utils.domain import spelling
 from utils.domain.order import LABEL_LENGTH_MAX, ORDER_ID
 from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.pb.order_queue_pb2 import GetOrderRequest
-from utils.rpc.mirror import struct_from_proto
 
 FULFILMENT_TIMEOUT_S: Final = 15.0
 PAGE_SIZE_MAX: Final = 100
@@ -32,16 +30,14 @@ _SEARCH_TIMEOUT_S: Final = 30.0
 _POSITION_MAX: Final = 2**63 - 1
 # The middle number is the series that a restore begins.
 _DOCUMENT: Final = re.compile(r"(?:(test)[- ]?)?(inv|cn)[- ]?(?:([0-9]{12})[- ])?([0-9]{1,9})")
-_FLAGS: Final = ("attention", "review", "mail_waiting", "to_pack", "ready", "withdrawn")
 
 
 class OrderFilter(msgspec.Struct, frozen=True):
     """An order must match every field that is set. `sent=False` selects the paid orders that are still in the shop.
 
     `state` is compared with `status_of`. `overdue` selects unpaid orders past their deadline. `first_day` and
-    `last_day` are inclusive. `lists` has names from shop_rules/orders/order_lists.py. The released flags `sent`,
-    `attention`, `review`, `mail_waiting`, `to_pack`, `ready` and `withdrawn` each stand for one of them. `document` is
-    the exact number of an invoice or a credit note.
+    `last_day` are inclusive. `lists` has names from shop_rules/orders/order_lists.py.
+    `document` is the exact number of an invoice or a credit note.
 
     `contact` is a whole email address or phone number. `customer` is one of these, a name or a postcode, so it can
     match several people.
@@ -56,16 +52,10 @@ class OrderFilter(msgspec.Struct, frozen=True):
     id_prefix: str | None = None
     contact: str | None = None
     overdue: bool = False
-    attention: bool = False
     first_day: date | None = None
     last_day: date | None = None
-    review: bool = False
-    mail_waiting: bool = False
     lab: bool | None = False
     customer: str | None = None
-    to_pack: bool = False
-    ready: bool = False
-    withdrawn: bool = False
     lists: tuple[str, ...] = ()
     document: str = ""
 
@@ -127,20 +117,19 @@ def get_order(shop: Shop, order_id: str) -> OrderRecord:
 def iter_orders(
     shop: Shop,
     *,
-    to_be_sent: bool = False,
     packing_list: str = "",
     bill_states: Collection[BillState] = (),
     entries_ms: tuple[int, int] = (0, 0),
 ) -> Iterator[OrderRecord]:
-    """Yields orders, oldest first, fetching one page at a time. The lab's orders are included, except for packing.
+    """Yields orders, oldest first, fetching one page at a time. The lab's orders count, except on a packing list.
 
     `entries_ms` selects the orders that have an entry from its first time on, and before its second.
     """
-    request = ListOrdersRequest(to_be_sent=to_be_sent, packing_list=packing_list, bill_states=bill_states)
+    request = ListOrdersRequest(packing_list=packing_list, bill_states=bill_states)
     request.entries_from_ms, request.entries_before_ms = entries_ms
-    if to_be_sent or packing_list:
+    if packing_list:
         request.from_lab = False
-    return filter(_matcher(shop, request), _all(shop, request))
+    return _all(shop, request)
 
 
 def list_orders(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> list[OrderRecord]:
@@ -155,7 +144,7 @@ def list_orders(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> list[Or
 def iter_matching(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> Iterator[OrderRecord]:
     """Yields the orders of `list_orders`, and keeps only one page of them in memory."""
     request = _request(shop, wanted, time_zone)
-    return filter(_matcher(shop, request, wanted.contact, wanted.customer), _all(shop, request))
+    return filter(_person_matcher(shop, wanted), _all(shop, request))
 
 
 def find_orders(shop: Shop, wanted: OrderFilter, *, time_zone: str = "", before: int = 0, count: int = 50) -> OrderPage:
@@ -163,7 +152,7 @@ def find_orders(shop: Shop, wanted: OrderFilter, *, time_zone: str = "", before:
     if not 1 <= count <= PAGE_SIZE_MAX or not 0 <= before <= _POSITION_MAX:
         raise InvalidInputError(f"there is no such page: a page has 1 to {PAGE_SIZE_MAX} orders")
     request = _request(shop, wanted, time_zone)
-    matches = _matcher(shop, request, wanted.contact, wanted.customer)
+    matches = _person_matcher(shop, wanted)
     # One more order than the page holds shows whether there is a next page.
     request.newest_first = True
     request.before = before
@@ -174,10 +163,6 @@ def find_orders(shop: Shop, wanted: OrderFilter, *, time_zone: str = "", before:
     compared_to = 0
     while True:
         page = shop.run(shop.fulfilment.ListOrders, request, timeout=FULFILMENT_TIMEOUT_S)
-        if not page.is_filtered:
-            # The queue's leader is an older version, which lists only oldest first.
-            everything = reversed(list_orders(shop, wanted, time_zone))
-            return _page([record for record in everything if not before or record.position < before], count)
         found += filter(matches, map(shop.record_of, page.orders))
         if len(found) > count or not page.next:
             return _page(found, count, compared_to=compared_to, is_last=not page.next)
@@ -234,8 +219,7 @@ def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersReque
 
 
 def _list_names(wanted: OrderFilter) -> list[str]:
-    """Returns the filter's lists, including those that its released flags stand for."""
-    lists = [*wanted.lists, *(name.replace("_", "-") for name in _FLAGS if getattr(wanted, name))]
+    lists = list(wanted.lists)
     if wanted.sent is not None:
         lists.append("sent" if wanted.sent else "to-send")
     if unknown := sorted(set(lists) - LISTS.keys()):
@@ -243,13 +227,12 @@ def _list_names(wanted: OrderFilter) -> list[str]:
     return lists
 
 
-def _matcher(
-    shop: Shop, request: ListOrdersRequest, contact: str | None = None, customer: str | None = None
-) -> Callable[[OrderRecord], bool]:
-    """Checks the filter again, because an older queue ignores most of it, and no queue can read an address."""
-    queried = struct_from_proto(request, order_filter.OrderFilter)
-    return lambda record: (
-        queried.includes(record)
-        and (not contact or shop.require_customers().was_placed_by(record, contact))
-        and (not customer or shop.require_customers().mentions(record, customer))
-    )
+def _person_matcher(shop: Shop, wanted: OrderFilter) -> Callable[[OrderRecord], bool]:
+    """Checks the part of the filter that the queue cannot, because it cannot read an address."""
+
+    def matches(record: OrderRecord) -> bool:
+        if wanted.contact and not shop.require_customers().was_placed_by(record, wanted.contact):
+            return False
+        return not wanted.customer or shop.require_customers().mentions(record, wanted.customer)
+
+    return matches

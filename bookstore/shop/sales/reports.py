@@ -65,7 +65,7 @@ def sales_totals(shop: Shop, first_day: date, last_day: date, time_zone: str = "
 def orders_with_late_mail(shop: Shop) -> list[OrderRecord]:
     """Returns the newest orders with an email that has waited for more than MAIL_LATE_AFTER_S."""
     now_ms = time.time_ns() // 1_000_000
-    waiting = find_orders(shop, OrderFilter(mail_waiting=True), count=PAGE_SIZE_MAX).orders
+    waiting = find_orders(shop, OrderFilter(lists=("mail-waiting",)), count=PAGE_SIZE_MAX).orders
     return [record for record in waiting if now_ms - _last_event_ms(record, now_ms) > MAIL_LATE_AFTER_S * 1_000]
 
 

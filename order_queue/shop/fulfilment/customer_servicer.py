@@ -15,7 +15,9 @@ class CustomerServicer(ShopServicer, customer_pb2_grpc.CustomerServiceServicer):
         position = validation.position(request.position)
         await self._replica.confirm_leadership(context)
         record = self._machine.completed_at(position) or await self._archived_at(position)
-        return pb.FindOrderResponse(record=self._replica.message_of(approved(record), with_delivery=True))
+        if record is None or record.state is not OrderState.APPROVED:
+            raise NotFound("there is no such approved order")
+        return pb.FindOrderResponse(record=self._replica.message_of(record, with_delivery=True))
 
     async def _archived_at(self, position: int) -> OrderRecord | None:
         if self._replica.archive is None:
@@ -27,9 +29,3 @@ class CustomerServicer(ShopServicer, customer_pb2_grpc.CustomerServiceServicer):
         own = next((record for record in found if self._machine.is_evicted(record.order_id)), None)
         # A change may have brought the order back into memory meanwhile.
         return self._machine.completed_at(position) or (own and self._machine.marked(own))
-
-
-def approved(record: OrderRecord | None) -> OrderRecord:
-    if record is None or record.state is not OrderState.APPROVED:
-        raise NotFound("there is no such approved order")
-    return record

@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable
 from typing import Final, TypeVar
 
+from google.protobuf.unknown_fields import UnknownFieldSet
 from msgspec.structs import replace
 
 from order_queue.replica import now_ms
@@ -198,6 +199,8 @@ def _end_of_page(
 
 
 def _filter(request: pb.ListOrdersRequest) -> OrderFilter:
+    if len(UnknownFieldSet(request)):
+        raise InvalidArgument("the queue does not know a filter of this request: use a program of the shop's release")
     texts = (request.packing_list, request.status, request.title_part, request.id_prefix, request.customer_hash)
     more_texts = (request.book_key, request.document, *request.bill_states, *request.lists)
     # PostgreSQL refuses a NUL, and that error would be reported as an outage.

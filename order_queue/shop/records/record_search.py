@@ -225,7 +225,7 @@ def _sorted_conditions(wanted: OrderFilter, *, is_derived: bool) -> list[str]:
     known = _CONDITIONS | _DERIVED_CONDITIONS if is_derived else _CONDITIONS
     conditions = [condition for name, condition in known.items() if getattr(wanted, name)]
     lists = _LISTS | _DERIVED_LISTS if is_derived else _LISTS
-    conditions += [lists[name] for name in wanted.all_lists if name in lists]
+    conditions += [lists[name] for name in wanted.lists if name in lists]
     if wanted.from_lab is not None:
         conditions.append(_IS_FROM_LAB if wanted.from_lab else f"NOT {_IS_FROM_LAB}")
     return conditions

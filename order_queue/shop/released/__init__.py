@@ -1,1 +1,1 @@
-"""Adapters for released RPCs and commands. Only node.py and log_format.py import them."""
+"""Adapters for released commands. Only log_format.py imports them."""

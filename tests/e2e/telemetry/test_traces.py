@@ -14,13 +14,15 @@ import pytest
 from bookstore.launcher.system import PORTS, POSTGRES, QUEUE_NODES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import runtime
+from shop_rules.changes.money import RefundAll
+from tests.support.order_queue.words import change_request
 from tests.support.otlp import OtlpReceiver, Span
 from tests.support.shop import FIXED_PAYMENT_OUTCOMES, bank_transfer_body, leader
 from tests.support.waiting import eventually
 from tests.support.whole_shop.shop_http import shop_http
 from utils.api.sample_order import order_body
 from utils.cluster.topology import PAYMENT
-from utils.pb import refund_pb2, refund_pb2_grpc
+from utils.pb.change_pb2_grpc import ChangeServiceStub
 from utils.rpc.cluster import ClusterChannel
 from utils.verification.events import CAUSAL_ORDER
 
@@ -78,9 +80,8 @@ def traceparent() -> tuple[str, str, str]:
 
 async def refund(system: RunningSystem, order_id: str) -> None:
     channel = ClusterChannel([system.address(node) for node in QUEUE_NODES])
-    stub = refund_pb2_grpc.RefundServiceStub(channel)
-    request = refund_pb2.RequestRefundRequest(order_id=order_id, operator="ada", reason="Came back unopened.")
-    await stub.RequestRefund(request, timeout=10)
+    request = change_request(order_id, RefundAll("Came back unopened.", restock=False))
+    await ChangeServiceStub(channel).ChangeOrder(request, timeout=10)
     await channel.close()
 
 

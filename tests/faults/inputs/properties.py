@@ -31,11 +31,8 @@ FROM_CLIENTS: Final[Methods] = {
     "database": [f"DatabaseService.{name}" for name in ("Write", "WriteAll", "Transact", "DecrementStock")],
     "queue": [
         *["OrderQueueService.Enqueue"] * 3,
-        *["ChangeService.ChangeOrder", "RefundService.RequestRefund", "BillService.ChangeBill"] * 2,
-        *("OrderQueueService.EnterOrder", "OrderQueueService.RecordRejection"),
-        *("BillService.AddBooking", "BillService.WithdrawOrder", "BillService.SetLive"),
-        *(f"FulfilmentService.{name}" for name in ("MarkSent", "MarkReady", "SetNote", "ErasePersonalData")),
-        "CustomerService.AddWithdrawal",
+        *["ChangeService.ChangeOrder"] * 13,
+        *("OrderQueueService.EnterOrder", "OrderQueueService.RecordRejection", "BillService.SetLive"),
     ],
 }
 _PARTICIPANT: Final = [f"ParticipantService.{name}" for name in ("Prepare", "Decide", "Compensate")] * 2

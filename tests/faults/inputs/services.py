@@ -24,9 +24,12 @@ from order_queue.history_servicer import HistoryServicer
 from order_queue.servicer import QueueServicer
 from order_queue.shop import log_format
 from order_queue.shop.backup.archive_servicer import ArchiveServicer
+from order_queue.shop.bills.bill_servicer import BillServicer
+from order_queue.shop.bills.refund_servicer import RefundServicer
 from order_queue.shop.change_servicer import ChangeServicer
+from order_queue.shop.fulfilment.customer_servicer import CustomerServicer
+from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.shop.machine import ShopMachine
-from order_queue.shop.released import rpcs
 from order_queue.shop.replica import Replica
 from order_queue.shop.wakeups import WakingMachine
 from order_queue.wakeups import Wakeups
@@ -144,10 +147,10 @@ def _queue() -> Node:
         HistoryServicer(replica),
         ChangeServicer(replica),
         ArchiveServicer(replica),
-        rpcs.ReleasedBillServicer(replica, read_interval_s=1),
-        rpcs.ReleasedCustomerServicer(replica),
-        rpcs.ReleasedFulfilmentServicer(replica),
-        rpcs.ReleasedRefundServicer(replica),
+        BillServicer(replica, read_interval_s=1),
+        CustomerServicer(replica),
+        FulfilmentServicer(replica),
+        RefundServicer(replica),
     )
     return node
 

@@ -8,13 +8,14 @@ from collections.abc import Coroutine
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from shop_rules.changes.money import RefundAll
 from tests.faults.system.world.host import Host
 from tests.faults.system.world.system import QUEUE, System
+from tests.support.order_queue.words import change_request
 from utils.domain.order import BRAND_TEST_APPROVED, BRAND_TEST_DECLINED
 from utils.pb import order_pb2, order_queue_pb2 as pb
+from utils.pb.change_pb2_grpc import ChangeServiceStub
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
-from utils.pb.refund_pb2 import RequestRefundRequest
-from utils.pb.refund_pb2_grpc import RefundServiceStub
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.detours import Origin
@@ -80,7 +81,7 @@ class Customers:
         origin = Origin(system.orchestrator.name)
         channel: Any = ClusterChannel(system.configured_addresses(QUEUE), origin=origin, try_timeout_s=_TRY_TIMEOUT_S)
         self._queue: Any = OrderQueueServiceStub(channel)
-        self._refunds: Any = RefundServiceStub(channel)
+        self._changes: Any = ChangeServiceStub(channel)
         self._arrivals: asyncio.Task[None] | None = None
         self._visits: set[asyncio.Task[object]] = set()
         # Each of these must get an outcome.
@@ -187,10 +188,10 @@ class Customers:
     async def refund(self, order: Order) -> None:
         """Returns once the money and the copies are back."""
         order.is_refunded = True
-        request = RequestRefundRequest(order_id=order.order_id, operator="owner", reason="returned", restock=True)
-        await self._call(self._refunds.RequestRefund, request)
+        request = change_request(order.order_id, RefundAll("returned", restock=True), "owner")
+        await self._call(self._changes.ChangeOrder, request)
         while True:
-            record = await self.look_up(order, check_bill=True)
+            record = await self.look_up(order, from_leader=True)
             assert record.HasField("refund"), f"guarantee 1: the confirmed refund of {order.order_id} is missing"
             if record.refund.refund_code:
                 return

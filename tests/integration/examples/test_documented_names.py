@@ -14,9 +14,7 @@ from textwrap import dedent
 
 import pytest
 
-from tests.support.released import NEW_CODE, released_code
-
-PREVIOUS_RELEASE = "214041dd"
+from tests.support.released import NEW_CODE, PREVIOUS_RELEASE, released_code
 
 # The manual shows these only in prose.
 IN_PROSE = """

@@ -1,67 +1,79 @@
-"""Every gRPC method, field and enum value of a release still exists, with the same name, number and type."""
+"""Every gRPC method that the previous release calls still exists, with the same fields and enum values."""
 
+import re
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
-from tests.support.released import NEW_CODE, released_code
+from tests.support.released import NEW_CODE, PREVIOUS_RELEASE, released_code
 
 pytestmark = pytest.mark.not_in_ci
 
-_RELEASES = (
-    "0b82a98",
-    "64cdaf7",
-    "237ea23",
-    "49348a29",
-    "bc8dda85",
-    "f6e4566a",
-    "34aec63",
-    "62656be",
-    "3636c48",
-    "a8c005e",
-    "73c8774",
-    "e243b95",
-    "cbb886e",
-)
-# Release 0.4 gave this field a message with fields, which reads an empty one.
-_WIDENED = {"bookstore.v1.BillEvent.not_opened 2 bookstore.v1.BillEvent.Empty False"}
-# Two versions of a .proto file cannot be loaded into one process.
+# The previous release serves these methods, but never calls them.
+_NEVER_CALLED = (
+    "MarkSent", "TakeBackSent", "MarkReady", "SetNote", "CorrectDelivery", "ErasePersonalData", "SendMailAgain",
+    "CloseWithdrawals", "RequestRefund", "ChangeBill", "AddBooking", "WithdrawOrder", "SendLink", "AddWithdrawal",
+    "GetFormat",
+)  # fmt: skip
+# It never sets these fields.
+_NEVER_SET = {
+    "ListOrdersRequest": (
+        "to_be_sent", "is_sent", "needs_attention", "needs_review", "has_waiting_mail", "to_be_packed", "is_ready",
+        "has_open_withdrawal",
+    ),
+    "raft.MessageBatch": ("direct_port", "direct_version"),
+}  # fmt: skip
+# Two versions of a .proto file cannot be loaded into one process. The arguments are the methods to leave out.
 _DESCRIBE = """
-import importlib, pathlib
+import importlib, pathlib, sys
 
-def describe(messages, enums):
-    for enum in enums.values():
-        for value in enum.values:
-            print(enum.full_name, value.name, value.number)
-    for message in messages.values():
-        for field in message.fields:
-            named = field.message_type or field.enum_type
-            print(field.full_name, field.number, named.full_name if named else field.type, field.is_repeated)
-        describe(message.nested_types_by_name, message.enum_types_by_name)
+seen = set()
+
+def describe(message):
+    if message.full_name in seen:
+        return
+    seen.add(message.full_name)
+    for field in message.fields:
+        named = field.message_type or field.enum_type
+        print(field.full_name, field.number, named.full_name if named else field.type, field.is_repeated)
+        for value in field.enum_type.values if field.enum_type else ():
+            print(field.enum_type.full_name, value.name, value.number)
+        if field.message_type:
+            describe(field.message_type)
 
 for path in pathlib.Path("utils/pb").glob("*_pb2.py"):
     file = importlib.import_module(f"utils.pb.{path.stem}").DESCRIPTOR
-    describe(file.message_types_by_name, file.enum_types_by_name)
     for service in file.services_by_name.values():
         for rpc in service.methods:
-            types = (rpc.input_type.full_name, rpc.output_type.full_name)
-            print(rpc.full_name, *types, rpc.client_streaming, rpc.server_streaming)
+            if rpc.name not in sys.argv[1:]:
+                types = (rpc.input_type.full_name, rpc.output_type.full_name)
+                print(rpc.full_name, *types, rpc.client_streaming, rpc.server_streaming)
+    for message in file.message_types_by_name.values():
+        if message.name.removesuffix("Request").removesuffix("Response") not in sys.argv[1:]:
+            describe(message)
 """
 
 
-def definitions(code: Path) -> set[str]:
-    return set(subprocess.check_output([sys.executable, "-c", _DESCRIBE], cwd=code, text=True).splitlines())
+def definitions(code: Path, *left_out: str) -> set[str]:
+    command = [sys.executable, "-c", _DESCRIBE, *left_out]
+    return set(subprocess.check_output(command, cwd=code, text=True).splitlines())
 
 
 @pytest.fixture(scope="module")
-def current() -> set[str]:
-    return definitions(NEW_CODE)
+def release(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return released_code(tmp_path_factory.mktemp("release"), ".", ":!tests", ":!docs", commit=PREVIOUS_RELEASE)
 
 
-@pytest.mark.parametrize("commit", _RELEASES)
-def test_the_definitions_of_a_release_are_unchanged(commit: str, current: set[str], tmp_path: Path) -> None:
-    released = definitions(released_code(tmp_path, "utils", commit=commit))
-    assert released
-    assert sorted(released - current - _WIDENED) == []
+def test_only_what_the_previous_release_does_not_use_is_gone(release: Path) -> None:
+    # Only the request of AddBooking has a Booking.
+    gone = definitions(release, *_NEVER_CALLED, "Booking") - definitions(NEW_CODE)
+    never_set = [f"bookstore.v1.{message}.{field}" for message, fields in _NEVER_SET.items() for field in fields]
+    assert sorted(line.split()[0] for line in gone) == sorted(never_set)
+
+
+def test_the_previous_release_builds_no_request_for_a_method_that_is_gone(release: Path) -> None:
+    request = re.compile(rf"\b({'|'.join(_NEVER_CALLED)}|ChangeOrder)Request\(")
+    called = {method for file in release.rglob("*.py") for method in request.findall(file.read_text())}
+    assert called == {"ChangeOrder"}

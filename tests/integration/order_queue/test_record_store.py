@@ -145,8 +145,8 @@ async def test_bills_are_stored_and_filtered_as_in_the_queue(store: RecordStore)
     async def found(wanted: OrderFilter) -> list[int]:
         return [words.number_of(record.order_id) for record in await store.find(wanted, 9)]
 
-    assert await found(OrderFilter(to_be_sent=True)) == [1, 3]
-    assert await found(OrderFilter(to_be_sent=True, test_below=99)) == [3]
+    assert await found(OrderFilter(lists=("to-send",))) == [1, 3]
+    assert await found(OrderFilter(lists=("to-send",), test_below=99)) == [3]
     assert await found(OrderFilter(bill_states=["due", "lapsed"])) == [2, 4]
     assert await store.erasable(0, 9) == [words.order_id(4)]
     assert sorted(await store.erasable(0, 9, test_below=99)) == [words.order_id(1), words.order_id(4)]
@@ -284,7 +284,7 @@ async def test_a_statement_is_stored_and_becomes_erasable_once_its_withdrawal_is
             machine.apply(next(indexes), encode(command))
         await store.write(machine.first_unrecorded(9))
         assert await store.read(order_id) == machine.record(order_id)
-        return len(await store.find(OrderFilter(has_open_withdrawal=True), 9)), len(await store.erasable(0, 9))
+        return len(await store.find(OrderFilter(lists=("withdrawn",)), 9)), len(await store.erasable(0, 9))
 
     erase = words.change(order_id, Erase())
     assert await open_and_erasable_after(words.enqueue(1), words.complete(words.approved(1)), erase) == (0, 0)
@@ -309,13 +309,13 @@ async def test_orders_are_listed_until_they_are_shipped_and_become_erasable_when
         return [words.number_of(record.order_id) for record in await store.find(OrderFilter(**wanted), 9)]
 
     assert await found() == [1, 2]
-    assert await found(after=1) == await found(to_be_sent=True) == [2]
+    assert await found(after=1) == await found(lists=("to-send",)) == [2]
     assert await found(packing_list="monday") == [1]
     assert await store.erasable(3_600, 9) == [], "it has only just completed"
     assert await store.erasable(0, 9) == [words.order_id(1)]
     machine.apply(5, encode(words.change(words.order_id(1), Unship())))
     await store.write(machine.first_unrecorded(9))
-    assert await found(to_be_sent=True) == [1, 2]
+    assert await found(lists=("to-send",)) == [1, 2]
     assert await found(packing_list="monday") == []
     machine.apply(6, encode(ship))
     machine.apply(7, encode(words.change(words.order_id(1), Erase())))

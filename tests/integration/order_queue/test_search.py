@@ -114,11 +114,11 @@ class History:
             pages.append(orders.find_orders(self.shop, wanted, time_zone="UTC", count=count, before=pages[-1].before))
         return [self.names(page.orders) for page in pages]
 
-    def check_every_filter(self, *, downloads_only_matches: bool = True) -> None:
+    def check_every_filter(self) -> None:
         for wanted, expected in FOUND:
             self.page_sizes.clear()
             assert self.names(orders.list_orders(self.shop, wanted, "UTC")) == expected, wanted
-            if downloads_only_matches and wanted.contact != "+442079460000":
+            if wanted.contact != "+442079460000":
                 assert sum(self.page_sizes) == len(expected.split()), wanted
             assert " ".join(self.pages(wanted, 3)).split() == expected.split()[::-1], wanted
 
@@ -133,11 +133,11 @@ FOUND = [
     (OrderFilter(state="pending"), "pending"),
     (OrderFilter(sent=True), "shipped"),
     (OrderFilter(sent=False), "simulated mailed bounced"),
-    (OrderFilter(to_pack=True), "simulated mailed bounced"),
+    (OrderFilter(lists=("to-pack",)), "simulated mailed bounced"),
     (OrderFilter(overdue=True), "overdue"),
-    (OrderFilter(attention=True), "underpaid held bounced"),
-    (OrderFilter(review=True), "simulated held"),
-    (OrderFilter(mail_waiting=True), "mailed"),
+    (OrderFilter(lists=("attention",)), "underpaid held bounced"),
+    (OrderFilter(lists=("review",)), "simulated held"),
+    (OrderFilter(lists=("mail-waiting",)), "mailed"),
     (OrderFilter(day=date(2030, 3, 18)), "held"),
     (OrderFilter(last_day=date(2030, 3, 16)), "overdue"),
     (OrderFilter(first_day=DAY, state="unpaid"), "unpaid underpaid abandoned"),
@@ -194,7 +194,7 @@ def test_a_change_that_only_the_queue_has_wins(history: History) -> None:
     number = order_number(orders.get_order(history.shop, history.ids["abandoned"]).position)
     history.queue.happens(number, events.Received(2_790, "cs_1"))
     assert history.pages(OrderFilter(state="unpaid"), 1) == ["underpaid", "overdue", "unpaid"]
-    assert history.pages(OrderFilter(review=True), 3) == ["abandoned held simulated"]
+    assert history.pages(OrderFilter(lists=("review",)), 3) == ["abandoned held simulated"]
     assert reports.sales_totals(history.shop, DAY, DAY, "UTC")[0].paid_cents == 14_950 + 2_790
 
 
@@ -225,18 +225,6 @@ def test_rows_of_an_earlier_version_are_found_before_and_after_they_are_derived(
     history.shop.run(resume)
     assert eventually(totals, "all rows are derived") == SALES
     history.check_every_filter()
-
-
-def test_a_leader_that_ignores_the_new_fields_gives_the_same_results(history: History) -> None:
-    async def list_as_released(request: pb.ListOrdersRequest, timeout: float) -> pb.ListOrdersResponse:
-        known = pb.ListOrdersRequest(after=request.after, to_be_sent=request.to_be_sent)
-        page = await history.servicer.ListOrders(known, Context())
-        return pb.ListOrdersResponse(orders=page.orders, next=page.next)
-
-    history.shop.fulfilment = mock.Mock(ListOrders=list_as_released)
-    history.queue.order("card", items=(LAB_BOOK,))
-    assert len(orders.list_orders(history.shop, OrderFilter())) == len(ALL.split())
-    history.check_every_filter(downloads_only_matches=False)
 
 
 def test_orders_with_the_same_position_stay_on_one_page(history: History, postgres: PostgresServer) -> None:
@@ -291,7 +279,7 @@ def test_test_orders_leave_the_lists_and_sums_when_the_shop_goes_live(history: H
     assert reports.sales_totals(history.shop, earlier, earlier, "UTC") == [Sales(0, "GBP", 1, 2_790)]
     history.queue.harness.commit(commands.SetLive(True))
     assert reports.sales_totals(history.shop, earlier, earlier, "UTC") == []
-    assert history.pages(OrderFilter(review=True), 9) == ["held"]
+    assert history.pages(OrderFilter(lists=("review",)), 9) == ["held"]
     assert reports.sales_totals(history.shop, DAY, DAY, "UTC") == SALES
 
 
@@ -387,8 +375,8 @@ def test_the_queue_postgres_and_rows_of_an_earlier_version_give_the_same_ledger_
         move()
         assert [accounts.entry_sums(shop, day, day, "UTC") for day in days] == sums
         assert [history.ledger(day) for day in days] == files
-        assert history.pages(OrderFilter(ready=True), 9) == ["ready"]
-        assert history.pages(OrderFilter(to_pack=True), 9) == ["unpacked bounced mailed simulated"]
+        assert history.pages(OrderFilter(lists=("ready",)), 9) == ["ready"]
+        assert history.pages(OrderFilter(lists=("to-pack",)), 9) == ["unpacked bounced mailed simulated"]
         assert history.names(list(orders.iter_orders(shop, packing_list="tuesday"))) == "ready"
 
 
@@ -422,7 +410,7 @@ def test_postgres_gets_a_corrected_contact_and_the_copy_of_a_message(history: Hi
     harness.commit(*(words.change(bounced, ResendMail(number)) for number in range(len(record.mails))))
     history.record()
     assert history.pages(OrderFilter(contact="new@example.com"), 9) == ["bounced"]
-    assert history.pages(OrderFilter(attention=True), 9) == ["held underpaid"]
+    assert history.pages(OrderFilter(lists=("attention",)), 9) == ["held underpaid"]
     assert history.shop.run(history.store.read, bounced).mails == harness.machine.record(bounced).mails
 
 

@@ -14,15 +14,16 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from order_queue.node import QueueNode
 from order_queue.wakeups import WORK, completion_of
+from shop_rules.changes.money import RefundAll
 from tests.support.etcd import ENGINES
 from tests.support.order_queue.harness import approved, rejected, rejection_request
 from tests.support.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, WAIT_MS, LocalQueue, local_queue, poll_request
-from tests.support.order_queue.words import order_id
+from tests.support.order_queue.words import change_request, order_id
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
 from utils.pb import order_queue_pb2 as pb
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
-from utils.pb.refund_pb2 import CompleteRefundRequest, RequestRefundRequest
+from utils.pb.refund_pb2 import CompleteRefundRequest
 from utils.rpc.channel import Channel
 from utils.rpc.errors import FailedPrecondition, NotLeader, Unavailable
 
@@ -143,8 +144,8 @@ async def test_no_order_or_refund_waits_for_a_silent_postgresql_even_under_a_new
                 await queue.client.enqueue(number)
                 assert await queue.client.poll(wait_ms=WAIT_MS) == [number]
                 await queue.client.complete(approved(number))
-                refund = RequestRefundRequest(order_id=order_id(number - 1), operator="ada", reason="Damaged.")
-                await queue.client.refunds.RequestRefund(refund, timeout=TIMEOUT_S)
+                refund = change_request(order_id(number - 1), RefundAll("Damaged.", restock=False))
+                await queue.client.changes.ChangeOrder(refund, timeout=TIMEOUT_S)
                 done = CompleteRefundRequest(order_id=refund.order_id, refund_code="R-1")
                 await queue.client.refunds.CompleteRefund(done, timeout=TIMEOUT_S)
                 assert (await queue.client.get(number - 1)).refund.refund_code == "R-1"

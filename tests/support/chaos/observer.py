@@ -15,10 +15,12 @@ from msgspec.structs import replace
 
 from bookstore.launcher.system import DB_NODES, QUEUE_NODES
 from bookstore.testing.shop_client import CLUSTERS
+from shop_rules.changes.money import RefundAll
 from shop_rules.settings import stored
 from shop_rules.settings.schema import ShopSettings
 from tests.support.chaos.evidence import Capture, Evidence, HandOut, Record, StockLevel
 from tests.support.chaos.machines import Machines
+from tests.support.order_queue.words import change_request
 from tests.support.waiting import eventually
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT, VERIFICATION_SERVICES
 from utils.db_client.client import DatabaseClient, Operation
@@ -29,9 +31,8 @@ from utils.pb import (
     payment_pb2_grpc,
     raft_pb2,
     raft_pb2_grpc,
-    refund_pb2,
-    refund_pb2_grpc,
 )
+from utils.pb.change_pb2_grpc import ChangeServiceStub
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
@@ -115,10 +116,8 @@ class Observer:
 
     def refund(self, order_id: str, restock: bool) -> str:
         """Requests a refund and waits briefly. Returns the refund code, or "" if still pending. Raises ServiceError."""
-        request = refund_pb2.RequestRefundRequest(
-            order_id=order_id, operator="chaos", reason="A test.", restock=restock, wait_ms=_REFUND_WAIT_MS
-        )
-        response = self.ask_queue(refund_pb2_grpc.RefundServiceStub, "RequestRefund", request)
+        request = change_request(order_id, RefundAll("A test.", restock), "chaos", wait_ms=_REFUND_WAIT_MS)
+        response = self.ask_queue(ChangeServiceStub, "ChangeOrder", request)
         return str(response.record.refund.refund_code)
 
     def ask_queue(self, stub: Callable[[Any], Any], method: str, request: Any) -> Any:

@@ -5,11 +5,12 @@ from typing import Any
 
 from order_queue.servicer import QueueServicer
 from order_queue.shop import commands, log_format
+from order_queue.shop.bills.bill_servicer import BillServicer
 from order_queue.shop.mail.outbox_servicer import OutboxServicer
-from order_queue.shop.released.rpcs import ReleasedBillServicer
 from order_queue.shop.replica import Replica
 from shop_rules.billing import bill_events as events
 from shop_rules.changes.fulfilment import Ship
+from shop_rules.changes.money import EditBill
 from shop_rules.changes.personal_data import Erase
 from shop_rules.convert import event_to_proto, order_record_from_proto
 from shop_rules.record.mail import MailState
@@ -33,7 +34,7 @@ LONG = Context(10_000)
 class Queue(Harness):
     def __init__(self, *orders: QueuedOrder) -> None:
         super().__init__()
-        self.bills = ReleasedBillServicer(Replica(*self.shared, archive=self.archive), read_interval_s=30)
+        self.bills = BillServicer(Replica(*self.shared, archive=self.archive), read_interval_s=30)
         self.servicer = QueueServicer(Replica(*self.shared, archive=self.archive), check_bill=self.bills.check_soon)
         self.outbox = OutboxServicer(Replica(*self.shared, archive=self.archive))
         for order in orders:
@@ -72,8 +73,7 @@ class Queue(Harness):
         await self.bills.ReportBill(pb.ReportBillRequest(order_id=FIRST, step=step, event=message, failed=failed), LONG)
 
     async def change(self, event: events.BillEvent, wait_ms: int = 0) -> OrderRecord:
-        request = pb.ChangeBillRequest(order_id=FIRST, event=event_to_proto(event), operator="ada", wait_ms=wait_ms)
-        return order_record_from_proto((await self.bills.ChangeBill(request, LONG)).record)
+        return order_record_from_proto(await self.change_order(FIRST, EditBill(event), wait_ms=wait_ms))
 
     async def waiting_mail(self, wait_ms: int = 0) -> list[str]:
         mails = (await self.outbox.PollMail(outbox_pb2.PollMailRequest(max_mails=9, wait_ms=wait_ms), LONG)).mails

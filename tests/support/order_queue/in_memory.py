@@ -9,16 +9,21 @@ from order_queue.claims import Claims
 from order_queue.servicer import QueueServicer
 from order_queue.shop import commands, log_format, validation
 from order_queue.shop.backup.archive_servicer import ArchiveServicer
+from order_queue.shop.bills.bill_servicer import BillServicer
+from order_queue.shop.bills.refund_servicer import RefundServicer
 from order_queue.shop.change_servicer import ChangeServicer
+from order_queue.shop.fulfilment.customer_servicer import CustomerServicer
+from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records.record_store import RecordStore
-from order_queue.shop.released import rpcs
 from order_queue.shop.replica import Replica
 from order_queue.shop.texts import ENCRYPTS_SINCE, TextCipher
 from order_queue.shop.wakeups import WakingMachine
 from order_queue.wakeups import Wakeups
+from shop_rules.changes.change import Change
 from shop_rules.record.order_record import OrderRecord
 from tests.support.fake_consensus import FakeConsensus
+from tests.support.order_queue.words import change_request
 from utils.domain.order import QueuedOrder, Reason
 from utils.domain.order_result import OrderResult
 from utils.pb import order_queue_pb2
@@ -77,16 +82,22 @@ class MemoryQueue:
         self._other_servicers = (
             ChangeServicer(self.replica),
             ArchiveServicer(self.replica),
-            rpcs.ReleasedBillServicer(self.replica, read_interval_s=30),
-            rpcs.ReleasedCustomerServicer(self.replica),
-            rpcs.ReleasedFulfilmentServicer(self.replica),
-            rpcs.ReleasedRefundServicer(self.replica),
+            BillServicer(self.replica, read_interval_s=30),
+            CustomerServicer(self.replica),
+            FulfilmentServicer(self.replica),
+            RefundServicer(self.replica),
             _FinishedUpgrade(),
         )
 
     async def call(self, method: str, request: Any, timeout_s: float = 30.0) -> Any:
         servicer = next(one for one in (self.servicer, *self._other_servicers) if hasattr(one, method))
         return await getattr(servicer, method)(request, Context(timeout_s))
+
+    async def change_order(
+        self, order_id: str, change: Change, operator: str = "ada", *, wait_ms: int = 0
+    ) -> order_queue_pb2.OrderRecord:
+        request = change_request(order_id, change, operator, wait_ms=wait_ms)
+        return (await self.call("ChangeOrder", request, 30.0 + wait_ms / 1_000)).record
 
     def unary_unary(self, path: str, **_: object) -> Callable[..., Awaitable[Any]]:
         return lambda request, timeout: self.call(path.rpartition("/")[2], request, timeout)

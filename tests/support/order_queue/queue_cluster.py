@@ -14,6 +14,7 @@ from tests.support.order_queue.words import number_of, order_id
 from tests.support.replicated_processes import ReplicatedProcesses, running
 from tests.support.waiting import eventually_async
 from utils.pb import order_queue_pb2 as pb
+from utils.pb.change_pb2_grpc import ChangeServiceStub
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.pb.refund_pb2_grpc import RefundServiceStub
 from utils.rpc.cluster import ClusterChannel
@@ -30,6 +31,7 @@ class QueueClient:
     def __init__(self, addresses: Sequence[str]) -> None:
         self._channel = ClusterChannel(addresses)
         self.stub = OrderQueueServiceStub(self._channel)
+        self.changes = ChangeServiceStub(self._channel)
         self.refunds = RefundServiceStub(self._channel)
 
     async def enqueue(self, number: int, quantity: int = 1) -> pb.OrderRecord:

@@ -1,5 +1,6 @@
 """Builders for orders, results and commands, with defaults for the fields that a test does not care about."""
 
+import msgspec
 from msgspec.structs import replace
 
 from order_queue.shop import log_format
@@ -13,6 +14,7 @@ from shop_rules.changes.customer import GiveUp
 from shop_rules.record.order_record import OrderRecord
 from utils.domain.order import BillTerms, Book, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
 from utils.domain.order_result import OrderResult, OrderState
+from utils.pb.change_pb2 import ChangeOrderRequest
 
 BOUNDS = Bounds(pending_max=100, unrecorded_max=100)
 NO_STOCK = Reason("out_of_stock", "Book A is sold out.", "/items/0")
@@ -83,6 +85,11 @@ def change(order_id: str, made: Change, at_ms: int = 0, operator: str = "", *, b
     """Returns the command of a shop whose services are all upgraded, so the newest rules apply to it."""
     limits = None if made.is_always_accepted else bounds
     return ChangeOrder(order_id, made, at_ms, operator, limits, starts_timelines=True)
+
+
+def change_request(order_id: str, made: Change, operator: str = "ada", *, wait_ms: int = 0) -> ChangeOrderRequest:
+    text = msgspec.json.encode(made).decode()
+    return ChangeOrderRequest(order_id=order_id, change=text, operator=operator, wait_ms=wait_ms, knows_timelines=True)
 
 
 def on_bill(order_id: str, event: events.BillEvent | Booking, at_ms: int, operator: str = "") -> ChangeOrder:

@@ -33,7 +33,6 @@ from tests.support.order_queue.in_memory import MemoryQueue, name_of
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address, Customer, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
 from utils.domain.order_result import OrderState
-from utils.pb import fulfilment_pb2 as pb
 from utils.rpc.errors import Unavailable
 from utils.storage.sealing import Sealer
 
@@ -60,20 +59,17 @@ def record(order_id: str, name: str = "Ada", shipping_method: str = "Standard", 
 
 
 class Queue(MemoryQueue):
-    """`before_mark[n]` runs before the nth shipment. If `is_old` is set, the queue ignores the newer filters."""
+    """`before_mark[n]` runs before the nth shipment."""
 
     def __init__(self) -> None:
         super().__init__()
         self.before_mark: dict[int, Callable[[], object]] = {}
         self.marks = 0
-        self.is_old = False
 
     async def call(self, method: str, request: Any, timeout_s: float = 30.0) -> Any:
         if name_of(method, request) == "Ship":
             self.marks += 1
             self.before_mark.get(self.marks, lambda: None)()
-        if method == "ListOrders" and self.is_old:
-            request = pb.ListOrdersRequest(to_be_sent=request.to_be_sent, packing_list=request.packing_list)
         return await super().call(method, request, timeout_s)
 
     def sell(self, *sold: OrderRecord) -> None:
@@ -341,9 +337,7 @@ def test_an_export_to_excel_is_a_workbook_with_numbers() -> None:
         (OrderFilter(day=date(1999, 1, 1)), []),
     ],
 )
-@pytest.mark.parametrize("is_old", [False, True], ids=["this queue", "an older queue"])
-def test_orders_are_filtered(shop: Shop, queue: Queue, wanted: OrderFilter, found: list[str], is_old: bool) -> None:
+def test_orders_are_filtered(shop: Shop, queue: Queue, wanted: OrderFilter, found: list[str]) -> None:
     queue.sell(record(FIRST), record(SECOND))
     queue.ship(SECOND)
-    queue.is_old = is_old
     assert [one.order_id for one in orders.list_orders(shop, wanted)] == found

@@ -13,5 +13,5 @@ def pytest_asyncio_loop_factories() -> dict[str, type[VirtualTimeLoop]]:
 
 @pytest.fixture(params=[LAST_FORMAT, log_format.VERSION], ids="format {}".format)
 def first_format(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Starts each new queue in this format. It decides whether a released RPC logs its old command or today's."""
+    """Starts each new queue in this format. It decides whether background work logs old commands or today's."""
     monkeypatch.setattr(shop_machine, "LAST_FORMAT", request.param)

@@ -16,7 +16,7 @@ from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import Context, MemoryQueue
 from utils.domain.order import PaymentMethod
 from utils.identity.spiffe import Identity
-from utils.pb import change_pb2, fulfilment_pb2, order_queue_pb2, refund_pb2
+from utils.pb import change_pb2, order_queue_pb2, refund_pb2
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, PermissionDenied, Unimplemented
 from utils.rpc.mirror import joined, split
 
@@ -75,6 +75,11 @@ async def test_a_caller_cannot_make_the_changes_of_another(caller: str, change: 
     assert not queue.versions
 
 
+async def test_a_malformed_order_id_is_refused() -> None:
+    with pytest.raises(InvalidArgument, match="order_id"):
+        await Queue().change(SHIP, order_id="1")
+
+
 async def test_a_customer_cannot_sign_as_an_operator() -> None:
     record = await Queue().change({"type": "give_up", "any_method": True}, "orchestrator", operator="ada")
     assert (record.bill.closing, record.bill.closed_by) == ("withdrawn", "")
@@ -105,15 +110,6 @@ async def test_a_bad_change_is_refused_with_its_cause(change: object, error: typ
     with pytest.raises(error, match=cause):
         await queue.change(change)
     assert not queue.versions
-
-
-async def test_a_released_rpc_logs_an_old_command_until_the_log_has_a_new_one() -> None:
-    queue, other = Queue(), {"order_id": words.order_id(2), "operator": "ada"}
-    await queue.call("MarkSent", fulfilment_pb2.MarkSentRequest(**other, packing_list="monday"))
-    await queue.change(PAY)
-    queue.machine.restore(queue.machine.snapshot())
-    await queue.call("TakeBackSent", fulfilment_pb2.TakeBackSentRequest(**other))
-    assert queue.versions == [6, 14, 14]
 
 
 async def test_no_timeline_is_stored_until_a_caller_shows_that_all_nodes_are_upgraded() -> None:

@@ -8,19 +8,16 @@ from msgspec.structs import replace
 
 from order_queue.shop import log_format
 from order_queue.shop.change_servicer import OrderChanger
-from order_queue.shop.released.rpcs import ReleasedFulfilmentServicer
-from order_queue.shop.replica import Replica
 from shop_rules.billing import bill_events as events
+from shop_rules.changes.fulfilment import Ship
 from shop_rules.changes.money import FinishRefund, RefundAll
 from shop_rules.changes.outbox import FinishMail, ResendMail
-from shop_rules.changes.personal_data import Erase
+from shop_rules.changes.personal_data import CorrectAddress, Erase, digest
 from shop_rules.record.bill import REVIEW, RefundState
 from shop_rules.record.mail import MailState
 from tests.support.order_queue import words
 from tests.support.order_queue.billing import ERASE, FIRST, OPENED, PAID, Queue
-from tests.support.order_queue.harness import Context
 from utils.domain.order import QueuedOrder, Reason
-from utils.pb import fulfilment_pb2 as pb
 from utils.raft.errors import OutcomeUnknownError
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, Unavailable
 
@@ -34,15 +31,12 @@ REFUND = words.change(FIRST, RefundAll(REASON, restock=True), 1_900_000_000_000,
 class Owner(Queue):
     def __init__(self, order: QueuedOrder | None = None) -> None:
         super().__init__(order or replace(words.order(1), notify=True))
-        self.fulfilment = ReleasedFulfilmentServicer(Replica(*self.shared, archive=self.archive))
 
     async def ship(self, link: str = "", packing_list: str = "monday") -> Any:
-        request = pb.MarkSentRequest(order_id=FIRST, operator="ada", packing_list=packing_list, tracking_url=link)
-        return (await self.fulfilment.MarkSent(request, Context())).record.sent
+        return (await self.change_order(FIRST, Ship(packing_list, link))).sent
 
     async def correct(self, before: bytes, after: bytes) -> bytes:
-        request = pb.CorrectDeliveryRequest(order_id=FIRST, operator="ada", before=before, after=after)
-        return (await self.fulfilment.CorrectDelivery(request, Context())).record.delivery
+        return (await self.change_order(FIRST, CorrectAddress(digest(before), after))).delivery
 
     def send_mail(self) -> None:
         self.commit(
@@ -152,7 +146,7 @@ async def test_the_text_of_an_evicted_order_is_erased_without_entering_the_log(w
 @pytest.mark.parametrize("first_format", [13], indirect=True)
 async def test_an_erasure_is_readable_by_older_nodes_unless_a_refund_overtakes_it() -> None:
     queue = Owner(words.order(1))
-    await queue.ship()
+    queue.commit(words.released(words.change(FIRST, Ship("monday"), 1, "ada")))
     log, propose = queue.spy_on_log(), queue.consensus.propose
 
     async def overtaken(command: bytes, **options: Any) -> Any:
@@ -167,17 +161,17 @@ async def test_an_erasure_is_readable_by_older_nodes_unless_a_refund_overtakes_i
 
 
 async def test_a_message_of_an_evicted_order_gets_one_copy_although_the_response_is_lost() -> None:
-    queue, request = Owner(), pb.SendMailAgainRequest(order_id=FIRST, number=0, operator="ada")
+    queue = Owner()
     queue.send_mail()
     queue.evict_all()
     queue.consensus.failures = [OutcomeUnknownError("lost")]
     with pytest.raises(Unavailable):
-        await queue.fulfilment.SendMailAgain(request, Context())
-    await queue.fulfilment.SendMailAgain(request, Context())
+        await queue.change_order(FIRST, ResendMail(0))
+    await queue.change_order(FIRST, ResendMail(0))
     assert list(queue.machine.work.mails()) == [(FIRST, 2)]
     queue.send_mail()
     queue.evict_all()
-    mails = (await queue.fulfilment.SendMailAgain(request, Context())).record.mails
+    mails = (await queue.change_order(FIRST, ResendMail(0))).mails
     assert [(mail.kind, mail.state) for mail in mails] == [
         ("receipt", "sent"),
         ("newOrder", "sent"),
@@ -191,9 +185,7 @@ async def test_copies_leave_room_for_the_email_about_later_changes() -> None:
         last = len(queue.record.mails) - 1
         queue.commit(words.change(FIRST, FinishMail(last, MailState.SENT)), words.change(FIRST, ResendMail(last)))
     with pytest.raises(FailedPrecondition, match="too much email"):
-        await queue.fulfilment.SendMailAgain(
-            pb.SendMailAgainRequest(order_id=FIRST, number=last, operator="a"), Context()
-        )
+        await queue.change_order(FIRST, ResendMail(last))
     await queue.ship()
     assert queue.record.mails[-1].kind == "shipped"
 

@@ -13,11 +13,13 @@ from shop_rules.changes.customer import (
     REPEAT_MS,
     WITHDRAWALS_MAX,
     CloseWithdrawals,
+    GiveUp,
     SendLink,
     Withdraw,
 )
 from shop_rules.changes.fulfilment import Pack, Ship
 from shop_rules.changes.outbox import FinishMail, ResendMail
+from shop_rules.changes.personal_data import Erase
 from shop_rules.mail.outbox import is_current
 from shop_rules.orders.order_status import OrderProblem, findings
 from shop_rules.record.bill import BillState, RefundState
@@ -29,13 +31,13 @@ from tests.support.formats.samples import QUEUE_COMMANDS
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Harness
 from utils.domain.order import PaymentMethod
-from utils.pb import billing_pb2, customer_pb2 as pb, fulfilment_pb2
+from utils.pb import customer_pb2 as pb
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
 
 ID, AT_MS, TOTAL = words.order_id(1), 1_900_000_000_000, 2_999
 SHIP = words.change(ID, Ship("monday"), AT_MS, "ada")
 PACK = words.change(ID, Pack("monday"), AT_MS, "ada")
-ERASE = fulfilment_pb2.ErasePersonalDataRequest(order_id=ID)
+WITHDRAWAL = Withdraw(is_verified=True, key="a" * 32, statement=b"x")
 
 
 def withdraw(key: object = "a", *, is_verified: bool = True, at_ms: int = AT_MS) -> commands.ChangeOrder:
@@ -48,10 +50,6 @@ def close(count: int) -> commands.ChangeOrder:
 
 def happens(event: events.BillEvent) -> commands.ChangeOrder:
     return words.on_bill(ID, event, AT_MS)
-
-
-def request(**fields: object) -> pb.AddWithdrawalRequest:
-    return pb.AddWithdrawalRequest(**{"order_id": ID, "is_verified": True, "key": "a" * 32, "statement": b"x"} | fields)
 
 
 class Queue(Harness):
@@ -169,8 +167,8 @@ def test_unverified_withdrawals_only_alert_the_owner_and_never_block_the_custome
 async def test_a_cancelled_transfer_owes_its_part_payment_and_the_rest_does_not_revive_it() -> None:
     queue = Queue(paid_cents=1_000)
     with pytest.raises(FailedPrecondition, match="only the shop"):
-        await queue.call("WithdrawOrder", billing_pb2.WithdrawOrderRequest(order_id=ID))
-    await queue.call("WithdrawOrder", billing_pb2.WithdrawOrderRequest(order_id=ID, any_method=True))
+        await queue.change_order(ID, GiveUp())
+    await queue.change_order(ID, GiveUp(any_method=True))
     queue.commit(happens(events.RefundReported(RefundState.OWED, queue.record.bill.refunds[0].refund_id)))
     assert (queue.record.bill.owed_cents, queue.send_mail()) == (1_000, ["attention"])
     bill = queue.commit(happens(events.Received(TOTAL))).record.bill
@@ -200,14 +198,14 @@ async def test_erasure_waits_for_an_open_withdrawal_and_then_removes_its_stateme
     queue = Queue()
     queue.commit(SHIP)
     if was_erased:
-        await queue.call("ErasePersonalData", ERASE)
+        await queue.change_order(ID, Erase())
     queue.commit(withdraw())
     with pytest.raises(FailedPrecondition, match="withdrawal that is not dealt with"):
-        await queue.call("ErasePersonalData", ERASE)
+        await queue.change_order(ID, Erase())
     queue.commit(close(1))
     queue.send_mail()
     assert not is_evicted or queue.try_to_evict()
-    await queue.call("ErasePersonalData", ERASE)
+    await queue.change_order(ID, Erase())
     assert queue.machine.first_unrecorded(1)[0].withdrawals == (Withdrawal(AT_MS, True, "", b"", AT_MS, "ada"),)
 
 
@@ -221,21 +219,23 @@ async def test_an_evicted_order_is_found_and_takes_a_withdrawal_unless_postgresq
         await queue.call("FindOrder", pb.FindOrderRequest(position=position + 1))
     queue.archive.failure = OSError("down")
     with pytest.raises(Unavailable):
-        await queue.call("AddWithdrawal", request())
+        await queue.change_order(ID, WITHDRAWAL)
     queue.archive.failure = None
-    assert (await queue.call("AddWithdrawal", request())).number == 1
+    assert len((await queue.change_order(ID, WITHDRAWAL)).withdrawals) == 1
     assert isinstance(queue.commit(SHIP), commands.ChangeRefused)
 
 
 async def test_requests_without_effect_stay_out_of_the_log() -> None:
-    queue, link = Queue(), pb.SendLinkRequest(order_id=ID)
+    queue = Queue()
     for key in range(WITHDRAWALS_MAX):
-        await queue.call("AddWithdrawal", request(key=f"{key:032}"))
-    await queue.call("SendLink", link)
+        await queue.change_order(ID, replace(WITHDRAWAL, key=f"{key:032}"))
+    await queue.change_order(ID, SendLink())
     index = queue.consensus.status.last_applied
-    await queue.call("SendLink", link)
-    numbers = [(await queue.call("AddWithdrawal", request(key=f"{key:032}"))).number for key in (1, 99)]
-    assert (numbers, queue.consensus.status.last_applied) == ([2, 0], index)
+    await queue.change_order(ID, SendLink())
+    await queue.change_order(ID, replace(WITHDRAWAL, key=f"{1:032}"))
+    with pytest.raises(FailedPrecondition, match="too many withdrawals"):
+        await queue.change_order(ID, WITHDRAWAL)
+    assert queue.consensus.status.last_applied == index
 
 
 def test_a_full_queue_still_takes_a_withdrawal() -> None:
@@ -245,18 +245,19 @@ def test_a_full_queue_still_takes_a_withdrawal() -> None:
     assert queue.commit(withdraw()).record.is_withdrawn
 
 
-@pytest.mark.parametrize("fields", [{"key": "A"}, {"statement": b""}, {"statement": bytes(4_097)}, {"order_id": "1"}])
+@pytest.mark.parametrize("fields", [{"key": "A"}, {"statement": b""}, {"statement": bytes(4_097)}])
 async def test_a_malformed_withdrawal_is_refused(fields: dict[str, object]) -> None:
     with pytest.raises(InvalidArgument):
-        await Queue().call("AddWithdrawal", request(**fields))
+        await Queue().change_order(ID, replace(WITHDRAWAL, **fields))
 
 
-async def test_a_rejected_order_is_not_found() -> None:
+async def test_a_rejected_order_is_not_found_and_takes_no_withdrawal() -> None:
     queue = Harness()
     position = queue.commit(words.rejection(1)).record.position
-    for method, message in (("FindOrder", pb.FindOrderRequest(position=position)), ("AddWithdrawal", request())):
-        with pytest.raises(NotFound):
-            await queue.call(method, message)
+    with pytest.raises(NotFound):
+        await queue.call("FindOrder", pb.FindOrderRequest(position=position))
+    with pytest.raises(FailedPrecondition, match="it is rejected"):
+        await queue.change_order(ID, WITHDRAWAL)
 
 
 def test_links_have_a_pause_and_a_total() -> None:

@@ -9,10 +9,10 @@ from order_queue.shop import commands
 from order_queue.shop.completed import ledger_state, mail_rules, open_work
 from order_queue.shop.mail.mail_expiry import WAIT_S_MAX
 from shop_rules.billing import bill_events as events
+from shop_rules.changes.customer import GiveUp
 from shop_rules.record.order_record import OrderRecord
 from tests.support.order_queue import words
-from tests.support.order_queue.billing import FIRST, LONG, OPENED, PAID, Queue
-from utils.pb.billing_pb2 import WithdrawOrderRequest
+from tests.support.order_queue.billing import FIRST, OPENED, PAID, Queue
 from utils.rpc.errors import Internal
 
 REFUND = events.Refund(events.WHOLE, "ada", "Lost.", restock=True)
@@ -52,8 +52,8 @@ async def test_a_bug_in_a_derived_rule_refuses_only_that_change(module: object, 
             await queue.change(REFUND)
         assert not queue.consensus.commands
         assert queue.machine.snapshot() == before
-        other = await queue.bills.WithdrawOrder(WithdrawOrderRequest(order_id=words.order_id(2)), LONG)
-        assert other.record.bill.closing
+        other = await queue.change_order(words.order_id(2), GiveUp())
+        assert other.bill.closing
     assert (await queue.change(REFUND)).bill.refunds
 
 

@@ -12,14 +12,14 @@ from order_queue.shop import log_format
 from order_queue.shop.commands import Bounds, Enqueue
 from order_queue.shop.fulfilment import fulfilment_servicer
 from order_queue.shop.fulfilment.eraser import Eraser
-from order_queue.shop.released.rpcs import ReleasedFulfilmentServicer
 from order_queue.shop.replica import Replica
+from shop_rules.changes.fulfilment import Ship, Unship
 from shop_rules.changes.personal_data import Erase, EraseAll
 from shop_rules.orders.order_filter import OrderFilter
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import Transition
 from tests.support.order_queue import words
-from tests.support.order_queue.harness import Context, FakeArchive, Harness
+from tests.support.order_queue.harness import FakeArchive, Harness
 from utils.identity.permissions import BACK_OFFICE, OPERATOR, ORCHESTRATOR, ORDER_QUEUE, SERVICES, may_call
 from utils.identity.spiffe import Identity
 from utils.pb import customer_pb2, fulfilment_pb2 as pb, order_queue_pb2
@@ -52,30 +52,26 @@ class Fulfilment(Harness):
 
     def __init__(self, *approved: int, bounds: Bounds = words.BOUNDS) -> None:
         super().__init__(bounds, Archive())
-        self.fulfilment = ReleasedFulfilmentServicer(Replica(*self.shared, archive=self.archive))
         self.commit(*map(enqueue, approved), words.complete(*map(words.approved, approved)))
 
     async def list(self, **wanted: Any) -> list[int]:
         """Reads all pages, and returns the numbers of the listed orders."""
         found: list[int] = []
         while True:
-            page = await self.fulfilment.ListOrders(pb.ListOrdersRequest(**wanted), Context())
+            page = await self.call("ListOrders", pb.ListOrdersRequest(**wanted))
             found += [words.number_of(record.order_id) for record in page.orders]
             if not page.next:
                 return found
             wanted["after"] = page.next
 
     async def send(self, number: int, packing_list: str = "monday", operator: str = "ada") -> Any:
-        request = pb.MarkSentRequest(order_id=words.order_id(number), operator=operator, packing_list=packing_list)
-        return (await self.fulfilment.MarkSent(request, Context())).record
+        return await self.change_order(words.order_id(number), Ship(packing_list), operator)
 
     async def unsend(self, number: int, packing_list: str = "") -> Any:
-        request = pb.TakeBackSentRequest(order_id=words.order_id(number), operator="ada", packing_list=packing_list)
-        return (await self.fulfilment.TakeBackSent(request, Context())).record
+        return await self.change_order(words.order_id(number), Unship(packing_list))
 
     async def erase(self, number: int) -> Any:
-        request = pb.ErasePersonalDataRequest(order_id=words.order_id(number))
-        return (await self.fulfilment.ErasePersonalData(request, Context())).record
+        return await self.change_order(words.order_id(number), Erase())
 
     def kept(self, number: int) -> OrderRecord:
         record = self.machine.record(words.order_id(number))
@@ -88,7 +84,7 @@ async def test_the_first_of_two_concurrent_packers_gets_the_order() -> None:
     assert (await queue.send(1, "monday", "ada")).sent.packing_list == "monday"
     again = await queue.send(1, "other", "bob")
     assert (again.sent.packing_list, again.sent.operator) == ("monday", "ada")
-    assert await queue.list(to_be_sent=True) == await queue.list(packing_list="other") == []
+    assert await queue.list(lists=["to-send"]) == await queue.list(packing_list="other") == []
     assert await queue.list(packing_list="monday") == [1]
 
 
@@ -108,7 +104,7 @@ async def test_an_order_that_is_marked_as_not_shipped_is_packed_again() -> None:
     # `changed_index` must increase, or PostgreSQL would ignore the update.
     assert queue.kept(1).changed_index > sent_index
     assert await queue.list(packing_list="monday") == []
-    assert await queue.list(to_be_sent=True) == [1]
+    assert await queue.list(lists=["to-send"]) == [1]
     assert await queue.unsend(1) == await queue.unsend(1)
     assert (await queue.send(1, "tuesday")).sent.packing_list == "tuesday"
     assert (await queue.unsend(1, "monday")).sent.packing_list == "tuesday"
@@ -139,7 +135,7 @@ async def test_only_approved_unrefunded_orders_with_an_address_are_shipped() -> 
         await queue.send(9)
     with pytest.raises(InvalidArgument, match="packing_list"):
         await queue.send(1, "")
-    assert await queue.list(to_be_sent=True) == []
+    assert await queue.list(lists=["to-send"]) == []
 
 
 async def test_an_erased_order_keeps_its_accounting_data() -> None:
@@ -170,12 +166,12 @@ async def test_evicted_orders_can_be_shipped_and_erased() -> None:
     queue.archive.records[words.order_id(2)] = msgspec.structs.replace(
         queue.archive.records[words.order_id(1)], order_id=words.order_id(2), position=2
     )
-    assert await queue.list(to_be_sent=True) == [1, 2]
+    assert await queue.list(lists=["to-send"]) == [1, 2]
     with pytest.raises(FailedPrecondition, match="still has to be sent"):
         await queue.erase(1)
     assert (await queue.send(1)).sent.operator == "ada"
     # The queue's record of order 1 is now newer than the record in PostgreSQL, and takes precedence.
-    assert await queue.list(to_be_sent=True) == [2]
+    assert await queue.list(lists=["to-send"]) == [2]
     assert await queue.list() == [1, 2]
     queue.archive.failure = psycopg.OperationalError("gone")
     for call in (queue.list(), queue.send(2), queue.erase(2)):
@@ -210,7 +206,14 @@ async def test_pages_miss_nothing_and_repeat_nothing(
     for number in in_archive:
         queue.archive.records[words.order_id(number)] = queue.kept(number)
     assert await queue.list() == [1, 2, 3, 4, 5, 6, 7, 8]
-    assert await queue.list(to_be_sent=True) == [1, 2, 3, 4, 5]
+    assert await queue.list(lists=["to-send"]) == [1, 2, 3, 4, 5]
+
+
+async def test_an_unknown_filter_is_refused_and_not_ignored() -> None:
+    # Field 9 was `is_sent`.
+    request = pb.ListOrdersRequest.FromString(b"\x48\x01")
+    with pytest.raises(InvalidArgument, match="does not know a filter"):
+        await Fulfilment(1).call("ListOrders", request)
 
 
 async def test_a_follower_and_a_full_queue_refuse_requests() -> None:

@@ -15,13 +15,13 @@ from order_queue.shop.commands import Bounds, ClosePeriod
 from order_queue.shop.completed import record_pages
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.wakeups import WakingMachine
+from shop_rules.changes.money import RefundAll
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Harness
 from tests.support.order_queue.in_memory import NO_BOUNDS, MemoryQueue
 from tests.support.waiting import eventually_async
 from tests.support.wording import Containing
 from tests.unit.order_queue.fake_store import FakeStore, recording
-from utils.pb.refund_pb2 import RequestRefundRequest
 from utils.raft.state_machine import capture
 from utils.rpc.errors import ResourceExhausted
 from utils.storage.formats import FormatTooNewError
@@ -126,8 +126,8 @@ async def test_one_large_order_fills_the_memory_until_it_is_rejected() -> None:
     queue = Harness()
     queue.commit(words.enqueue(1), words.complete(words.approved(1)))
     queue.put(words.order(2), delivery=bytes(20_000))
-    refund = RequestRefundRequest(order_id=words.order_id(1), operator="ada", reason="Lost.")
-    for call in (queue.enqueue(3), queue.call("RequestRefund", refund)):
+    refund = RefundAll("Lost.", restock=False)
+    for call in (queue.enqueue(3), queue.change_order(words.order_id(1), refund)):
         with pytest.raises(ResourceExhausted, match="the queue is full: 1024 MiB of memory"):
             await call
     assert "is full, and refuses new orders (QUEUE_MEMORY_MIB)" in capacity_problem(queue.machine, queue.bounds)

@@ -6,12 +6,12 @@ import psycopg
 import pytest
 import structlog
 
+from order_queue.shop.bills.refund_servicer import RefundServicer
 from order_queue.shop.commands import Bounds, Changed, ChangeOrder, ChangeRefused, Full, InArchive
 from order_queue.shop.log_format import encode
 from order_queue.shop.machine import ShopMachine
-from order_queue.shop.released.rpcs import ReleasedRefundServicer
 from order_queue.shop.replica import Replica
-from shop_rules.changes.money import FinishRefund
+from shop_rules.changes.money import FinishRefund, RefundAll
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import WAIT_MS, Context, Harness, started
 from tests.support.order_queue.words import request_refund
@@ -115,12 +115,18 @@ def test_a_restored_machine_knows_its_refunds() -> None:
 class RefundHarness(Harness):
     def __init__(self, bounds: Bounds = words.BOUNDS) -> None:
         super().__init__(bounds)
-        self.refunds = ReleasedRefundServicer(Replica(*self.shared, archive=self.archive))
+        self.refunds = RefundServicer(Replica(*self.shared, archive=self.archive))
 
-    async def request(self, number: int, *, wait_ms: int = 0, **fields: Any) -> Any:
-        fields = {"operator": "ada", "reason": "The parcel was lost.", "restock": True, **fields}
-        message = pb.RequestRefundRequest(order_id=words.order_id(number), wait_ms=wait_ms, **fields)
-        return (await self.refunds.RequestRefund(message, Context())).record
+    async def request(
+        self,
+        number: int,
+        *,
+        wait_ms: int = 0,
+        operator: str = "ada",
+        reason: str = "The parcel was lost.",
+        restock: bool = True,
+    ) -> Any:
+        return await self.change_order(words.order_id(number), RefundAll(reason, restock), operator, wait_ms=wait_ms)
 
     async def poll_refunds(self, *held: int, wait_ms: int = 0) -> list[int]:
         held_ids = [words.order_id(number) for number in held]

@@ -140,12 +140,11 @@ async def test_checking_a_bill_does_not_by_itself_need_the_leader() -> None:
     queue = Harness()
     queue.commit(words.enqueue(1), words.complete(words.approved(1)))
     queue.lose_leadership()
-    request = pb.GetOrderRequest(order_id=words.order_id(1), check_bill=True, from_leader=False)
+    request = pb.GetOrderRequest(order_id=words.order_id(1), check_bill=True)
     assert (await queue.servicer.GetOrder(request, Context())).record.state == pb.OrderRecord.STATE_APPROVED
 
 
-# Release 1.0 sends only the last two.
-@pytest.mark.parametrize("field", ["from_leader", "check_bill", "with_delivery"])
+@pytest.mark.parametrize("field", ["from_leader", "with_delivery"])
 async def test_a_customers_status_request_needs_a_confirmed_leader_because_the_order_may_have_been_shipped(
     field: str,
 ) -> None:

@@ -258,12 +258,11 @@ class RaftNode:
         """See `RaftCore.latest_terms`."""
         return self._owner.core.latest_terms(count) if self._owner.core is not None else []
 
-    def receive(self, messages: list[RaftMessage], address: str = "", direct_port: int = 0) -> None:
+    def receive(self, messages: list[RaftMessage], address: str = "") -> None:
         """Queues messages from the peer that advertises `address`. Never blocks.
 
         The node drops messages until it has read its log and, with RAFT_RECOVERY=off, until it has joined its
-        cluster. `direct_port`, the peer's optional port for a direct connection, is accepted and not used, because all
-        messages travel over gRPC.
+        cluster.
         """
         core = self._owner.core
         if core is None:

@@ -12,7 +12,9 @@ from msgspec.structs import replace
 
 from shop_rules.billing.bill_events import WHOLE, Cancel, OwnerRequest, Received, Refund, Release, Repaid, refund_id_of
 from shop_rules.billing.bookings import Booking, Payment, Reversal, Settlement
-from shop_rules.convert import event_to_proto, order_record_from_proto
+from shop_rules.changes.fulfilment import Ship
+from shop_rules.changes.money import EditBill, RecordBooking
+from shop_rules.convert import order_record_from_proto
 from shop_rules.record.bill import OWED, Bill, BillState, RefundState
 from shop_rules.record.disputes import DisputeStatus
 from shop_rules.record.entries import EntrySum
@@ -25,15 +27,14 @@ from tests.support.chaos.live.shelf import Shelf
 from tests.support.chaos.observer import Observer
 from tests.support.fake_stripe import FakeStripe
 from tests.support.fake_stripe.parameters import Refusal
-from utils.pb import ledger_pb2
-from utils.pb.billing_pb2 import AddBookingRequest, ChangeBillRequest
-from utils.pb.billing_pb2_grpc import BillServiceStub
-from utils.pb.fulfilment_pb2 import MarkSentRequest, SumSalesRequest
+from tests.support.order_queue.words import change_request
+from utils.pb.change_pb2_grpc import ChangeServiceStub
+from utils.pb.fulfilment_pb2 import SumSalesRequest
 from utils.pb.fulfilment_pb2_grpc import FulfilmentServiceStub
 from utils.pb.order_queue_pb2 import GetOrderRequest
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.rpc.errors import FailedPrecondition, ServiceError
-from utils.rpc.mirror import fields_of, struct_from_proto
+from utils.rpc.mirror import struct_from_proto
 
 OPERATOR = "chaos"
 THINK_S = (0.0, 0.1)
@@ -120,12 +121,12 @@ class Owner(Actor):
         self._random.choices(list(choices), list(choices.values()))[0](record, account)
 
     def _pack(self, record: OrderRecord, account: Account) -> None:
-        request = MarkSentRequest(order_id=record.order_id, operator=OPERATOR, packing_list="chaos")
+        request = change_request(record.order_id, Ship("chaos"), OPERATOR)
         shelf, copies = self._desk.shelf, _unrefunded(record, account)
         with shelf.handling(copies):
             if account.paid_when_packed_cents is None and not shelf.has(copies):
                 return
-            if self._ask(FulfilmentServiceStub, "MarkSent", request) is None:
+            if self._ask(ChangeServiceStub, "ChangeOrder", request) is None:
                 self._deeds.add(Deed.NOT_PACKED)
             elif account.paid_when_packed_cents is None:
                 account.paid_when_packed_cents = account.received_cents + self._paid_at_stripe(record.order_id)
@@ -254,13 +255,10 @@ class Owner(Actor):
 
     def _change(self, record: OrderRecord, event: OwnerRequest | Booking) -> OrderRecord | None:
         """Returns the changed order, or None if the shop refused the event. Some requests are sent twice."""
-        if isinstance(event, Booking):
-            method, request = "AddBooking", AddBookingRequest(booking=_booking_to_proto(event))
-        else:
-            method, request = "ChangeBill", ChangeBillRequest(event=event_to_proto(event))
-        request.order_id, request.operator = record.order_id, OPERATOR
+        change = RecordBooking(event) if isinstance(event, Booking) else EditBill(event)
+        request = change_request(record.order_id, change, OPERATOR)
         times = 1 + (self._random.random() < ASK_AGAIN_SHARE)
-        responses = [self._ask(BillServiceStub, method, request) for _ in range(times)]
+        responses = [self._ask(ChangeServiceStub, "ChangeOrder", request) for _ in range(times)]
         return next((order_record_from_proto(it.record) for it in responses if it is not None), None)
 
     def _ask(self, stub: Callable[[Any], Any], method: str, request: Any) -> Any:
@@ -292,11 +290,6 @@ class Bookkeeper(Owner):
                 self._desk.reports.append(Report(start_ms, end_ms, sums))
                 self._deeds.add(Deed.REPORTED)
                 start_ms = end_ms
-
-
-def _booking_to_proto(booking: Booking) -> ledger_pb2.Booking:
-    fields = fields_of(booking)
-    return ledger_pb2.Booking(**{fields.pop("type"): fields})
 
 
 def _is_short(record: OrderRecord, account: Account) -> bool:

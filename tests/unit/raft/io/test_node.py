@@ -157,13 +157,13 @@ async def test_a_command_that_is_not_bytes_never_gets_into_the_log() -> None:
         assert machine.commands == [b"command"]
 
 
-async def test_a_node_accepts_the_calls_of_a_transport_with_direct_connections() -> None:
+async def test_a_node_knows_who_is_no_member_only_once_it_has_heard_from_a_leader() -> None:
     config = RaftConfig(node_id="node_1", port=1, peers=_THREE, data_dir="", election_timeout_ms=60_000)
     node = RaftNode(config, Journal(), storage=MemoryStorage(), transport=MemoryNetwork().transport("node_1"))
     async with asyncio.timeout(_WAIT_S):
         await node.start()
         assert not node.is_known_non_member("node_4")
-        node.receive([RaftMessage("node_2", "node_1", AppendEntriesRequest(1, 0, 0, (), 0))], direct_port=9)
+        node.receive([RaftMessage("node_2", "node_1", AppendEntriesRequest(1, 0, 0, (), 0))])
         while node.status.leader_id != "node_2":
             await node.changed()
         assert [node.is_known_non_member(sender) for sender in ("node_3", "node_4")] == [False, True]
