@@ -26,7 +26,7 @@ from typing import Any, TypeVar
 
 import grpc
 
-from utils.etcd.errors import EtcdFullError, EtcdRefusedError, EtcdUnavailableError
+from utils.etcd.errors import EtcdDeniedError, EtcdFullError, EtcdRefusedError, EtcdUnavailableError
 from utils.etcd.member import EtcdMember
 from utils.observe import metrics
 from utils.pb import etcd_pb2 as pb
@@ -239,6 +239,8 @@ class EtcdClient:
             what = f"{member.address}: {error.details() or error.code().name}"
             if _NO_SPACE in what:
                 raise EtcdFullError(f"{what} (to free space, see docs/operate/etcd.md)") from error
+            if error.code() == grpc.StatusCode.PERMISSION_DENIED:
+                raise EtcdDeniedError(what) from error
             if error.code() not in _RETRYABLE and _OVERLOADED not in what:
                 raise EtcdRefusedError(what) from error
             self._fail_over(member_index)

@@ -18,5 +18,9 @@ class EtcdRefusedError(EtcdError):
     was_retried = False
 
 
+class EtcdDeniedError(EtcdRefusedError):
+    """No role of this node's user permits the request."""
+
+
 class EtcdFullError(EtcdRefusedError):
     """etcd refuses writes until an operator frees space."""

@@ -12,8 +12,8 @@ identifies a shop, and is left out if it is empty.
 Writes are fenced: a transaction writes only if the leader key still belongs to the writer's term. etcd checks the term
 atomically with the write, so a deposed leader cannot write, even if it still believes that it leads.
 
-A node that has applied nothing yet also checks for keys of a later format version. Otherwise the node would start an
-empty log beside those keys.
+A node that starts also checks for its own cluster's keys in later format versions. Otherwise the node would start an
+empty log beside those keys. No transaction reads a key of another namespace.
 """
 
 from collections.abc import Sequence
@@ -24,7 +24,8 @@ from utils.pb import etcd_pb2 as pb
 from utils.storage.formats import FormatTooNewError
 
 VERSION = 1
-_ROOT = b"/bookstore/v"
+# The version comes before the namespace, so one range for all versions would include the keys of other shops.
+LATER_VERSIONS = range(VERSION + 1, VERSION + 10)
 
 # A read returns at most this many batches, so that the response fits in one gRPC message even with the largest
 # commands.
@@ -72,8 +73,8 @@ class Layout:
     """The keys of one cluster. It builds their transactions and decodes the responses, without any I/O."""
 
     def __init__(self, cluster_id: str, namespace: str = "") -> None:
-        name = f"{namespace}/{cluster_id}" if namespace else cluster_id
-        root = self.prefix = b"%b%d/%b/" % (_ROOT, VERSION, name.encode())
+        self._name = f"{namespace}/{cluster_id}" if namespace else cluster_id
+        root = self.prefix = self._prefix_in(VERSION)
         # Followers watch this key range, which changes whenever the leader changes or the log grows.
         self.watch_start = root + b"now/"
         self.watch_end = root + b"now0"
@@ -90,24 +91,20 @@ class Layout:
         Decode the response with `view`.
         """
         log = _get(self._log_key(after + 1), self._log_end, APPENDS_PER_READ)
-        reads = [_get(self._leader), _get(self._head), _get(self._snapshot), log]
-        return pb.TxnRequest(success=reads if after else [*reads, _first_of_a_later_version()])
+        return pb.TxnRequest(success=[_get(self._leader), _get(self._head), _get(self._snapshot), log])
 
     def follow(self, after: int) -> pb.TxnRequest:
         """Like `look`, but reads no commands if the next one was compacted, because they cannot be applied yet."""
         request = self.look(after)
         request.failure.extend(request.success)
         request.compare.append(_is_absent(self._log_key(after + 1)))
-        _, _, _, log, *_ = request.success
+        _, _, _, log = request.success
         log.request_range.ClearField("range_end")
         return request
 
     def view(self, response: pb.TxnResponse) -> View:
-        """Decodes the response to `look`, to `follow`, or to a failed `append`. Raises FormatTooNewError."""
-        leader, head, snapshot, log, *later = (part.response_range for part in response.responses)
-        if later and later[0].kvs:
-            key = later[0].kvs[0].key.decode()
-            raise FormatTooNewError(f"{key} in etcd", int(key.removeprefix(_ROOT.decode()).partition("/")[0]), VERSION)
+        """Decodes the response to `look`, to `follow`, or to a failed `append`."""
+        leader, head, snapshot, log = (part.response_range for part in response.responses)
         return View(
             revision=response.header.revision,
             term=leader.kvs[0].create_revision if leader.kvs else 0,
@@ -116,6 +113,16 @@ class Layout:
             snapshot=_snapshot_decoder.decode(snapshot.kvs[0].value) if snapshot.kvs else None,
             entries=tuple((self._index_of(pair.key), _batch_decoder.decode(pair.value)) for pair in log.kvs),
         )
+
+    def read_version(self, version: int) -> pb.TxnRequest:
+        """Reads this cluster's first key in a later format version. Pass the response to `require_unused`."""
+        prefix = self._prefix_in(version)
+        return pb.TxnRequest(success=[_get(prefix, _end_of(prefix), limit=1)])
+
+    def require_unused(self, version: int, response: pb.TxnResponse) -> None:
+        """Raises FormatTooNewError if `read_version` found a key."""
+        if found := response.responses[0].response_range.kvs:
+            raise FormatTooNewError(f"{found[0].key.decode(errors='replace')} in etcd", version, VERSION)
 
     def campaign(self, leader: EtcdLeader, lease_id: int) -> pb.TxnRequest:
         """Creates the leader key for `leader`, unless the key already exists. Decode the response with `term_won`."""
@@ -205,6 +212,9 @@ class Layout:
     def is_leaderless(self) -> pb.Compare:
         return _is_absent(self._leader)
 
+    def _prefix_in(self, version: int) -> bytes:
+        return f"/bookstore/v{version}/{self._name}/".encode()
+
     def _leads(self, term: int) -> pb.Compare:
         return pb.Compare(target=pb.Compare.CREATE, key=self._leader, create_revision=term)
 
@@ -223,7 +233,7 @@ def delete_unless_led(layouts: Sequence[Layout]) -> pb.TxnRequest:
     """Deletes all keys of the clusters, unless one of them has a leader."""
     return pb.TxnRequest(
         compare=[layout.is_leaderless() for layout in layouts],
-        success=[_delete(layout.prefix, layout.prefix.removesuffix(b"/") + b"0") for layout in layouts],
+        success=[_delete(layout.prefix, _end_of(layout.prefix)) for layout in layouts],
     )
 
 
@@ -231,10 +241,9 @@ def _get(key: bytes, range_end: bytes = b"", limit: int = 0) -> pb.RequestOp:
     return pb.RequestOp(request_range=pb.RangeRequest(key=key, range_end=range_end, limit=limit))
 
 
-def _first_of_a_later_version() -> pb.RequestOp:
-    # This range, from "v10" to "v:", covers the keys of all later format versions, such as "v2/...". It excludes
-    # "v1/...", because in ASCII "/" sorts before the digits, while ":" sorts after them.
-    return _get(b"%b%d0" % (_ROOT, VERSION), _ROOT + b":", limit=1)
+def _end_of(prefix: bytes) -> bytes:
+    """Returns the exclusive end of the range of keys that begin with `prefix`. In ASCII, "0" follows "/"."""
+    return prefix.removesuffix(b"/") + b"0"
 
 
 def _put(key: bytes, value: bytes, lease_id: int = 0) -> pb.RequestOp:

@@ -1,12 +1,14 @@
 """Applies the log in etcd to a node's state machine."""
 
 import asyncio
+import contextlib
 from functools import lru_cache, partial
 from typing import Any
 
 from utils.etcd.chunks import for_each_chunk
 from utils.etcd.client import EtcdClient
-from utils.etcd.layout import Layout, SnapshotPointer, View
+from utils.etcd.errors import EtcdDeniedError
+from utils.etcd.layout import LATER_VERSIONS, Layout, SnapshotPointer, View
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb.etcd_pb2 import TxnRequest, TxnResponse
@@ -39,6 +41,7 @@ class Replica:
         # An idle follower polls with the same request, which is costly to build.
         self._follow_request = lru_cache(maxsize=1)(layout.follow)
         self._probe = layout.read_index()
+        self._unchecked_versions = list(LATER_VERSIONS)
         # The snapshot that is being read, and its chunks so far. They are kept if a read fails.
         self._snapshot: SnapshotPointer | None = None
         self._chunks: dict[int, bytes] = {}
@@ -46,9 +49,12 @@ class Replica:
     async def look(self) -> View:
         """Reads the log linearizably and applies new commands. Call again if `last_applied` is still below `head`.
 
-        Raises EtcdError or LogLostError.
+        Raises EtcdError, FormatTooNewError or LogLostError.
         """
-        view = self._layout.view(await self._read(self._follow_request(self.last_applied)))
+        response = await self._read(self._follow_request(self.last_applied))
+        # This comes second, so that a node that has no role yet does not skip the check.
+        await self._check_later_versions()
+        view = self._layout.view(response)
         if view.head < self.last_applied:
             raise LogLostError(
                 f"this node has applied {self.last_applied} commands, and etcd's log has only {view.head}"
@@ -75,6 +81,15 @@ class Replica:
         while self.last_applied < index:
             self._progress.clear()
             await self._progress.wait()
+
+    async def _check_later_versions(self) -> None:
+        """Each version has its own transaction, because a role may permit only some of them."""
+        while self._unchecked_versions:
+            version = self._unchecked_versions[0]
+            # A later release with the same role cannot have written a key that this node may not read.
+            with contextlib.suppress(EtcdDeniedError):
+                self._layout.require_unused(version, await self._read(self._layout.read_version(version)))
+            self._unchecked_versions.remove(version)
 
     async def _restore(self, view: View) -> None:
         pointer = view.snapshot

@@ -1,30 +1,41 @@
-"""Connections to an etcd that requires mutual TLS."""
+"""Connections to an etcd that requires mutual TLS, and may limit each certificate to a role."""
 
 import asyncio
+import base64
 import contextlib
 import shutil
 import ssl
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
+import httpx
 import pytest
 
+from bookstore.launcher import etcd_keys
 from bookstore.launcher.ports import reserve_ports
 from order_queue.config import QueueConfig
 from tests.support.db_node.node_environment import NODE
 from tests.support.etcd import needs_etcd
 from tests.support.identities import Identities
+from tests.support.journal import Journal
+from tests.support.waiting import eventually_async
 from utils.config import from_environment
 from utils.etcd.client import TRY_TIMEOUT_S, EtcdClient
-from utils.etcd.errors import EtcdUnavailableError
+from utils.etcd.errors import EtcdDeniedError, EtcdUnavailableError
 from utils.etcd.layout import Layout
+from utils.etcd.node import EtcdNode
+from utils.etcd.replica import Replica
+from utils.pb import etcd_pb2 as pb
+from utils.raft.io.snapshots import SnapshotSchedule
 from utils.rpc.transport import CLEAR_TEXT, use_credentials
+from utils.storage.formats import FormatTooNewError
 
 pytestmark = needs_etcd
 
 MEMBER, OURS = "etcd/etcd_1", "order_queue/order_queue_1"
 START_TIMEOUT_S = 30.0
 LAYOUT = Layout("order_queue")
+SHOP = Layout("order_queue", "shop")
 
 
 @pytest.fixture
@@ -114,12 +125,118 @@ async def test_renewing_certificates_only_restarts_the_watch(endpoint: str, iden
                     await asyncio.wait_for(anext(changes), 5 * TRY_TIMEOUT_S)
 
 
-async def server_certificate(endpoint: str, files: Path) -> bytes:
-    """Returns the certificate that the server presents."""
+def client_context(files: Path) -> ssl.SSLContext:
     context = ssl.create_default_context(cafile=files / "ca.pem")
     context.load_cert_chain(files / "cert.pem", files / "key.pem")
-    _, writer = await asyncio.open_connection(*endpoint.split(":"), ssl=context)
+    return context
+
+
+async def server_certificate(endpoint: str, files: Path) -> bytes:
+    """Returns the certificate that the server presents."""
+    _, writer = await asyncio.open_connection(*endpoint.split(":"), ssl=client_context(files))
     certificate = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
     writer.transport.abort()
     assert isinstance(certificate, bytes)
     return certificate
+
+
+async def limit_to(endpoint: str, identities: Identities, *prefixes: str) -> None:
+    """Gives our certificate a role for these prefixes, and enables authentication."""
+
+    def encoded(key: str) -> str:
+        return base64.b64encode(key.encode()).decode()
+
+    permissions = [
+        {"permType": "READWRITE", "key": encoded(prefix), "range_end": encoded(prefix.removesuffix("/") + "0")}
+        for prefix in prefixes
+    ]
+    requests = [("role/add", {"name": "shop"})]
+    requests += [("role/grant", {"name": "shop", "perm": permission}) for permission in permissions]
+    for user, role in (("root", "root"), ("order_queue_1", "shop")):
+        requests.append(("user/add", {"name": user, "options": {"no_password": True}}))
+        requests.append(("user/grant", {"user": user, "role": role}))
+    async with httpx.AsyncClient(trust_env=False, verify=client_context(identities.files_of(OURS))) as http:
+        for path, body in [*requests, ("enable", {})]:
+            response = await http.post(f"https://{endpoint}/v3/auth/{path}", json=body, timeout=START_TIMEOUT_S)
+            assert response.is_success, response.text
+
+
+@pytest.fixture
+async def client(endpoint: str, identities: Identities) -> AsyncIterator[EtcdClient]:
+    use_credentials(identities.of(OURS))
+    async with own_client(endpoint) as connected:
+        await read_revision(connected, START_TIMEOUT_S)
+        yield connected
+
+
+async def put(client: EtcdClient, key: bytes) -> None:
+    request = pb.TxnRequest(success=[pb.RequestOp(request_put=pb.PutRequest(key=key))])
+    await client.txn(request, timeout_s=START_TIMEOUT_S)
+
+
+async def read_log(client: EtcdClient) -> None:
+    await Replica(client, SHOP, Journal(), SnapshotSchedule(entries=0, log_bytes=0)).look()
+
+
+@contextlib.asynccontextmanager
+async def node_of_shop(endpoint: str, node_id: str, journal: Journal) -> AsyncIterator[EtcdNode]:
+    settings = {
+        "NODE_ID": node_id,
+        "RAFT_PEERS": f"{node_id}=127.0.0.1:{NODE['PORT']}",
+        "QUEUE": "etcd",
+        "ETCD_ENDPOINTS": endpoint,
+        "ETCD_NAMESPACE": "shop",
+        "SNAPSHOT_ENTRIES": "10",
+    }
+    node = EtcdNode(from_environment(QueueConfig, NODE | settings), journal)
+    await node.start()
+    try:
+        yield node
+    finally:
+        await node.stop()
+
+
+async def test_a_role_for_its_namespace_serves_a_shop_from_its_start_to_its_reset(
+    endpoint: str, identities: Identities, client: EtcdClient
+) -> None:
+    await limit_to(endpoint, identities, "/bookstore/v1/shop/")
+    with pytest.raises(EtcdDeniedError):
+        await read_revision(client, START_TIMEOUT_S)
+
+    async def is_compacted() -> bool:
+        view = SHOP.view(await client.txn(SHOP.follow(0), timeout_s=START_TIMEOUT_S))
+        return view.snapshot is not None and not view.entries
+
+    commands, restored = [bytes([number]) for number in range(25)], Journal()
+    async with node_of_shop(endpoint, "node_1", Journal()) as first:
+        await eventually_async(lambda: first.status.ready, "the node leads")
+        for command in commands:
+            await first.propose(command, timeout_s=START_TIMEOUT_S)
+        await first.read_barrier(timeout_s=START_TIMEOUT_S)
+        await eventually_async(is_compacted, "the log is compacted")
+        async with node_of_shop(endpoint, "node_2", restored) as second:
+            await eventually_async(lambda: restored.commands == commands, "another node restores the snapshot")
+            assert second.status.leader_id == "node_1"
+            await first.stop()
+            await eventually_async(lambda: second.status.ready, "that node takes over")
+
+    # A node survives a refusal of these two, so only a direct call shows that they are permitted.
+    await client.txn(SHOP.probe_space(), timeout_s=START_TIMEOUT_S)
+    async with contextlib.aclosing(client.watch(SHOP.watch_start, SHOP.watch_end)) as changes:
+        await anext(changes)
+
+    assert await etcd_keys._delete((endpoint,), [SHOP, Layout("db_node", "shop")]) == ""
+    assert SHOP.view(await client.txn(SHOP.look(0), timeout_s=START_TIMEOUT_S)).head == 0
+
+
+async def test_only_a_later_format_of_its_own_log_stops_a_node(
+    endpoint: str, identities: Identities, client: EtcdClient
+) -> None:
+    for neighbour in (b"order_queue", b"other/order_queue", b"shop2/order_queue"):
+        await put(client, b"/bookstore/v2/%b/now/head" % neighbour)
+    await read_log(client)
+
+    await put(client, b"/bookstore/v3/shop/order_queue/now/head")
+    await limit_to(endpoint, identities, "/bookstore/v1/shop/", "/bookstore/v3/shop/")
+    with pytest.raises(FormatTooNewError, match="/bookstore/v3/shop/order_queue/now/head in etcd of format 3"):
+        await read_log(client)

@@ -14,7 +14,7 @@ CHUNKS = 2 * CHUNKS_IN_FLIGHT
 
 
 class EtcdDouble:
-    """Stands for the client and the layout. A request and its response are a chunk's number, or None for the view."""
+    """Stands for the client and the layout. A request and its response are a chunk's number, or else None."""
 
     def __init__(self) -> None:
         self.snapshot = SnapshotPointer(last_included_index=10, chunks=CHUNKS)
@@ -22,6 +22,7 @@ class EtcdDouble:
         self.sent: list[int] = []
         self.layout = Mock(Layout, follow=lambda _: None, view=self._view, chunk=lambda number: bytes([number]))
         self.layout.read_chunk = lambda _, number: number
+        self.layout.read_version = lambda _: None
 
     async def transfer(self, number: int | None, **_: object) -> int | None:
         if number is not None:
