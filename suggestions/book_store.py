@@ -32,7 +32,7 @@ class BookStore(Postgres):
 
     def __init__(self, database_url: str, model: Model = ENGLISH) -> None:
         self._model = model.name
-        super().__init__(database_url, connections_max=2, session=queries.SESSION)
+        super().__init__(database_url, connections_max=2, spares_max=2, session=queries.SESSION)
         self._has_orders_table = False
 
     async def nearest_to_taste(

@@ -48,12 +48,13 @@ class Postgres:
         database_url: str,
         *,
         connections_max: int,
+        spares_max: int = 0,
         session: str,
         set_up: Callable[[Connection], Awaitable[None]] | None = None,
     ) -> None:
         """`session` holds the server options of each connection, and must set a statement_timeout."""
         open_connection = partial(connect, database_url, "suggestions", options=session)
-        self._pool = Pool(open_connection, connections_max=connections_max, set_up=set_up)
+        self._pool = Pool(open_connection, connections_max=connections_max, spares_max=spares_max, set_up=set_up)
 
     async def open(self) -> None:
         """Connects in the background, so that the next query need not."""

@@ -5,7 +5,8 @@
 | The server is far away. | The waiting reads are sent as pipelines, so a burst costs one round trip. |
 | The server is busy. | The idle connections share a burst, and each read returns as soon as its own rows arrive. |
 | A read fails, or breaks its connection. | Only its own caller gets the error. |
-| A read is slow. | After STALL_S, the reads behind it are also sent on another connection, once one is spare. |
+| A read is slow. | After STALL_S, the reads behind it are also sent on another connection, once one is free. |
+| Every connection has a slow read. | One more is opened, up to `spares_max`. It is closed once the others are idle. |
 | A caller times out or is cancelled. | The connection stays open. Work that has not begun is dropped. |
 | A slow read has lost its caller. | After STALL_S, it is cancelled and its connection is replaced. |
 | The server hangs. | Callers time out. Other work than reads keeps its connection for at least SILENCE_S. |
@@ -13,8 +14,8 @@
 | The server has restarted. | Closed connections are replaced before they are used, so no call fails. |
 | Another server takes over. | The first connection to it closes those to the old one. |
 
-psycopg_pool is not used, because it lends a connection to one caller at a time, and because callers that have timed out
-stay in its queue until it stops reconnecting.
+psycopg_pool is not used, because it lends a connection to one caller at a time, so a burst of 100 reads on two
+connections takes 50 round trips. During an outage, its callers also get a timeout instead of the cause.
 """
 
 import asyncio
@@ -29,9 +30,12 @@ import psycopg
 from psycopg.abc import Params, QueryNoTemplate
 
 from utils.observe import metrics
-from utils.storage.postgres import SILENCE_S, Connection
+from utils.observe.logging import get_logger
+from utils.storage.postgres import SILENCE_S, Connection, Outage
 from utils.storage.postgres_pipeline import NotRunError, Outcome, Read, outcomes_of
 from utils.tasks import Tasks
+
+log = get_logger()
 
 # This is longer than a round trip to another region, and leaves time to repeat a read within a timeout of a second.
 STALL_S: Final = 0.25
@@ -65,17 +69,22 @@ class Pool:
         connect: Callable[[], Awaitable[Connection]],
         *,
         connections_max: int,
+        spares_max: int = 0,
         set_up: Callable[[Connection], Awaitable[None]] | None = None,
     ) -> None:
         """`set_up` runs on each new connection, for example to migrate. It and `connect` must limit their own time."""
         self._connect = connect
         self._connections_max = connections_max
+        self._spares_max = spares_max
+        self._lack_of_spares = Outage()
         self._set_up = set_up
         self._waiting: list[_Job] = []
         self._idle: list[Connection] = []
         self._workers = Tasks()
         # `_workers` still counts a task just after it has ended, when it can no longer take a job.
         self._working = 0
+        # The number of workers whose current read has taken more than STALL_S.
+        self._stalled = 0
         # The server of the newest connection. After a failover, older connections may still reach the old primary.
         self.server = ""
         # The number of calls that have not returned yet.
@@ -83,7 +92,7 @@ class Pool:
 
     def open(self) -> None:
         """Connects in the background, so that the next call need not."""
-        if self._working < self._connections_max:
+        if self._may_add_worker():
             self._working += 1
             self._workers.start(self._serve())
 
@@ -131,21 +140,31 @@ class Pool:
             with contextlib.suppress(ValueError):
                 self._waiting.remove(job)
 
+    def _may_add_worker(self) -> bool:
+        are_all_stalled = self._stalled == self._working
+        return self._working < self._connections_max + (self._spares_max if are_all_stalled else 0)
+
     async def _serve(self) -> None:
         try:
-            await self._serve_next()
-            while self._waiting and not self._workers.is_closed:
-                await self._serve_next()
+            may_continue = await self._serve_next()
+            while may_continue and self._waiting and not self._workers.is_closed:
+                may_continue = await self._serve_next()
         finally:
             self._working -= 1
 
-    async def _serve_next(self) -> None:
+    async def _serve_next(self) -> bool:
+        """Returns False if the waiting jobs must be left to the other workers."""
         # The jobs are taken only afterwards, because another connection may become free before this one is open.
         try:
             connection = await self._acquire()
         except Exception as error:  # noqa: BLE001 the callers raise it
+            if self._working > self._connections_max:
+                # The server may allow no more connections, and the slow reads may still end in time.
+                if self._lack_of_spares.should_log():
+                    log.warning("cannot open a spare connection to PostgreSQL", error=str(error))
+                return False
             _fail((job for job in self._take(shares=1) if not job.is_sent), error)
-            return
+            return True
         jobs = self._take(shares=1 + len(self._idle))
         try:
             if jobs and isinstance(jobs[0], _WorkJob):
@@ -157,6 +176,7 @@ class Pool:
             await connection.close()
             raise
         await self._release(connection, is_healthy=is_healthy)
+        return True
 
     def _take(self, shares: int) -> list[_Job]:
         """Removes the oldest job from the queue or, if that is a read, one of `shares` equal parts of the reads."""
@@ -228,9 +248,13 @@ class Pool:
     ) -> Outcome:
         job = unanswered[0]
         is_running = True
+        is_stalled = False
         stall: asyncio.TimerHandle
 
         def stalled() -> None:
+            nonlocal is_stalled
+            is_stalled = True
+            self._stalled += 1
             job.result.add_done_callback(give_up)
             hedge()
 
@@ -242,7 +266,7 @@ class Pool:
         def hedge() -> None:
             """A pipeline runs in order, so the reads behind a slow one are sent again. The first result wins."""
             nonlocal stall
-            if self._working < self._connections_max:
+            if self._may_add_worker():
                 self._requeue(list(unanswered)[1:])
                 self.open()
             else:
@@ -256,6 +280,8 @@ class Pool:
         finally:
             is_running = False
             stall.cancel()
+            if is_stalled:
+                self._stalled -= 1
 
     def _requeue(self, jobs: Iterable[_Job]) -> None:
         self._waiting[:0] = [job for job in jobs if not job.result.done() and job not in self._waiting]
@@ -283,11 +309,11 @@ class Pool:
         return connection
 
     async def _release(self, connection: Connection, *, is_healthy: bool) -> None:
-        if is_healthy and connection.server == self.server:
+        if is_healthy and connection.server == self.server and len(self._idle) < self._connections_max:
             self._idle.append(connection)
             return
         await connection.close()
-        if connection.server == self.server:
+        if not is_healthy and connection.server == self.server:
             # The idle connections have probably failed in the same way, and each would fail another call.
             await self._close_idle()
 

@@ -85,9 +85,8 @@ async def test_no_read_is_sent_twice_while_other_calls_wait_for_a_connection(
     await asyncio.gather(slow, blocked, waiting)
 
 
-async def test_reads_outlast_a_slow_one_if_no_other_connection_opens(
-    postgres: PostgresServer, lock: Connection
-) -> None:
+async def pool_with_one_login(postgres: PostgresServer, **limits: int) -> tuple[Pool, asyncio.Semaphore]:
+    """The semaphore counts the further connections, which are all refused."""
     only = [await connect(postgres.dsn, "test")]
     refusals = asyncio.Semaphore(0)
 
@@ -97,7 +96,24 @@ async def test_reads_outlast_a_slow_one_if_no_other_connection_opens(
         refusals.release()
         raise psycopg.OperationalError("too many clients")
 
-    pool = Pool(connect_once, connections_max=2)
+    return Pool(connect_once, **limits), refusals
+
+
+async def test_a_refused_spare_connection_fails_no_read(postgres: PostgresServer, lock: Connection) -> None:
+    pool, refusals = await pool_with_one_login(postgres, connections_max=1, spares_max=1)
+    (blocked,) = start(pool, BLOCKED)
+    await refusals.acquire()
+    (later,) = start(pool, "SELECT 'later'")
+    await refusals.acquire()
+    await lock.close()
+    assert await asyncio.gather(blocked, later) == [[("unblocked",)], [("later",)]]
+    await pool.close()
+
+
+async def test_reads_outlast_a_slow_one_if_no_other_connection_opens(
+    postgres: PostgresServer, lock: Connection
+) -> None:
+    pool, refusals = await pool_with_one_login(postgres, connections_max=2)
     blocked, behind = start(pool, BLOCKED, "SELECT 'behind'")
     # The burst itself asks for a second connection. The next attempt is for the read that waits behind the slow one.
     for _ in range(2):

@@ -1,4 +1,4 @@
-"""The pool recovers from every kind of outage of a real PostgreSQL, however long it lasts."""
+"""The pool recovers from every kind of outage of a real PostgreSQL, however long it lasts, and outlasts stuck reads."""
 
 import asyncio
 import contextlib
@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 import psycopg
 import pytest
 
+from suggestions.book_store import BookStore
 from suggestions.postgres import Postgres, StoreUnavailableError
 from tests.support.postgres import PostgresServer, running_postgres
 from tests.support.waiting import eventually_async
@@ -62,3 +63,34 @@ async def test_the_pool_moves_to_the_next_host(fault: str, monkeypatch: pytest.M
                 await eventually_async(has_moved, "the pool uses the second host")
             finally:
                 postgres.resume()
+
+
+async def test_stuck_searches_hold_up_no_other_and_take_at_most_two_spare_connections(
+    postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("utils.storage.postgres_pool.STALL_S", 0.01)
+    monkeypatch.setattr("suggestions.queries.SESSION", "-c statement_timeout=60s")
+    sessions = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'suggestions'"
+    waiting = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"
+    async with contextlib.AsyncExitStack() as stack:
+        store = BookStore(postgres.dsn)
+        stack.push_async_callback(store.close)
+        lock = stack.enter_context(psycopg.connect(postgres.dsn, autocommit=True))
+        lock.execute("SELECT pg_advisory_lock(1)")
+        stuck = []
+
+        async def add_stuck_read(expected: int) -> None:
+            stuck.append(asyncio.create_task(store.fetch("SELECT pg_advisory_xact_lock_shared(1)", {}, 60)))
+            await eventually_async(lambda: postgres.sql(waiting) == [expected], f"{expected} reads are stuck")
+
+        for count in (1, 2, 3):
+            await add_stuck_read(count)
+            assert await store.fetch("SELECT 1", {}, 10) == [(1,)]
+        await add_stuck_read(4)
+        with pytest.raises(StoreUnavailableError, match="did not respond"):
+            await store.fetch("SELECT 1", {}, 0.2)
+        assert postgres.sql(sessions) == [4]
+
+        lock.close()
+        await asyncio.gather(*stuck)
+        await eventually_async(lambda: postgres.sql(sessions) == [2], "the spare connections are closed")
