@@ -187,6 +187,10 @@ bench-telemetry: setup ## Shows what it costs to trace 1 % of the orders, or all
 bench-fraud: setup ## Prints precision and recall of fraud detection on a labelled set (SEED=n)
 	@$(PYTHON) -m benchmarks.fraud $(if $(SEED),--seed $(SEED))
 
+bench-failover: setup ## Times failovers on calm, pausing and starved machines, beside releases 1.4 and 1.5 (ONLY=rows, VERSIONS="id ... .", LEADERS, FAULTS, ENGINE, RUNS=n)
+	@$(PYTHON) -m benchmarks.failover $(ONLY) $(if $(VERSIONS),--versions $(VERSIONS)) $(if $(LEADERS),--leaders $(LEADERS)) \
+		$(if $(FAULTS),--faults $(FAULTS)) $(if $(ENGINE),--engine $(ENGINE)) $(if $(RUNS),--repetitions $(RUNS))
+
 bench-starvation: setup ## Finds the smallest share of a core on which a shop sells, also for other commits (COMMIT="id ...", SHARES="% ...")
 	@$(PYTHON) -m benchmarks.starvation $(COMMIT) $(if $(SHARES),--shares $(SHARES))
 

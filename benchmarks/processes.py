@@ -1,5 +1,6 @@
 """Starts and pauses processes for a benchmark, and measures their CPU time and wake-ups."""
 
+import os
 import signal
 import subprocess
 import time
@@ -63,14 +64,17 @@ def paused(pids: Iterable[int]) -> Iterator[None]:
     """Stops these processes and their descendants during the `with` block, so that they take no CPU time."""
     members = {member for pid in pids for member in process_tree(pid)}
     try:
-        for member in members:
-            with suppress(psutil.NoSuchProcess):
-                member.suspend()
+        signal_all(members, signal.SIGSTOP)
         yield
     finally:
-        for member in members:
-            with suppress(psutil.NoSuchProcess):
-                member.resume()
+        signal_all([member for member in members if member.is_running()], signal.SIGCONT)
+
+
+def signal_all(processes: Iterable[psutil.Process], number: signal.Signals) -> None:
+    for process in processes:
+        # psutil's own method is too slow for a share of a few milliseconds.
+        with suppress(ProcessLookupError):
+            os.kill(process.pid, number)
 
 
 def process_tree(pid: int) -> list[psutil.Process]:

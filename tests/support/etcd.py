@@ -38,6 +38,10 @@ class EtcdMembers:
         self._peers = {name: f"http://127.0.0.1:{port}" for name, port in zip(names, ports[count:], strict=True)}
         self._processes: dict[str, asyncio.subprocess.Process] = {}
 
+    @property
+    def pids(self) -> list[int]:
+        return [process.pid for process in self._processes.values()]
+
     async def start(self, name: str) -> None:
         client, peer = f"http://{self.endpoints[name]}", self._peers[name]
         command = (

@@ -1,5 +1,7 @@
 """The counters and checks on which the comparisons of `make bench` and `make bench-against` rest."""
 
+import math
+import signal
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -11,8 +13,10 @@ from benchmarks import figures, rush
 from benchmarks.against import ratio_with_interval
 from benchmarks.comparison import RATIOS, fastest, verdict, verdicts
 from benchmarks.drive import APPROVED, REJECTED, LoadPhase
+from benchmarks.failover.report import RELEASE_1_4, RELEASE_1_5, Case, Report
 from benchmarks.processes import Usage, growth, paused
 from benchmarks.shops import Shop
+from benchmarks.stalls import Rhythm, Stalls
 from tests.support.waiting import eventually
 
 # For each line of input, a second thread of a child process sleeps 50 times and computes for 30 ms.
@@ -71,6 +75,44 @@ def test_a_pause_stops_descendants_and_ends_on_an_error(worker: subprocess.Popen
     with pytest.raises(InterruptedError):
         fail_while_paused()
     eventually(lambda: child.status() != psutil.STATUS_STOPPED, "the child to continue")
+
+
+def test_stalls_stop_descendants_and_never_continue_a_stopped_leader(worker: subprocess.Popen) -> None:
+    parent = psutil.Process(worker.pid)
+    [child] = parent.children()
+    try:
+        with Stalls([worker.pid], Rhythm.of_share(5)) as stalls:
+            eventually(lambda: child.status() == psutil.STATUS_STOPPED, "the child to stop")
+            stalls.kept_stopped.add(child.pid)
+            stalls.wait_for_next()
+            child.send_signal(signal.SIGSTOP)
+            stalls.wait_for_next()
+        eventually(lambda: parent.status() != psutil.STATUS_STOPPED, "the parent to continue")
+        eventually(lambda: child.status() == psutil.STATUS_STOPPED, "the child to be stopped")
+    finally:
+        child.resume()
+
+
+@pytest.mark.parametrize(
+    ("samples_s", "expected"),
+    [([4.0], "met"), ([4.4], "within noise"), ([4.6], "MISSED"), ([math.inf], "MISSED"), ([1.0, 3.0, 30.0], "met")],
+)
+def test_a_failover_is_judged_by_that_of_release_1_4_on_a_calm_machine(samples_s: list[float], expected: str) -> None:
+    report = Report([RELEASE_1_4, "new"])
+    report.add_failover(Case("calm", "queue", "stopped"), RELEASE_1_4, 2.0)
+    pausing = Case("pauses", "queue", "stopped")
+    report.add_failover(pausing, RELEASE_1_4, 9.0)
+    for seconds in samples_s:
+        report.add_failover(pausing, "new", seconds)
+    assert [row[-2:] for row in report.rows()] == [["-", "-"], ["≤ 4.00", expected]]
+
+
+@pytest.mark.parametrize(("old", "new", "expected"), [(20, 20, "met"), (20, 17, "MISSED"), (0, 0, "-")])
+def test_starved_sales_are_judged_by_those_of_release_1_5(old: int, new: int, expected: str) -> None:
+    report = Report([RELEASE_1_5, "new"])
+    report.add_sales(RELEASE_1_5, old)
+    report.add_sales("new", new)
+    assert [row[-1] for row in report.rows()] == [expected]
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,91 @@
+"""Prints each figure beside its goal, and judges the last version."""
+
+import math
+import statistics
+from collections import defaultdict
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from benchmarks.failover.conditions import CALM, CONDITIONS, SALES_S, STARVED_PERCENT
+from benchmarks.failover.shop import FAILOVER_S_MAX
+from bookstore.cli.table import print_table, table_of
+
+RELEASE_1_4: Final = "cbb886e"
+RELEASE_1_5: Final = "214041d"
+MISSED: Final = "MISSED"
+# Election timeouts are random, and a silent peer is checked twice a second.
+_NOISE_S: Final = 0.5
+_NOISE_OF_SALES: Final = 0.1
+_NONE: Final = "-"
+
+
+class Case(NamedTuple):
+    condition: str
+    cluster: str
+    fault: str
+
+
+class Report:
+    def __init__(self, versions: Sequence[str]) -> None:
+        self._versions = versions
+        self._failovers_s: dict[Case, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
+        self._sales: dict[str, int] = {}
+
+    def add_failover(self, case: Case, version: str, seconds: float) -> None:
+        self._failovers_s[case][version].append(seconds)
+
+    def add_sales(self, version: str, orders: int) -> None:
+        self._sales[version] = orders
+
+    def rows(self) -> list[list[str]]:
+        """Each row has the condition, what is measured, a figure for each version, the goal and the verdict."""
+        rows = [self._failover_row(case) for case in self._failovers_s]
+        return [*rows, self._sales_row()] if self._sales else rows
+
+    def print(self) -> None:
+        table = table_of("condition", "figure", *self._versions, "goal", "verdict", numbers=(*self._versions, "goal"))
+        for row in self.rows():
+            table.add_row(*row)
+        print_table(table, markup=False)
+
+    def _failover_row(self, case: Case) -> list[str]:
+        condition = CONDITIONS[case.condition]
+        samples = self._failovers_s[case]
+        figures = [_seconds(samples.get(version, ())) for version in self._versions]
+        row = [condition.label, f"seconds, leader of the {case.cluster} {case.fault}", *figures]
+        baseline = self._failovers_s.get(case._replace(condition=CALM), {}).get(RELEASE_1_4)
+        judged = samples.get(self._versions[-1])
+        if not baseline or not judged or math.isinf(statistics.median(baseline)):
+            return [*row, _NONE, _NONE]
+        goal_s = condition.goal_ratio * statistics.median(baseline)
+        return [*row, f"≤ {goal_s:.2f}", _verdict(statistics.median(judged) - goal_s, _NOISE_S)]
+
+    def _sales_row(self) -> list[str]:
+        figures = [str(self._sales.get(version, _NONE)) for version in self._versions]
+        row = [f"{STARVED_PERCENT} % of one core", f"orders approved in {SALES_S:.0f} s", *figures]
+        goal = self._sales.get(RELEASE_1_5)
+        judged = self._sales.get(self._versions[-1])
+        # A machine on which release 1.5 sells nothing is too slow to show a loss.
+        if not goal or judged is None:
+            return [*row, _NONE, _NONE]
+        return [*row, f"≥ {goal}", _verdict(goal - judged, _NOISE_OF_SALES * goal)]
+
+
+def _verdict(shortfall: float, noise: float) -> str:
+    if shortfall <= 0:
+        return "met"
+    return "within noise" if shortfall <= noise else MISSED
+
+
+def _seconds(samples: Sequence[float]) -> str:
+    """Returns the median, and the range if there are several samples."""
+    if not samples:
+        return _NONE
+    median = format_seconds(statistics.median(samples))
+    if len(samples) == 1:
+        return median
+    return f"{median} ({format_seconds(min(samples))} to {format_seconds(max(samples))})"
+
+
+def format_seconds(seconds: float) -> str:
+    return f"> {FAILOVER_S_MAX:.0f}" if math.isinf(seconds) else f"{seconds:.2f}"
