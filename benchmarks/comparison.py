@@ -199,10 +199,7 @@ def verdicts(found: Mapping[str, Sequence[Figures]]) -> dict[str, Any]:
         if ratio.rival in found:
             of_rival = ratios.setdefault(ratio.rival, {})
             of_rival[ratio.figure] = verdict(ratio, found[OURS], fastest(ratio, found))
-    # `goal` is a released key of the output, with one figure for each rival.
-    released = {"dbos-steps": "orders_per_s", "dbos-replicated": "p50_ms"}
-    goal = {rival: ratios[rival][figure] for rival, figure in released.items() if rival in ratios}
-    return {"ratios": ratios, "goal": goal}
+    return {"ratios": ratios}
 
 
 def fastest(ratio: Ratio, found: Mapping[str, Sequence[Figures]]) -> list[Figures]:

@@ -70,10 +70,8 @@ def low_stock(shop: Shop, *, copies_max: int = LOW_STOCK_COPIES, count: int = 10
     return BookPage(shown, len(books), _other_copies(shown, on_sale))
 
 
-def running_low(
-    books: Iterable[ShopBook], catalogue: Iterable[ShopBook] = (), copies_max: int = LOW_STOCK_COPIES
-) -> list[ShopBook]:
-    """Returns the books with few copies or none that can be ordered again. `catalogue` is no longer used."""
+def running_low(books: Iterable[ShopBook], copies_max: int = LOW_STOCK_COPIES) -> list[ShopBook]:
+    """Returns the books with few copies or none that can be ordered again."""
     return [book for book in books if book.copies <= copies_max and not is_one_off(book)]
 
 

@@ -47,7 +47,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.browser.shop", description=__doc__)
     parser.add_argument("--seconds", type=float, default=300, help="how long to run, or to try to kill each mutant")
     parser.add_argument("--seed", type=int, default=random.randrange(10**6))
-    parser.add_argument("--mutants", "--planted", action="store_true", help="run mutation tests")
+    parser.add_argument("--mutants", action="store_true", help="run mutation tests")
     arguments = parser.parse_args()
     with (
         tempfile.TemporaryDirectory() as directory,

@@ -27,9 +27,9 @@ def handout(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
-def marked(handout: Path, *arguments: str | Path, module: str = "assignments.marking") -> dict:
+def marked(handout: Path, *arguments: str | Path) -> dict:
     """Runs the handout's marker with no package but those that it installs."""
-    command = [sys.executable, "-S", "-m", module, *arguments, "--json"]
+    command = [sys.executable, "-S", "-m", "assignments.marking", *arguments, "--json"]
     environment = os.environ | {"PYTHONPATH": str(handout.parent / "packages")}
     result = subprocess.run(command, cwd=handout, env=environment, capture_output=True, text=True, check=False)
     assert result.stdout, result.stderr
@@ -54,10 +54,6 @@ def test_it_draws_a_counterexample(handout, name, tmp_path):
 def test_a_model_answer_passes(handout, assignment, tmp_path):
     answer = "../raft_node/solutions/plain.py" if assignment == "raft_node" else f"{assignment}.py"
     assert marked(handout, assignment, shutil.copy(SOLUTIONS / answer, tmp_path))["passed"]
-
-
-def test_the_markers_released_command_still_works(handout):
-    assert marked(handout, "vector_clocks", module="tests.faults.marking")["message"].endswith(" is not written yet")
 
 
 def test_a_file_that_imports_the_product_fails(handout):

@@ -37,7 +37,7 @@ def test_every_mutant_patches_code_that_exists() -> None:
 @pytest.mark.parametrize(
     ("command", "mutants"),
     [
-        (("tests.faults.simulation", "--planted"), in_raft.MUTANTS),
+        (("tests.faults.simulation", "--mutants"), in_raft.MUTANTS),
         (("tests.faults.mutants",), in_orders.MUTANTS),
     ],
     ids=["in Raft", "in orders"],

@@ -36,7 +36,7 @@ def main() -> int:
     parser.add_argument("--seeds", type=int, help="the number of seeds that must have enough activity to count")
     parser.add_argument("--trust-disks", action="store_true", help="run one seed with RAFT_RECOVERY=off")
     parser.add_argument("--new-base", action="store_true", help="start from a random seed")
-    parser.add_argument("--mutants", "--planted", nargs="*", metavar="NAME", help="run only mutation tests")
+    parser.add_argument("--mutants", nargs="*", metavar="NAME", help="run only mutation tests")
     parser.add_argument("--search", nargs="*", type=_mutant, metavar="NAME", help="run seeds with each mutant")
     parser.add_argument("--script", choices=SCRIPTS, help="tell a scripted run")
     parser.add_argument("--with", dest="mutant", type=_mutant, metavar="MUTANT", help="run the script with this bug")
