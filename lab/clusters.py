@@ -79,4 +79,4 @@ async def watch_queue(board: Board, addresses: Collection[str]) -> None:
 
 
 def _names(order: order_queue_pb2.PendingOrder | order_queue_pb2.CompletedOrder) -> dict[str, str]:
-    return {"id": order.order_id, "orderNumber": order_number(order.position) if order.position else ""}
+    return {"id": order.order_id, "orderNumber": order_number(order.position)}

@@ -6,7 +6,7 @@
 | The link is fast, but long. | All first pieces are requested concurrently, and then several pieces of one capture. |
 | A connection breaks. | The download continues at the missing piece, on the same node. |
 | The node stays down, or has restarted. | The attempt fails, and the error says which service and why. |
-| A node runs release 1.4 or earlier. | Its pieces are requested one by one, because it does not report the size. |
+| A node reports no size, as before release 1.5. | The attempt fails, so that no backup is cut short. |
 """
 
 import asyncio
@@ -20,7 +20,7 @@ from bookstore.backup.concurrency import concurrently
 from utils.cluster.backup_service import KEPT_S
 from utils.pb import backup_pb2 as pb
 from utils.pb.backup_pb2_grpc import BackupServiceStub
-from utils.rpc.errors import ServiceError
+from utils.rpc.errors import FailedPrecondition, ServiceError
 
 # The first piece waits until the whole capture is encoded.
 _TIMEOUT_S: Final = 60.0
@@ -79,14 +79,11 @@ async def _pieces_from(
     piece: pb.ReadCaptureResponse, stub: BackupServiceStub, capture: pb.CaptureStateResponse, service: str
 ) -> AsyncGenerator[bytes, None]:
     """Yields the first piece, which the caller has read, and then the others."""
-    read = functools.partial(_read, stub, capture, service)
-    if not piece.size_bytes:
-        offset = 0
-        while piece.data:
-            yield piece.data
-            offset += len(piece.data)
-            piece = await read(offset)
+    if not piece.data:
         return
+    if not piece.size_bytes:
+        raise FailedPrecondition(f"{service} runs a release before 1.5: make the backup with that release's command")
+    read = functools.partial(_read, stub, capture, service)
     yield piece.data
     # A TaskGroup must not span a `yield`, so this block owns the reads.
     in_flight: deque[asyncio.Task[pb.ReadCaptureResponse]] = deque()

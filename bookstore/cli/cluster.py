@@ -266,14 +266,7 @@ async def _act_without_raft(addresses: Sequence[str], arguments: argparse.Namesp
 
 async def _add(cluster: _Cluster, node: str, address: str, wait_s: float) -> None:
     request = raft_pb2.AddNodeRequest(node_id=node, address=address)
-    try:
-        await cluster.call_leader(lambda admin: admin.AddNode, request)
-    except FailedPrecondition:
-        # Releases up to 1.1 refuse a node that an earlier delivery, or its own Join, has made a voter.
-        await cluster.refresh()
-        addresses = {member.node_id: member.address for member in cluster.state.newest.members}
-        if addresses.get(node) != address:
-            raise
+    await cluster.call_leader(lambda admin: admin.AddNode, request)
     if node not in cluster.state.voters:
         print(f"{node} is a learner; it becomes a voter once it runs and has caught up.")
     await _until_voter(cluster, node, wait_s)

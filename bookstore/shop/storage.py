@@ -27,7 +27,7 @@ from utils.storage.formats import FormatTooNewError
 
 BOOK_PREFIXES: Final = (keys.DETAILS_PREFIX, keys.PRICE_PREFIX, keys.STOCK_PREFIX, keys.CURRENCY_PREFIX)
 # Every command that changes a book must include this operation in its last transaction. The orchestrator uses the key's
-# version to check that its cache is current, and older services reload book details only when the key is written.
+# version to check that its cache is current.
 PUBLISH: Final = Operation(keys.DETAILS_CHANGED, put=1)
 READ_ALL_TIMEOUT_S: Final = 120.0
 _WRITE_TIMEOUT_S: Final = 30.0

@@ -82,7 +82,7 @@ class RunCleanup:
         """Logs the responses to piggybacked requests, and sends the requests without a response again."""
         for request, is_within in zip(taken, within_final, strict=False):
             _log_comparison(service, request, within_final=is_within)
-        # The call has failed, or the service is an older version. Forget is idempotent, so it can be sent again.
+        # The call has failed. Forget is idempotent, so it can be sent again.
         for request in taken[len(within_final) :]:
             self._tasks.start(_forget(service, channel, request))
 

@@ -9,7 +9,6 @@ shows that it is done. Steps are idempotent and late events are harmless, so a d
 | The queue is slow or down. | The report is retried. The provider still has the money, or the refund. |
 | The provider's events need more than one call. | Each call returns what it has read, and the next one continues. |
 | The events stay unread, for any cause. | The page is retried. Today and `status` warn, and an alarm is raised. |
-| The queue's leader is too old to know disputes. | The mark stays, so the events are listed again. |
 | The database has lost the sale, and responds without an event. | The bill gets a notice, and the step is done. |
 | This leader crashes. | The next leader gets every step again, and reads events from the queue's mark on. |
 """
@@ -173,7 +172,7 @@ class Bills:
             since_ms = max(min(read_to_ms, began_at_ms) - _EVENTS_OVERLAP_MS, began_at_ms - PROVIDER_EVENTS_KEPT_MS)
             with self._unread.listing(had_events=read_to_ms > 0):
                 moves_mark = await self._report_events(since_ms)
-            # A shop without events writes nothing, so older nodes can still read the log of a demonstration shop.
+            # A shop without events writes nothing to the log.
             if moves_mark:
                 read_to_ms = await self._mark_events_read(began_at_ms)
             # A listing that was held up lacks the events since its first page, so its duration counts as pause.
@@ -188,10 +187,9 @@ class Bills:
         return response.read_to_ms
 
     async def _report_events(self, since_ms: int) -> bool:
-        """Returns whether there was any event, and the queue has understood them all."""
+        """Returns whether there was any event."""
         request = pb.ListProviderEventsRequest(since_ms=since_ms)
         found = False
-        is_ignored = False
         early: list[pb.ReportBillRequest] = []
         while True:
             page = await self._page_of_events(request)
@@ -201,7 +199,6 @@ class Bills:
                 # An unknown order is normal here, because other shops may use the same account.
                 if isinstance(answer, FailedPrecondition):
                     early.append(report)
-                is_ignored |= _is_ignored(report, answer)
             if not page.next:
                 break
             request.after = page.next
@@ -209,10 +206,7 @@ class Bills:
         for report in early:
             if isinstance(answer := await self._report(report), ServiceError):
                 _alarm("alarm: the queue refused an event of the provider", report.order_id, answer)
-            is_ignored |= _is_ignored(report, answer)
-        if is_ignored:
-            log.warning("the queue's leader is too old for an event of the provider, which will be read again")
-        return found and not is_ignored
+        return found
 
     async def _report_page(self, page: pb.ListProviderEventsResponse) -> list[tuple[pb.ReportBillRequest, _Answer]]:
         """Reports each order's events in sequence, and different orders concurrently."""
@@ -242,11 +236,6 @@ class Bills:
         # A key can stay refused for weeks, and Stripe rations reads.
         backoff = Backoff(longest_s=self._events_interval_s)
         return await retry(read, on=ServiceError, backoff=backoff, on_failure=report)
-
-
-def _is_ignored(report: pb.ReportBillRequest, answer: _Answer) -> bool:
-    needs_disputes = report.event.HasField("disputed") or bool(report.event.refund_reported.obstacle)
-    return needs_disputes and not isinstance(answer, ServiceError) and not answer.knows_disputes
 
 
 def _alarm(what: str, order_id: str, error: ServiceError) -> None:

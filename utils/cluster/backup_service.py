@@ -102,10 +102,8 @@ class BackupServicer(backup_pb2_grpc.BackupServiceServicer):
     def _current(self, request: pb.ReadCaptureRequest) -> Capture:
         owner = request.capture_id.rpartition("/")[0]
         if owner != self._node_id:
-            if request.tries_other_nodes:
-                # After a broken connection, a ClusterChannel tries the nodes in turn. This error keeps it going.
-                raise Unavailable(f"the connection to {owner or 'the node'}, which has the capture, was lost")
-            raise NotFound("the capture is unknown, or is on another node")
+            # After a broken connection, a ClusterChannel tries the nodes in turn. This error keeps it going.
+            raise Unavailable(f"the connection to {owner or 'the node'}, which has the capture, was lost")
         if not self._capture_id:
             raise NotFound("the node that had the capture has restarted")
         if request.capture_id != self._capture_id:

@@ -5,7 +5,7 @@
 | is down or stopping | moves on immediately | skip it until it responds to a ping |
 | is silent | moves on after TRY_TIMEOUT_S at most | skip it until it responds to a ping |
 | is slow | moves on after TRY_TIMEOUT_S at most | skip it for SKIP_S |
-| is partitioned from the primary, or is a replica of an earlier release | moves on when refused | skip it for SKIP_S |
+| is partitioned from the primary | moves on when refused | skip it for SKIP_S |
 """
 
 import asyncio

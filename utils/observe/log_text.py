@@ -10,7 +10,6 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from utils.clocks.history import VERIFYING_HOSTS
-from utils.clocks.vector_clock import TRACE_PREFIX
 
 _NODE_WIDTH: Final = len("transaction_verification")
 ORDER_WIDTH: Final = 8
@@ -82,12 +81,9 @@ def _listed_fields(entry: Mapping[str, Any]) -> dict[str, Any]:
         fields = {**event_clocks, **fields}
         clock_names += event_clocks
     for name in clock_names:
-        if not isinstance(logged := fields.get(name), Mapping):
-            continue
-        # The log files of release 1.3 have a trace's id inside their clocks.
-        fields[name] = clock = {host: count for host, count in logged.items() if not host.startswith(TRACE_PREFIX)}
+        clock = fields.get(name)
         # A verification's clock becomes a vector, and `hosts` says which entry is whose. Other clocks keep their names.
-        if clock.keys() <= set(VERIFYING_HOSTS):
+        if isinstance(clock, Mapping) and clock.keys() <= set(VERIFYING_HOSTS):
             fields[name] = [clock.get(host, 0) for host in VERIFYING_HOSTS]
             fields["hosts"] = VERIFYING_HOSTS
     return fields

@@ -82,7 +82,7 @@ class ArchiveServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def SetBackupProblem(self, request, context):
-        """Stores why backups fail. It is a separate method, because an older node takes any RecordBackup for a success.
+        """Stores why backups fail.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

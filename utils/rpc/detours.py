@@ -11,7 +11,6 @@ wrong suspicion costs at most one hop, and callers with different faults cannot 
 | the relay fails too | go through another relay | the log and `status` |
 | the callee is dead, or no relay reaches it | fail as they do without detours | `status` |
 | the callee or the whole machine is slow | stay direct, because no relay is faster | nobody |
-| the callee or every relay runs release 1.0 | stay direct | `status`, once orders wait |
 
 A detour that begins during startup is logged only if it outlasts the grace period (utils/observe/startup.py).
 """
@@ -56,7 +55,7 @@ class Origin(NamedTuple):
 
 
 async def responds(callee: Peer, timeout_s: float, *, relay: str = "", detoured_caller: str = "") -> bool:
-    """Pings the node. A refusal, as from an earlier release, also shows that the link works."""
+    """Pings the node. A refusal also shows that the link works."""
     request = pb.PingRequest(detoured_caller=detoured_caller).SerializeToString()
     try:
         await _call(callee, _PING, request, timeout_s, Calls(), relay=relay)

@@ -154,11 +154,11 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
 
     def _receive(self, notification: pb.Notification) -> None:
         """Applies a peer's notification. Raises InvalidArgument, ImpossibleNotificationError or ResourceExhausted."""
-        run_id, events = wire.run_id(notification.run_id), wire.events(notification.events)
+        run_id = wire.run_id(notification.run_id)
         clock = wire.clock(notification.clock)
         cause = wire.cause(notification.stop_cause) if notification.stop_cause else None
         if (run := self.runs.get_or_create(run_id)) is not None:
-            run.merge_notification(notification.sender, events, clock)
+            run.merge_notification(notification.sender, clock)
             run.uses_model |= notification.uses_model
             if cause is not None:
                 self._stop(run_id, cause)

@@ -7,7 +7,6 @@
    late one could bring events that the orchestrator never heard of, and the clock would then exceed the final clock.
 """
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 
 from utils.clocks.vector_clock import VectorClock
@@ -57,8 +56,8 @@ class RunState:
         """Merges the clock of a message from the orchestrator."""
         self.clock = self.clock.merge(clock)
 
-    def merge_notification(self, sender: str, events: Sequence[Event], clock: VectorClock) -> None:
-        """Merges a peer's clock, subject to rule 4, or raises ImpossibleNotificationError. `events` is ignored."""
+    def merge_notification(self, sender: str, clock: VectorClock) -> None:
+        """Merges a peer's clock, subject to rule 4, or raises ImpossibleNotificationError."""
         if sender not in SERVICES or sender == self.service:
             raise ImpossibleNotificationError(f"{sender} is not a peer of {self.service}")
         if clock[self.service] > self.clock[self.service]:

@@ -8,7 +8,7 @@ messages do not restart the run.
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import Awaitable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -65,8 +65,8 @@ class LocalRun(RunState):
         self._changed = asyncio.Event()
         self._work_scope: asyncio.Timeout | None = None
 
-    def merge_notification(self, sender: str, events: Sequence[Event], clock: VectorClock) -> None:
-        super().merge_notification(sender, events, clock)
+    def merge_notification(self, sender: str, clock: VectorClock) -> None:
+        super().merge_notification(sender, clock)
         self._changed.set()
 
     def stop(self, cause: str) -> bool:

@@ -77,10 +77,8 @@ def cause(text: str) -> str:
 
 
 def notification(run: LocalRun) -> verification_pb2.Notification:
-    """Builds a notification. It also names this service's events, because older versions wait for the names."""
     message = verification_pb2.Notification(
         sender=run.service,
-        events=[_EVENTS_TO_PROTO[event] for event in run.own_events],
         stop_cause=(run.stop_cause or "") if run.has_failed else "",
         uses_model=run.uses_model,
     )

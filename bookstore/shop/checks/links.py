@@ -82,7 +82,7 @@ async def _is_late(node: _Node) -> bool:
 
 
 async def _check(channel: StubChannel, request: pb.CheckLinksRequest) -> pb.CheckLinksResponse:
-    """The response is empty if the node is down, or runs an earlier release."""
+    """The response is empty if the node is down."""
     try:
         return await LinkServiceStub(channel).CheckLinks(request, timeout=_TIMEOUT_S)
     except ServiceError:

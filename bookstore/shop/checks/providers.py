@@ -15,7 +15,7 @@ from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
 from utils.pb.outbox_pb2 import GetMailStatusRequest
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
 from utils.rpc.convert import payment_method_to_proto
-from utils.rpc.errors import DeadlineExceeded, ServiceError, Unimplemented, Unreachable
+from utils.rpc.errors import DeadlineExceeded, ServiceError, Unreachable
 from utils.rpc.transport import Credentials
 
 # The first request to Stripe ends within 5 s. A check of the mail server may outlast the wait, which is no problem.
@@ -48,11 +48,7 @@ async def mail_problems(outbox: OutboxServiceStub, *, is_live: bool) -> list[str
     """Raises ServiceError if the queue is unavailable."""
     # The orchestrator of a demonstration shop without a mail server never reports.
     request = GetMailStatusRequest(wait_ms=_MAIL_WAIT_MS if is_live else 0)
-    try:
-        status = await outbox.GetMailStatus(request, timeout=_TIMEOUT_S)
-    except Unimplemented:
-        # The queue's leader has not been upgraded yet.
-        return []
+    status = await outbox.GetMailStatus(request, timeout=_TIMEOUT_S)
     if is_live and not status.is_known and not status.problem:
         return ["The orchestrator, which takes orders and sends email, has not reported. Check that it is running."]
     return [status.problem] if status.problem else []

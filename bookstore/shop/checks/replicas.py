@@ -7,7 +7,6 @@ the request arrives, the next attempt looks further ahead. If the log ends befor
 |---|---|
 | is down, hangs or fails | notes it as not checked, and compares the others |
 | lags, is partitioned, or is back without its data | does the same, unless the node catches up within WAIT_MS |
-| runs release 1.1 or earlier | does the same, because the node has no digest |
 | runs another version than its peers | compares it only with nodes of that version |
 | has the data of another founding | does not check the cluster. The advice names the nodes and the remedy. |
 | loses its leadership | is unaffected, because an applied entry is final |
@@ -27,7 +26,6 @@ from typing import Final
 from bookstore.shop.checks import clusters
 from bookstore.shop.checks.clusters import and_list
 from utils.cluster.node_status import ask_each
-from utils.cluster.upgrades import FROM_EARLIER_RELEASE
 from utils.pb.digest_pb2 import GetDigestRequest, GetDigestResponse
 from utils.pb.digest_pb2_grpc import DigestServiceStub
 from utils.pb.raft_pb2 import GetRaftStatusRequest, GetRaftStatusResponse
@@ -144,8 +142,7 @@ class _ClusterComparison:
         try:
             response = await DigestServiceStub(self._channels[node]).GetDigest(request, timeout=_DIGEST_TIMEOUT_S)
         except ServiceError as error:
-            is_old = isinstance(error, FROM_EARLIER_RELEASE)
-            self._skip(node, "it runs release 1.1 or earlier" if is_old else error.message)
+            self._skip(node, error.message)
             return node, None
         if response.index < request.index_min:
             self._skip(node, "it has not caught up")

@@ -249,8 +249,6 @@ def _enter(shop: Shop, request: EnqueueRequest) -> OrderRecord:
         return shop.run_for_order(shop.queue.EnterOrder, request, timeout=request.wait_ms / 1_000 + TIMEOUT_S)
     except ShopError as error:
         # The channel retries, so another node may have accepted the order before this one refused it.
-        if error.code == "unimplemented":
-            raise UnavailableError("the order queue cannot take this order until its upgrade is finished") from error
         if error.code == "resource_exhausted":
             raise UnavailableError("the order queue is full") from error
         raise

@@ -80,7 +80,7 @@ def _problems() -> Iterator[None]:
         yield
     except NotFound:
         raise OrderNotFound("There is no such order.") from None
-    # A queue that is not upgraded yet lacks ChangeOrder.
+    # A queue that is not upgraded yet may not know the change.
     except (*TRANSIENT, Unimplemented) as error:
         log.warning("the queue did not take a customer's request", error=error.message)
         raise ComponentUnavailable("The order is temporarily unavailable. Please try again.") from error

@@ -8,7 +8,7 @@ from typing import Final
 from shop_rules.record.mail import MailState
 from utils.pb import outbox_pb2 as pb
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
-from utils.rpc.errors import ServiceError, Unimplemented
+from utils.rpc.errors import ServiceError
 
 # A new leader of the queue knows nothing about the mail server until the next report.
 STATUS_INTERVAL_S: Final = 2.0
@@ -48,9 +48,6 @@ class Outbox:
         status.sending.extend(self._sending)
         try:
             response: pb.ReportMailerResponse = await self._stub.ReportMailer(status, timeout=STATUS_INTERVAL_S)
-        except Unimplemented:
-            # The leader is of an older version, so each orchestrator limits only its own logins.
-            return pb.ReportMailerResponse(may_check=status.wants_check)
         except ServiceError:
             return pb.ReportMailerResponse()
         return response

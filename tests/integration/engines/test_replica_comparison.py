@@ -38,16 +38,16 @@ def engine() -> str:
 
 
 @pytest.fixture
-def formats() -> dict[str, int | None]:
-    """The nodes whose format is not 1. None stands for a release without digests."""
+def formats() -> dict[str, int]:
+    """The nodes whose format is not 1."""
     return {}
 
 
 @pytest.fixture
-async def cluster(tmp_path: Path, engine: str, formats: dict[str, int | None]) -> AsyncIterator[Cluster]:
+async def cluster(tmp_path: Path, engine: str, formats: dict[str, int]) -> AsyncIterator[Cluster]:
     def serve(member: Member[Database]) -> None:
-        if version := formats.get(member.config.node_id, 1):
-            add_servicers(member.server, DigestServicer(member.node, member.machine, version))
+        version = formats.get(member.config.node_id, 1)
+        add_servicers(member.server, DigestServicer(member.node, member.machine, version))
 
     async with etcd_cluster.cluster(engine, tmp_path, Database, etcd_count=1, add_services=serve) as started:
         await started.applied(await write(started, "price"))
@@ -151,10 +151,8 @@ async def test_a_node_that_hangs_while_hashing_is_not_checked(
     await asyncio.wait_for(abandoned.wait(), 20)
 
 
-@pytest.mark.parametrize(
-    ("formats", "why"),
-    [({"node_2": None}, "it runs release 1.1 or earlier"), ({"node_2": 2}, "no peer of the same version is available")],
-)
-async def test_a_node_of_another_version_raises_no_alarm(cluster: Cluster, why: str) -> None:
+@pytest.mark.parametrize("formats", [{"node_2": 2}])
+async def test_a_node_of_another_version_raises_no_alarm(cluster: Cluster) -> None:
+    why = "no peer of the same version is available"
     plant(cluster.members["node_2"], 100)
     assert await compare(cluster) == Comparison(replicas=2, notes=[f"Not checked: the replica of node_2 ({why})."])

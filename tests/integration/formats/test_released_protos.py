@@ -17,8 +17,9 @@ _NEVER_CALLED = (
     "CloseWithdrawals", "RequestRefund", "ChangeBill", "AddBooking", "WithdrawOrder", "SendLink", "AddWithdrawal",
     "GetFormat",
 )  # fmt: skip
-# It never sets these fields.
-_NEVER_SET = {
+# It never sets these fields, or ignores them when it receives them.
+_UNUSED_FIELDS = {
+    "Notification": ("events",),
     "ListOrdersRequest": (
         "to_be_sent", "is_sent", "needs_attention", "needs_review", "has_waiting_mail", "to_be_packed", "is_ready",
         "has_open_withdrawal",
@@ -69,8 +70,8 @@ def release(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_only_what_the_previous_release_does_not_use_is_gone(release: Path) -> None:
     # Only the request of AddBooking has a Booking.
     gone = definitions(release, *_NEVER_CALLED, "Booking") - definitions(NEW_CODE)
-    never_set = [f"bookstore.v1.{message}.{field}" for message, fields in _NEVER_SET.items() for field in fields]
-    assert sorted(line.split()[0] for line in gone) == sorted(never_set)
+    unused = [f"bookstore.v1.{message}.{field}" for message, fields in _UNUSED_FIELDS.items() for field in fields]
+    assert sorted(line.split()[0] for line in gone) == sorted(unused)
 
 
 def test_the_previous_release_builds_no_request_for_a_method_that_is_gone(release: Path) -> None:

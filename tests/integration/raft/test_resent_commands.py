@@ -10,7 +10,6 @@ from tests.support.journal import Journal
 from tests.support.raft_cluster import raft_cluster
 from utils.pb import raft_pb2 as pb
 from utils.pb.raft_pb2_grpc import RaftAdminServiceStub
-from utils.raft.core.configuration import AddLearner
 from utils.raft.io.admin_servicer import RaftAdminServicer
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.dispatch import CallContext
@@ -26,18 +25,6 @@ async def test_a_voter_can_be_added_again_but_cannot_join_again(tmp_path: Path) 
             await admin.AddNode(pb.AddNodeRequest(**voter), timeout=20)
             with pytest.raises(FailedPrecondition, match="remove it first"):
                 await admin.Join(pb.JoinRequest(cluster_id=leader.node.cluster_id, **voter), timeout=20)
-
-
-async def test_add_succeeds_although_a_leader_of_release_1_1_refuses_a_voter(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async def add_as_released(self: RaftAdminServicer, request: pb.AddNodeRequest, context: CallContext) -> None:
-        await self._change(AddLearner(request.node_id, request.address), context)
-
-    monkeypatch.setattr(RaftAdminServicer, "AddNode", add_as_released)
-    async with raft_cluster(tmp_path, Journal) as cluster:
-        leader = await cluster.leader()
-        assert await command(leader, "add", "node_2", leader.config.peers["node_2"]) == "node_2 is a voter.\n"
 
 
 async def test_a_transfer_to_the_leader_succeeds(tmp_path: Path) -> None:

@@ -102,7 +102,6 @@ async def test_a_notification_before_the_order_waits_for_it(services: Verificati
     notification = verification_pb2.Notification(
         run_id=start.run_id,
         sender=TV,
-        events=[verification_pb2.EVENT_A, verification_pb2.EVENT_B],
         clock=vector_clock_pb2.VectorClock(entries={TV: 2}),
     )
     await services.notify(FD, notification)
@@ -282,7 +281,6 @@ async def test_a_malformed_start_is_refused(services: VerificationServices, faul
         {"sender": FD},
         {"sender": "payment"},
         {"clock": {"entries": {FD: 1}}},
-        {"events": [77]},
         {"run_id": verification_pb2.RunId()},
     ],
 )
@@ -290,7 +288,6 @@ async def test_a_malformed_notification_is_refused(services: VerificationService
     good: dict[str, Any] = {
         "run_id": services.start_message().run_id,
         "sender": TV,
-        "events": [verification_pb2.EVENT_A],
         "clock": vector_clock_pb2.VectorClock(entries={TV: 1}),
     }
     bad = verification_pb2.Notification(**(good | fields))
@@ -316,7 +313,6 @@ async def test_a_flood_of_orphan_notifications_is_bounded_and_blocks_no_order() 
             return verification_pb2.Notification(
                 run_id=services.start_message().run_id,
                 sender=TV,
-                events=[verification_pb2.EVENT_A],
                 clock=vector_clock_pb2.VectorClock(entries={TV: 1}),
             )
 

@@ -192,7 +192,6 @@ async def test_a_notification_after_stop_does_not_exceed_the_final_clock(service
     late = verification_pb2.Notification(
         run_id=start.run_id,
         sender=TV,
-        events=[verification_pb2.EVENT_A, verification_pb2.EVENT_B],
         clock=vector_clock_pb2.VectorClock(entries={TV: 2}),
     )
     assert not (await services.notify(FD, late)).refused
@@ -221,7 +220,6 @@ async def test_a_cancelled_call_ends_its_run(services: VerificationServices, his
     notification = verification_pb2.Notification(
         run_id=start.run_id,
         sender=TV,
-        events=[verification_pb2.EVENT_A, verification_pb2.EVENT_B],
         clock=vector_clock_pb2.VectorClock(entries={TV: 2}),
     )
     assert not (await services.notify(FD, notification)).refused

@@ -27,7 +27,8 @@ class Service:
         return pb.CaptureStateResponse(capture_id=state)
 
     async def ReadCapture(self, request: pb.ReadCaptureRequest, **_: float) -> pb.ReadCaptureResponse:
-        return pb.ReadCaptureResponse(data=request.capture_id.encode()[request.offset :])
+        state = request.capture_id.encode()
+        return pb.ReadCaptureResponse(data=state[request.offset :], size_bytes=len(state))
 
     async def ResumeWork(self, _: Any, **__: float) -> None:
         self._calls.append("resume")

@@ -54,14 +54,6 @@ async def test_a_download_continues_on_its_node_after_a_broken_connection(monkey
         assert first + b"".join([piece async for piece in pieces]) == STATE
 
 
-@pytest.mark.parametrize("capture_id", ["", "unknown", "other_node/1234", "leader/1234"])
-async def test_a_caller_of_release_1_4_gets_not_found_for_a_capture_that_the_node_lacks(capture_id: str) -> None:
-    async with running("leader") as cluster:
-        await cluster.capture()
-        with pytest.raises(NotFound):
-            await cluster.stub.ReadCapture(pb.ReadCaptureRequest(capture_id=capture_id), timeout=10)
-
-
 async def test_the_error_tells_another_backup_from_a_restart() -> None:
     async with running("leader") as cluster:
         capture = await cluster.capture()

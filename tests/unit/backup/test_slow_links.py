@@ -18,7 +18,7 @@ from tests.support.order_queue.harness import Context
 from utils.cluster import backup_service
 from utils.cluster.backup_service import KEPT_S, BackupServicer, Capture
 from utils.pb import backup_pb2 as pb
-from utils.rpc.errors import NotFound
+from utils.rpc.errors import FailedPrecondition, NotFound
 
 PIECE_BYTES = 10
 HOUR_S = 3_600
@@ -45,8 +45,7 @@ class DistantService:
 
 class Release14Service(DistantService):
     async def ReadCapture(self, request: pb.ReadCaptureRequest, timeout: float) -> pb.ReadCaptureResponse:
-        known = pb.ReadCaptureRequest(capture_id=request.capture_id, offset=request.offset)
-        return pb.ReadCaptureResponse(data=(await super().ReadCapture(known, timeout)).data)
+        return pb.ReadCaptureResponse(data=(await super().ReadCapture(request, timeout)).data)
 
 
 @pytest.fixture(autouse=True)
@@ -80,11 +79,16 @@ async def back_up(services: dict[str, DistantService]) -> list[float]:
     return times_s
 
 
-@pytest.mark.parametrize("kind", [DistantService, Release14Service])
-async def test_a_download_of_hours_keeps_the_other_captures_and_its_turn(kind: type[DistantService]) -> None:
-    times_s = await back_up({"large": kind(pieces=2_000, delay_s=20), "small": kind(pieces=2, delay_s=20)})
+async def test_a_download_of_hours_keeps_the_other_captures_and_its_turn() -> None:
+    large, small = DistantService(pieces=2_000, delay_s=20), DistantService(pieces=2, delay_s=20)
+    times_s = await back_up({"large": large, "small": small})
     assert times_s[-1] > 2 * HOUR_S
     assert max(later - earlier for earlier, later in zip([0, *times_s], times_s, strict=False)) < KEPT_S
+
+
+async def test_a_capture_without_a_size_is_refused_and_not_cut_short() -> None:
+    with pytest.raises(FailedPrecondition, match=r"db_node runs a release before 1\.5"):
+        await back_up({"db_node": Release14Service(pieces=2, delay_s=1)})
 
 
 async def test_a_download_takes_fewer_round_trips_than_it_has_pieces() -> None:

@@ -62,7 +62,3 @@ def test_a_program_can_read_the_level_the_message_and_the_traceback() -> None:
     }
     output = line(**entry, path="/data") + "a library's own line"
     assert [parse(text) for text in split_entries(output)] == [entry, {}]
-
-
-def test_a_clock_that_an_earlier_release_logged_is_shown_without_its_trace() -> None:
-    assert line(clock={"orchestrator": 1, "trace-ab-cd": 1}) == line(clock={"orchestrator": 1})

@@ -19,7 +19,6 @@ from shop_rules.billing import bill_events as events
 from shop_rules.billing.bill_steps import next_step
 from shop_rules.convert import event_from_proto, event_to_proto
 from shop_rules.record.bill import BillState, Closing, RefundState
-from shop_rules.record.disputes import DisputeState
 from shop_rules.record.order_states import PaymentState
 from tests.support.order_queue import words
 from tests.support.order_queue.billing import FIRST, OPENED, PAID, Peer, Queue
@@ -253,23 +252,3 @@ async def test_an_event_about_an_evicted_order_is_skipped_only_if_postgresql_has
     async with executing(queue, provider):
         pass
     assert len(queue.record.bill.notices) == notices
-
-
-@pytest.mark.parametrize(
-    "event",
-    [
-        events.Disputed("du_1", DisputeState.OPEN),
-        events.RefundReported(RefundState.FAILED, "", "re_1", 500, obstacle=events.Obstacle.DISPUTE),
-    ],
-)
-async def test_a_dispute_is_listed_again_until_an_upgraded_leader_has_it(event: events.BillEvent) -> None:
-    queue, provider = Queue(words.billed(1)), listing((FIRST, event))
-    queue.happen(OPENED, PAID)
-    with mock.patch.object(queue.bills, "ReportBill", mock.AsyncMock(return_value=pb.ReportBillResponse())):
-        async with executing(queue, provider):
-            pass
-    for _ in range(2):
-        async with executing(queue, provider):
-            pass
-    assert [round((since_ms - provider.listed[0][0]) / 86_400_000) for since_ms, _ in provider.listed] == [0, 0, 30]
-    assert queue.record.bill.is_disputed

@@ -29,7 +29,6 @@ from tests.support.order_queue import words
 from tests.support.order_queue.harness import Context, Harness
 from utils.observe import bugs
 from utils.pb import outbox_pb2 as pb
-from utils.rpc.errors import Unimplemented
 
 DAY_S = 86_400
 OWNER = "owner"
@@ -82,7 +81,6 @@ class Queue(Harness):
 
     def __init__(self) -> None:
         super().__init__()
-        self.is_old = False
         self.change_leader()
 
     def change_leader(self) -> None:
@@ -96,8 +94,6 @@ class Queue(Harness):
 
     async def ReportMailer(self, request: pb.ReportMailerRequest, timeout: float) -> pb.ReportMailerResponse:
         await asyncio.sleep(0.01)
-        if self.is_old:
-            raise Unimplemented("there is no such method")
         return await self.outbox.ReportMailer(request, Context(timeout))
 
     async def GetMailStatus(self, request: pb.GetMailStatusRequest, timeout: float) -> pb.GetMailStatusResponse:
@@ -211,17 +207,6 @@ async def test_a_revoked_password_that_two_orchestrators_try_concurrently_double
         queue.sell(2, 3, 4)
         await asyncio.sleep(700)
     assert most_in_ten_minutes(server.failed_logins) == 2
-
-
-async def test_an_orchestrator_limits_its_own_logins_under_an_older_leader(server: Server) -> None:
-    queue, server.login_code = Queue(), 535
-    queue.is_old = True
-    queue.sell(1)
-    async with running(*orchestrators(queue)):
-        await asyncio.sleep(600)
-        server.login_code = 235
-        await asyncio.sleep(30)
-    assert (len(server.failed_logins), queue.states(1)) == (2, {MailState.SENT})
 
 
 async def test_a_corrected_url_replaces_the_problem_while_an_old_orchestrator_still_runs(server: Server) -> None:

@@ -145,7 +145,7 @@ async def test_the_callees_error_reaches_the_caller(network: MemoryNetwork) -> N
     assert raised.value.metadata == {"reason": "why"}
 
 
-async def test_a_node_of_an_earlier_release_is_no_relay(network: MemoryNetwork) -> None:
+async def test_a_node_that_does_not_serve_links_is_no_relay(network: MemoryNetwork) -> None:
     network.add_without_links("db2")
     network.doubles["db2"].error = network.doubles["db3"].error
     network.delays["orchestrator", "db1"] = DEAD

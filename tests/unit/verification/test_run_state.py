@@ -20,7 +20,7 @@ from utils.verification.events import (
 )
 from utils.verification.run_state import ImpossibleNotificationError, RunState
 
-Notice = tuple[str, tuple[Event, ...], VectorClock]
+Notice = tuple[str, VectorClock]
 
 # The clock of the event that F waits for.
 BEFORE_F = CLOCK_OF[CAUSAL_ORDER[-2]].entries
@@ -55,12 +55,12 @@ def test_any_delivery_orders_the_events_causally(data: st.DataObject) -> None:
             state = states[OWNER[event]]
             state.happen(event)
             happened.append((event, state.clock))
-            flying.append((OWNER[event], tuple(state.own_events), state.clock))
+            flying.append((OWNER[event], state.clock))
         elif flying:
-            sender, events, clock = data.draw(st.sampled_from(flying))
+            sender, clock = data.draw(st.sampled_from(flying))
             receiver = states[data.draw(st.sampled_from([service for service in SERVICES if service != sender]))]
             before = receiver.clock
-            receiver.merge_notification(sender, events, clock)
+            receiver.merge_notification(sender, clock)
             has_events_left = len(receiver.own_events) < len(events_of(receiver.service))
             assert receiver.clock == (before.merge(clock) if has_events_left else before)
             assert receiver.clock[receiver.service] == len(receiver.own_events), "receiving does not tick"
@@ -71,29 +71,18 @@ def test_any_delivery_orders_the_events_causally(data: st.DataObject) -> None:
 
 
 @pytest.mark.parametrize(
-    ("names", "clock", "is_released"),
+    ("clock", "is_released"),
     [
-        pytest.param((), BEFORE_F, True, id="the awaited clock without names"),
-        pytest.param((Event.F, Event.A), BEFORE_F, True, id="the awaited clock with wrong names"),
-        pytest.param((), {"orchestrator": 1, **BEFORE_F}, True, id="a greater clock"),
-        pytest.param((Event.D, Event.E), {}, False, id="names without a clock"),
-        pytest.param(
-            (Event.D, Event.E),
-            {**BEFORE_F, FD: BEFORE_F[FD] - 1},
-            False,
-            id="a clock that lacks one event of its sender",
-        ),
-        pytest.param(
-            (Event.D, Event.E),
-            {**BEFORE_F, TV: BEFORE_F[TV] - 1},
-            False,
-            id="a clock that lacks one event of a third service",
-        ),
+        pytest.param(BEFORE_F, True, id="the awaited clock"),
+        pytest.param({"orchestrator": 1, **BEFORE_F}, True, id="a greater clock"),
+        pytest.param({}, False, id="an empty clock"),
+        pytest.param({**BEFORE_F, FD: BEFORE_F[FD] - 1}, False, id="a clock that lacks one event of its sender"),
+        pytest.param({**BEFORE_F, TV: BEFORE_F[TV] - 1}, False, id="a clock that lacks one event of a third service"),
     ],
 )
-def test_the_clock_alone_releases_an_event(names: tuple[Event, ...], clock: dict[str, int], is_released: bool) -> None:
+def test_the_clock_alone_releases_an_event(clock: dict[str, int], is_released: bool) -> None:
     state = RunState(SG)
-    state.merge_notification(FD, names, VectorClock(clock))
+    state.merge_notification(FD, VectorClock(clock))
     assert state.knows(PREREQUISITE[Event.F]) is is_released
 
 
@@ -113,9 +102,9 @@ def test_an_event_happens_once_in_its_own_service_and_after_its_prerequisite(
 
 def test_a_later_notification_makes_up_for_a_lost_one() -> None:
     state = RunState(FD)
-    state.merge_notification(TV, (Event.A, Event.B), VectorClock({TV: 2}))
+    state.merge_notification(TV, VectorClock({TV: 2}))
     assert state.knows(Event.A)
-    state.merge_notification(TV, (Event.A,), VectorClock({TV: 1}))
+    state.merge_notification(TV, VectorClock({TV: 1}))
     assert state.knows(Event.B)
     assert state.clock == VectorClock({TV: 2})
 
@@ -128,8 +117,8 @@ def test_the_clock_of_a_services_last_event_stays_its_clock() -> None:
         if OWNER[event] == TV:
             state.happen(event)
         else:
-            state.merge_notification(OWNER[event], (event,), CLOCK_OF[event])
-    state.merge_notification(SG, (), VectorClock(BEFORE_F))
+            state.merge_notification(OWNER[event], CLOCK_OF[event])
+    state.merge_notification(SG, VectorClock(BEFORE_F))
     assert state.clock == CLOCK_OF[last]
 
 
@@ -143,17 +132,17 @@ def test_nothing_happens_after_a_stop_and_its_first_cause_stays() -> None:
 
 
 @pytest.mark.parametrize(
-    ("sender", "events", "clock"),
+    ("sender", "clock"),
     [
-        pytest.param("payment", (), {}, id="a stranger"),
-        pytest.param(FD, (Event.D,), {FD: 1}, id="itself"),
-        pytest.param(TV, (Event.A,), {TV: 1, FD: 1}, id="a clock that counts what never happened here"),
-        pytest.param(TV, (Event.A, Event.B, Event.C), {TV: 3, FD: 1}, id="a restart has lost event D"),
+        pytest.param("payment", {}, id="a stranger"),
+        pytest.param(FD, {FD: 1}, id="itself"),
+        pytest.param(TV, {TV: 1, FD: 1}, id="a clock that counts what never happened here"),
+        pytest.param(TV, {TV: 3, FD: 1}, id="a restart has lost event D"),
     ],
 )
-def test_impossible_notifications_change_nothing(sender: str, events: tuple[Event, ...], clock: dict[str, int]) -> None:
+def test_impossible_notifications_change_nothing(sender: str, clock: dict[str, int]) -> None:
     state = RunState(FD)
     with pytest.raises(ImpossibleNotificationError):
-        state.merge_notification(sender, events, VectorClock(clock))
+        state.merge_notification(sender, VectorClock(clock))
     assert state.clock == VectorClock()
     assert not any(state.knows(event) for event in Event)

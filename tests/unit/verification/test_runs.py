@@ -14,7 +14,6 @@ from utils.verification import wire
 from utils.verification.events import FRAUD_DETECTION, TRANSACTION_VERIFICATION, Event
 from utils.verification.runs import LocalRun, RunId, RunLimits, RunTable
 
-B = (Event.A, Event.B)
 B_CLOCK = VectorClock({TRANSACTION_VERIFICATION: 2})
 NOTHING = VectorClock()
 
@@ -41,7 +40,7 @@ async def test_early_notifications_and_stops_take_effect_when_the_run_begins() -
     pending, pending_and_stopped = runs.get_or_create(run_id(1)), runs.get_or_create(run_id(2))
     assert pending is not None
     assert pending_and_stopped is not None
-    pending.merge_notification(TRANSACTION_VERIFICATION, B, B_CLOCK)
+    pending.merge_notification(TRANSACTION_VERIFICATION, B_CLOCK)
     pending_and_stopped.stop("name_missing")
     with runs.begin(run_id(1), VectorClock({"orchestrator": 1}), 1) as run:
         await run.prerequisite(Event.D)
@@ -78,7 +77,7 @@ async def test_runs_of_the_same_order_do_not_mix() -> None:
     runs = table()
     first, second = RunId("a" * 32, "1" * 16), RunId("a" * 32, "2" * 16)
     with runs.begin(first, NOTHING, 1) as one, runs.begin(second, NOTHING, 1) as other:
-        one.merge_notification(TRANSACTION_VERIFICATION, B, B_CLOCK)
+        one.merge_notification(TRANSACTION_VERIFICATION, B_CLOCK)
         assert not other.knows(Event.B)
         runs.evict(first)
         assert not other.stopped.is_set()
@@ -100,7 +99,7 @@ async def test_a_run_begins_once() -> None:
 async def test_late_messages_do_not_restart_an_evicted_run() -> None:
     runs = table()
     with runs.begin(run_id(1), NOTHING, 1) as run:
-        run.merge_notification(TRANSACTION_VERIFICATION, B, B_CLOCK)
+        run.merge_notification(TRANSACTION_VERIFICATION, B_CLOCK)
     assert runs.evict(run_id(1)) == B_CLOCK
     assert runs.get_or_create(run_id(1)) is None
     assert runs.evict(run_id(1)) == B_CLOCK, "eviction is idempotent"
