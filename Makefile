@@ -236,9 +236,6 @@ linearizability: setup ## Kills, pauses and partitions nodes, and checks that th
 mutants: setup ## Runs mutation testing on the order flow, and shows which test kills each mutant
 	@$(PYTHON) -m tests.faults.mutants
 
-# The released name of `mutants`.
-planted: mutants
-
 model: setup ## Explores every interleaving of two-phase commit, in a model and in the real code
 	@$(PYTHON) -m tests.faults.model
 
