@@ -13,6 +13,7 @@
 | A pooler drops them. | The log says the same. No statement is prepared, because clients may share a session. |
 | pgvector is in a schema of its own. | That schema is added to the session's search_path. |
 | The server, the role or the URL has unusual defaults. | The session overrides those that change a result. |
+| A reload weakens synchronous_commit. | The session has its own value, which is at least `on`. |
 | The database's encoding lacks characters. | A new shop refuses it. An older one logs a warning, and can back up. |
 """
 
@@ -63,12 +64,17 @@ _SIGNS_OF_OUTAGE: Final = (
 )
 # SQL_ASCII stores the bytes that it is given.
 _COMPLETE_ENCODINGS: Final = ("UTF8", "SQL_ASCII")
+# The queue evicts orders that PostgreSQL has confirmed, so a commit must be on the disks of the server and of its
+# synchronous standbys. Only remote_apply is stronger than `on`. reset_val is the default, which follows a reload.
+_SET_SYNCHRONOUS_COMMIT: Final = """
+SELECT set_config(name, CASE reset_val WHEN 'remote_apply' THEN reset_val ELSE 'on' END, {is_local})
+FROM pg_settings WHERE name = 'synchronous_commit'
+"""
 # This is one statement, so that it takes one round trip. pgvector's schema comes last, so no table is created in it.
 # The settings are not among the `options`, because PGDATESTYLE and PGTZ override those, and a pooler drops them.
-# The queue evicts orders that PostgreSQL has confirmed, so a commit must at least have reached the server's disk.
 # A cancel request stops only one statement of a pipeline, so the server must notice by itself that its client has gone.
 # Some other systems than Linux refuse that setting.
-_BEGIN_SESSION: Final = """
+_BEGIN_SESSION: Final = f"""
 SELECT
     extract(epoch FROM pg_postmaster_start_time())::text,
     (SELECT source = 'client' FROM pg_settings WHERE name = 'tcp_keepalives_count'),
@@ -82,7 +88,7 @@ SELECT
     set_config('extra_float_digits', '1', false),
     set_config('gin_fuzzy_search_limit', '0', false),
     set_config('standard_conforming_strings', 'on', false),
-    (SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'),
+    ({_SET_SYNCHRONOUS_COMMIT.format(is_local="false")}),
     (SELECT set_config(name, '1s', false) FROM pg_settings
         WHERE name = 'client_connection_check_interval' AND version() LIKE '%linux%'),
     (
@@ -90,7 +96,7 @@ SELECT
         FROM pg_extension JOIN pg_namespace ON pg_namespace.oid = extnamespace
         WHERE extname = 'vector' AND nspname <> ALL (current_schemas(true))
     )
-"""
+"""  # noqa: S608 - both parts are constants
 
 
 class ServerDownError(psycopg.OperationalError):
@@ -115,6 +121,13 @@ class Connection(psycopg.AsyncConnection[Any]):
         """Raises psycopg.OperationalError if the server was read-only at the last query. Its data may be stale."""
         if self.info.parameter_status("default_transaction_read_only") == "on":
             raise psycopg.OperationalError("the server has become read-only")
+
+    async def make_transaction_durable(self) -> None:
+        """Sets synchronous_commit for the open transaction, from the server's current default.
+
+        A pooler may run the transaction in another session than ours, and a reload may have strengthened the default.
+        """
+        await self.execute(_SET_SYNCHRONOUS_COMMIT.format(is_local="true"))
 
     async def cancel_safe(self, *, timeout: float = _CANCEL_TIMEOUT_S) -> None:
         """psycopg calls this when a task is cancelled, and would then wait 10 s for a silent server."""

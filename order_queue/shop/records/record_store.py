@@ -337,7 +337,8 @@ async def _set_up(connection: postgres.Connection) -> None:
 
 
 async def _write(records: Sequence[OrderRecord], connection: postgres.Connection) -> None:
-    async with connection.transaction(), connection.cursor() as cursor:
+    async with connection.transaction(), connection.pipeline(), connection.cursor() as cursor:
+        await connection.make_transaction_durable()
         for start in range(0, len(records), _WRITE_BATCH):
             rows = [_row(record) for record in records[start : start + _WRITE_BATCH]]
             await cursor.executemany(_INSERT, rows)

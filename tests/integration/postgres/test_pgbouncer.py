@@ -10,8 +10,11 @@ import psycopg
 import pytest
 from structlog.testing import capture_logs
 
+from order_queue.shop.log_format import encode
+from order_queue.shop.records.record_store import RecordStore
 from order_queue.witnesses.marks_store import MarksStore
 from tests.support.needs import needs
+from tests.support.order_queue import words
 from tests.support.postgres import running_postgres
 from tests.support.waiting import eventually
 from utils import portability
@@ -69,6 +72,21 @@ async def test_clients_that_share_a_session_work_and_are_warned() -> None:
                 await writer.write_marks("shop", 1, index, index)
                 assert (await reader.marks(term=1)).queue_index == index
     assert "a connection pooler" in lines[0]["event"]
+
+
+async def test_orders_are_committed_durably_in_a_session_that_another_client_has_weakened() -> None:
+    machine = words.machine()
+    machine.apply(1, encode(words.enqueue(1)))
+    machine.apply(2, encode(words.complete(words.approved(1))))
+    with pgbouncer(ignored="options") as dsn, psycopg.connect(dsn, autocommit=True) as other:
+        async with contextlib.AsyncExitStack() as stack:
+            store = RecordStore(dsn)
+            stack.push_async_callback(store.close)
+            await store.read(words.order_id(1))
+            other.execute("ALTER TABLE order_records ADD durability text DEFAULT current_setting('synchronous_commit')")
+            other.execute("SET synchronous_commit = off")
+            await store.write(machine.first_unrecorded(1))
+            assert other.execute("SELECT durability FROM order_records").fetchall() == [("on",)]
 
 
 async def test_a_flush_that_arrives_after_the_results_does_not_block_other_clients() -> None:

@@ -13,7 +13,8 @@ from order_queue.shop.log_format import encode
 from order_queue.shop.records.record_store import RecordStore
 from shop_rules.record.order_record import OrderRecord, Sent
 from tests.support.order_queue import words
-from tests.support.postgres import PostgresServer
+from tests.support.postgres import PostgresServer, running_postgres
+from tests.support.waiting import eventually
 from utils.storage.postgres import connect
 
 UNUSUAL = {
@@ -82,6 +83,36 @@ async def test_no_default_of_the_database_the_url_or_the_environment_reaches_a_s
 async def test_stronger_durability_is_kept(postgres: PostgresServer) -> None:
     dsn = f"{postgres.dsn} options='-c synchronous_commit=remote_apply'"
     assert await settings(dsn, "synchronous_commit") == ["remote_apply"]
+
+
+def reload_with(server: PostgresServer, synchronous_commit: str) -> None:
+    server.sql(f"ALTER SYSTEM SET synchronous_commit = {synchronous_commit}")
+    server.sql("SELECT pg_reload_conf()")
+    eventually(lambda: server.sql("SHOW synchronous_commit") == [synchronous_commit], "the server has reloaded")
+
+
+async def test_no_reload_weakens_the_durability_of_an_open_session() -> None:
+    with running_postgres() as server:
+        for default, expected in (("on", "on"), ("local", "on"), ("remote_apply", "remote_apply")):
+            reload_with(server, default)
+            async with await connect(server.dsn, "test") as connection:
+                reload_with(server, "off")
+                cursor = await connection.execute("SHOW synchronous_commit")
+                assert await cursor.fetchall() == [(expected,)]
+
+
+async def test_a_write_of_orders_follows_a_reload_only_to_stronger_durability() -> None:
+    record = shipped_by("anna")
+    with running_postgres() as server:
+        async with contextlib.AsyncExitStack() as stack:
+            store = RecordStore(server.dsn)
+            stack.push_async_callback(store.close)
+            await store.read(record.order_id)
+            server.sql("ALTER TABLE order_records ADD durability text DEFAULT current_setting('synchronous_commit')")
+            for default, expected in (("remote_apply", "remote_apply"), ("off", "on")):
+                reload_with(server, default)
+                await store.write([record])
+                assert server.sql("DELETE FROM order_records RETURNING durability") == [expected]
 
 
 async def test_no_time_limit_of_the_server_ends_a_backup(postgres: PostgresServer, new_database: NewDatabase) -> None:
