@@ -1,6 +1,6 @@
 """Decides when the queue's leader hands out each job, such as a bill's step or a message.
 
-The schedule is not replicated. A new leader hands out every job immediately, which is safe because a job may be done
+The schedule is not replicated. A new leader may hand out every job immediately, which is safe because a job may be done
 twice. The leases and pauses only avoid needless repeats.
 """
 
@@ -58,6 +58,11 @@ class Schedule(Generic[_Job]):
         """Extends a lease, which may be an earlier leader's. A renewal after the job has failed is ignored."""
         if job not in self._entries or self._entries[job].is_leased:
             self._lease(job)
+
+    def reserve(self, job: _Job, reserve_s: float) -> None:
+        """Holds back a job that an earlier leader may have leased, so that its holder has time to `renew`."""
+        due_at = max(self._due_at(job), loop_time() + reserve_s)
+        self._entries[job] = _Entry(due_at=due_at, is_leased=True)
 
     def pause(self, job: _Job, pause_s: float) -> None:
         """Schedules a job that must be repeated, although nothing went wrong."""

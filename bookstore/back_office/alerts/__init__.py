@@ -11,6 +11,7 @@ talks to the mail server itself, and not through the queue's outbox. `watcher` r
 | The database is down, or back without its data. | The owner's address comes from `memory`. |
 | The mail server fails. | The log and Today say so. The email is retried, also after its fault has ended. |
 | The mail server refuses the orchestrator's login. | The email waits, because more logins could get the shop banned. |
+| The mail server is slow. | The checks wait. The email is dropped if another instance sends it first. |
 | The mail server's reply is lost. | The email is sent again. |
 | The back office restarts. | It knows what it has reported. Other faults start their 15 minutes again. |
 | Its disk is full. | The log says so. The email is sent, and may be repeated after a restart. |

@@ -1,5 +1,6 @@
 """Runs Today's checks every minute, and sends the email that is due."""
 
+import asyncio
 import contextlib
 import math
 import time
@@ -8,7 +9,7 @@ from typing import Final, NoReturn
 
 from bookstore.back_office import faults
 from bookstore.back_office.alerts.memory import Memory, Owner
-from bookstore.back_office.alerts.timeline import CHECK_INTERVAL_S, News, Timeline
+from bookstore.back_office.alerts.timeline import CHECK_INTERVAL_S, Fault, News, Timeline
 from bookstore.back_office.config import BackOfficeConfig
 from bookstore.shop import storage
 from bookstore.shop.checks.health import HealthProblem
@@ -17,6 +18,7 @@ from bookstore.shop.errors import ShopError
 from bookstore.shop.sales import reports
 from orchestrator.shop.mail.message import Composer, SkippedError
 from orchestrator.shop.mail.smtp import (
+    AbandonedError,
     LoginPausedError,
     RecipientRefusedError,
     SendError,
@@ -80,14 +82,15 @@ class Watcher:
         problems = self._problems()
         now_s = self._clock()
         # This is read after the checks, which take seconds, because another instance may just have sent the email.
-        self._timeline.adopt(self._memory.read().reported)
+        reported = self._memory.read().reported
+        self._timeline.adopt(reported)
         self._timeline.observe(problems, elapsed_s=now_s - self._checked_at_s, now_ms=time.time_ns() // 1_000_000)
         self._checked_at_s = now_s
         news = self._timeline.news()
         if news is None:
             self._failed_sends = 0
         elif now_s >= self._send_at_s and not _is_login_refused(problems):
-            self._send(news, owner)
+            self._send(news, owner, reported)
 
     def _owner(self) -> Owner | None:
         """Returns None if the shop is not live, or if this back office has never been able to learn that it is."""
@@ -129,7 +132,10 @@ class Watcher:
             # The other checks report that the orders are unavailable.
             return []
 
-    def _send(self, news: News, owner: Owner) -> None:
+    def _send(self, news: News, owner: Owner, reported: tuple[Fault, ...]) -> None:
+        async def is_still_ours() -> bool:
+            return (await asyncio.to_thread(self._memory.read)).reported == reported
+
         try:
             message = self._composer.faults(
                 owner.as_settings(),
@@ -137,7 +143,9 @@ class Watcher:
                 ended=[(fault.summary, fault.since_ms) for fault in news.ended],
                 has_new_fault=news.has_new_fault,
             )
-            self._shop.run(self._smtp.send, message)
+            self._shop.run(self._smtp.send, message, is_still_ours)
+        except AbandonedError:
+            log.info("another instance has emailed the owner about faults meanwhile")
         except (SendError, LoginPausedError, RecipientRefusedError, SkippedError) as error:
             self._failed_sends += 1
             self._send_at_s = self._clock() + _BACKOFF.delay_s(self._failed_sends)

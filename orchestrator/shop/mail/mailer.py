@@ -2,7 +2,7 @@
 
 import asyncio
 import secrets
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from functools import partial
 from typing import Any, Final
 
@@ -10,9 +10,10 @@ from structlog.typing import FilteringBoundLogger
 
 from orchestrator.shop.mail.message import Composer, InvalidAddressError, Message, SkippedError
 from orchestrator.shop.mail.monitor import BACKOFF, Monitor
-from orchestrator.shop.mail.outbox import Outbox
+from orchestrator.shop.mail.outbox import Lease, Outbox
 from orchestrator.shop.mail.replies import Blame
 from orchestrator.shop.mail.smtp import (
+    AbandonedError,
     LoginPausedError,
     RecipientRefusedError,
     SendError,
@@ -37,6 +38,8 @@ SENDERS: Final = 3
 # The page tells a customer to write to the shop if no acknowledgement has arrived by then.
 ACKNOWLEDGE_WITHIN_S: Final = 3600.0
 RETRY_S: Final = 60.0
+# Behind a slow server, acknowledgements can arrive faster than they leave. This bounds their number.
+_ACKNOWLEDGEMENT_KEPT_S: Final = 86_400.0
 
 
 class Mailer:
@@ -62,16 +65,22 @@ class Mailer:
         about = log.bind(kind="acknowledgement")
         build = partial(self._composer.acknowledgement, number, statement, at_ms)
         build = partial(build, token=secrets.token_hex(), is_for_owner=is_for_owner)
+        retry_until = asyncio.get_running_loop().time() + ACKNOWLEDGE_WITHIN_S
         try:
-            async with asyncio.timeout(ACKNOWLEDGE_WITHIN_S):
-                while await self._monitor.is_usable.wait():
+            async with asyncio.timeout(_ACKNOWLEDGEMENT_KEPT_S):
+                pause_s = 0.0
+                while True:
+                    # The hour does not end an attempt, or the wait for its turn, because one step may take minutes.
+                    async with asyncio.timeout_at(retry_until):
+                        await asyncio.sleep(pause_s)
+                        await self._monitor.is_usable.wait()
                     async with self._acknowledging:
                         state, _ = await self._send(build, about)
                     if state is not MailState.WAITING:
                         return
-                    await asyncio.sleep(RETRY_S)
+                    pause_s = RETRY_S
         except TimeoutError:
-            about.warning("email is undeliverable", why="it has waited for an hour")
+            about.warning("email is undeliverable", why="it has waited for at least an hour")
 
     def _sender_address(self) -> str | None:
         """Returns None while the shop's settings are unknown."""
@@ -84,18 +93,27 @@ class Mailer:
     async def _send_next(self) -> None:
         await self._monitor.is_usable.wait()
         for mail in await self._outbox.take():
-            with self._outbox.keeping_lease(mail):
-                await self._outbox.report(mail, *await self._attempt(mail))
+            with self._outbox.keeping_lease(mail) as lease:
+                state, refusal = await self._attempt(mail, lease)
+                # A report of failure would end the lease of whoever has the message now.
+                if state is not MailState.WAITING or lease.is_held:
+                    await self._outbox.report(mail, state, refusal)
 
-    async def _attempt(self, mail: pb.WaitingMail) -> tuple[MailState, pb.MailRefusal | None]:
+    async def _attempt(self, mail: pb.WaitingMail, lease: Lease) -> tuple[MailState, pb.MailRefusal | None]:
         def build(settings: ShopSettings) -> Message:
             return self._composer.compose(order_record_from_proto(mail.record), mail.number, settings)
 
+        async def is_still_ours() -> bool:
+            return lease.is_held
+
         about = log.bind(order_id=mail.record.order_id, mail=mail.number, kind=mail.record.mails[mail.number].kind)
-        return await self._send(build, about)
+        return await self._send(build, about, is_still_ours)
 
     async def _send(
-        self, build: Callable[[ShopSettings], Message], about: FilteringBoundLogger
+        self,
+        build: Callable[[ShopSettings], Message],
+        about: FilteringBoundLogger,
+        is_still_ours: Callable[[], Awaitable[bool]] | None = None,
     ) -> tuple[MailState, pb.MailRefusal | None]:
         """Returns the message's new state, and the server's refusal if that may concern the whole shop."""
         settings = self._settings()
@@ -104,7 +122,7 @@ class Mailer:
         try:
             message = await asyncio.to_thread(build, settings)
             async with self._connections:
-                await self._smtp.send(message)
+                await self._smtp.send(message, is_still_ours)
         except (InvalidAddressError, RecipientRefusedError) as error:
             about.warning("email is undeliverable", why=str(error))
             return MailState.UNDELIVERABLE, None
@@ -119,6 +137,8 @@ class Mailer:
                 return MailState.WAITING, pb.MailRefusal(problem=error.problem, blames_shop=error.blames is Blame.SHOP)
         except LoginPausedError:
             about.warning("email waits", why="another login has just failed")
+        except AbandonedError:
+            about.warning("email waits", why="the queue has not renewed its lease")
         except CannotOpenError:
             about.error("email waits", why="no key in DELIVERY_KEY or ORDER_ID_KEY decrypts the customer's address")
         except Exception as error:  # noqa: BLE001 - one message must not stop the others

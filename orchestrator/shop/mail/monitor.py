@@ -1,7 +1,7 @@
 """Checks the mail server without sending a message, and keeps the queue's leader informed.
 
 The owner is warned immediately if the server refuses the connection, the login or the sender. A slow server causes a
-warning only after SEND_TIMEOUT_S, because healthy servers greet late to deter spammers. A successful check clears it.
+warning after SLOW_AFTER_S, while the shop goes on waiting for it. A successful check clears a warning.
 """
 
 import asyncio
@@ -21,6 +21,7 @@ log = get_logger()
 BACKOFF: Final = Backoff(first_s=0.25, longest_s=15.0, jitter=0)
 # A working server is checked this often, so that a revoked password is noticed before the next order.
 CHECK_INTERVAL_S: Final = 900.0
+_SLOW: Final = ServerUnusableError("the mail server has not responded yet").problem
 
 
 class Monitor:
@@ -67,9 +68,10 @@ class Monitor:
                     await self._status_changed.wait()
 
     def _status(self, *, wants_check: bool) -> ReportMailerRequest:
+        problem = self._problem or (_SLOW if self._smtp.is_slow else "")
         return ReportMailerRequest(
-            is_checked=self.is_usable.is_set() or bool(self._problem),
-            problem=self._problem,
+            is_checked=self.is_usable.is_set() or bool(problem),
+            problem=problem,
             wants_check=wants_check,
             login_pause_ms=int(self._smtp.login_pause_s * 1_000),
             failed_logins=self._smtp.failed_logins,

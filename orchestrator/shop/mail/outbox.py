@@ -1,5 +1,6 @@
 """The orchestrator's client of the queue's outbox."""
 
+import asyncio
 import secrets
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -14,13 +15,31 @@ from utils.rpc.errors import ServiceError
 STATUS_INTERVAL_S: Final = 2.0
 _POLL_WAIT_MS: Final = 10_000
 _RPC_TIMEOUT_S: Final = 15.0
+# The queue's lease lasts a minute. The rest allows for a late response to the poll.
+_LEASE_S: Final = 45.0
+
+
+class Lease:
+    """The right to send one message. Once it has expired, the queue may have handed the message to somebody else."""
+
+    def __init__(self, mail: pb.WaitingMail) -> None:
+        self.mail_id = pb.MailId(order_id=mail.record.order_id, number=mail.number)
+        self._renewed_at = asyncio.get_running_loop().time()
+
+    @property
+    def is_held(self) -> bool:
+        return asyncio.get_running_loop().time() < self._renewed_at + _LEASE_S
+
+    def renew(self) -> None:
+        if self.is_held:
+            self._renewed_at = asyncio.get_running_loop().time()
 
 
 class Outbox:
     def __init__(self, stub: OutboxServiceStub, account: str) -> None:
         """`account` identifies SMTP_URL, and must not reveal it."""
         self._stub, self._account, self._mailer_id = stub, account, secrets.token_hex(8)
-        self._sending: list[pb.MailId] = []
+        self._leases: list[Lease] = []
 
     async def take(self) -> Sequence[pb.WaitingMail]:
         """Waits a few seconds for one message. Raises ServiceError."""
@@ -28,14 +47,14 @@ class Outbox:
         return list((await self._stub.PollMail(poll, timeout=_RPC_TIMEOUT_S)).mails)
 
     @contextmanager
-    def keeping_lease(self, mail: pb.WaitingMail) -> Iterator[None]:
+    def keeping_lease(self, mail: pb.WaitingMail) -> Iterator[Lease]:
         """Meanwhile, each status report renews the message's lease, so that nobody else sends it."""
-        mail_id = pb.MailId(order_id=mail.record.order_id, number=mail.number)
-        self._sending.append(mail_id)
+        lease = Lease(mail)
+        self._leases.append(lease)
         try:
-            yield
+            yield lease
         finally:
-            self._sending.remove(mail_id)
+            self._leases.remove(lease)
 
     async def report(self, mail: pb.WaitingMail, state: MailState, refusal: pb.MailRefusal | None = None) -> None:
         """Raises ServiceError."""
@@ -45,9 +64,12 @@ class Outbox:
     async def report_status(self, status: pb.ReportMailerRequest) -> pb.ReportMailerResponse:
         """Returns an empty response if the queue is unavailable."""
         status.mailer_id, status.account = self._mailer_id, self._account
-        status.sending.extend(self._sending)
+        leases = list(self._leases)
+        status.sending.extend(lease.mail_id for lease in leases)
         try:
             response: pb.ReportMailerResponse = await self._stub.ReportMailer(status, timeout=STATUS_INTERVAL_S)
         except ServiceError:
             return pb.ReportMailerResponse()
+        for lease in leases:
+            lease.renew()
         return response

@@ -4,8 +4,8 @@ import asyncio
 import math
 import socket
 import ssl
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import Final
 
 import aiosmtplib
@@ -14,10 +14,15 @@ from orchestrator.shop.mail.message import Message
 from orchestrator.shop.mail.replies import STATUS, Blame, blame, is_rate_limit, refuses_passwords
 from orchestrator.shop.mail.smtp_url import Security, SmtpServer
 
-# The limit for connecting and logging in, and for each later command.
-SEND_TIMEOUT_S: Final = 45.0
-# A server that has the content may deliver it even if we give up, so RFC 5321 (4.5.3.2.6) asks for this much patience.
-ACCEPT_TIMEOUT_S: Final = 600.0
+# RFC 5321 (4.5.3.2) gives each step its own time. This is that of the greeting, MAIL and RCPT. It also serves for the
+# steps without a time in the RFC: connecting, EHLO, STARTTLS and AUTH.
+COMMAND_TIMEOUT_S: Final = 300.0
+# The limit for the reply to DATA, which asks for the content.
+DATA_TIMEOUT_S: Final = 120.0
+# The content is one block, which gets three minutes. The server then has ten to accept it.
+ACCEPT_TIMEOUT_S: Final = 180.0 + 600.0
+# Healthy servers greet late to deter spammers, but not this late. The next status report tells the owner within 45 s.
+SLOW_AFTER_S: Final = 43.0
 # A server with fail2ban may ban the shop's address after three failed logins in ten minutes.
 LOGIN_PAUSE_S: Final = 310.0
 _QUIT_TIMEOUT_S: Final = 1.0
@@ -52,6 +57,10 @@ class ServerUnusableError(SendError):
     """The failure has nothing to do with this message, so the next one would meet it too."""
 
 
+class AbandonedError(Exception):
+    """The content was not sent, because somebody else may send the message."""
+
+
 class LoginPausedError(Exception):
     """Nothing was tried, because another login has just failed."""
 
@@ -71,6 +80,14 @@ class SmtpClient:
         self._login_lock = asyncio.Lock()
         self._login_at = -math.inf
         self.failed_logins = 0
+        # When each current wait began that has nothing to do with its message.
+        self._waiting_since: list[float] = []
+
+    @property
+    def is_slow(self) -> bool:
+        """Whether a connection has waited SLOW_AFTER_S for its greeting and login, or for the reply to MAIL."""
+        now = asyncio.get_running_loop().time()
+        return any(now - since >= SLOW_AFTER_S for since in self._waiting_since)
 
     @property
     def login_pause_s(self) -> float:
@@ -86,21 +103,27 @@ class SmtpClient:
         """Does everything up to naming a recipient. Raises ServerUnusableError or LoginPausedError."""
         try:
             async with self._session(sender) as smtp:
-                await _start_message(smtp, sender, needs_utf8=not sender.isascii())
+                await self._start_message(smtp, sender, needs_utf8=not sender.isascii())
         except (aiosmtplib.SMTPException, OSError) as error:
             raise ServerUnusableError(*_explained(error)) from None
 
-    async def send(self, message: Message) -> None:
-        """Raises SendError, LoginPausedError or RecipientRefusedError."""
+    async def send(self, message: Message, is_still_ours: Callable[[], Awaitable[bool]] | None = None) -> None:
+        """Raises SendError, LoginPausedError, RecipientRefusedError or AbandonedError.
+
+        The steps before the content can take minutes, so `is_still_ours` is asked after them.
+        """
         failure: type[SendError] = ServerUnusableError
         try:
             async with self._session(message.sender) as smtp:
                 if not message.recipient.isascii() and not smtp.supports_extension("smtputf8"):
                     raise RecipientRefusedError("the address is not ASCII, and the server lacks SMTPUTF8")
-                await _start_message(smtp, message.sender, needs_utf8=not message.content.isascii())
+                await self._start_message(smtp, message.sender, needs_utf8=not message.content.isascii())
                 failure = SendError
                 await smtp.rcpt(message.recipient, encoding="utf-8")
-                await smtp.data(message.content, timeout=ACCEPT_TIMEOUT_S)
+                await _start_content(smtp)
+                if is_still_ours is not None and not await is_still_ours():
+                    raise AbandonedError
+                await _send_content(smtp, message.content)
         except (aiosmtplib.SMTPRecipientRefused, aiosmtplib.SMTPDataError) as error:
             raise _refusal(error) from None
         except (aiosmtplib.SMTPException, OSError) as error:
@@ -120,10 +143,10 @@ class SmtpClient:
             use_tls=server.security is Security.TLS,
             start_tls=None if server.security is Security.STARTTLS_IF_OFFERED else server.security is Security.STARTTLS,
             tls_context=self._tls,
-            timeout=SEND_TIMEOUT_S,
+            timeout=COMMAND_TIMEOUT_S,
         )
         try:
-            async with asyncio.timeout(SEND_TIMEOUT_S):
+            with self._waiting():
                 await smtp.connect()
                 if smtp.is_ehlo_or_helo_needed:
                     await smtp.ehlo()
@@ -135,6 +158,22 @@ class SmtpClient:
                 await smtp.quit(timeout=_QUIT_TIMEOUT_S)
         finally:
             smtp.close()
+
+    @contextmanager
+    def _waiting(self) -> Iterator[None]:
+        since = asyncio.get_running_loop().time()
+        self._waiting_since.append(since)
+        try:
+            yield
+        finally:
+            self._waiting_since.remove(since)
+
+    async def _start_message(self, smtp: aiosmtplib.SMTP, sender: str, *, needs_utf8: bool) -> None:
+        if needs_utf8 and not smtp.supports_extension("smtputf8"):
+            cause = "the shop's address is not ASCII, and the mail server lacks SMTPUTF8"
+            raise ServerUnusableError(cause, "Use another email address in the settings.")
+        with self._waiting():
+            await smtp.mail(sender, options=["SMTPUTF8"] if needs_utf8 else [], encoding="utf-8")
 
     async def _log_in(self, smtp: aiosmtplib.SMTP) -> None:
         """The library's own login would try a wrong password once with each mechanism."""
@@ -164,11 +203,22 @@ def is_about_login(problem: str) -> bool:
     return _LOGIN_IS_REPEATED in problem or _OTHER_ACCOUNT in problem
 
 
-async def _start_message(smtp: aiosmtplib.SMTP, sender: str, *, needs_utf8: bool) -> None:
-    if needs_utf8 and not smtp.supports_extension("smtputf8"):
-        cause = "the shop's address is not ASCII, and the mail server lacks SMTPUTF8"
-        raise ServerUnusableError(cause, "Use another email address in the settings.")
-    await smtp.mail(sender, options=["SMTPUTF8"] if needs_utf8 else [], encoding="utf-8")
+async def _start_content(smtp: aiosmtplib.SMTP) -> None:
+    """The library's own `data` has one timeout for this step and for the next."""
+    reply = await smtp.execute_command(b"DATA", timeout=DATA_TIMEOUT_S)
+    if reply.code != aiosmtplib.SMTPStatus.start_input:
+        raise aiosmtplib.SMTPDataError(reply.code, reply.message)
+
+
+async def _send_content(smtp: aiosmtplib.SMTP, content: bytes) -> None:
+    if smtp.protocol is None:
+        raise aiosmtplib.SMTPServerDisconnected("Connection lost")
+    # A line with only a dot ends the content, so each leading dot is doubled (RFC 5321, 4.5.2).
+    lines = [b"." + line if line.startswith(b".") else line for line in content.splitlines()]
+    smtp.protocol.write(b"\r\n".join([*lines, b".", b""]))
+    reply = await smtp.protocol.read_response(timeout=ACCEPT_TIMEOUT_S)
+    if reply.code != aiosmtplib.SMTPStatus.completed:
+        raise aiosmtplib.SMTPDataError(reply.code, reply.message)
 
 
 def _refusal(error: aiosmtplib.SMTPResponseException) -> Exception:

@@ -1,7 +1,7 @@
 """What the queue's leader knows about the mail server, from the orchestrators' reports.
 
 Nothing here is replicated. Every orchestrator reports every two seconds, and a new leader hands out all waiting
-messages immediately, so it soon knows as much as the old one.
+messages after a few seconds, so it soon knows as much as the old one.
 """
 
 from collections.abc import Callable

@@ -8,7 +8,7 @@ from order_queue.replica import poll_deadline, remaining_s
 from order_queue.shop import validation
 from order_queue.shop.change_servicer import RuleFailed, ShopServicer
 from order_queue.shop.mail.mail_expiry import MailExpiry
-from order_queue.shop.mail.mail_status import Job, MailStatus
+from order_queue.shop.mail.mail_status import SILENCE_S_MAX, Job, MailStatus
 from order_queue.shop.replica import Replica
 from order_queue.shop.schedule import Schedule
 from order_queue.shop.wakeups import MAIL
@@ -38,6 +38,8 @@ class OutboxServicer(ShopServicer, outbox_pb2_grpc.OutboxServiceServicer):
         self._expiry = MailExpiry(self._machine, self._replica.configured_archive)
         self._expiry_lock = asyncio.Lock()
         self._expire_at = 0.0
+        # The latest term in which `_reserve_earlier_leases` has run. No leader comes before term 1.
+        self._reserved_in_term = 1
 
     async def keep_expiring(self) -> None:
         """Runs on every node, because nobody polls the outbox while there is no working mail server."""
@@ -58,6 +60,7 @@ class OutboxServicer(ShopServicer, outbox_pb2_grpc.OutboxServiceServicer):
         await self._replica.confirm_leadership(context)
         # The shop may have been stopped for months.
         await self._expire()
+        self._reserve_earlier_leases()
         response = pb.PollMailResponse()
         for order_id, number in await self._schedule.take(jobs, mails_max, poll_deadline(request.wait_ms, context)):
             record = self._machine.record(order_id)
@@ -101,6 +104,14 @@ class OutboxServicer(ShopServicer, outbox_pb2_grpc.OutboxServiceServicer):
                 status.is_known = self._status.is_checking()
                 return status
             await self._wakeups.wait(_STATUS, remaining_s(deadline))
+
+    def _reserve_earlier_leases(self) -> None:
+        """Sending a message may take minutes, and a new leader learns of it only from the next status report."""
+        term = self._replica.leading_term()
+        if term > self._reserved_in_term:
+            self._reserved_in_term = term
+            for job in self._machine.work.mails():
+                self._schedule.reserve(job, SILENCE_S_MAX)
 
     async def _finish(self, job: Job, state: MailState, context: CallContext | None) -> Mail:
         order_id, number = job

@@ -7,7 +7,7 @@ import pytest
 import structlog
 from structlog.testing import LogCapture
 
-from orchestrator.shop.mail import mailer, monitor, smtp
+from orchestrator.shop.mail import mailer, monitor
 from orchestrator.shop.mail.message import message_id
 from tests.integration.mail.mailing import mailing, outbox_becomes, sell
 from tests.support.mail.examples import SHOP
@@ -58,11 +58,8 @@ async def test_a_dead_mail_server_delays_no_order_and_loses_no_message(
     assert not any(secret in str(logs) for secret in ("@", "s3cret", "Ann"))
 
 
-async def test_a_bad_message_holds_up_neither_the_others_nor_shutdown(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    # The test would not end if anything waited for the server that hangs.
-    monkeypatch.setattr(smtp, "SEND_TIMEOUT_S", 3_600)
+async def test_a_bad_message_holds_up_neither_the_others_nor_shutdown(tmp_path: Path) -> None:
+    # The test would take 13 minutes if anything waited for the server that hangs.
     with MailServer() as server:
         server.refusals["gone@example.org"] = "550 5.1.1 No such user"
         server.fail_once(MailFault.HANG)

@@ -1,5 +1,6 @@
 """The emails about Today's faults, with a clock that the test moves, and a mail server on loopback."""
 
+import asyncio
 import contextlib
 import errno
 from collections.abc import Iterator
@@ -214,6 +215,26 @@ def test_instances_on_several_machines_send_each_email_once(shop: Shop, tmp_path
     assert shop.subjects(30, QUEUE_DOWN) == [BEGAN]
     shop.watchers[0] = shop.new_watcher(tmp_path / "moved")
     assert shop.subjects(30, QUEUE_DOWN) + shop.subjects(30) == [ENDED]
+
+
+@pytest.mark.parametrize("shop", ["database"], indirect=True)
+def test_an_instance_drops_the_email_that_another_sends_while_the_mail_server_delays_it(
+    shop: Shop, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "second").mkdir()
+    second = shop.new_watcher(tmp_path / "second")
+    shop.watchers.append(second)
+    assert shop.run(15, QUEUE_DOWN) == []
+    accept_recipient = shop.mail.handle_RCPT
+    overtaking = [second]
+
+    async def accept_late(server: Any, session: Any, envelope: Any, address: str, options: Any) -> str:
+        if overtaking:
+            await asyncio.to_thread(overtaking.pop().check)
+        return await accept_recipient(server, session, envelope, address, options)
+
+    monkeypatch.setattr(shop.mail, "handle_RCPT", accept_late)
+    assert shop.subjects(5, QUEUE_DOWN) == [BEGAN]
 
 
 @pytest.mark.parametrize("shop", ["database"], indirect=True)

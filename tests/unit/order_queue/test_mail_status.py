@@ -1,6 +1,7 @@
 """The queue's leader with real mailers and a simulated mail server, in virtual time."""
 
 import asyncio
+import dataclasses
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager, suppress
@@ -16,6 +17,7 @@ from bookstore.shop.checks.providers import mail_problems
 from orchestrator.shop.mail import mailer, no_server
 from orchestrator.shop.mail.message import Composer, Message
 from orchestrator.shop.mail.outbox import Outbox
+from orchestrator.shop.mail.smtp import COMMAND_TIMEOUT_S
 from orchestrator.shop.mail.smtp_url import parse_smtp_url
 from order_queue.shop import commands
 from order_queue.shop.mail.outbox_servicer import OutboxServicer
@@ -29,6 +31,7 @@ from tests.support.order_queue import words
 from tests.support.order_queue.harness import Context, Harness
 from utils.observe import bugs
 from utils.pb import outbox_pb2 as pb
+from utils.rpc.errors import Unreachable
 
 DAY_S = 86_400
 OWNER = "owner"
@@ -48,10 +51,12 @@ class Server:
         self.refusals: dict[str, tuple[int, str]] = {}
         self.failed_logins: list[float] = []
         self.recipients: list[str] = []
-        self.accepting_s = 0.0
+        self.rcpt_s = self.accepting_s = 0.0
+        self.contents = 0
+        self.protocol = self
 
     async def connect(self) -> None:
-        await asyncio.sleep(self.greeting_s)
+        await asyncio.wait_for(asyncio.sleep(self.greeting_s), COMMAND_TIMEOUT_S)
         if self.is_down:
             raise ConnectionRefusedError
 
@@ -62,14 +67,22 @@ class Server:
             raise aiosmtplib.SMTPAuthenticationError(code, "no")
 
     async def rcpt(self, recipient: str, **_: object) -> None:
+        await asyncio.sleep(self.rcpt_s)
         if recipient in self.refusals:
             raise aiosmtplib.SMTPRecipientRefused(*self.refusals[recipient], recipient)
         self.recipients.append(recipient)
 
     async def mail(self, *_: object, **__: object) -> None: ...
 
-    async def data(self, _content: bytes, timeout: float = 60) -> None:
+    async def execute_command(self, _data: bytes, timeout: float) -> aiosmtplib.SMTPResponse:
+        return aiosmtplib.SMTPResponse(354, "")
+
+    def write(self, _content: bytes) -> None:
+        self.contents += 1
+
+    async def read_response(self, timeout: float) -> aiosmtplib.SMTPResponse:
         await asyncio.wait_for(asyncio.sleep(self.accepting_s), timeout)
+        return aiosmtplib.SMTPResponse(250, "")
 
     def close(self) -> None: ...
 
@@ -186,6 +199,49 @@ async def test_a_server_that_takes_minutes_to_accept_a_message_gets_it_once(serv
     assert (sorted(server.recipients), queue.states(1)) == (["1", OWNER], {MailState.SENT})
 
 
+@pytest.mark.parametrize("step", ["rcpt_s", "accepting_s"])
+async def test_a_new_leader_does_not_hand_out_a_message_that_is_still_being_sent(server: Server, step: str) -> None:
+    queue = Queue()
+    setattr(server, step, 200)
+    queue.sell(1)
+    async with running(*orchestrators(queue)):
+        await asyncio.sleep(100)
+        queue.consensus.status = dataclasses.replace(queue.consensus.status, term=2)
+        queue.change_leader()
+        async with running(*orchestrators(queue)):
+            await asyncio.sleep(600)
+    assert (server.contents, queue.states(1)) == (2, {MailState.SENT})
+
+
+@pytest.mark.parametrize("is_refused", [False, True])
+async def test_an_orchestrator_that_loses_its_lease_during_a_slow_step_leaves_the_message_to_another(
+    server: Server, is_refused: bool
+) -> None:
+    queue, server.rcpt_s = Queue(), 200
+    link = mock.Mock(wraps=queue)
+    queue.sell(1)
+    async with running(*orchestrators(link)):
+        await asyncio.sleep(10)
+        link.ReportMailer.side_effect = link.PollMail.side_effect = Unreachable("partitioned")
+        async with running(*orchestrators(queue)):
+            await asyncio.sleep(100)
+            link.ReportMailer.side_effect = link.PollMail.side_effect = None
+            server.refusals = {"1": (450, "Greylisted")} if is_refused else {}
+            await asyncio.sleep(100)
+            server.refusals = {}
+            await asyncio.sleep(600)
+    assert (server.contents, queue.states(1)) == (2, {MailState.SENT})
+
+
+async def test_a_very_slow_server_is_reported_and_still_gets_the_mail(server: Server) -> None:
+    queue, server.greeting_s = Queue(), 200
+    queue.sell(1)
+    async with running(*orchestrators(queue)):
+        assert "has not responded yet" in await queue.problem_after(46)
+        assert await queue.problem_after(600) == ""
+    assert queue.states(1) == {MailState.SENT}
+
+
 async def test_the_message_of_an_orchestrator_that_stops_is_sent_by_another(server: Server) -> None:
     queue, server.accepting_s = Queue(), 300
     queue.sell(1)
@@ -218,10 +274,11 @@ async def test_a_corrected_url_replaces_the_problem_while_an_old_orchestrator_st
 
 
 @pytest.mark.parametrize(
-    ("fault", "cause", "within_s"), [({"is_down": True}, "nothing listens", 1), ({"greeting_s": DAY_S}, "respond", 46)]
+    ("fault", "cause", "within_s", "recovery_s"),
+    [({"is_down": True}, "nothing listens", 1, 65), ({"greeting_s": DAY_S}, "respond", 46, COMMAND_TIMEOUT_S)],
 )
 async def test_a_dead_server_is_reported_without_any_message_until_it_recovers(
-    server: Server, fault: dict[str, object], cause: str, within_s: int
+    server: Server, fault: dict[str, object], cause: str, within_s: int, recovery_s: float
 ) -> None:
     queue = Queue()
     vars(server).update(fault)
@@ -230,7 +287,7 @@ async def test_a_dead_server_is_reported_without_any_message_until_it_recovers(
         assert cause in (await queue.status(wait_s=within_s)).problem
         assert cause in await queue.problem_after(120)
         vars(server).update(vars(Server()))
-        assert await queue.problem_after(65) == ""
+        assert await queue.problem_after(recovery_s) == ""
 
 
 @pytest.mark.parametrize("count", [1, 3])
@@ -364,6 +421,14 @@ async def test_an_acknowledgement_outside_the_outbox_is_retried_for_an_hour(
         server.refusals.clear()
         await asyncio.sleep(300)
     assert server.recipients == expected
+
+
+async def test_no_acknowledgement_is_lost_while_it_waits_for_its_turn_at_a_slow_server(server: Server) -> None:
+    sender = mailer.Mailer(Outbox(Queue(), ""), Composer(parse_smtp_url("smtp://mail.example"), SEALER), lambda: SHOP)
+    statement, server.rcpt_s = Statement("Eve", "", "eve@example.org"), 250
+    async with running(*sender.loops(), *(sender.acknowledge("001-041", statement, 0) for _ in range(20))):
+        await asyncio.sleep(20 * 260)
+    assert server.contents == 20
 
 
 async def test_email_resumes_after_a_bug_in_its_loop_and_the_orchestrator_names_the_bug(server: Server) -> None:
