@@ -40,14 +40,18 @@ class FileTable(msgspec.Struct, frozen=True):
     name: str = ""
 
 
-class FileTables(msgspec.Struct, frozen=True):
-    """The tables of a file: one per sheet in a workbook, or one per candidate separator in a text file.
+class GuessedEncoding(msgspec.Struct, frozen=True):
+    """The likeliest encoding of a file that is not in Unicode. `words` show how it reads the non-ASCII characters."""
 
-    `warning` is set if the encoding was guessed.
-    """
+    name: str
+    words: tuple[str, ...]
+
+
+class FileTables(msgspec.Struct, frozen=True):
+    """The tables of a file: one per sheet in a workbook, or one per candidate separator in a text file."""
 
     tables: Sequence[FileTable]
-    warning: str = ""
+    guessed_encoding: GuessedEncoding | None = None
     # The name of a file format that has fixed columns, such as "ONIX". It is empty for other formats.
     layout: str = ""
     # The import preview shows these remarks about the file.

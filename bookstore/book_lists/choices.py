@@ -30,6 +30,8 @@ class Choices(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     counts: Counts | None = None
     # The id of the delivery that the list corrects, or "" if it is a new delivery.
     corrects: str | None = None
+    # The encoding of a text file.
+    encoding: str | None = None
 
     @property
     def names(self) -> set[str]:
@@ -64,4 +66,5 @@ class Choices(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
             values={name: each for name, each in self.values.items() if name not in names} | values,
             counts=newer.counts or (self.counts if keeps_quantities else None),
             corrects=corrects if newer.corrects is None else newer.corrects,
+            encoding=newer.encoding or self.encoding,
         )

@@ -9,14 +9,12 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
-from bookstore.book_lists.cells import BrokenCell, Cell, Row, check_size
+from bookstore.book_lists.cells import Row, check_size
 from bookstore.errors import InvalidInputError
 
 SEPARATORS: Final = ",;\t|"
 _LINE_LENGTH_MAX: Final = 4_000_000
 _SHARED_CELLS: Final = 16_384
-# Matches a byte that could not be decoded.
-_STRAY: Final = re.compile("[\udc80-\udcff]")
 _QUOTED: Final = re.compile(r'"((?:[^"]|"")*)"')
 
 
@@ -82,15 +80,15 @@ class DelimitedRows(Sequence[Row]):
                 # Many programs write tab-separated files without quoting, so a quotation mark can be ordinary text.
                 row = _literal_cells(lines.keep_first())
             width = max(width, len(row))
-            is_plain = not any('="' in line or (not line.isascii() and _STRAY.search(line)) for line in lines.record)
-            yield row if is_plain else list(map(_cell, row))
+            has_wrapper = any('="' in line for line in lines.record)
+            yield list(map(_unwrapped, row)) if has_wrapper else row
 
 
 class _Lines(Iterator[str]):
     """Decodes one line at a time. `record` keeps the current record's lines, so that the lines can be parsed again."""
 
     def __init__(self, data: bytes, encoding: str) -> None:
-        self._text = io.TextIOWrapper(io.BytesIO(data), encoding, "surrogateescape")
+        self._text = io.TextIOWrapper(io.BytesIO(data), encoding)
         self._returned: deque[str] = deque()
         self.record: list[str] = []
 
@@ -125,8 +123,6 @@ def _literal_cells(line: str) -> list[str]:
     return [quoted[1].replace('""', '"') if (quoted := _QUOTED.fullmatch(cell)) else cell for cell in cells]
 
 
-def _cell(cell: str) -> Cell:
-    if _STRAY.search(cell):
-        return BrokenCell(_STRAY.sub("\ufffd", cell), "has a damaged character: type it again")
+def _unwrapped(cell: str) -> str:
     # The wrapper in a cell such as ="0141439793" makes a spreadsheet keep all digits.
     return cell[2:-1] if cell.startswith('="') and cell.endswith('"') and len(cell) > 2 else cell

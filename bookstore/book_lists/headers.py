@@ -16,7 +16,7 @@ from bookstore.book_lists.columns import (
 from bookstore.book_lists.headings import meaning_of
 from bookstore.book_lists.identifiers import is_isbn
 from bookstore.book_lists.layouts import IDENTIFIERS, field_of, find_layout
-from bookstore.book_lists.texts import repair_mojibake, shown
+from bookstore.book_lists.texts import shown
 from bookstore.errors import InvalidInputError
 from utils.domain import spelling
 
@@ -123,7 +123,7 @@ def likely_header(table: FileTable, chosen: Mapping[str, str] = {}) -> tuple[tup
 
 
 def _headings(row: Row) -> list[str]:
-    lines = (cell != "" and spelling.line(repair_mojibake(str(cell)[:_HEADING_LENGTH_MAX])) for cell in row)
+    lines = (cell != "" and spelling.line(str(cell)[:_HEADING_LENGTH_MAX]) for cell in row)
     return [shown(line, _HEADING_LENGTH_MAX) if line else "" for line in lines]
 
 

@@ -22,7 +22,7 @@ from bookstore.book_lists.numbers import DecimalMark, read_number, read_price
 from bookstore.book_lists.problems import CellError
 from bookstore.book_lists.records import Entry, Record
 from bookstore.book_lists.remarks import is_withdrawing
-from bookstore.book_lists.shop_locale import shop_today
+from bookstore.book_lists.shop_time import shop_today
 from utils.domain.money import format_cents
 from utils.domain.order import QUANTITY_MAX
 

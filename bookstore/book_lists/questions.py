@@ -6,11 +6,13 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from bookstore.book_lists.cells import GuessedEncoding
 from bookstore.book_lists.choices import Choices
 from bookstore.book_lists.columns import Column, Header, selector
 from bookstore.book_lists.counts import Counts, counts_of
 from bookstore.book_lists.headings import is_certain, meaning_of
 from bookstore.book_lists.layouts import FIELDS, QUALIFYING
+from bookstore.book_lists.texts import shown
 from bookstore.errors import InvalidInputError
 
 
@@ -30,8 +32,9 @@ _WORDING: Final = {
     "location": _Wording("Are these books for sale?", "offer them, and read “{}” only as their shelf", ""),
     "condition": _Wording("Are these books for sale?", "offer them, and read “{}” only as their condition", ""),
     "delivery": _Wording("Does this list correct an earlier delivery?", "", ""),
+    "encoding": _Wording("Are these words spelled correctly?", "", ""),
 }
-_ORDER: Final = dict.fromkeys(("title", "copies", "price", *FIELDS, *QUALIFYING))
+_ORDER: Final = dict.fromkeys(("encoding", "title", "copies", "price", *FIELDS, *QUALIFYING))
 _TOTALS: Final = {
     Counts.ON_HAND: "take “{}” as a count of the copies on hand",
     Counts.AVAILABLE: "replace the available copies with “{}”",
@@ -109,6 +112,8 @@ class Question(msgspec.Struct, frozen=True):
             options += [f'the default {field}="{value}"' for field, value in answer.defaults.items()]
             if answer.corrects is not None:
                 options.append(f'corrects="{answer.corrects}"')
+            if answer.encoding:
+                options.append(f'encoding="{answer.encoding}"')
             choices.append(f"{' and '.join(options)} to {answer.effect}")
         return f"{self.reason}: choose {', or '.join(choices) or 'a column'}"
 
@@ -121,6 +126,15 @@ def refuse(question: Question) -> None:
     """The `Ask` of a caller that stops at the first question."""
     if not question.is_conditional:
         raise InvalidInputError(str(question), argument="column")
+
+
+def encoding_question(guess: GuessedEncoding) -> Question:
+    """Only a person can tell whether the guess is right. chardet's confidence does not."""
+    reason = (
+        f"the file is not in Unicode, and {guess.name} gives: {', '.join(map(shown, guess.words))}. "
+        "If a letter is wrong, save the file as UTF-8, or specify its encoding"
+    )
+    return Question("encoding", reason, others=[Answer("keep this spelling", encoding=guess.name)])
 
 
 def merged(questions: Sequence[Question], header: Header) -> list[Question]:

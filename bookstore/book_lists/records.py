@@ -16,6 +16,8 @@ _T = TypeVar("_T")
 # copies.
 _PLACEHOLDERS: Final = frozenset({"-", "--", "–", "—", "?", "n/a", "#n/a", "nan", "null", "[]"})
 _WITH_PLACEHOLDERS: Final = frozenset({*DETAIL_FIELDS, "barcode", "sold_on", "first_name", "last_name", "subtitle"})
+# Matches text such as "BrontÃ«", which a spreadsheet saves after it has opened a UTF-8 file in another encoding.
+_GARBLED: Final = re.compile("Ã[¡-º¼-¿‰Ÿœ]|â€")
 
 Entry = tuple[Column, Cell]
 
@@ -75,8 +77,8 @@ class RecordMaker:
         self._layout = layout = header.layout
         self._notes = notes
         self._is_strict = is_strict
-        # Typed text and the shop's own export contain no HTML, so a sequence such as "&amp;" is literal text.
-        self._has_html = not (is_strict or layout.is_own or "id" in header.columns)
+        # Typed text and the shop's own export are taken literally, even a sequence such as "&amp;".
+        self._is_literal = is_strict or layout.is_own or "id" in header.columns
 
     def make(self, number: int, row: Row) -> Record:
         cells: dict[str, list[Entry]] = {}
@@ -85,7 +87,7 @@ class RecordMaker:
             if cell != "" and self._layout.name:
                 cell = self._decoded(role, cell)
             if cell != "" and isinstance(cell, str):
-                cell = self._cleaned(number, role, cell)
+                cell = self._cleaned(role, cell)
             if cell != "" or (cell := self._layout.blanks.get(role, "")):
                 cells.setdefault(role, []).append((column, cell))
         return Record(number, cells, self._notes, is_strict=self._is_strict)
@@ -101,13 +103,11 @@ class RecordMaker:
             return layout.values[role].get(texts.plain(cell).strip().casefold(), cell)
         return cell
 
-    def _cleaned(self, number: int, role: str, text: str) -> str:
-        """Strips markup and repairs encoding damage. Returns "" for a placeholder that means "no value"."""
-        if not text.isascii() and (repaired := texts.repair_mojibake(text)) != text:
-            remark = f"accents were damaged when the file was saved, and are repaired, as in {_quoted(repaired)}"
-            self._notes.add(number, remark, kind="mojibake")
-            text = repaired
-        if self._has_html:
+    def _cleaned(self, role: str, text: str) -> Cell:
+        """Strips markup. Returns "" for a placeholder that means "no value"."""
+        if not self._is_literal:
+            if not text.isascii() and _GARBLED.search(text):
+                return BrokenCell(text, "has garbled accents: type it again")
             # Except in a description, an unclosed tag is probably literal text, as in "The <br> Element".
             is_html = role == "description" or "</" in text
             text = texts.without_html(text) if is_html else texts.without_entities(text)

@@ -24,7 +24,7 @@ from bookstore.book_lists.offers import OfferReader
 from bookstore.book_lists.onix.questions import ask_about_supply
 from bookstore.book_lists.outline import OutlineColumn, describe
 from bookstore.book_lists.problems import FieldsError, Notes, RowProblem
-from bookstore.book_lists.questions import Question, merged, still_open
+from bookstore.book_lists.questions import Question, encoding_question, merged, still_open
 from bookstore.book_lists.records import Record, RecordMaker
 from bookstore.book_lists.remarks import may_withdraw
 from bookstore.book_lists.repeated_rows import Part, added_up
@@ -45,7 +45,6 @@ class BookRows(msgspec.Struct, frozen=True):
     rows: Sequence[BookRow]
     problems: Sequence[RowProblem]
     notes: Sequence[str]
-    is_encoding_guessed: bool = False
     # For each field, the column or default that its values came from, as shown in the preview.
     sources: Mapping[str, str] = {}
     # The name of the recognised layout, such as "Shopify".
@@ -122,7 +121,7 @@ def read_rows(
     choices = choices.updated(given.for_headings(headings))
     default_values = _default_values(choices.defaults)
 
-    questions: list[Question] = []
+    questions = [encoding_question(tables.guessed_encoding)] if tables.guessed_encoding else []
     header = apply_choices(table, row, headings, choices, questions.append)
     check_surroundings(table, header, tables.file_name, choices.columns.keys(), questions.append)
     ask_about_attributes(header, below, given.columns.keys(), questions.append)
@@ -140,8 +139,7 @@ def read_rows(
     found = BookRows(
         rows=sorted(rows, key=lambda book: book.row),
         problems=sorted(misaligned + problems, key=lambda problem: problem.row),
-        notes=[*filter(None, [tables.warning]), *tables.notes, *_header_notes(header, outline), *notes.summary()],
-        is_encoding_guessed=bool(tables.warning),
+        notes=[*tables.notes, *_header_notes(header, outline), *notes.summary()],
         sources=sources,
         layout=tables.layout or header.layout.name,
         currency=shop_currency().code,

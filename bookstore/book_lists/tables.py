@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from bookstore.book_lists.cells import ROWS_MAX, BrokenCell, Cell, FileTable, FileTables, Row, is_empty
 from bookstore.book_lists.delimited import SEPARATORS, DelimitedRows
-from bookstore.book_lists.encodings import decoded_chunks, detect, unicode_encoding
+from bookstore.book_lists.encodings import decoded_chunks, encoding_of, unicode_encoding
 from bookstore.book_lists.json_rows import json_rows
 from bookstore.book_lists.onix.message import declared_encoding, is_xml, read_onix
 from bookstore.book_lists.workbooks.sheets import SIGNATURES, read_workbook
@@ -35,21 +35,21 @@ def read_tables(file: IO[bytes] | Path, encoding: str | None = None) -> FileTabl
 
 def _read(file: IO[bytes], encoding: str | None) -> FileTables:
     head = file.read(_CHUNK_BYTES)
-    detected = unicode_encoding(head)
-    start = head.decode(detected or "utf-8", "replace").lstrip()
-    if is_xml(start):
-        return read_onix(_chunks(file, head, ONIX_BYTES_MAX), encoding or detected or declared_encoding(start))
+    if is_xml(head):
+        encoding = encoding or declared_encoding(head) or unicode_encoding(head)
+        return read_onix(_chunks(file, head, ONIX_BYTES_MAX), encoding)
     content = io.BytesIO()
     content.writelines(_chunks(file, head, BYTES_MAX))
     data = content.getvalue()
     if data.startswith(SIGNATURES):
         return read_workbook(data)
-    encoding, warning = detect(data, encoding)
+    encoding, guessed = encoding_of(data, encoding)
+    start = head.decode(encoding, "replace").removeprefix("\ufeff").lstrip()
     if start.startswith(("[", "{")):
         text = "".join(decoded_chunks([data], encoding)).removeprefix("\ufeff")
         del content, data
-        return FileTables([FileTable(json_rows(text))], warning)
-    return FileTables([FileTable(DelimitedRows(data, encoding, separator)) for separator in SEPARATORS], warning)
+        return FileTables([FileTable(json_rows(text))], guessed)
+    return FileTables([FileTable(DelimitedRows(data, encoding, separator)) for separator in SEPARATORS], guessed)
 
 
 def _chunks(file: IO[bytes], head: bytes, bytes_max: int) -> Iterator[bytes]:

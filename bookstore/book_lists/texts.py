@@ -1,6 +1,5 @@
 """Parses the cells that hold text, years and subjects. The parsers raise CellError."""
 
-import contextlib
 import datetime as dt
 import html
 import html.entities
@@ -24,10 +23,6 @@ _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 # Excel writes a question mark for each letter that the file's encoding cannot represent: "Stanis?aw", "????? ? ???".
 _LOST_LETTER: Final = re.compile(r"(.?)\?([^\W\d_])")
 _LOST_WORDS: Final = re.compile(r"\?[? ]*\?")
-# Wrongly decoded text is repaired only if the result is Western text. This keeps a correct "CAFÉ’S" unchanged.
-_WESTERN_TEXT: Final = re.compile(r"[\x00-\x7f\xa0-\xff\u2010-\u20ac]*")
-# These letters appear when the lead byte of a Western UTF-8 character is decoded as cp1252 or cp1257.
-_LEAD_BYTE: Final = re.compile("[ÂÃâĀĆā]")
 _YEAR: Final = re.compile(r"(?<!\d)(1\d{3}|20\d\d)(?!\d)")
 _COMPACT_DATE: Final = re.compile(r"(1\d{3}|20\d\d)[01]\d(?:[0-3]\d)?")
 _BARE_YEAR: Final = re.compile(r"(?P<minus>-?)(?P<digits>\d{1,4})(?:\.0+)?\s*(?P<bc>bce?)?", re.IGNORECASE)
@@ -86,16 +81,6 @@ def without_html(text: str) -> str:
     text = _LINE_END.sub(lambda found: "\n\n" if found[1] else " ", text)
     text = _BLOCK.sub(lambda found: _BREAKS.get(found[1].lower(), "\n\n"), text)
     return html.unescape(nh3.clean(text.encode(errors="replace").decode(), tags=set()))
-
-
-def repair_mojibake(text: str) -> str:
-    """Repairs mojibake such as "BrontÃ«". Excel produces mojibake when it opens a UTF-8 file in another encoding."""
-    for encoding in ("cp1252", "cp1257") if _LEAD_BYTE.search(text) else ():
-        with contextlib.suppress(UnicodeError):
-            repaired = text.encode(encoding).decode()
-            if _WESTERN_TEXT.fullmatch(repaired):
-                return repaired
-    return text
 
 
 def line(cell: Cell) -> str:

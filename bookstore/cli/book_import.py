@@ -63,7 +63,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     with Shop(database_nodes=nodes, queue_nodes=book_stock.queue_nodes(data_directory, arguments)) as shop:
         rows, preview, has_asked = _clear_preview(shop, arguments, choices)
         _show_sources(rows)
-        _show_preview(rows, preview, limit=None if arguments.all else SHOWN_MAX)
+        _show_preview(preview, limit=None if arguments.all else SHOWN_MAX)
         _check_preview(preview, skip_problems=arguments.skip_problems)
         if not arguments.yes:
             _show_lines("After this import, some orders cannot be filled:", preview.shortages, "red")
@@ -150,6 +150,7 @@ def _choices(arguments: argparse.Namespace) -> Choices:
         values=values,
         counts=arguments.counts,
         corrects=arguments.corrects,
+        encoding=arguments.encoding,
     )
 
 
@@ -157,7 +158,7 @@ def _read(arguments: argparse.Namespace, **options: Any) -> BookRows:
     """Takes the options of `imports.read_list`."""
     try:
         with arguments.file.open("rb") as file:
-            return imports.read_list(file, sheet=arguments.sheet, encoding=arguments.encoding, **options)
+            return imports.read_list(file, sheet=arguments.sheet, **options)
     except OSError as error:
         sys.exit(f"{arguments.file} cannot be read: {error.strerror}")
 
@@ -175,7 +176,6 @@ def _clear_preview(
         _read,
         arguments,
         currency=settings.currency,
-        locale=settings.locale,
         time_zone=settings.time_zone,
         recall=None if arguments.forget else partial(imports.read_memory, shop),
         is_strict=is_strict,
@@ -247,12 +247,8 @@ def _show_lines(heading: str, lines: Sequence[str], style: str) -> None:
         print_first(lines, None, "books")
 
 
-def _show_preview(rows: BookRows, preview: imports.ImportPreview, limit: int | None) -> None:
-    notes = list(preview.notes)
-    if rows.is_encoding_guessed:
-        # The warning about a guessed encoding is always the first note.
-        notes[0] += " (--encoding)"
-    print_first(notes, limit, "notes", indent="")
+def _show_preview(preview: imports.ImportPreview, limit: int | None) -> None:
+    print_first(preview.notes, limit, "notes", indent="")
     print_first(preview.changes, limit, "changes", lambda change: describe_change(change, preview.on_hand))
     console.print(preview.counts())
     for warning in preview.warnings:

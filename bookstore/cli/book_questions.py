@@ -28,6 +28,7 @@ def as_options(rows: BookRows, *, with_counts: bool, is_strict: bool) -> Iterato
             flags = [f"--column {field}={shlex.quote(name)}" for field, name in answer.columns.items()]
             flags += [f"--default {field}={value}" for field, value in answer.defaults.items()]
             flags += [f"--counts {answer.counts}"] if answer.counts else []
+            flags += [f"--encoding {answer.encoding}"] if answer.encoding else []
             if answer.corrects is not None:
                 flags.append(f"--corrects {answer.corrects}" if answer.corrects else "--new-delivery")
             flags += [f"--ignore {shlex.quote(name)}" for name in answer.ignored]

@@ -93,7 +93,7 @@ def orchestrator(shopkeeper: Shopkeeper) -> Iterator[str]:
 def test_an_imported_book_is_sold(shopkeeper: Shopkeeper, orchestrator: str) -> None:
     with httpx.Client(base_url=orchestrator, timeout=60, trust_env=False) as http:
         assert http.get("/books").json()["books"] == []
-        (shopkeeper.folder / "books.csv").write_text(BOOKS, encoding="cp1250")
+        (shopkeeper.folder / "books.csv").write_text(BOOKS, encoding="utf-16")
         assert "2 new" in shopkeeper.run("books", "import", "books.csv")
         assert http.get("/books").json()["books"] == []
         shopkeeper.run("books", "import", "books.csv", "--yes")

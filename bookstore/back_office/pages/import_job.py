@@ -98,7 +98,6 @@ class ImportJob:
                 sheet=options.sheet,
                 encoding=options.encoding,
                 currency=settings.currency,
-                locale=settings.locale,
                 time_zone=settings.time_zone,
                 on_outline=lambda outline: setattr(self, "outline", outline),
                 choices=options.choices,

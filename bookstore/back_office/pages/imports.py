@@ -116,7 +116,8 @@ def preview(job_id: str) -> ResponseReturnValue:
         if job.step == "preview" and is_same_table and not options.forget:
             choices = replace(job.options.choices, defaults=options.choices.defaults)
             choices = functools.reduce(Choices.updated, _posted_choices(job), choices)
-            options = replace(options, choices=choices, forget=job.options.forget)
+            encoding = options.encoding or choices.encoding
+            options = replace(options, encoding=encoding, choices=choices, forget=job.options.forget)
         return _start(job.name, job.content, options)
     except ShopError as error:
         forms.show_error(error)

@@ -13,7 +13,7 @@ from bookstore.book_lists.currencies import shop_currency
 from bookstore.book_lists.encodings import decoded_chunks
 from bookstore.book_lists.onix import product, supply
 from bookstore.book_lists.onix.tags import reference_name, text
-from bookstore.book_lists.shop_locale import shop_today
+from bookstore.book_lists.shop_time import shop_today
 from bookstore.errors import InvalidInputError
 
 COLUMNS: Final = (
@@ -25,20 +25,24 @@ _ANY_PRICE: Final = "Price with or without tax"
 _WITHOUT_TAX: Final = f'excludes tax: if your shop charges no tax, choose price="{_ANY_PRICE}"'
 RECORD_LENGTH_MAX: Final = 16_000_000
 
-_XML: Final = re.compile(r"<(\?xml|!--|!DOCTYPE|[\w:.-]+(\s+[\w:.-]+\s*=|\s*>\s*<))", re.IGNORECASE)
-_DECLARED_ENCODING: Final = re.compile(r"""<\?xml[^>]*\sencoding\s*=\s*["']([\w.:-]+)""")
+_XML: Final = re.compile(rb"<(\?xml|!--|!DOCTYPE|[\w:.-]+(\s+[\w:.-]+\s*=|\s*>\s*<))", re.IGNORECASE)
+# White space, and the bytes of the byte order marks.
+_BEFORE_MARKUP: Final = b" \t\r\n\xef\xbb\xbf\xfe\xff"
+_DECLARED_ENCODING: Final = re.compile(rb"""\s*<\?xml[^>]*\sencoding\s*=\s*["']([\w.:-]+)""")
 _TEST_RECORDS: Final = ("88", "89")
 
 
-def is_xml(start: str) -> bool:
-    return _XML.match(start) is not None
+def is_xml(head: bytes) -> bool:
+    # Markup consists of ASCII characters, which UTF-16 only pads with zeros.
+    return _XML.match(head.replace(b"\0", b"").lstrip(_BEFORE_MARKUP)) is not None
 
 
-def declared_encoding(start: str) -> str:
-    """Returns the encoding that an XML file declares. The file must start with single-byte characters and no BOM."""
-    declared = _DECLARED_ENCODING.match(start)
-    # Some programs declare UTF-16 and then write UTF-8. A file that really is in UTF-16 never reaches this function.
-    return declared[1] if declared and declared[1].lower() != "utf-16" else "utf-8"
+def declared_encoding(head: bytes) -> str:
+    """Returns the encoding that an XML file declares, or "". A byte order mark overrules the declaration."""
+    declared = _DECLARED_ENCODING.match(head)
+    name = declared[1].decode() if declared else ""
+    # Some programs declare UTF-16 and then write UTF-8. In a file that really is in UTF-16, the pattern does not match.
+    return "" if name.lower() == "utf-16" else name
 
 
 def read_onix(chunks: Iterable[bytes], encoding: str) -> FileTables:

@@ -15,7 +15,7 @@ from bookstore.book_lists.currencies import prices_in
 from bookstore.book_lists.memory import Memory, Recall
 from bookstore.book_lists.outline import Outline, outline_of
 from bookstore.book_lists.rows import BookRows, read_rows
-from bookstore.book_lists.shop_locale import shop_in
+from bookstore.book_lists.shop_time import dates_in
 from bookstore.book_lists.tables import read_tables
 from bookstore.shop import storage
 from bookstore.shop.books import catalogue_cache, deliveries, totals
@@ -64,7 +64,6 @@ def read_list(
     choices: Choices | None = None,
     recall: Recall | None = None,
     is_strict: bool = True,
-    locale: str = "en",
     time_zone: str = "",
 ) -> BookRows:
     """Parses a CSV, TSV, Excel, JSON or ONIX file. Raises InvalidInputError if the file as a whole is unusable.
@@ -76,13 +75,14 @@ def read_list(
     must be the shop's: `read_settings(shop).currency`. `on_outline` receives the file's sheets and columns, even if
     the columns are then refused as unclear. `rows.read_rows` explains the other arguments.
 
-    The shop's `locale` suggests the encoding, and its `time_zone` decides which dated prices apply today.
+    Without an `encoding`, a text file that is not in Unicode is a question. The shop's `time_zone` decides which dated
+    prices apply today.
     """
-    with prices_in(currency), shop_in(locale, time_zone):
-        tables = read_tables(file, encoding)
+    given = choices or Choices(columns=columns or {}, defaults=defaults or {})
+    with prices_in(currency), dates_in(time_zone):
+        tables = read_tables(file, encoding or given.encoding)
         if on_outline:
             on_outline(outline_of(tables, sheet))
-        given = choices or Choices(columns=columns or {}, defaults=defaults or {})
         return read_rows(tables, sheet, choices=given, recall=recall, is_strict=is_strict)
 
 

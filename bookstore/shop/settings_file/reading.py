@@ -78,7 +78,7 @@ def _document(file: IO[bytes]) -> dict[str, Any]:
     if len(data) > FILE_BYTES_MAX:
         raise InvalidInputError(f"the file exceeds the limit of {FILE_BYTES_MAX >> 20} MB")
     try:
-        text = re.sub(r"\r\r\n|\r\n?", "\n", data.decode(unicode_encoding(data) or "utf-8"))
+        text = re.sub(r"\r\r\n|\r\n?", "\n", data.decode(unicode_encoding(data)))
     except UnicodeDecodeError as error:
         number = data.count(b"\n", 0, error.start) + 1
         raise InvalidInputError(f"line {number} is not valid UTF-8: save the file with the encoding UTF-8") from None

@@ -59,6 +59,17 @@ def test_unclear_columns_are_corrected_in_the_preview(office: LocalOffice) -> No
     assert office.activity() == [Containing("import", "“list.csv”", "1 new, 0 changed, 0 unchanged")]
 
 
+def test_a_guessed_encoding_is_confirmed_or_replaced(office: LocalOffice) -> None:
+    page = upload(office, "Title,Price,Copies\nLes Misérables,9,1\n".encode("cp1252"))
+    assert "Misérables" in office.post(f"{page.path}/apply").text
+    assert inventory(office) == {}
+    page = answer(office, page, "Keep this spelling")
+    assert page.value("encoding") == "cp1252"
+    assert "Les Misérables" in page.text.partition("Changes")[2]
+    office.submit(office.submit(page, "Update preview", encoding="cp1251"), "Import 1 change")
+    assert set(inventory(office)) == {"Les Misйrables"}
+
+
 def test_the_result_says_if_the_answers_are_not_remembered(
     office: LocalOffice, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -248,11 +248,6 @@ def test_woocommerce_is_read_in_other_languages(header: str, author: str) -> Non
     ]
 
 
-def test_translated_headers_with_damaged_accents_are_recognised() -> None:
-    header = "Typ,Name,Veröffentlicht,Regulärer Preis".encode().decode("cp1252")
-    assert values(read(header, "simple,Kelp,-1,9"), "price_cents", "for_sale") == [(900, False)]
-
-
 def test_the_settings_of_a_wordpress_theme_are_not_a_status() -> None:
     found = read("Type,Name,Published,Regular price,Attribute 1 visible,Meta: sidebar", "simple,Kelp,1,9,0,disabled")
     assert values(found, "for_sale") == [(True,)]

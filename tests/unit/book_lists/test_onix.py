@@ -9,7 +9,7 @@ from unittest import mock
 
 import pytest
 
-from bookstore.book_lists import shop_locale
+from bookstore.book_lists import shop_time
 from bookstore.book_lists.onix import message as onix
 from bookstore.book_lists.tables import BrokenCell, Cell, FileTables, read_tables
 from bookstore.shop.books.imports import read_list
@@ -309,6 +309,6 @@ def test_a_dated_price_follows_the_shops_calendar(time_zone: str, cents: int) ->
     prices = supply(dated("12", "15", "20300317"), dated("9", "14", "20300318"))
     table = "Type,SKU,Name,Published,In stock?,Regular price,Sale price,Date sale price starts\n"
     table += "simple,k,Kelp,1,1,12,9,2030-03-18"
-    with mock.patch.object(shop_locale, "datetime", now=datetime(2030, 3, 17, 18, tzinfo=UTC).astimezone):
+    with mock.patch.object(shop_time, "datetime", now=datetime(2030, 3, 17, 18, tzinfo=UTC).astimezone):
         for text in (message(tag("Product", KELP, prices)), table):
             assert read_list(io.BytesIO(text.encode()), time_zone=time_zone).rows[0].price_cents == cents

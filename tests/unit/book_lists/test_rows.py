@@ -53,7 +53,6 @@ VARIANTS: dict[str, bytes] = {
     "old Mac line ends": CLEAN.replace("\n", "\r").encode(),
     "UTF-16, as Excel saves Unicode text": CLEAN.encode("utf-16"),
     "UTF-16 without a BOM": CLEAN.encode("utf-16-le"),
-    "Windows code page": CLEAN.encode("cp1252"),
     "combining accents": CLEAN.replace("ë", "e\u0308").encode(),
     "a sep= line": b"sep=,\n" + CLEAN.encode(),
     "ISBNs wrapped as formulas": re.sub(r"(97[\d-]+)", r'="\1"', CLEAN).encode(),
@@ -63,7 +62,7 @@ VARIANTS: dict[str, bytes] = {
     ).encode(),
     "German, with titles, empty columns and rows": GERMAN.replace(
         "Gaiman, Neil; Pratchett, Terry", '"Gaiman, Neil; Pratchett, Terry"'
-    ).encode("cp1252"),
+    ).encode(),
     "a workbook": workbook(CLEAN),
     "JSON": msgspec.json.encode(
         [
@@ -109,21 +108,6 @@ def test_messy_variants_give_the_same_books(variant: str) -> None:
 def test_years_as_people_write_them(cell: str, year: int | None) -> None:
     (book,) = read(f"title\tyear\tauthor\tISBN\nSolaris\t{cell}\t–\tn/a\n").rows
     assert (book.year, book.author, book.isbn) == (year, "", "")
-
-
-def test_a_guessed_encoding_is_reported() -> None:
-    assert not read(CLEAN).notes
-    (note,) = read(CLEAN.encode("cp1252")).notes
-    assert "Brontë" in note
-
-
-@pytest.mark.parametrize("encoding", ["cp1252", "cp1257"])
-def test_accents_that_excel_has_damaged_are_repaired(encoding: str) -> None:
-    found = read(CLEAN.encode().decode(encoding))
-    assert [book.author for book in found.rows] == [book.author for book in BOOKS]
-    (note,) = found.notes
-    assert "Brontë" in note
-    assert read("Title,Author\nTHE CAFÉ’S MENU,X\n").rows[0].title == "THE CAFÉ’S MENU"
 
 
 @pytest.mark.parametrize(

@@ -9,10 +9,8 @@ import pytest
 
 from bookstore.book_lists import cells
 from bookstore.book_lists.delimited import SEPARATORS
-from bookstore.book_lists.rows import read_rows
 from bookstore.book_lists.tables import BYTES_MAX, BrokenCell, Row, read_tables
 from bookstore.shop.errors import InvalidInputError
-from tests.support.wording import Containing
 
 
 def rows(text: str, separator: str = ",") -> Sequence[Row]:
@@ -88,33 +86,3 @@ def test_an_oversized_file_is_refused_before_it_is_read(tmp_path: Path) -> None:
         assert tracemalloc.get_traced_memory()[1] < 1_000_000
     finally:
         tracemalloc.stop()
-
-
-def test_the_code_page_of_a_large_file_is_guessed_from_its_accented_lines() -> None:
-    found = read_tables(io.BytesIO(("Kelp,Ann Reed\n" * 20_000 + "Solaris,Stanisław Lem\n").encode("cp1250")))
-    assert found.tables[0].rows[-1] == ["Solaris", "Stanisław Lem"]
-    assert "Stanisław" in found.warning
-
-
-@pytest.mark.parametrize(("encoding", "message"), [("gbk", "byte 1500001 is not valid"), ("zip", "unknown encoding")])
-def test_a_wrong_encoding_is_refused(encoding: str, message: str) -> None:
-    with pytest.raises(InvalidInputError, match=message):
-        read_tables(io.BytesIO(("a" + "书" * 750_000).encode("gbk") + b"\xff\xff"), encoding)
-
-
-@pytest.mark.parametrize(("start", "encoding"), [(b"", None), (b"", "utf-8"), (b"\xef\xbb\xbf", None)])
-def test_a_stray_byte_in_utf8_damages_only_its_cell(start: bytes, encoding: str | None) -> None:
-    text = "Title,Price,Notes\nLe Maître du récif,9,coupé *\nRécit d'été,7,\nLa F*e,8,\n"
-    found = read_rows(read_tables(io.BytesIO(start + text.encode().replace(b"*", b"\xc3")), encoding))
-    assert [row.title for row in found.rows] == ["Le Maître du récif", "Récit d'été"]
-    assert list(map(str, found.problems)) == [Containing("row 4, Title", "“La F\ufffde”", "damaged")]
-
-
-@pytest.mark.parametrize(
-    ("title", "encoding"), [("Les Misérables", "cp1252"), ("吾輩は猫である、こころ、坊っちゃん", "cp932")]
-)
-def test_another_encoding_is_not_taken_for_damaged_utf8(title: str, encoding: str) -> None:
-    data = f"Title,Price\n{title},9\n".encode(encoding)
-    assert read_tables(io.BytesIO(data)).warning.startswith("The file is not in Unicode.")
-    with pytest.raises(InvalidInputError, match="is not valid utf-8"):
-        read_tables(io.BytesIO(data), "utf-8")

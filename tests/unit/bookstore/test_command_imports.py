@@ -24,6 +24,7 @@ def test_each_listed_command_has_its_own_help(name, monkeypatch, capsys):
     [
         ("--help", "argparse", "asyncio grpc rich bookstore.shop"),
         ("orders list", "grpc", "httpx2 numpy openpyxl psycopg flask bookstore.cli.books bookstore.backup"),
+        ("books list", "bookstore.book_lists.encodings", "chardet"),
     ],
 )
 def test_a_command_loads_no_library_that_only_others_need(command, needed, unneeded, tmp_path):
