@@ -80,7 +80,8 @@ ATTRIBUTES: Final = {
 class AddedAttributes(msgspec.Struct, frozen=True, kw_only=True):
     """Declare the field of a new attribute here, as `name: str = ""`. Every struct that holds a book inherits it.
 
-    Those structs declare the other attributes themselves, because their positional arguments are released.
+    Those structs declare the other attributes themselves, because their order is part of stored data: of a book's JSON,
+    and of the digest by which an import recognises a list that it has already applied.
     """
 
 
