@@ -10,9 +10,11 @@ from msgspec.structs import replace
 from bookstore.book_lists.cells import FileTable, Row
 from bookstore.book_lists.choices import QUANTITIES, Choices
 from bookstore.book_lists.columns import (
+    COLUMNS_MAX,
     Column,
     Header,
-    isbn_column,
+    have_different_isbns,
+    isbn_columns,
     layout_columns,
     meaning_of_column,
     named_column,
@@ -22,7 +24,16 @@ from bookstore.book_lists.columns import (
 from bookstore.book_lists.counts import is_recount, may_be_counts
 from bookstore.book_lists.currencies import foreign_currency, shop_currency
 from bookstore.book_lists.headings import Fit, Meaning, currency_of, meaning_of
-from bookstore.book_lists.layouts import DATA, FIELDS, IDENTIFIERS, Layout, field_of, find_layout, is_listed
+from bookstore.book_lists.layouts import (
+    DATA,
+    FIELDS,
+    IDENTIFIERS,
+    TITLE_PARTS,
+    Layout,
+    field_of,
+    find_layout,
+    is_listed,
+)
 from bookstore.book_lists.questions import Answer, Ask, Question, quoted
 from bookstore.book_lists.remarks import is_for_remarks
 from bookstore.book_lists.statuses import status_question, status_role, with_unused_statuses
@@ -73,7 +84,9 @@ def apply_choices(table: FileTable, row: int, headings: Sequence[str], choices: 
         values=decided.by_values,
     )
     _ask_about_foreign_prices(header, ask)
-    header = _with_identifier(header, body, choices.columns, ask)
+    if "isbn" not in decided.settled_fields:
+        header = _with_isbns(header, body, ask)
+    header = _with_identifier(header, body, ask)
     if "copies" not in decided.settled_fields and "received" not in header.columns:
         header = _with_numbers(header, body, choices, ask)
     return with_unused_statuses(header, body, choices.columns, ask)
@@ -113,10 +126,14 @@ def _detect_columns(
     candidates = _candidates(headings, body, layout, taken)
     has_delivery = any(values_of(column, body) for _, column in candidates.get("received", ()))
     for role, found in candidates.items():
-        if field_of(role) not in decided.settled_fields:
+        # Choosing the column of the titles says nothing about their other parts.
+        if (role if role in TITLE_PARTS else field_of(role)) not in decided.settled_fields:
             is_optional = role in defaulted or (role == "copies" and has_delivery)
             columns[role] = _choose(role, columns.get(role, []), found, body, ask, is_optional=is_optional)
 
+    if not (columns.get("title") or "title" in decided.by_role):
+        # A volume or a subtitle alone identifies no book.
+        columns = {role: found for role, found in columns.items() if role not in TITLE_PARTS}
     if "on_hand" in columns:
         # An export's On hand column has its own role only beside another total. On its own, it is the total.
         role = "on_hand" if columns.get("copies") else "copies"
@@ -272,16 +289,30 @@ def _best(role: str, found: _Found, body: Sequence[Row]) -> list[Column]:
     return best
 
 
-def _with_identifier(header: Header, body: Sequence[Row], chosen: Mapping[str, str], ask: Ask) -> Header:
-    """Looks for a column of ISBNs if no heading identifies the books, even if the user has chosen the titles."""
-    found = IDENTIFIERS.intersection(map(field_of, header.columns))
-    needs_isbns = not found or (found <= chosen.keys() and "isbn" not in chosen)
-    if needs_isbns and (column := isbn_column(header.unused(), body)):
-        return replace(header, columns={**header.columns, "isbn": [column]})
-    if found:
+def _with_isbns(header: Header, body: Sequence[Row], ask: Ask) -> Header:
+    """Finds the ISBNs by their values if no heading names them. Asks if columns are about different editions."""
+    named = header.columns_of("isbn", "barcode")
+    unknown = [column for column in header.unused()[:COLUMNS_MAX] if not header.layout.ignores(column.name)]
+    by_values = [] if isbn_columns(named, body) else isbn_columns(unknown, body)
+    rivals = named + by_values
+    if have_different_isbns(rivals, body):
+        ask(Question("isbn", f"the columns {quoted(rivals)} have different ISBNs", rivals))
+        others = {role: columns for role, columns in header.columns.items() if role not in ("isbn", "barcode")}
+        return replace(header, columns={**others, "isbn": rivals[:1]})
+    if by_values:
+        return replace(header, columns={**header.columns, "isbn": header.columns_of("isbn") + by_values})
+    return header
+
+
+def _with_identifier(header: Header, body: Sequence[Row], ask: Ask) -> Header:
+    """Asks for the titles if no column identifies the books."""
+    if IDENTIFIERS.intersection(map(field_of, header.columns)):
         return header
+    reason = "no header row names a column of titles, ISBNs or SKUs"
+    if len(header.headings) == 1:
+        reason += ". If the file should have several columns, save it with commas, semicolons or tabs as the separator"
     titles = suggestions("title", header.unused(), body)[:3]
-    ask(Question("title", "no header row names a column of titles, ISBNs or SKUs", titles, others=()))
+    ask(Question("title", reason, titles, others=()))
     return replace(header, columns={**header.columns, "title": titles[:1]}) if titles else header
 
 

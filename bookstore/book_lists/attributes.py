@@ -1,6 +1,6 @@
 """Reads the attributes that identify and describe a book from a record."""
 
-from bookstore.book_lists import texts
+from bookstore.book_lists import texts, titles
 from bookstore.book_lists.identifiers import ISBN_PREFIXES, NoIsbnError, read_barcode, read_isbn, read_sku
 from bookstore.book_lists.problems import CellError, RowProblem, TooLongError
 from bookstore.book_lists.records import Entry, Record, column_names, parsed
@@ -8,8 +8,11 @@ from bookstore.book_lists.records import Entry, Record, column_names, parsed
 
 def title(record: Record, *, may_shorten: bool) -> str:
     text = record.first("title", texts.name)
+    if text and (volume := record.first("volume", texts.line)):
+        column, _ = record.cells["volume"][0]
+        text = titles.with_volume(text, volume, column.name)
     if text and (subtitle := record.first("subtitle", texts.name)):
-        text, may_shorten = f"{text}: {subtitle}", True
+        text, may_shorten = titles.with_subtitle(text, subtitle), True
     return _limited(record, "title", text, may_shorten=may_shorten)
 
 

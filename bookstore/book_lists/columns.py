@@ -9,9 +9,10 @@ import msgspec
 from bookstore.book_lists import texts
 from bookstore.book_lists.cells import Row
 from bookstore.book_lists.headings import Fit, Meaning, has_phrase, is_certain, meaning_of, words_of
-from bookstore.book_lists.identifiers import is_isbn
+from bookstore.book_lists.identifiers import ISBN_PREFIXES, is_isbn, read_barcode
 from bookstore.book_lists.layouts import DATA, Layout, has_name, is_listed, listed, name_key, status_of
 from bookstore.book_lists.remarks import is_withdrawing
+from bookstore.book_lists.titles import is_volume
 from bookstore.errors import InvalidInputError
 from shop_rules.catalogue import load_catalogue
 
@@ -20,6 +21,7 @@ VALUES_MAX: Final = 20
 # Nobody can be asked about more columns with data than this.
 COLUMNS_MAX: Final = 400
 _HEADINGS_SHOWN: Final = 80
+_ROWS_SAMPLED: Final = 100
 _POSITION: Final = re.compile(r"#(\d{1,4})")
 _PUBLISHED: Final = "published, veroffentlicht, publie, publicado, pubblicato, gepubliceerd"
 _NUMBER: Final = re.compile(r"\D{0,4}\d[\d.,' ]*\D{0,7}")
@@ -112,10 +114,21 @@ def texts_of(column: Column, body: Sequence[Row]) -> list[str]:
     return [texts.plain(row[column.index]).strip() if column.index < len(row) else "" for row in body]
 
 
-def isbn_column(columns: Iterable[Column], body: Sequence[Row]) -> Column | None:
-    """Returns the first column in which at least half of the first values are ISBNs."""
-    values = {column: values_of(column, body[:100]) for column in columns}
-    return next((column for column, each in values.items() if each and 2 * sum(map(is_isbn, each)) >= len(each)), None)
+def isbn_columns(columns: Iterable[Column], body: Sequence[Row]) -> list[Column]:
+    """Returns the columns in which at least half of the first values are ISBNs."""
+    values = {column: values_of(column, body[:_ROWS_SAMPLED]) for column in columns}
+    return [column for column, each in values.items() if each and 2 * sum(map(is_isbn, each)) >= len(each)]
+
+
+def have_different_isbns(columns: Sequence[Column], body: Sequence[Row]) -> bool:
+    """Returns whether the columns disagree in most of the first rows that have several ISBNs."""
+    compared = different = 0
+    for cells in zip(*(texts_of(column, body[:_ROWS_SAMPLED]) for column in columns), strict=True):
+        numbers = [read_barcode(cell) for cell in cells if is_isbn(cell)]
+        isbns = [number for number in numbers if number.startswith(ISBN_PREFIXES)]
+        compared += len(isbns) > 1
+        different += len(set(isbns)) > 1
+    return 2 * different > compared
 
 
 def suggestions(field: str, columns: Iterable[Column], body: Sequence[Row]) -> list[Column]:
@@ -158,6 +171,8 @@ def meaning_of_column(column: Column, body: Sequence[Row]) -> Meaning | None:
         return meaning if any(map(is_withdrawing, values_of(column, body))) else None
     if meaning and (meaning.role, meaning.fit) == ("status", Fit.FALLBACK):
         return meaning if any(map(status_of, values_of(column, body))) else None
+    if meaning and meaning.role == "volume":
+        return meaning if _are_volumes(column, values_of(column, body)) else None
     if meaning is None or meaning.role not in ("year", "copies", "received", "withdrawn", "in_stock", "id"):
         return meaning
     if meaning.fit >= Fit.UNCLEAR or not (values := values_of(column, body)):
@@ -190,6 +205,11 @@ def _meaning_of_values(column: Column, meaning: Meaning, values: Collection[str]
         case "id" if not _are_own_ids(values):
             return Meaning("sku", Fit.FALLBACK)
     return meaning
+
+
+def _are_volumes(column: Column, values: Collection[str]) -> bool:
+    """A heading with a unit, such as "Volume (cm3)", is about a parcel's size."""
+    return is_listed(column.name, DATA.names["volume"]) and 2 * sum(map(is_volume, values)) >= len(values)
 
 
 def _are_own_ids(values: Collection[str]) -> bool:

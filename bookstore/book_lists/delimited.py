@@ -10,12 +10,32 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from bookstore.book_lists.cells import Row, check_size
+from bookstore.book_lists.headings import Fit, meaning_of
 from bookstore.errors import InvalidInputError
 
 SEPARATORS: Final = ",;\t|"
 _LINE_LENGTH_MAX: Final = 4_000_000
 _SHARED_CELLS: Final = 16_384
+_LINES_SEARCHED: Final = 30
+_HEADER_LENGTH_MAX: Final = 2_000
+_LINE: Final = re.compile(r"[^\r\n]+")
+_SIGN: Final = re.compile(r'[^\w "]')
 _QUOTED: Final = re.compile(r'"((?:[^"]|"")*)"')
+
+
+def separators_of(start: str) -> list[str]:
+    """Returns the usual separators, and any other sign that stands between known headings at the start of a file."""
+    separators = list(SEPARATORS)
+    for line in _LINE.findall(start)[:_LINES_SEARCHED]:
+        signs = dict.fromkeys(_SIGN.findall(line))
+        if signs.keys().isdisjoint(SEPARATORS) and len(line) <= _HEADER_LENGTH_MAX:
+            separators += [sign for sign in signs if sign not in separators and _is_header(line.split(sign))]
+    return separators
+
+
+def _is_header(cells: Sequence[str]) -> bool:
+    meanings = filter(None, map(meaning_of, cells))
+    return len({meaning.role for meaning in meanings if meaning.fit is Fit.EXACT}) > 1
 
 
 class DelimitedRows(Sequence[Row]):

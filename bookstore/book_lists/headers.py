@@ -10,12 +10,12 @@ from bookstore.book_lists.columns import (
     Header,
     filled_columns,
     find_heading,
-    isbn_column,
+    isbn_columns,
     layout_columns,
 )
 from bookstore.book_lists.headings import meaning_of
 from bookstore.book_lists.identifiers import is_isbn
-from bookstore.book_lists.layouts import IDENTIFIERS, field_of, find_layout
+from bookstore.book_lists.layouts import IDENTIFIERS, TITLE_PARTS, field_of, find_layout
 from bookstore.book_lists.texts import shown
 from bookstore.errors import InvalidInputError
 from utils.domain import spelling
@@ -118,8 +118,8 @@ def likely_header(table: FileTable, chosen: Mapping[str, str] = {}) -> tuple[tup
     if is_data[index]:
         index -= 1
         headings = [""] * max(map(len, whole))
-    isbns = isbn_column(Header(0, headings, {}).unused(), rows[index + 1 :])
-    return (int(isbns is not None), max(widths)), index, headings
+    isbns = isbn_columns(Header(0, headings, {}).unused(), rows[index + 1 :])
+    return (int(bool(isbns)), max(widths)), index, headings
 
 
 def _headings(row: Row) -> list[str]:
@@ -136,4 +136,4 @@ def _fields(headings: Sequence[str], chosen: Mapping[str, str]) -> set[str]:
         return set()
     roles = {meaning.role for heading in headings if (meaning := meaning_of(heading))}
     roles.update(layout_columns(find_layout(headings), headings))
-    return set(map(field_of, roles)) | {field for field, name in chosen.items() if name}
+    return set(map(field_of, roles.difference(TITLE_PARTS))) | {field for field, name in chosen.items() if name}

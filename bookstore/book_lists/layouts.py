@@ -20,13 +20,15 @@ FIELDS: Final = (
     "title", "author", "isbn", "price", "copies", "received", "year", "subjects", "description", "sku", *TEXT_FIELDS,
     "status", "id",
 )  # fmt: skip
+# These roles extend the title, in this order.
+TITLE_PARTS: Final = ("volume", "subtitle")
 # A user can also choose a column for these roles, which qualify a field.
-QUALIFYING: Final = ("subtitle", "first_name", "sale_price", "currency")
+QUALIFYING: Final = (*TITLE_PARTS, "first_name", "sale_price", "currency")
 IDENTIFIERS: Final = frozenset({"title", "isbn", "sku", "id"})
 _FIELD_OF_ROLE: Final = {
     "barcode": "isbn", "barcode_kind": "isbn", "sale_price": "price", "sale_starts": "price", "sale_ends": "price",
     "tracker": "copies", "withdrawn": "status", "in_stock": "status", "sold_on": "status", "remarks": "status",
-    "first_name": "author", "last_name": "author", "on_hand": "copies", "subtitle": "title",
+    "first_name": "author", "last_name": "author", "on_hand": "copies", "subtitle": "title", "volume": "title",
 }  # fmt: skip
 
 

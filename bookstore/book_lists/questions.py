@@ -26,6 +26,7 @@ class _Wording(NamedTuple):
 
 _WORDING: Final = {
     "title": _Wording("Which column has the titles?", "take the titles from “{}”", "import no titles"),
+    "isbn": _Wording("Which column has the ISBNs of your books?", "take the ISBNs from “{}”", "import no ISBNs"),
     "price": _Wording("Which prices do you sell at?", "sell at the prices in “{}”", "import no prices"),
     "copies": _Wording("What do the quantities mean?", "set the stock to “{}”", "import no quantities"),
     "status": _Wording("Which books are for sale?", "let “{}” take books off sale", "ignore this"),
@@ -84,7 +85,8 @@ class Question(msgspec.Struct, frozen=True):
         """Returns the columns that the answer rules out. One with an unknown heading may still hold another field."""
         if not answer.columns:
             return ()
-        recognised = [column.name for column in self.columns if meaning_of(column.name)]
+        # A column of ISBNs is recognised by its values.
+        recognised = [column.name for column in self.columns if meaning_of(column.name) or self.field == "isbn"]
         return tuple(name for name in recognised if name not in answer.names)
 
     def _answers(self, name: str, with_counts: bool) -> Iterator[Answer]:

@@ -7,6 +7,7 @@ from typing import Final, TypeVar
 from bookstore.book_lists import texts
 from bookstore.book_lists.cells import BrokenCell, Cell, Row
 from bookstore.book_lists.columns import Column, Header
+from bookstore.book_lists.layouts import TITLE_PARTS
 from bookstore.book_lists.problems import CellError, Notes, RowProblem
 from shop_rules.catalogue.attributes import DETAIL_FIELDS
 
@@ -15,7 +16,7 @@ _T = TypeVar("_T")
 # These texts mean "no value", but only in the roles listed below. Elsewhere, "?" can be a title, and "-" can mean 0
 # copies.
 _PLACEHOLDERS: Final = frozenset({"-", "--", "–", "—", "?", "n/a", "#n/a", "nan", "null", "[]"})
-_WITH_PLACEHOLDERS: Final = frozenset({*DETAIL_FIELDS, "barcode", "sold_on", "first_name", "last_name", "subtitle"})
+_WITH_PLACEHOLDERS: Final = frozenset({*DETAIL_FIELDS, "barcode", "sold_on", "first_name", "last_name", *TITLE_PARTS})
 # Matches text such as "BrontÃ«", which a spreadsheet saves after it has opened a UTF-8 file in another encoding.
 _GARBLED: Final = re.compile("Ã[¡-º¼-¿‰Ÿœ]|â€")
 

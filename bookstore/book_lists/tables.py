@@ -8,7 +8,7 @@ from typing import IO, Final
 from msgspec.structs import replace
 
 from bookstore.book_lists.cells import ROWS_MAX, BrokenCell, Cell, FileTable, FileTables, Row, is_empty
-from bookstore.book_lists.delimited import SEPARATORS, DelimitedRows
+from bookstore.book_lists.delimited import DelimitedRows, separators_of
 from bookstore.book_lists.encodings import decoded_chunks, encoding_of, unicode_encoding
 from bookstore.book_lists.json_rows import json_rows
 from bookstore.book_lists.onix.message import declared_encoding, is_xml, read_onix
@@ -49,7 +49,8 @@ def _read(file: IO[bytes], encoding: str | None) -> FileTables:
         text = "".join(decoded_chunks([data], encoding)).removeprefix("\ufeff")
         del content, data
         return FileTables([FileTable(json_rows(text))], guessed)
-    return FileTables([FileTable(DelimitedRows(data, encoding, separator)) for separator in SEPARATORS], guessed)
+    tables = [FileTable(DelimitedRows(data, encoding, separator)) for separator in separators_of(start)]
+    return FileTables(tables, guessed)
 
 
 def _chunks(file: IO[bytes], head: bytes, bytes_max: int) -> Iterator[bytes]:

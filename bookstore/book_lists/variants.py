@@ -8,12 +8,12 @@ from bookstore.book_lists import texts
 from bookstore.book_lists.cells import BrokenCell, Row
 from bookstore.book_lists.columns import Column, Header, texts_of
 from bookstore.book_lists.headings import meaning_of
-from bookstore.book_lists.layouts import is_listed
+from bookstore.book_lists.layouts import TITLE_PARTS, is_listed
 from bookstore.book_lists.records import Entry, Record, RecordMaker
 from shop_rules.catalogue.attributes import TEXT_FIELDS
 
 # A variant inherits its product's value for each of these roles, unless the variant has its own value.
-_INHERITED: Final = ("author", "year", "subjects", "description", *TEXT_FIELDS)
+_INHERITED: Final = (*TITLE_PARTS, "author", "year", "subjects", "description", *TEXT_FIELDS)
 # These roles can be filled from a product option or attribute with a matching name, such as "Author".
 _FROM_OPTIONS: Final = ("author", "isbn", "barcode", "year", "subjects", *TEXT_FIELDS)
 # A row that has no value for any of these roles is not an item: it only adds an image to its product.

@@ -33,7 +33,8 @@ _MEANINGS: Final = {"none": "Do not import", "values": "Not for sale, or used"} 
     name: label for name, label in _LABELS.items() if name != "copies"
 } | {
     "received": "Copies to add", Counts.ON_HAND: "Copies counted on hand", Counts.AVAILABLE: "Copies available",
-    "subtitle": "Subtitle", "first_name": "Author's first name", "sale_price": "Sale price", "currency": "Currency",
+    "volume": "Volume", "subtitle": "Subtitle", "first_name": "Author's first name", "sale_price": "Sale price",
+    "currency": "Currency",
 }  # fmt: skip
 _DEFAULTED: Final = ("price", "copies", "received", "condition", "format", "language", "location")
 # A short list is ready within this time, so its preview appears without a progress page.

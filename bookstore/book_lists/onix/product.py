@@ -9,6 +9,7 @@ from xml.etree.ElementTree import Element, tostring
 import pycountry
 
 from bookstore.book_lists.onix.tags import text, texts, with_code
+from bookstore.book_lists.titles import with_subtitle
 from utils.domain.order import TITLE_LENGTH_MAX
 
 # ONIX code list 5 uses these codes for ISBN-13, GTIN-13 and ISBN-10.
@@ -84,9 +85,8 @@ def _title(detail: Element) -> str:
     title = _title_text(own) or next(filter(None, map(_title_text, elements)), "")
     if title and (part := text(own, "PartNumber")) and not title.endswith(part):
         title = f"{title}, {part}"
-    subtitle = text(own, "Subtitle")
-    whole = f"{title}{' ' if title.endswith(('?', '!', ':')) else ': '}{subtitle}"
-    return whole if title and subtitle not in title and len(whole) <= TITLE_LENGTH_MAX else title
+    whole = with_subtitle(title, text(own, "Subtitle"))
+    return whole if title and len(whole) <= TITLE_LENGTH_MAX else title
 
 
 def _title_text(element: Element) -> str:

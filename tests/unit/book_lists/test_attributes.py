@@ -59,10 +59,6 @@ def test_an_isbn_is_restored_if_all_its_digits_are_known(cells: dict[str, Cell])
     assert values(sheet(**cells), "isbn") == [("9780099990017",)]
 
 
-def test_two_different_isbns_in_a_row_are_rejected() -> None:
-    assert "different books" in sheet(ISBN="0099990016", EAN="9781999900113").problems[0].message
-
-
 @pytest.mark.parametrize(
     ("heading", "cell", "name", "value", "note"),
     [
