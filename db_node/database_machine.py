@@ -103,13 +103,7 @@ Recorded = tuple[OrderDecision | None, ...]
 Result = WriteResult | None | tuple[Vote, ...] | tuple[Acknowledgement, ...] | EventHistory | Epoch | Recorded
 
 COMMAND: Format[Command] = Format("a command of the database", Command, version=7)
-
-
-def encode(command: Command) -> bytes:
-    """Encodes in the oldest possible format version, so that nodes not yet upgraded can read the primary's commands."""
-    if isinstance(command, Transact):
-        return COMMAND.encode(command, version=7 if command.cause else 5)
-    return COMMAND.encode(command, version=6 if isinstance(command, Restock) and command.refund_id else 4)
+encode = COMMAND.encode
 
 
 class _State(msgspec.Struct):

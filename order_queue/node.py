@@ -3,7 +3,7 @@
 A servicer's command passes these parts in turn:
 
     Replica          encodes it, and turns Raft's errors into RPC errors
-    UpgradeGate      refuses a command whose format is not active yet
+    UpgradeGate      raises an old shop to the floor level, and refuses a command whose format is not active yet
     GatedNode        refuses everything while a store is known to have lost data
     consensus        replicates it, and then applies it on every node:
     ObservedMachine  copies the state at an exact log index, so that an audit can compare the replicas
@@ -99,7 +99,7 @@ class QueueNode(Service):
             log.warning("DB_NODES is not set, so this node cannot notice that a store has lost its data")
         gated = GatedNode(self.consensus, self._check.gate, gates_reads=True) if self._check else self.consensus
         self._node = UpgradeGate(gated, self.machine, config, has_witnesses=self._check is not None)
-        add_servicers(self._server, self._node, MemberServicer(self.consensus))
+        self._server.report_problem(self._node.problem)
         self._before_write = self._check.before_recording if self._check else None
         # This PostgreSQL connection is for reads. The recorder has a separate connection, so long writes do not delay
         # reads.
@@ -113,6 +113,7 @@ class QueueNode(Service):
             log.warning("TEXT_KEY is missing, so reasons, tracking links and discount codes are stored unencrypted")
         self._server.report_problem(texts.problem)
         self._server.report_keys(texts.fingerprints)
+        add_servicers(self._server, self._node, MemberServicer(self.consensus, texts.fingerprints))
         replica = Replica(
             self._node,
             self.machine,

@@ -76,7 +76,7 @@ class QueueReplica(ABC, Generic[_Command_contra]):
         """Returns the command's entry in the log."""
 
     @abstractmethod
-    async def order_for_log(self, order: QueuedOrder, context: CallContext) -> QueuedOrder:
+    def order_for_log(self, order: QueuedOrder) -> QueuedOrder:
         """Returns a new order as the active format level stores it, for example with encrypted texts."""
 
     @abstractmethod

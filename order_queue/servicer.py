@@ -54,7 +54,7 @@ class QueueServicer(StatusServicer):
         history = packed_history_from_proto(request.story)
         delivery = validation.delivery(request.delivery)
         limits = None if is_owner else validation.unpaid_limits(request)
-        order = await self._replica.order_for_log(order, context)
+        order = self._replica.order_for_log(order)
         command = commands.Enqueue(order, fingerprint, self._bounds, history, delivery, limits)
         deadline = poll_deadline(request.wait_ms, context)
         record = await self._register(order.order_id, command, context)

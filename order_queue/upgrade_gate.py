@@ -10,12 +10,30 @@ stale value only makes it write an older format.
 | A node returns without its data. | It gets the log or a snapshot, in the active formats. | `status`, as for any loss |
 | Payment returns without its data. | It starts at the first level, and polls. | `status`, as for any loss |
 | The whole queue loses its data. | The witnesses restore the level before the shop opens. | `status`, as for any loss |
-| Payment is ahead, as after release 1.1. | The queue follows once all its nodes can. | `status` |
 | An old release starts after the level rose. | It exits at the new format, and changes nothing. | its exit reason |
+
+No command is written below the floor level. A leader that finds a lower level first raises it with the same entry, and
+without the owner. Release 1.5 reads the floor, so the shop can still return to it.
+
+| what happens below the floor | the result |
+|---|---|
+| The followers run release 1.5, at level 15 or 16. | They apply the activation like one of their own. |
+| A node of release 1.5 leads. | It writes at the old level, and this release follows. |
+| The leader dies around the activation. | The entry is committed or not. No command of the floor precedes it. |
+| A member is slow or down. | The leader waits for MEMBER_TIMEOUT_S, and continues without it. |
+| A member runs release 1.0 or 1.1. | The leader refuses all commands, and `status` names the member. |
+| Such a member was down, and returns. | It exits at the activation, and changes nothing. |
+| A member lacks a peer's TEXT_KEY. | The leader refuses too, because the floor starts the encryption of texts. |
+| Payment is behind the queue, or ahead of it. | It follows at its next poll. It is never above the floor. |
+| The database or PostgreSQL has a lower level. | The witnesses' next round raises it. |
+| They have a higher level, or a store has lost data. | The witnesses come first, so the activation hides no loss. |
+| An old backup is restored, or the shop is new. | It starts at the newest level. |
+| The shop returns to release 1.5. | That release finds a finished upgrade. |
 """
 
 import asyncio
 import contextlib
+from collections.abc import Mapping
 from typing import Any, Final
 
 from order_queue.config import QueueConfig
@@ -29,8 +47,9 @@ from utils.raft.consensus import Consensus, ConsensusStatus
 from utils.raft.io.service_errors import raft_errors
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.dispatch import CallContext
-from utils.rpc.errors import FailedPrecondition, PermissionDenied, ServiceError
-from utils.storage.format_levels import NEWEST_LEVEL
+from utils.rpc.errors import FailedPrecondition, ServiceError
+from utils.storage.format_levels import FLOOR_LEVEL, NEWEST_LEVEL
+from utils.witnesses import HaltedError
 
 log = get_logger()
 
@@ -53,6 +72,9 @@ class UpgradeGate(upgrade_pb2_grpc.UpgradeServiceServicer):
         self._machine = machine
         self._config = config
         self._has_witnesses = has_witnesses
+        # Concurrent commands share one check of the members.
+        self._floor_lock = asyncio.Lock()
+        self._floor_problem = ""
         self.changed = node.changed
         self.read_barrier = node.read_barrier
 
@@ -60,8 +82,12 @@ class UpgradeGate(upgrade_pb2_grpc.UpgradeServiceServicer):
     def status(self) -> ConsensusStatus:
         return self._node.status
 
+    def problem(self) -> str:
+        """See `RpcServer.report_problem`."""
+        return self._floor_problem if self.status.ready and self._machine.active_level < FLOOR_LEVEL else ""
+
     async def propose(self, command: bytes, *, timeout_s: float) -> Any:
-        """Raises FailedPrecondition if the command's version is not active."""
+        """Raises FailedPrecondition if the command's version is not active, and RaftError."""
         version = command[0]
         # A follower or a new leader may not have applied the activation yet, so a refusal needs a linearizable read.
         needs_read = version > self._machine.active_level or self._is_new_shop()
@@ -72,14 +98,8 @@ class UpgradeGate(upgrade_pb2_grpc.UpgradeServiceServicer):
     async def GetActiveLevel(
         self, request: pb.GetActiveLevelRequest, context: CallContext
     ) -> pb.GetActiveLevelResponse:
-        written = request.written_level
-        if written and context.caller is not None and context.caller.service != ORDER_EXECUTOR:
-            raise PermissionDenied("only the executors may report what payment has written")
         with raft_errors():
-            # The earlier release cannot read payment's data, so staying at its level would only withhold features.
-            if written > await self._read_level() and not await self._own_obstacles(written):
-                await activate(self._node, self._machine, written)
-        return pb.GetActiveLevelResponse(active_level=self._machine.active_level)
+            return pb.GetActiveLevelResponse(active_level=await self._read_level())
 
     async def CheckMembers(self, request: pb.CheckMembersRequest, context: CallContext) -> pb.CheckMembersResponse:
         with raft_errors():
@@ -99,25 +119,34 @@ class UpgradeGate(upgrade_pb2_grpc.UpgradeServiceServicer):
         if self._is_new_shop():
             # Concurrent first calls may each propose the activation, which is idempotent.
             await activate(self._node, self._machine)
+        if self._machine.active_level < FLOOR_LEVEL:
+            await self._raise_to_floor()
         return self._machine.active_level
 
     def _is_new_shop(self) -> bool:
-        if self._has_witnesses or self._machine.last_command != 0:
-            return False
-        # A Raft log of release 1.0 may have no command either, but it has the founding id 0.
-        return getattr(self._node.status, "founding_id", None) != 0
+        return not self._has_witnesses and self._machine.last_command == 0
+
+    async def _raise_to_floor(self) -> None:
+        """Raises HaltedError if that would harm a member, or another RaftError."""
+        async with self._floor_lock:
+            if self._machine.active_level >= FLOOR_LEVEL:
+                return
+            problem = _floor_problem(await upgrades.describe_members(ORDER_QUEUE, self._config.peers.values()))
+            if problem and problem != self._floor_problem:
+                log.error("the shop's formats cannot be upgraded", why=f"this node {problem}")
+            self._floor_problem = problem
+            if problem:
+                raise HaltedError(f"The order queue's leader {problem}")
+            await activate(self._node, self._machine, FLOOR_LEVEL)
 
     async def _obstacles(self, level: int) -> list[str]:
         found = await asyncio.gather(
-            self._own_obstacles(level),
+            upgrades.find_obstacles(ORDER_QUEUE, self._config.peers.values(), level),
             upgrades.find_obstacles(DB_NODE, self._config.db_nodes, level),
             upgrades.find_obstacles(ORDER_EXECUTOR, self._config.order_executor, level),
             self._payment_obstacles(level),
         )
         return [obstacle for obstacles in found for obstacle in obstacles]
-
-    async def _own_obstacles(self, level: int) -> list[str]:
-        return await upgrades.find_obstacles(ORDER_QUEUE, self._config.peers.values(), level)
 
     async def _payment_obstacles(self, level: int) -> list[str]:
         if not self._config.order_executor:
@@ -129,3 +158,24 @@ class UpgradeGate(upgrade_pb2_grpc.UpgradeServiceServicer):
             except ServiceError:
                 return ["the executors could not check payment"]
         return list(found.obstacles)
+
+
+def _floor_problem(members: Mapping[str, upgrades.Description]) -> str:
+    """Returns why the shop must stay below the floor, as the rest of a sentence about the leader, or ""."""
+    if earlier := upgrades.earlier_members(members, FLOOR_LEVEL):
+        return (
+            f"accepts no changes, because a release before 1.2 runs on {', '.join(sorted(earlier))}. "
+            "Make a backup, stop the whole shop, and then start the new release (docs/operate/upgrading.md)."
+        )
+    keys = {
+        name: member.text_keys.fingerprints
+        for name, member in members.items()
+        if not isinstance(member, ServiceError) and member.HasField("text_keys")
+    }
+    encrypting = {known[0] for known in keys.values() if known}
+    if lacking := [name for name, known in keys.items() if not encrypting <= set(known)]:
+        return (
+            f"accepts no changes, because a TEXT_KEY of its peers is missing on {', '.join(sorted(lacking))}. "
+            "Give every node the same keys (docs/operate/security.md)."
+        )
+    return ""

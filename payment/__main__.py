@@ -30,7 +30,7 @@ with no_garbage_collection():
     from utils.rpc.detours import Origin
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
-    from utils.storage.format_levels import FIRST_LEVEL, Stored, level_of, version_at
+    from utils.storage.format_levels import FIRST_LEVEL, Stored, version_at
     from utils.tasks import Service
     from utils.two_phase_commit.io.journal import Journal, JournalledParticipant
     from utils.two_phase_commit.io.process import start_participant
@@ -91,14 +91,11 @@ async def _start_alone(config: PaymentConfig, server: RpcServer, stack: contextl
 
 
 async def _follow_level(config: PaymentConfig, journal: Journal, participant: JournalledParticipant[Charge]) -> None:
-    async def written_level() -> int:
-        return level_of(Stored.PAYMENT_JOURNAL, await participant.ask(lambda: journal.version))
-
     async def adopt_level(level: int) -> None:
         await participant.ask(lambda: journal.migrate(version_at(level, Stored.PAYMENT_JOURNAL)))
 
     async with contextlib.aclosing(ClusterChannel(config.order_executor)) as executors:
-        await LevelFollower(executors=executors, written_level=written_level, adopt_level=adopt_level).run()
+        await LevelFollower(executors=executors, adopt_level=adopt_level).run()
 
 
 async def _exit_on_error(event: str, work: Callable[[], Awaitable[None]]) -> None:

@@ -16,32 +16,24 @@ _RETRY_S: Final = 1.0
 
 @dataclass(frozen=True, kw_only=True)
 class LevelFollower:
-    """Polls the queue through the executors. Both functions may raise ServiceError."""
+    """Polls the queue through the executors."""
 
     executors: StubChannel
-    # Returns the level of the formats that payment has written.
-    written_level: Callable[[], Awaitable[int]]
-    # Starts to write the formats of a level. Idempotent.
+    # Starts to write the formats of a level. Idempotent, and may raise ServiceError.
     adopt_level: Callable[[int], Awaitable[None]]
 
     async def run(self) -> None:
-        """Continues at the newest level too, because only the polls tell a lost queue without witnesses of a level."""
-
         async def step() -> float | None:
-            is_in_step = await self.poll()
-            return None if is_in_step else _RETRY_S
+            return None if await self.poll() else _RETRY_S
 
         await repeat("following the format level", step, every_s=POLL_S)
 
     async def poll(self) -> bool:
-        """Returns False if the poll failed, or if the queue is behind payment."""
-        relay = UpgradeRelayServiceStub(self.executors)
+        """Returns False if the poll failed."""
         try:
-            written = await self.written_level()
-            active = await active_level(relay, written_level=written, timeout_s=CHECK_TIMEOUT_S) or written
-            if active > written:
-                await self.adopt_level(active)
+            level = await active_level(UpgradeRelayServiceStub(self.executors), timeout_s=CHECK_TIMEOUT_S)
+            await self.adopt_level(level)
         except ServiceError:
             # The old formats stay correct, and `status` reports the service that is down.
             return False
-        return active >= written
+        return True

@@ -83,11 +83,6 @@ SNAPSHOT: Final[Format[_State]] = Format("a snapshot of payment", _State, versio
 LIMIT_VERSION: Final = 3
 
 
-def encode(command: Command) -> bytes:
-    """Encodes in the oldest possible format version, so that nodes not yet upgraded can read the leader's commands."""
-    return COMMAND.encode(command, version=LIMIT_VERSION if isinstance(command.change, LimitPayments) else 2)
-
-
 class PaymentMachine:
     """One node's copy of the journal, as a utils.raft StateMachine.
 

@@ -20,7 +20,7 @@ from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
 from utils.raft.consensus import Consensus
 from utils.rpc.channel import StubChannel
 from utils.rpc.errors import FailedPrecondition, ServiceError
-from utils.storage.format_levels import FIRST_LEVEL, Stored, level_of
+from utils.storage.format_levels import Stored, level_of
 from utils.two_phase_commit.io.journal import StoredRecords
 from utils.two_phase_commit.io.journal_capture import STILL_REBUILDING
 from utils.two_phase_commit.io.replica import ReplicatedRecords
@@ -80,13 +80,8 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
 
     async def follow_level(self, executors: StubChannel) -> None:
         """Sets the journal's limit once its format is active. Run it while this node leads."""
-        self._levels = LevelFollower(
-            executors=executors, written_level=self._written_level, adopt_level=self._adopt_level
-        )
+        self._levels = LevelFollower(executors=executors, adopt_level=self._adopt_level)
         await self._levels.run()
-
-    async def _written_level(self) -> int:
-        return await self.ask(lambda: _LIMIT_LEVEL if self._machine.retention.payments_max else FIRST_LEVEL)
 
     async def _adopt_level(self, level: int) -> None:
         if level >= _LIMIT_LEVEL and not self._machine.retention.payments_max:
@@ -110,4 +105,4 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
         return self.records.in_doubt()
 
     async def _propose(self, change: payment_machine.Change) -> Any:
-        return await self._replicate(payment_machine.encode(payment_machine.Command(self._gateway, change)))
+        return await self._replicate(payment_machine.COMMAND.encode(payment_machine.Command(self._gateway, change)))

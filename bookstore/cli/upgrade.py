@@ -66,10 +66,7 @@ async def needs_finishing(queue: Sequence[str]) -> bool:
     """Raises FailedPrecondition if a member that is down or not upgraded prevents it, or another ServiceError."""
     async with contextlib.aclosing(ClusterChannel(queue)) as channel:
         stub = UpgradeServiceStub(channel)
-        level = await active_level(stub, timeout_s=_TIMEOUT_S)
-        if level is None:
-            raise FailedPrecondition("a node of the order queue runs an earlier release")
-        if level >= NEWEST_LEVEL:
+        if await active_level(stub, timeout_s=_TIMEOUT_S) >= NEWEST_LEVEL:
             return False
         found = await stub.CheckMembers(CheckMembersRequest(level=NEWEST_LEVEL), timeout=_TIMEOUT_S)
     if found.obstacles:

@@ -1,4 +1,4 @@
-"""Finds out whether a local shop has been live, and its name, without any of its processes.
+"""Finds out whether a local shop has been live, its name and its format level, without any of its processes.
 
 The live marker usually says so. Without it, the logs of the database and the queue are replayed, because the shop may
 come from an earlier release or from a backup, or its launcher may have been killed. Either store suffices.
@@ -39,6 +39,7 @@ from utils.raft.core.messages import EntryKind
 from utils.raft.io.snapshots import SnapshotSchedule
 from utils.raft.io.storage import FileStorage, StoredState
 from utils.raft.state_machine import StateMachine
+from utils.storage.format_levels import FLOOR_LEVEL
 from utils.storage.formats import FormatTooNewError
 
 
@@ -52,6 +53,13 @@ async def has_been_live(data_directory: Path) -> bool:
 async def name(data_directory: Path) -> str:
     """Returns the default name if the settings are lost or cannot be read."""
     return _settings_in(await _database_values(data_directory)).name
+
+
+async def is_below_floor(data_directory: Path) -> bool:
+    """Whether the queue has data, and a start would raise its format level."""
+    machine = ShopMachine()
+    await _replay(data_directory, ORDER_QUEUE, machine)
+    return machine.last_command != 0 and machine.active_level < FLOOR_LEVEL
 
 
 async def _database_has_been_live(data_directory: Path) -> bool:

@@ -186,7 +186,6 @@ class Shop:
             change=msgspec.json.encode(change).decode(),
             operator=operator,
             wait_ms=max(0, int(wait_s * 1_000)),
-            knows_timelines=True,
         )
         try:
             return self.run_for_order(self.changes.ChangeOrder, request, timeout=wait_s + _CHANGE_TIMEOUT_S)

@@ -169,7 +169,7 @@ class BlockingOrderQueue:
     def change(self, order_id: str, change: msgspec.Struct, *, timeout_s: float) -> OrderRecord:
         """Makes a customer's change (shop_rules/changes). Raises FailedPrecondition if the order refuses it."""
         text = msgspec.json.encode(change).decode()
-        request = change_pb2.ChangeOrderRequest(order_id=order_id, change=text, knows_timelines=True)
+        request = change_pb2.ChangeOrderRequest(order_id=order_id, change=text)
         return self._opened(self._run(self._changes.ChangeOrder(request, timeout=timeout_s)).record)
 
     def _run(self, call: Coroutine[Any, Any, _Response]) -> _Response:

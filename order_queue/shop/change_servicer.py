@@ -42,58 +42,44 @@ class OrderChanger:
         self._machine = replica.machine
 
     async def change(
-        self,
-        order_id: str,
-        change: Change,
-        operator: str = "",
-        context: CallContext | None = None,
-        *,
-        known_format: int = 0,
+        self, order_id: str, change: Change, operator: str = "", context: CallContext | None = None
     ) -> commands.Changed:
         """Makes the change. `context` is None for background work.
 
-        `known_format` is the version that the caller knows. Raises NotFound, FailedPrecondition if the change is
-        refused, ResourceExhausted if the queue is full, and RuleFailed.
+        Raises NotFound, FailedPrecondition if the change is refused, ResourceExhausted if the queue is full, and
+        RuleFailed.
         """
         await self._replica.confirm_leadership(context)
-        if self._replica.encrypts_texts:
-            change = self._replica.texts.seal_change(change, order_id)
+        if isinstance(change, Erase):
+            # The caller may not have seen the order's discount code.
+            change = EraseAll()
+        change = self._replica.texts.seal_change(change, order_id)
         while True:
             record, is_archived = await self._current(order_id)
-            change = self._fitted(change, record)
             at_ms = now_ms()
-            version = max(self._machine.format, known_format)
+            cause = Cause(record.changed_index + 1, at_ms, operator, self._machine.next_level)
             with _rule_errors(record, change):
                 change.check(record)
-                if not self._has_effect(record, change, Cause(record.changed_index + 1, at_ms, operator, version)):
+                if not self._has_effect(record, change, cause):
                     return commands.Changed(record, is_new=False)
             bounds = None if change.is_always_accepted else self._replica.bounds
             out_of_memory = self._machine.out_of_memory()
             if out_of_memory and not change.is_always_accepted:
                 raise queue_full(out_of_memory)
-            starts_timelines = self._machine.format < log_format.TIMELINES <= version
             with _rule_errors(record, change):
                 archived = change.logged(record) if is_archived else None
-                command = commands.ChangeOrder(order_id, change, at_ms, operator, bounds, archived, starts_timelines)
-                logged = log_format.as_logged(command, record, version)
-                self._machine.dry_run(archived or record, log_format.encode(logged))
-            match await self._replica.propose(logged, context):
+                command = commands.ChangeOrder(order_id, change, at_ms, operator, bounds, archived)
+                self._machine.dry_run(archived or record, log_format.encode(command))
+            match await self._replica.propose(command, context):
                 case commands.Full() as full:
                     raise queue_full(full)
-                case commands.ChangeRefused(refused, cause):
-                    raise _refusal(known(order_id, refused), cause)
-                case commands.Changed(after) if log_format.is_incomplete(logged, after):
-                    with partly_done():
-                        return await self.change(order_id, change, operator, context, known_format=known_format)
+                case commands.ChangeRefused(refused, why):
+                    raise _refusal(known(order_id, refused), why)
                 case commands.Changed() as result:
                     if result.is_new:
                         log.info("order changed", order_id=order_id, change=change.name, operator=operator)
                     return result
             # The order was evicted after it was read, so the next command must carry its record.
-
-    def erasure(self) -> Erase:
-        """Returns the most thorough erasure of the active format level."""
-        return EraseAll() if self._machine.active_level >= EraseAll.since else Erase()
 
     async def until_settled(self, record: OrderRecord, deadline: float) -> OrderRecord:
         """Waits until the executors have closed the order's bill, refunded it and restocked it. Raises Unavailable."""
@@ -105,17 +91,6 @@ class OrderChanger:
                 self._replica.leading_term()
             await self._replica.wakeups.wait(completion_of(record.order_id), remaining_s(deadline))
         return record
-
-    def _fitted(self, change: Change, record: OrderRecord) -> Change:
-        """Returns the kind of erasure that the order needs, and any other change as it is."""
-        has_code = record.order is not None and record.order.discount_code != ""
-        if type(change) is Erase and has_code:
-            # Clients of release 1.0 know no EraseAll.
-            return self.erasure()
-        if type(change) is EraseAll and not has_code:
-            # The caller may have seen a code that is stored only with the address. Erase needs no newer format.
-            return Erase()
-        return change
 
     def _has_effect(self, record: OrderRecord, change: Change, cause: Cause) -> bool:
         """Compares plain texts, because a repeated one may be stored in another form. Raises ChangeRefusedError."""
@@ -164,9 +139,7 @@ class ChangeServicer(ShopServicer, change_pb2_grpc.ChangeServiceServicer):
         if not callers or (context.caller is not None and context.caller.service not in callers):
             raise PermissionDenied(f"only the {change.by.name.lower()} may make the change {change.name}")
         operator = validation.required_text("operator", request.operator) if change.by is Role.OWNER else ""
-        # Only releases before 1.0 rely on this. The gate refuses a later version that is not active.
-        known_format = max(change.since, log_format.TIMELINES if request.knows_timelines else 0)
-        result = await self._changer.change(order_id, change, operator, context, known_format=known_format)
+        result = await self._changer.change(order_id, change, operator, context)
         record = await self._changer.until_settled(result.record, deadline)
         return pb.ChangeOrderResponse(record=self._replica.message_of(record, with_delivery=True), is_new=result.is_new)
 

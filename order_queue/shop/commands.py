@@ -43,7 +43,7 @@ class ChangeOrder(msgspec.Struct, frozen=True, tag="ChangeOrder", omit_defaults=
     bounds: Bounds | None = None
     # The record from PostgreSQL, if the queue has evicted the order.
     archived: OrderRecord | None = None
-    # True if the caller's version keeps timelines. From this command on, every change is added to its order's.
+    # Only logs below level 17 have it. From this command on, every change is added to its order's timeline.
     starts_timelines: bool = False
 
 

@@ -28,7 +28,7 @@ from shop_rules.record.order_record import OrderRecord, Sent
 from shop_rules.record.order_states import ChangeRefusedError
 from utils.domain.order_result import OrderState
 from utils.domain.shop_identity import ALL_POSITIONS
-from utils.storage.format_levels import FIRST_LEVEL
+from utils.storage.format_levels import FIRST_LEVEL, FLOOR_LEVEL
 
 # A state within both limits, about 2,000 orders, takes only milliseconds to encode as a flat snapshot.
 _FLAT_PAGES_MAX: Final = 100
@@ -56,8 +56,6 @@ class ShopMachine(RetainedOrders):
         self.last_command: int | None = 0
         # Whether that command only activated a format level.
         self.is_activation_last = False
-        # Release 1.1 wrote paged snapshots before their level was active, and such a state may not fit in a flat one.
-        self._was_paged = False
 
     def apply(self, index: int, command: bytes) -> commands.CommandResult:
         decoded, version, opens_ledger = log_format.decode(command)
@@ -93,7 +91,7 @@ class ShopMachine(RetainedOrders):
     def dry_run(self, record: OrderRecord, command: bytes) -> None:
         """Applies a change to a copy of the state that has only this order, and raises whatever `apply` raises."""
         copy = ShopMachine()
-        copy.format = self.format
+        copy.format = self.next_level
         copy.test_below = self.test_below
         copy.ledger = self.ledger.copy()
         copy._keep(record)
@@ -109,8 +107,7 @@ class ShopMachine(RetainedOrders):
         """Implements utils.raft.state_machine.Capturing."""
         captured = self._captured()
         is_small = len(captured.pages) <= _FLAT_PAGES_MAX and self.memory.peak_bytes <= _FLAT_PEAK_BYTES_MAX
-        may_page = self._was_paged or self.active_level >= snapshot_format.PAGED_SINCE
-        return captured.encode_paged if may_page and not is_small else captured.encode_flat
+        return captured.encode_flat if is_small else captured.encode_paged
 
     def restore(self, snapshot: bytes) -> None:
         """Raises FormatTooNewError, without changing the state, if a later version wrote the snapshot."""
@@ -121,7 +118,6 @@ class ShopMachine(RetainedOrders):
         self.format = state.format
         self.skipped = state.skipped
         self.last_command = None
-        self._was_paged = snapshot_format.is_paged(snapshot)
         self._reload(state.ended, pages, state.unrecorded, state.forgotten)
         self.queue.restore(state.pending)
 
@@ -146,6 +142,11 @@ class ShopMachine(RetainedOrders):
     @property
     def active_level(self) -> int:
         return max(self.format, FIRST_LEVEL)
+
+    @property
+    def next_level(self) -> int:
+        """The level at which a new command is applied, because the leader first raises a lower one to the floor."""
+        return max(self.format, FLOOR_LEVEL)
 
     @property
     def is_live(self) -> bool:

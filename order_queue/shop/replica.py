@@ -9,7 +9,7 @@ from order_queue.shop import commands, log_format
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records.archive_keeper import ArchiveKeeper, CatchingUpError
 from order_queue.shop.records.record_store import STORE_ERRORS, RecordStore
-from order_queue.shop.texts import ENCRYPTS_SINCE, TextCipher
+from order_queue.shop.texts import TextCipher
 from order_queue.wakeups import Wakeups
 from shop_rules.convert import order_record_to_proto
 from shop_rules.record.order_record import OrderRecord
@@ -17,7 +17,6 @@ from utils.domain.order import QueuedOrder
 from utils.observe.logging import get_logger
 from utils.pb import order_queue_pb2
 from utils.raft.consensus import Consensus
-from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import Unavailable
 from utils.storage.postgres import Outage
 
@@ -28,7 +27,7 @@ class RecordLost(Unavailable):
     """PostgreSQL responds, but lacks an evicted order or its latest change. Only a backup can bring that back."""
 
 
-class Replica(QueueReplica[log_format.LoggedCommand]):
+class Replica(QueueReplica[commands.Command]):
     """The replica that all of a node's servicers share."""
 
     machine: ShopMachine
@@ -65,25 +64,16 @@ class Replica(QueueReplica[log_format.LoggedCommand]):
     def keeper(self) -> ArchiveKeeper | None:
         return None if self.awaits_postgres() else self._configured_keeper
 
-    @property
-    def encrypts_texts(self) -> bool:
-        """False while an earlier release can return, because it would hand the ciphertext to its callers."""
-        return self.texts.has_key and self.machine.format >= ENCRYPTS_SINCE
-
     def message_of(self, record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
         return order_record_to_proto(self.texts.open_record(record), with_delivery=with_delivery)
 
-    async def order_for_log(self, order: QueuedOrder, context: CallContext) -> QueuedOrder:
-        if order.discount_code and self.texts.has_key and not self.encrypts_texts:
-            # A new leader may still have to get the level from its log, or from the witnesses.
-            await self.confirm_leadership(context)
-        order = log_format.with_edition_of(self.machine.active_level, order)
-        return self.texts.seal_order(order) if self.encrypts_texts else order
+    def order_for_log(self, order: QueuedOrder) -> QueuedOrder:
+        return self.texts.seal_order(log_format.with_edition_of(self.machine.next_level, order))
 
     def open_record(self, record: OrderRecord) -> OrderRecord:
         return self.texts.open_record(record)
 
-    def encode(self, command: log_format.LoggedCommand) -> bytes:
+    def encode(self, command: commands.Command) -> bytes:
         return log_format.encode(command)
 
     async def read_archived(self, order_id: str) -> OrderRecord:

@@ -1,6 +1,6 @@
 """The two layouts of the queue's snapshots (docs/reference/formats.md).
 
-- A flat snapshot is one `QueueState`. A small state is written like this, and so is any state below level 16.
+- A flat snapshot is one `QueueState`. A small state is written like this.
 - A paged snapshot is a sequence of compressed parts: the `QueueState` without its collections, slices of those, and the
   pages of completed orders. One msgpack call for a large state would hold the GIL long enough to cause an election.
 """
@@ -51,7 +51,7 @@ SNAPSHOT: Format[QueueState] = Format("a snapshot of the order queue", QueueStat
 
 # Nodes of these versions can read a layout until the log has a newer command. Only such a command sets `skipped`.
 _FLAT_SINCE: Final = 14
-PAGED_SINCE: Final = 16
+_PAGED_SINCE: Final = 16
 # This follows the version byte of a paged snapshot. No msgpack value begins with it.
 _PAGED_MARK: Final = b"\xc1"
 # A part's kind and length.
@@ -89,7 +89,7 @@ class CapturedState:
 
     def encode_paged(self) -> bytes:
         output = io.BytesIO()
-        output.write(bytes([max(PAGED_SINCE, self.state.format)]) + _PAGED_MARK)
+        output.write(bytes([max(_PAGED_SINCE, self.state.format)]) + _PAGED_MARK)
         for kind, data in self._parts():
             output.write(_PART_HEADER.pack(kind, len(data)))
             output.write(data)

@@ -3,8 +3,8 @@
 Erasure cannot rewrite the log or a backup, so those should hold only ciphertext. The state machine only copies and
 compares these texts, and needs no key. No peer is called, so a slow or unavailable one changes nothing.
 
-- Until an upgrade is finished, texts are stored unencrypted, because an earlier release may have to serve them.
-- A node without a key stores them unencrypted too, and reports that as a problem.
+- A shop below level 17 has unencrypted texts. It stays there while its nodes' keys differ (upgrade_gate.py).
+- A node without a key stores them unencrypted, and reports that as a problem.
 - `status` compares the fingerprints of the nodes' keys, so it finds a wrong key before its node leads.
 - A node that cannot decrypt the queue's ciphertext returns UNREADABLE, and logs an error. The stored text stays.
 - Clients of release 1.1 encrypt with the addresses' key. A node without that key returns their ciphertext unchanged,
@@ -26,8 +26,6 @@ from utils.witnesses import fingerprint
 
 log = get_logger()
 
-# The format level that must be active before the queue encrypts.
-ENCRYPTS_SINCE: Final = 17
 _T = TypeVar("_T")
 # It tells the queue's ciphertext from a client's. `is_sealed` accepts both.
 _OWN_PREFIX: Final = f"{SEALED_PREFIX}queue/"
@@ -58,10 +56,12 @@ class TextCipher:
         )
 
     def seal_change(self, change: _T, order_id: str) -> _T:
+        if not self.has_key:
+            return change
         return with_personal_texts(change, lambda text: text if is_sealed(text) else self._seal(text, order_id))
 
     def seal_order(self, order: QueuedOrder) -> QueuedOrder:
-        if not order.discount_code:
+        if not (order.discount_code and self.has_key):
             return order
         return replace(order, discount_code=self._seal(order.discount_code, order.order_id))
 

@@ -39,7 +39,7 @@ from utils.pb.witness_pb2_grpc import WitnessServiceStub
 from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError
 from utils.rpc.errors import ServiceError
-from utils.storage.format_levels import NEWEST_LEVEL
+from utils.storage.format_levels import FLOOR_LEVEL, NEWEST_LEVEL
 from utils.tasks import Tasks
 from utils.witnesses import ABSTAINS, ACCEPTABLE, KEY, POSTGRES, WITNESS_TIMEOUT_S, Gate, problem_of
 
@@ -151,8 +151,8 @@ class CrossCheck:
             self.identity = rules.identity_of(heard)
         findings += rules.about_key(self.identity, self.key)
         is_open = not findings and not self._must_wait(heard, unreachable)
-        if is_open:
-            # A queue without orders can be replaced without a finding.
+        # A queue without orders can be replaced without a finding. UpgradeGate raises a shop that is below the floor.
+        if is_open and self.identity.format_level >= FLOOR_LEVEL:
             await self.restore_level()
         if is_open and DB_NODE in heard:
             if self.on_new_shop and self.machine.last_command == 0 and rules.is_first_start(heard, self.machine):
@@ -170,9 +170,10 @@ class CrossCheck:
         return verdict, heard
 
     async def restore_level(self) -> None:
-        """Returns a queue that has lost its log to the shop's format level. Raises RaftError."""
+        """Returns a queue that has lost its log to the shop's format level, or to the floor. Raises RaftError."""
+        level = max(self.identity.format_level, FLOOR_LEVEL)
         # The activation of a later release's level would crash every node.
-        await activate(self.node, self.machine, min(self.identity.format_level, NEWEST_LEVEL))
+        await activate(self.node, self.machine, min(level, NEWEST_LEVEL))
 
     async def collect(self, *, with_all_orders: bool = False) -> tuple[dict[str, pb.Marks], list[str]]:
         """Returns the marks by store, and the stores that are unreachable. Payment is never waited for.

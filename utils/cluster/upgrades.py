@@ -1,6 +1,6 @@
 """What the services share to finish an upgrade. order_queue/upgrade_gate.py describes the protocol."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping, Sequence
 from typing import Final, Protocol, runtime_checkable
 
 from utils.cluster.node_status import ask_each
@@ -18,10 +18,12 @@ from utils.rpc.errors import FailedPrecondition, PermissionDenied, ServiceError,
 from utils.storage.format_levels import FINISH_COMMAND, FIRST_LEVEL, NEWEST_LEVEL, Stored, level_of
 
 # Releases up to 1.1 lack these services. With mutual TLS, a node denies the methods that it does not know.
-FROM_EARLIER_RELEASE: Final = (Unimplemented, PermissionDenied)
+_WITHOUT_LEVELS: Final = (Unimplemented, PermissionDenied)
 MEMBER_TIMEOUT_S: Final = 2.0
-# `find_obstacles` has two rounds, and a call that causes it also has to find a node.
+# `describe_members` has two rounds, and a call that causes it also has to find a node.
 CHECK_TIMEOUT_S: Final = 3 * MEMBER_TIMEOUT_S
+
+Description = pb.DescribeMemberResponse | ServiceError
 
 
 @runtime_checkable
@@ -35,21 +37,22 @@ class _Reconfigurable(Protocol):
 
 
 class MemberServicer(MemberServiceServicer):
-    def __init__(self, node: object = None) -> None:
-        """`node` is the process's member of its cluster, whichever engine it uses."""
+    def __init__(self, node: object = None, text_keys: Sequence[str] | None = None) -> None:
+        """`node` is the process's member of its cluster, on any engine. `text_keys` are fingerprints."""
         self._node = node
+        self._text_keys = None if text_keys is None else pb.TextKeys(fingerprints=text_keys)
 
     async def DescribeMember(
         self, request: pb.DescribeMemberRequest, context: CallContext
     ) -> pb.DescribeMemberResponse:
-        response = pb.DescribeMemberResponse(readable_level=NEWEST_LEVEL)
+        response = pb.DescribeMemberResponse(readable_level=NEWEST_LEVEL, text_keys=self._text_keys)
         if isinstance(self._node, _Reconfigurable) and self._node.status.ready:
             response.members.update({member.node_id: member.address for member in self._node.members})
         return response
 
 
-async def find_obstacles(cluster: str, addresses: Collection[str], level: int) -> list[str]:
-    """Names each member that does not confirm that it reads `level`.
+async def describe_members(cluster: str, addresses: Collection[str]) -> dict[str, Description]:
+    """Returns each member's response, by its name.
 
     A leader's list of members replaces `addresses`, because nodes may have been added or removed since.
     """
@@ -60,31 +63,34 @@ async def find_obstacles(cluster: str, addresses: Collection[str], level: int) -
             names |= {address: node_id for node_id, address in response.members.items()}
     names = names or {address: f"{cluster} at {address}" for address in addresses}
     responses |= await _describe(sorted(names.keys() - responses.keys()))
-    obstacles = []
-    for address, name in names.items():
-        if _is_earlier(responses[address], level):
-            obstacles.append(f"{name} runs an earlier release")
-        elif isinstance(responses[address], ServiceError):
-            obstacles.append(f"{name} does not respond")
+    return {name: responses[address] for address, name in names.items()}
+
+
+def earlier_members(members: Mapping[str, Description], level: int) -> list[str]:
+    """Returns the names of the members that respond, and cannot read `level`."""
+    return [name for name, description in members.items() if _is_earlier(description, level)]
+
+
+async def find_obstacles(cluster: str, addresses: Collection[str], level: int) -> list[str]:
+    """Names each member that does not confirm that it reads `level`."""
+    members = await describe_members(cluster, addresses)
+    earlier = earlier_members(members, level)
+    silent = [name for name, it in members.items() if isinstance(it, ServiceError) and name not in earlier]
+    obstacles = [f"{name} runs an earlier release" for name in earlier]
+    obstacles += [f"{name} does not respond" for name in silent]
     return sorted(obstacles)
 
 
-async def active_level(
-    stub: UpgradeServiceStub | UpgradeRelayServiceStub, *, timeout_s: float, written_level: int = 0
-) -> int | None:
-    """Asks the queue or an executor. Returns None if it runs a release without levels. Raises ServiceError."""
-    request = pb.GetActiveLevelRequest(written_level=written_level)
-    try:
-        response = await stub.GetActiveLevel(request, timeout=timeout_s)
-    except FROM_EARLIER_RELEASE:
-        return None
+async def active_level(stub: UpgradeServiceStub | UpgradeRelayServiceStub, *, timeout_s: float) -> int:
+    """Asks the queue or an executor. Raises ServiceError."""
+    response = await stub.GetActiveLevel(pb.GetActiveLevelRequest(), timeout=timeout_s)
     return response.active_level
 
 
 async def require_active(queue: UpgradeServiceStub, stored: Stored, version: int) -> None:
     """Call this before writing the version. Raises FailedPrecondition if it is not active, or another ServiceError."""
     needed = level_of(stored, version)
-    if needed > FIRST_LEVEL and needed > (await active_level(queue, timeout_s=CHECK_TIMEOUT_S) or FIRST_LEVEL):
+    if needed > FIRST_LEVEL and needed > await active_level(queue, timeout_s=CHECK_TIMEOUT_S):
         raise not_finished()
 
 
@@ -94,7 +100,7 @@ def not_finished() -> FailedPrecondition:
     )
 
 
-async def _describe(addresses: Collection[str]) -> dict[str, pb.DescribeMemberResponse | ServiceError]:
+async def _describe(addresses: Collection[str]) -> dict[str, Description]:
     async def ask(node: StubChannel) -> pb.DescribeMemberResponse:
         stub = MemberServiceStub(node)
         return await stub.DescribeMember(pb.DescribeMemberRequest(), timeout=MEMBER_TIMEOUT_S)
@@ -102,7 +108,7 @@ async def _describe(addresses: Collection[str]) -> dict[str, pb.DescribeMemberRe
     return dict(zip(addresses, await ask_each(addresses, ask), strict=True))
 
 
-def _is_earlier(response: pb.DescribeMemberResponse | ServiceError, level: int) -> bool:
+def _is_earlier(response: Description, level: int) -> bool:
     if isinstance(response, ServiceError):
-        return isinstance(response, FROM_EARLIER_RELEASE)
+        return isinstance(response, _WITHOUT_LEVELS)
     return response.readable_level < level

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from utils.pb import order_queue_pb2 as utils_dot_pb_dot_order__queue__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15utils/pb/change.proto\x12\x0c\x62ookstore.v1\x1a\x1autils/pb/order_queue.proto\"r\n\x12\x43hangeOrderRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x0e\n\x06\x63hange\x18\x02 \x01(\t\x12\x10\n\x08operator\x18\x03 \x01(\t\x12\x0f\n\x07wait_ms\x18\x04 \x01(\r\x12\x17\n\x0fknows_timelines\x18\x05 \x01(\x08\"P\n\x13\x43hangeOrderResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\x12\x0e\n\x06is_new\x18\x02 \x01(\x08\x32\x63\n\rChangeService\x12R\n\x0b\x43hangeOrder\x12 .bookstore.v1.ChangeOrderRequest\x1a!.bookstore.v1.ChangeOrderResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15utils/pb/change.proto\x12\x0c\x62ookstore.v1\x1a\x1autils/pb/order_queue.proto\"p\n\x12\x43hangeOrderRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x0e\n\x06\x63hange\x18\x02 \x01(\t\x12\x10\n\x08operator\x18\x03 \x01(\t\x12\x0f\n\x07wait_ms\x18\x04 \x01(\rJ\x04\x08\x05\x10\x06R\x0fknows_timelines\"P\n\x13\x43hangeOrderResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\x12\x0e\n\x06is_new\x18\x02 \x01(\x08\x32\x63\n\rChangeService\x12R\n\x0b\x43hangeOrder\x12 .bookstore.v1.ChangeOrderRequest\x1a!.bookstore.v1.ChangeOrderResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,9 +33,9 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'utils.pb.change_pb2', _glob
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_CHANGEORDERREQUEST']._serialized_start=67
-  _globals['_CHANGEORDERREQUEST']._serialized_end=181
-  _globals['_CHANGEORDERRESPONSE']._serialized_start=183
-  _globals['_CHANGEORDERRESPONSE']._serialized_end=263
-  _globals['_CHANGESERVICE']._serialized_start=265
-  _globals['_CHANGESERVICE']._serialized_end=364
+  _globals['_CHANGEORDERREQUEST']._serialized_end=179
+  _globals['_CHANGEORDERRESPONSE']._serialized_start=181
+  _globals['_CHANGEORDERRESPONSE']._serialized_end=261
+  _globals['_CHANGESERVICE']._serialized_start=263
+  _globals['_CHANGESERVICE']._serialized_end=362
 # @@protoc_insertion_point(module_scope)

@@ -1,6 +1,6 @@
 """The stored formats that a shop may write at each format level (docs/reference/formats.md).
 
-A shop has one active level, which only rises. A program reads the formats of every level here, but writes only those of
+A shop has one active level, which only rises. A program reads the formats of every level here, but writes none above
 the active one, so the previous release can return until the upgrade is finished.
 """
 
@@ -56,11 +56,13 @@ LEVELS: Final[dict[int, dict[Stored, int]]] = {
     },
     # Release 1.1.
     16: {Stored.RAFT_SNAPSHOT: 2, Stored.PAYMENT_JOURNAL: 6, Stored.PAYMENT_COMMANDS: 3},
-    # Releases 1.2 and 1.3. The queue encrypts texts with its own key (order_queue/shop/texts.py).
+    # Release 1.2. The queue encrypts texts with its own key (order_queue/shop/texts.py).
     17: {Stored.INVOICE_EDITION: 3},
 }
 FIRST_LEVEL: Final = min(LEVELS)
 NEWEST_LEVEL: Final = max(LEVELS)
+# The queue writes no lower level, and raises an older shop to this one by itself. The previous release must read it.
+FLOOR_LEVEL: Final = 17
 
 
 def version_at(level: int, stored: Stored) -> int:

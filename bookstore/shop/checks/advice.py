@@ -139,7 +139,7 @@ async def _about_upgrade(channel: StubChannel, command: FormatCommand) -> list[A
         level = await active_level(UpgradeServiceStub(channel), timeout_s=TIMEOUT_S)
     except ServiceError:
         return []
-    if level is not None and level >= NEWEST_LEVEL:
+    if level >= NEWEST_LEVEL:
         return []
     finish = command("upgrade", "finish")
     return [Advice(f"The upgrade is not finished. Once every process runs this release and works, run `{finish}`.")]

@@ -36,12 +36,9 @@ class Eraser:
     async def erase_old(self, after_days: float) -> None:
         archive = self._replica.configured_archive
         assert archive is not None
-        erasure = self._changer.erasure()
-        # Orders whose codes cannot be erased yet would be listed again and again, in place of the others.
-        with_codes = isinstance(erasure, EraseAll)
-        due = await archive.erasable(after_days * _DAY_S, _ORDERS_MAX, self._machine.test_below, with_codes=with_codes)
+        due = await archive.erasable(after_days * _DAY_S, _ORDERS_MAX, self._machine.test_below)
         for order_id in due:
             # A lost record and a failed rule have their own alarms, and must not hold up the erasure of other orders.
             # An order that has changed since it was written to PostgreSQL may need its data again.
             with contextlib.suppress(RecordLost, RuleFailed, FailedPrecondition):
-                await self._changer.change(order_id, erasure)
+                await self._changer.change(order_id, EraseAll())

@@ -47,7 +47,7 @@ class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         return await list_orders(self._replica, request, context)
 
     async def SumEntries(self, request: pb.SumSalesRequest, context: CallContext) -> pb.SumEntriesResponse:
-        sums = await self._sum_entries(list(request.boundaries_ms), context, may_open=True)
+        sums = await self._sum_entries(list(request.boundaries_ms), context)
         return pb.SumEntriesResponse(sums=[fields_of(one) for one in sums])
 
     async def ReopenPeriod(self, request: pb.ReopenPeriodRequest, context: CallContext) -> pb.ReopenPeriodResponse:
@@ -59,8 +59,7 @@ class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         return pb.ReopenPeriodResponse(was_closed=was_closed)
 
     async def SumSales(self, request: pb.SumSalesRequest, context: CallContext) -> pb.SumSalesResponse:
-        # An earlier back office calls this during an upgrade, when opening the ledger would stop the older nodes.
-        sums = await self._sum_entries(list(request.boundaries_ms), context, may_open=False)
+        sums = await self._sum_entries(list(request.boundaries_ms), context)
         has_real_money = self._machine.test_below > 0 or not all(one.is_simulated for one in sums)
         sales = sales_from(one for one in sums if one.is_simulated != has_real_money)
         return pb.SumSalesResponse(sales=[fields_of(sale) for sale in sales])
@@ -101,15 +100,14 @@ class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
             next=page[-1] if len(keys) > len(page) else "",
         )
 
-    async def _sum_entries(self, boundaries: list[int], context: CallContext, *, may_open: bool) -> list[EntrySum]:
+    async def _sum_entries(self, boundaries: list[int], context: CallContext) -> list[EntrySum]:
         if not 2 <= len(boundaries) <= _BOUNDARIES_MAX or boundaries != sorted(boundaries):
             raise InvalidArgument(f"boundaries_ms must be 2 to {_BOUNDARIES_MAX} ascending times")
         await self._replica.confirm_leadership(context)
-        ledger = self._machine.ledger
         now = now_ms()
         # A change that is already on its way, or comes from a leader with a slow clock, then counts in a later period.
         ended_ms = max((boundary for boundary in boundaries if boundary <= now), default=0)
-        if ended_ms > ledger.closed_before_ms and (may_open or ledger.is_open):
+        if ended_ms > self._machine.ledger.closed_before_ms:
             await self._replica.propose(commands.ClosePeriod(ended_ms), context)
         # A pending order has no entries.
         unarchived = await _unarchived(self._replica, context, with_pending=False)

@@ -231,16 +231,16 @@ class RecordStore:
             incarnation=incarnation,
         )
 
-    async def erasable(self, age_s: float, count: int, test_below: int = 0, *, with_codes: bool = False) -> list[str]:
+    async def erasable(self, age_s: float, count: int, test_below: int = 0) -> list[str]:
         """Returns the ids of orders whose personal data is due for erasure.
 
-        These orders are more than `age_s` seconds old, and the shop no longer needs their personal data. With
-        `with_codes`, they include erased orders that still have a discount code. Each call looks for those on the next
-        page of the table, and starts over after the last one.
+        These orders are more than `age_s` seconds old, and the shop no longer needs their personal data. They
+        include erased orders that still have a discount code. Each call looks for those on the next page of the table,
+        and starts over after the last one.
         """
         values = {"age_s": age_s, "count": count, "test_below": test_below, "again": [TO_ERASE_AGAIN]}
         rows = await self._query(_ERASABLE, values)
-        if with_codes and len(rows) < count:
+        if len(rows) < count:
             rows += await self._next_with_codes(values, count - len(rows))
         return list(dict.fromkeys(row["order_id"] for row in rows))
 

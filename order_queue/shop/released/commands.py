@@ -1,14 +1,14 @@
-"""Up to format 13, each change to an order had a command of its own. This module converts them to and from ChangeOrder.
+"""Up to format 13, each change to an order had a command of its own. This module converts them to ChangeOrder.
 
 Each tag and field name is part of the on-disk format, and must never change.
 """
 
-from typing import Any, Final
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
 
-from order_queue.shop.commands import Bounds, ChangeOrder
+from order_queue.shop.commands import Bounds, ChangeOrder, ClosePeriod, Enqueue
 from shop_rules.billing import bill_events
 from shop_rules.billing.bill_events import BillEvent
 from shop_rules.billing.bookings import Booking
@@ -151,25 +151,6 @@ Change = (
 # These changes are accepted even if the queue is full.
 AlwaysAccepted = ChangeBill | AddBooking | FinishMail | SendLink | AddWithdrawal
 
-# The fields that format 13 has in each event and booking.
-_FIELDS: Final = {
-    "opened": "session_id url due_at_ms",
-    "not_opened": "reason is_repeat",
-    "received": "amount_cents session_id payment_id",
-    "expired": "session_id",
-    "refund_reported": "state refund_id provider_id amount_cents detail payment_id obstacle",
-    "disputed": "dispute_id state amount_cents",
-    "restocked": "refund_id",
-    "noticed": "key text",
-    "cancel": "",
-    "refund": "key operator reason restock copies amount_cents",
-    "repaid": "refund_ids",
-    "release": "keys",
-    "payment": "key amount_cents tender",
-    "reversal": "number",
-    "settlement": "difference_cents repay",
-}
-
 
 class _EraseWithoutTexts(personal_data.Erase, frozen=True):
     def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
@@ -234,66 +215,8 @@ def _parts(old: Change) -> tuple[TypedChange, int, str]:  # noqa: C901 - one cas
             return customer.CloseWithdrawals(old.count), old.at_ms, old.operator
 
 
-def downgraded(command: ChangeOrder, record: OrderRecord) -> Change | None:  # noqa: C901
-    """Returns None if only a later format has the change. `record` is the order before the change."""
-    order_id = command.order_id
-    at_ms = command.at_ms
-    operator = command.operator
-    archived = command.archived
-    bounds = command.bounds or Bounds(0, 0)
-    match command.change:
-        case money.RefundAll(reason, restock):
-            return RequestRefund(order_id, operator, reason, restock, at_ms, bounds, archived)
-        case money.FinishRefund(refund_code, story):
-            return CompleteRefund(order_id, refund_code, story, at_ms)
-        case fulfilment.Ship(packing_list, tracking_url, is_collected):
-            sent = Sent(operator, packing_list, at_ms, tracking_url=tracking_url, is_collected=is_collected)
-            return MarkSent(order_id, sent, bounds, archived)
-        case fulfilment.Unship(packing_list):
-            return TakeBackSent(order_id, bounds, archived, packing_list)
-        case fulfilment.Pack(packing_list):
-            return MarkReady(order_id, Ready(operator, packing_list, at_ms), bounds, archived)
-        case fulfilment.Unpack():
-            return MarkReady(order_id, None, bounds, archived)
-        case personal_data.SetNote(before_digest, after):
-            return SetNote(order_id, before_digest, after, bounds, archived)
-        case personal_data.CorrectContact(before_digest, after, customer_hash):
-            return CorrectContact(order_id, before_digest, after, bounds, archived, customer_hash=customer_hash)
-        case personal_data.CorrectAddress(before_digest, after):
-            return CorrectDelivery(order_id, before_digest, after, bounds, archived)
-        case personal_data.EraseAll():
-            # It is an Erase too, but no released command erases the discount code.
-            return None
-        case personal_data.Erase():
-            kind = EraseWithTexts if personal_data.has_texts(record) else ErasePersonalData
-            return kind(order_id, bounds, archived)
-        case money.RecordBooking(booking) if _is_released(booking):
-            return AddBooking(order_id, booking, at_ms, operator, archived)
-        case money.EditBill(event) | money.ReportOnBill(event) if _is_released(event):
-            return ChangeBill(order_id, _without_payment_id(event), at_ms, archived, operator)
-        case customer.GiveUp(any_method):
-            given_up = bill_events.CustomerCancel() if any_method else bill_events.Withdraw()
-            return ChangeBill(order_id, given_up, at_ms, archived)
-        case outbox.FinishMail(number, state):
-            return FinishMail(order_id, number, state, archived)
-        case outbox.ResendMail(number):
-            return SendMailAgain(order_id, number, bounds, archived)
-        case customer.SendLink():
-            return SendLink(order_id, at_ms, archived)
-        case customer.Withdraw(is_verified, key, statement, notify):
-            return AddWithdrawal(order_id, Withdrawal(at_ms, is_verified, key, statement, notify=notify), archived)
-        case customer.CloseWithdrawals(count):
-            return CloseWithdrawals(order_id, count, at_ms, operator, bounds, archived)
-    return None
-
-
-def _is_released(value: BillEvent | Booking) -> bool:
-    if (known := _FIELDS.get(str(value.__struct_config__.tag))) is None:
-        return False
-    newer = (field for field in msgspec.structs.fields(value) if field.name not in known.split())
-    return all(getattr(value, field.name) == field.default for field in newer)
-
-
-def _without_payment_id(event: BillEvent) -> BillEvent:
-    """The leader has checked the id, which older nodes would ignore. A bill's payment never changes."""
-    return replace(event, payment_id=msgspec.UNSET) if isinstance(event, bill_events.RefundReported) else event
+def opens_ledger(command: object) -> bool:
+    """Whether a command of format 13 or earlier needs stored entries. A release without a ledger stopped before it."""
+    if isinstance(command, Enqueue):
+        return command.order.terms is not None and command.order.terms.needs_ledger
+    return isinstance(command, AddBooking | ClosePeriod)

@@ -223,7 +223,7 @@ def restores_no_request_ids(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_MOMENT}[after_a_busy_snapshot]")
 def activates_the_previous_level(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a new shop sells, and its replicas agree, but it never reaches the newest format level."""
+    """Mutant: the activation has the wrong version, so a new shop never reaches the newest format level."""
     activation = log_format.activation
     patch.setattr(log_format, "activation", lambda level: activation(min(level, NEWEST_LEVEL - 1)))
 

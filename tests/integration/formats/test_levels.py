@@ -12,8 +12,7 @@
 The other formats are the same at every level. With the first change to one, make its writer call `require_active`, and
 allow its service `GetActiveLevel` in utils/identity/permissions.py.
 
-After a release, add it to tests/faults/system/world/releases.py, tests/e2e/test_upgrade.py, and the other tests that
-name the previous release's commit.
+After a release, record its log, and change PREVIOUS_RELEASE in tests/support/released.py.
 """
 
 from types import SimpleNamespace
@@ -35,7 +34,7 @@ from utils.cluster.upgrades import require_active
 from utils.etcd import layout
 from utils.pb.upgrade_pb2 import GetActiveLevelResponse
 from utils.raft.io import log_file, snapshot_file
-from utils.rpc.errors import FailedPrecondition, Unimplemented
+from utils.rpc.errors import FailedPrecondition
 from utils.storage.format_levels import LEVELS, NEWEST_LEVEL, Stored, version_at
 from utils.two_phase_commit import decision_log
 
@@ -71,10 +70,9 @@ def test_a_later_level_raises_only_formats_whose_writers_wait_for_it() -> None:
 
 async def test_a_version_of_a_new_level_is_refused_until_that_level_is_active(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(LEVELS, 99, {Stored.SETTINGS: 50})
-    responses = [Unimplemented("release 1.1"), *(GetActiveLevelResponse(active_level=level) for level in (16, 99))]
+    responses = [GetActiveLevelResponse(active_level=level) for level in (17, 99)]
     queue = SimpleNamespace(GetActiveLevel=AsyncMock(side_effect=responses))
     await require_active(queue, Stored.SETTINGS, 5)
-    for _ in range(2):
-        with pytest.raises(FailedPrecondition, match="bookstore upgrade finish"):
-            await require_active(queue, Stored.SETTINGS, 50)
+    with pytest.raises(FailedPrecondition, match="bookstore upgrade finish"):
+        await require_active(queue, Stored.SETTINGS, 50)
     await require_active(queue, Stored.SETTINGS, 50)

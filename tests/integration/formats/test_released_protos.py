@@ -26,6 +26,8 @@ _UNUSED_FIELDS = {
     ),
     "raft.MessageBatch": ("direct_port", "direct_version"),
 }  # fmt: skip
+# It sets these, but they only raised a queue's format, which the floor level now does.
+_UNUSED_FIELDS |= {"ChangeOrderRequest": ("knows_timelines",), "GetActiveLevelRequest": ("written_level",)}
 # Two versions of a .proto file cannot be loaded into one process. The arguments are the methods to leave out.
 _DESCRIBE = """
 import importlib, pathlib, sys

@@ -47,7 +47,7 @@ class Stores:
             node = self.queue.consensus
             stubs = {name: self._stub(name) for name in (DATABASE, EXECUTORS)}
             self.marks._scanned_in = None
-            self.check = CrossCheck(*self.queue.shared[:4], stubs=stubs, postgres=self.marks)
+            self.check = CrossCheck(node, *self.queue.shared[1:4], stubs=stubs, postgres=self.marks)
             self.servicer = CrossCheckServicer(self.check)
         elif store == DATABASE:
             kept, self.database = self.primary.commands[:keeping] if keeping else [], DatabaseMachine()

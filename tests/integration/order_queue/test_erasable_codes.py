@@ -34,9 +34,9 @@ async def rows_read(store: RecordStore) -> int:
 async def test_leftover_discount_codes_are_found_page_by_page(store: RecordStore) -> None:
     await store._query(ERASED_ORDERS)
     before = await rows_read(store)
-    first = await store.erasable(0, 9, with_codes=True)
+    first = await store.erasable(0, 9)
     assert await rows_read(store) - before < ORDERS
-    later = [await store.erasable(0, 9, with_codes=True) for _ in range(3)]
+    later = [await store.erasable(0, 9) for _ in range(3)]
     assert (first, later) == (["1", "2"], [[], [], [str(ORDERS)]])
     # The search has started over, and stays on a page that may have more codes.
-    assert [await store.erasable(0, count, with_codes=True) for count in (1, 9)] == [["1"], ["1", "2"]]
+    assert [await store.erasable(0, count) for count in (1, 9)] == [["1"], ["1", "2"]]

@@ -190,11 +190,11 @@ async def test_an_erasure_removes_the_discount_code_of_an_earlier_release(
     assert rows(postgres)[0]["discount_code"] == "ADA-40TH"
     machine.apply(4, encode(words.change(order.order_id, Erase())))
     await store.write(machine.first_unrecorded(1))
-    assert (await store.erasable(0, 9), await store.erasable(0, 9, with_codes=True)) == ([], [order.order_id])
+    assert await store.erasable(0, 9) == [order.order_id]
     machine.apply(5, encode(words.change(order.order_id, EraseAll())))
     await store.write(machine.first_unrecorded(1))
     assert rows(postgres)[0]["discount_code"] == ""
-    assert await store.erasable(0, 9, with_codes=True) == []
+    assert await store.erasable(0, 9) == []
 
 
 async def test_recorded_before_returns_the_last_index_that_is_old_enough(store: RecordStore) -> None:

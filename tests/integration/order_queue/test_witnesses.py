@@ -28,7 +28,7 @@ from utils.pb import witness_pb2 as pb
 from utils.pb.fulfilment_pb2 import CheckShipmentsRequest
 from utils.raft.errors import NotLeaderError
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unavailable, Unimplemented
-from utils.storage.format_levels import FIRST_LEVEL, NEWEST_LEVEL
+from utils.storage.format_levels import FIRST_LEVEL, FLOOR_LEVEL, NEWEST_LEVEL
 from utils.storage.postgres_stand_in import StandIn
 from utils.two_phase_commit.messages import Attempt, Decision
 from utils.witnesses import HaltedError, gate_of_store
@@ -125,7 +125,9 @@ async def test_a_live_shop_waits_for_its_owner_after_the_loss_of_the_queue_alone
 @pytest.mark.parametrize(
     ("level", "lost"), [(NEWEST_LEVEL, [QUEUE]), (NEWEST_LEVEL, [QUEUE, DATABASE]), (NEWEST_LEVEL - 1, [QUEUE])]
 )
-async def test_an_accepted_loss_keeps_the_format_level(stores: Stores, level: int, lost: list[str]) -> None:
+async def test_an_accepted_loss_returns_to_the_format_level_or_the_floor(
+    stores: Stores, level: int, lost: list[str]
+) -> None:
     await stores.sell(1)
     await activate(stores.queue.consensus, stores.queue.machine, level)
     await stores.verdict()
@@ -134,7 +136,7 @@ async def test_an_accepted_loss_keeps_the_format_level(stores: Stores, level: in
     assert await stores.lost() == lost
     assert stores.queue.machine.active_level == FIRST_LEVEL, "a stopped queue must stay unchanged"
     await stores.accept(*lost)
-    assert stores.queue.machine.active_level == level
+    assert stores.queue.machine.active_level == max(level, FLOOR_LEVEL)
 
 
 @pytest.mark.parametrize("level", [NEWEST_LEVEL, NEWEST_LEVEL + 1])

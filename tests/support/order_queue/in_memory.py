@@ -17,7 +17,7 @@ from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records.record_store import RecordStore
 from order_queue.shop.replica import Replica
-from order_queue.shop.texts import ENCRYPTS_SINCE, TextCipher
+from order_queue.shop.texts import TextCipher
 from order_queue.shop.wakeups import WakingMachine
 from order_queue.wakeups import Wakeups
 from shop_rules.changes.change import Change
@@ -30,6 +30,7 @@ from utils.pb import order_queue_pb2
 from utils.pb.order_queue_pb2_grpc import add_OrderQueueServiceServicer_to_server
 from utils.pb.upgrade_pb2 import GetActiveLevelResponse
 from utils.rpc.server import RpcServer
+from utils.storage.format_levels import FLOOR_LEVEL
 
 NO_BOUNDS = commands.Bounds(pending_max=10**9, unrecorded_max=10**9)
 TEXTS = TextCipher("the key of this queue")
@@ -64,6 +65,22 @@ class _FinishedUpgrade:
         return GetActiveLevelResponse(active_level=log_format.VERSION)
 
 
+class _Gate:
+    """Raises the level to the floor before a proposal, as UpgradeGate does, but without using up an index."""
+
+    def __init__(self, node: FakeConsensus, machine: ShopMachine) -> None:
+        self._node = node
+        self._machine = machine
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._node, name)
+
+    async def propose(self, command: bytes, **options: Any) -> Any:
+        if self._machine.active_level < FLOOR_LEVEL:
+            self._machine.apply(self._node.status.last_applied, log_format.activation(FLOOR_LEVEL))
+        return await self._node.propose(command, **options)
+
+
 class MemoryQueue:
     """One queue node that is the leader. It is also a channel, so a generated stub or a real client can call it.
 
@@ -76,7 +93,7 @@ class MemoryQueue:
         self.bounds = bounds
         self.machine, self.claims, self.wakeups = ShopMachine(), Claims(), Wakeups()
         self.consensus = FakeConsensus(WakingMachine(self.machine, self.wakeups))
-        self.shared = (self.consensus, self.machine, self.claims, self.wakeups, bounds)
+        self.shared = (_Gate(self.consensus, self.machine), self.machine, self.claims, self.wakeups, bounds)
         self.replica = Replica(*self.shared, archive=archive, texts=texts)
         self.servicer = QueueServicer(self.replica)
         self._other_servicers = (
@@ -123,9 +140,6 @@ class MemoryQueue:
         for command in proposed:
             result = self.consensus.apply(log_format.encode(command))
         return result
-
-    def start_encrypting(self) -> None:
-        self.machine.format = ENCRYPTS_SINCE
 
     def put(self, *orders: QueuedOrder, delivery: bytes = b"") -> None:
         self.commit(*(commands.Enqueue(order, bytes(32), self.bounds, delivery=delivery) for order in orders))

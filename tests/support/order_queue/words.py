@@ -3,15 +3,18 @@
 import msgspec
 from msgspec.structs import replace
 
-from order_queue.shop import log_format
 from order_queue.shop.commands import Bounds, ChangeOrder, CompleteOrders, Enqueue, Evict, MarkRecorded, RecordRejection
 from order_queue.shop.machine import ShopMachine
+from order_queue.shop.released import commands as old
 from shop_rules.billing import bill_events as events
 from shop_rules.billing.bookings import Booking
 from shop_rules.changes import money
 from shop_rules.changes.change import Change
 from shop_rules.changes.customer import GiveUp
-from shop_rules.record.order_record import OrderRecord
+from shop_rules.changes.fulfilment import Ship
+from shop_rules.changes.outbox import FinishMail
+from shop_rules.changes.personal_data import Erase
+from shop_rules.record.order_record import OrderRecord, Sent
 from utils.domain.order import BillTerms, Book, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
 from utils.domain.order_result import OrderResult, OrderState
 from utils.pb.change_pb2 import ChangeOrderRequest
@@ -82,14 +85,14 @@ def evict(up_to_index: int, orders_max: int = 100) -> Evict:
 
 
 def change(order_id: str, made: Change, at_ms: int = 0, operator: str = "", *, bounds: Bounds = BOUNDS) -> ChangeOrder:
-    """Returns the command of a shop whose services are all upgraded, so the newest rules apply to it."""
+    """Returns a command that starts the newest rules, even in a state machine that is below the floor level."""
     limits = None if made.is_always_accepted else bounds
     return ChangeOrder(order_id, made, at_ms, operator, limits, starts_timelines=True)
 
 
 def change_request(order_id: str, made: Change, operator: str = "ada", *, wait_ms: int = 0) -> ChangeOrderRequest:
     text = msgspec.json.encode(made).decode()
-    return ChangeOrderRequest(order_id=order_id, change=text, operator=operator, wait_ms=wait_ms, knows_timelines=True)
+    return ChangeOrderRequest(order_id=order_id, change=text, operator=operator, wait_ms=wait_ms)
 
 
 def on_bill(order_id: str, event: events.BillEvent | Booking, at_ms: int, operator: str = "") -> ChangeOrder:
@@ -105,11 +108,28 @@ def on_bill(order_id: str, event: events.BillEvent | Booking, at_ms: int, operat
     return change(order_id, made, at_ms, operator)
 
 
-def released(command: ChangeOrder) -> log_format.LoggedCommand:
+def released(command: ChangeOrder) -> old.Change:
     """Returns the command that a release before format 14 logged instead. Only tests of old data need this."""
-    older = log_format.as_logged(command, OrderRecord(command.order_id, OrderState.APPROVED, 1, b""), 13)
-    assert older is not command, "no release had this change"
-    return older
+    order_id, at_ms, operator, bounds = command.order_id, command.at_ms, command.operator, command.bounds
+    match command.change:
+        case money.RefundAll(reason, restock):
+            return old.RequestRefund(order_id, operator, reason, restock, at_ms, bounds, command.archived)
+        case money.FinishRefund(refund_code, story):
+            return old.CompleteRefund(order_id, refund_code, story, at_ms)
+        case Ship(packing_list, tracking_url, is_collected):
+            sent = Sent(operator, packing_list, at_ms, tracking_url=tracking_url, is_collected=is_collected)
+            return old.MarkSent(order_id, sent, bounds)
+        case Erase():
+            return old.ErasePersonalData(order_id, bounds)
+        case money.RecordBooking(booking):
+            return old.AddBooking(order_id, booking, at_ms, operator)
+        case money.EditBill(event) | money.ReportOnBill(event):
+            return old.ChangeBill(order_id, event, at_ms, operator=operator)
+        case FinishMail(number, state):
+            return old.FinishMail(order_id, number, state)
+        case GiveUp(any_method):
+            return old.ChangeBill(order_id, events.CustomerCancel() if any_method else events.Withdraw(), at_ms)
+    raise AssertionError(f"this builder lacks {command.change.name}")
 
 
 def request_refund(

@@ -26,7 +26,6 @@ from utils.domain.order import TEXT_LENGTH_MAX
 def office(tmp_path: Path) -> Iterator[LocalOffice]:
     with local_office(tmp_path, packing_dir=str(tmp_path / "packing")) as office:
         office.log_in()
-        office.queue.harness.start_encrypting()
         yield office
 
 

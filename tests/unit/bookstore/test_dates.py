@@ -78,8 +78,8 @@ def test_reopening_gives_new_invoices_the_right_date_and_changes_no_issued_one(q
 def test_a_reopening_closes_nothing_and_is_no_command_for_an_earlier_version() -> None:
     machine = ShopMachine()
     for index, command in enumerate((commands.ClosePeriod(5), commands.ReopenPeriod(9)), 1):
-        machine.apply(index, encoded := log_format.encode(command))
-    assert (machine.ledger.closed_before_ms, encoded[0], machine.snapshot()[0]) == (5, 15, 15)
+        machine.apply(index, log_format.encode(command))
+    assert (machine.ledger.closed_before_ms, machine.snapshot()[0]) == (5, 15)
 
 
 def test_many_entries_are_counted_from_one_page(queue: LocalQueue, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from db_node import stock_history
-from db_node.database_machine import DatabaseMachine, Restock, Transact, encode
+from db_node.database_machine import DatabaseMachine, Restock, Transact
 from db_node.remembered_requests import RequestId
 from db_node.values import Operation, RefusalReason
 from tests.support.bookstore.local_database import LocalDatabase
@@ -101,9 +101,8 @@ def test_the_oldest_movements_are_added_to_the_opening_stock(monkeypatch: pytest
     assert (history.opening, [each.difference for each in history.movements]) == (12, [20, 30])
 
 
-def test_an_older_node_refuses_what_it_would_misread_and_nothing_else() -> None:
-    stock, operations = Stock(), (Operation(KEY, add=1),)
-    assert [encode(Transact(operations, RequestId("a", 1), cause))[0] for cause in (None, Cause())] == [5, 7]
+def test_a_snapshot_with_a_history_has_version_6() -> None:
+    stock = Stock()
     assert stock.machine.snapshot()[0] == 4
     stock.change(MovementKind.COUNT, add=-3)
     restored = DatabaseMachine()

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from db_node import database_machine, keyspace, servicer
-from db_node.database_machine import DatabaseMachine, Transact, Write, encode
+from db_node.database_machine import DatabaseMachine, Transact
 from db_node.keyspace import COPIES_MAX
 from db_node.remembered_requests import RequestId
 from db_node.values import Operation, RefusalReason, Stored
@@ -84,11 +84,6 @@ async def test_released_writes_work_up_to_the_current_limit_of_keys(monkeypatch:
     await primary.write_all({"fifth": 1})
     with pytest.raises(ResourceExhausted, match="5 are the limit"):
         await primary.write("sixth", 1)
-
-
-def test_the_previous_release_can_read_everything_but_transactions_and_large_snapshots() -> None:
-    db = Database()
-    assert (encode(Write("a", 1, None, db.next_request()))[0], db.snapshot()[0]) == (4, 4)
 
 
 def test_a_captured_state_ignores_later_commands(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -255,4 +255,4 @@ def test_the_decision_of_an_appeal_counts_in_any_order_of_the_reports(
 
 def test_only_a_report_with_details_needs_format_15() -> None:
     logged = (commands.ChangeOrder(ORDER.order_id, ReportOnBill(report)) for report in (chargeback(LOST), APPEAL))
-    assert [log_format.encode(command)[0] for command in logged] == [14, 15]
+    assert [log_format.format_of(command) for command in logged] == [14, 15]

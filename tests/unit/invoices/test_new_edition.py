@@ -10,8 +10,8 @@ from utils.pb.order_queue_pb2 import EnqueueRequest
 from utils.rpc.convert import queued_order_to_proto
 
 
-@pytest.mark.parametrize(("level", "requested", "stored"), [(15, 3, 2), (16, 3, 2), (17, 3, 3), (17, 4, 3), (17, 2, 2)])
-async def test_an_order_gets_at_most_the_edition_of_the_active_level(level: int, requested: int, stored: int) -> None:
+@pytest.mark.parametrize(("level", "requested", "stored"), [(15, 3, 3), (17, 3, 3), (17, 4, 3), (17, 2, 2)])
+async def test_an_order_gets_at_most_the_edition_of_its_level(level: int, requested: int, stored: int) -> None:
     queue = MemoryQueue()
     queue.consensus.apply(log_format.activation(level))
     order = billed(1, PaymentMethod.PREPAYMENT, edition=requested)

@@ -227,14 +227,12 @@ async def test_a_restored_card_order_gets_no_second_page_and_the_owner_hears_of_
 
 async def test_only_a_refund_of_the_bills_own_payment_is_booked() -> None:
     queue = Queue(words.billed(1))
-    # Nodes of an older format would ignore the payment's id, so their log must not have it.
-    queue.commit(*(words.released(words.on_bill(FIRST, event, 1)) for event in (OPENED, PAID)))
+    queue.commit(*(words.on_bill(FIRST, event, 1) for event in (OPENED, PAID)))
     other = events.RefundReported(RefundState.SUCCEEDED, "", "re_old", 2_999, payment_id="pi_old")
     own = events.RefundReported(RefundState.SUCCEEDED, "", "re_1", 500, payment_id=PAID.payment_id)
     async with executing(queue, listing((FIRST, other), (FIRST, own))):
         pass
     assert (queue.record.payment is PaymentState.PAID, queue.record.bill.refunded_cents) == (True, 500)
-    assert not any(b"payment_id" in command for command in queue.consensus.commands if b"re_1" in command)
 
 
 @pytest.mark.parametrize(("failure", "notices"), [(None, 1), (TimeoutError(), 0)])

@@ -5,18 +5,15 @@ from typing import Any
 
 import pytest
 
-from order_queue.shop.bills.refund_servicer import RefundServicer
 from order_queue.shop.change_servicer import ChangeServicer
-from order_queue.shop.released import commands as released_commands
 from order_queue.shop.replica import Replica
 from shop_rules.convert import order_record_from_proto
 from shop_rules.record.order_record import OrderRecord
-from tests.support.formats.samples import QUEUE_COMMANDS
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import Context, MemoryQueue
 from utils.domain.order import PaymentMethod
 from utils.identity.spiffe import Identity
-from utils.pb import change_pb2, order_queue_pb2, refund_pb2
+from utils.pb import change_pb2, order_queue_pb2
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, PermissionDenied, Unimplemented
 from utils.rpc.mirror import joined, split
 
@@ -112,26 +109,13 @@ async def test_a_bad_change_is_refused_with_its_cause(change: object, error: typ
     assert not queue.versions
 
 
-async def test_no_timeline_is_stored_until_a_caller_shows_that_all_nodes_are_upgraded() -> None:
-    queue, other = Queue(), words.order_id(2)
-    refunds = RefundServicer(Replica(*queue.shared, archive=None))
-    assert not (await queue.change(PAY)).timeline
-    await queue.change({"type": "refund_all", "reason": "Lost.", "restock": True}, order_id=other)
-    await refunds.CompleteRefund(refund_pb2.CompleteRefundRequest(order_id=other, refund_code="R-1"), Context())
-    assert (queue.versions, queue.machine.record(other).timeline) == ([14, 14, 6], ())
-    await queue.change(SHIP, knows_timelines=True)
+async def test_the_first_change_in_an_old_shop_starts_the_timeline() -> None:
+    queue = Queue()
+    await queue.change(PAY)
     queue.machine.restore(queue.machine.snapshot())
-    record = await queue.change({"type": "unship"}, operator="bob")
-    assert queue.versions[3:] == [15, 14]
-    assert [(item.kind, item.author) for item in record.timeline] == [("entry", ""), ("ship", "ada"), ("unship", "bob")]
-
-
-def test_each_released_command_converts_to_a_change_and_back() -> None:
-    record = OrderRecord(ID, "approved", 1, b"", order=words.order(1))
-    released = [one for one in QUEUE_COMMANDS.values() if isinstance(one, released_commands.Change)]
-    kept = [one for one in released if not isinstance(one, released_commands.ErasePersonalData)]
-    for one in kept:
-        assert released_commands.downgraded(released_commands.upgraded(one), record) == one
+    record = await queue.change(SHIP, operator="bob")
+    timeline = [(item.kind, item.author) for item in record.timeline]
+    assert timeline == [("payment", "ada"), ("entry", "ada"), ("ship", "bob")]
 
 
 def test_fields_that_the_protobuf_message_lacks_travel_beside_it() -> None:

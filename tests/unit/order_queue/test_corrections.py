@@ -6,7 +6,6 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from order_queue.shop import log_format
 from order_queue.shop.change_servicer import OrderChanger
 from shop_rules.billing import bill_events as events
 from shop_rules.changes.fulfilment import Ship
@@ -20,8 +19,6 @@ from tests.support.order_queue.billing import ERASE, FIRST, OPENED, PAID, Queue
 from utils.domain.order import QueuedOrder, Reason
 from utils.raft.errors import OutcomeUnknownError
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, Unavailable
-
-pytestmark = pytest.mark.usefixtures("first_format")
 
 LINK = "https://post.example/track?parcel=Lovelace"
 REASON = "Ms Lovelace has moved."
@@ -42,11 +39,6 @@ class Owner(Queue):
         self.commit(
             *(words.change(FIRST, FinishMail(number, MailState.SENT)) for number in range(len(self.record.mails)))
         )
-
-    def spy_on_log(self) -> list[bytes]:
-        log, apply = [], self.machine.apply
-        self.machine.apply = lambda index, command: log.append(command) or apply(index, command)
-        return log
 
 
 async def test_a_new_tracking_link_keeps_the_mark_and_is_emailed_once() -> None:
@@ -133,7 +125,7 @@ async def test_the_text_of_an_evicted_order_is_erased_without_entering_the_log(w
     refund = (REFUND, words.change(FIRST, FinishRefund("REF-1")))
     queue.commit(*(map(words.released, (*refund, ERASE)) if was_erased else refund))
     queue.evict_all()
-    stored, log = queue.archive.records[FIRST], queue.spy_on_log()
+    stored, log = queue.archive.records[FIRST], queue.consensus.commands
     assert stored.refund.reason == REASON
     await OrderChanger(queue.replica).change(FIRST, Erase())
     (rewritten,) = queue.machine.first_unrecorded(9)
@@ -141,23 +133,6 @@ async def test_the_text_of_an_evicted_order_is_erased_without_entering_the_log(w
     assert len(log) == 1
     assert b"Lovelace" not in log[0] + msgspec.msgpack.encode(rewritten)
     assert not (await OrderChanger(queue.replica).change(FIRST, Erase())).is_new
-
-
-@pytest.mark.parametrize("first_format", [13], indirect=True)
-async def test_an_erasure_is_readable_by_older_nodes_unless_a_refund_overtakes_it() -> None:
-    queue = Owner(words.order(1))
-    queue.commit(words.released(words.change(FIRST, Ship("monday"), 1, "ada")))
-    log, propose = queue.spy_on_log(), queue.consensus.propose
-
-    async def overtaken(command: bytes, **options: Any) -> Any:
-        if not log:
-            queue.commit(words.released(REFUND))
-        return await propose(command, **options)
-
-    queue.consensus.propose = overtaken
-    await OrderChanger(queue.replica).change(FIRST, Erase())
-    assert [command[0] for command in log] == [6, 6, 9]
-    assert queue.record.refund.reason == ""
 
 
 async def test_a_message_of_an_evicted_order_gets_one_copy_although_the_response_is_lost() -> None:
@@ -188,12 +163,3 @@ async def test_copies_leave_room_for_the_email_about_later_changes() -> None:
         await queue.change_order(FIRST, ResendMail(last))
     await queue.ship()
     assert queue.record.mails[-1].kind == "shipped"
-
-
-@pytest.mark.parametrize("first_format", [13], indirect=True)
-def test_an_order_with_a_copied_message_needs_version_10_even_for_an_older_command() -> None:
-    queue = Owner()
-    queue.commit(words.released(words.change(FIRST, FinishMail(0, MailState.SENT))))
-    before, refund = queue.record, words.released(REFUND)
-    queue.commit(words.released(words.change(FIRST, ResendMail(0))))
-    assert [log_format.encode(replace(refund, archived=record))[0] for record in (before, queue.record)] == [8, 10]

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from order_queue.shop import commands, log_format
+from order_queue.shop import commands
 from order_queue.shop.machine import ShopMachine
 from shop_rules.billing import bill_events as events, bookings
 from shop_rules.changes.customer import (
@@ -27,7 +27,6 @@ from shop_rules.record.mail import MailState
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import Transition
 from shop_rules.record.withdrawal import Withdrawal
-from tests.support.formats.samples import QUEUE_COMMANDS
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Harness
 from utils.domain.order import PaymentMethod
@@ -278,16 +277,3 @@ def test_an_order_of_the_lab_gets_no_email() -> None:
     queue.execute(ID)
     withdrawal = replace(withdraw(), change=replace(withdraw().change, notify=True))
     assert queue.commit(words.change(ID, SendLink(), AT_MS), withdrawal).record.mails == ()
-
-
-def test_only_the_features_of_version_13_need_it() -> None:
-    newest = {name for name, command in QUEUE_COMMANDS.items() if log_format.encode(command)[0] == 13}
-    assert newest == {
-        "Enqueue with a payee", "SendLink", "ChangeBill: customer_cancel", "AddWithdrawal", "CloseWithdrawals",
-    }  # fmt: skip
-    for change in (withdraw(), words.change(ID, SendLink(), AT_MS)):
-        queue = Harness()
-        queue.put(words.order(1), delivery=b"sealed")
-        queue.execute(ID)
-        archived = queue.commit(words.released(change)).record
-        assert log_format.encode(replace(words.released(SHIP), archived=archived))[0] == 13

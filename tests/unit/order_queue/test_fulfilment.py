@@ -26,8 +26,6 @@ from utils.pb import customer_pb2, fulfilment_pb2 as pb, order_queue_pb2
 from utils.raft.errors import OutcomeUnknownError
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, NotLeader, ResourceExhausted, Unavailable
 
-pytestmark = pytest.mark.usefixtures("first_format")
-
 SEALED = b"a sealed address"
 
 
@@ -42,9 +40,9 @@ class Archive(FakeArchive):
         found = sorted(filter(wanted.includes, self.records.values()), key=lambda record: record.position)
         return found[:count]
 
-    async def erasable(self, age_s: float, count: int, test_below: int = 0, *, with_codes: bool = False) -> list[str]:
+    async def erasable(self, age_s: float, count: int, test_below: int = 0) -> list[str]:
         due = (it for it in self.records.values() if not it.allows(Transition.HAND_OVER))
-        return [it.order_id for it in due if not it.is_erased or (with_codes and it.order.discount_code)][:count]
+        return [it.order_id for it in due if not it.is_erased or it.order.discount_code][:count]
 
 
 class Fulfilment(Harness):

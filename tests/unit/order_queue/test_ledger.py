@@ -9,8 +9,7 @@ from msgspec.structs import replace
 
 from bookstore.backup import restore
 from orchestrator.shop.mail.moment import moment_of
-from order_queue.shop import commands, log_format
-from order_queue.shop.released.versions import opens_ledger
+from order_queue.shop import commands
 from shop_rules.accounts.ledger import entries_of
 from shop_rules.billing import bill_events as events
 from shop_rules.billing.bookings import Booking, Payment, Reversal, Settlement
@@ -19,7 +18,6 @@ from shop_rules.record.bill import BillState, RefundState
 from shop_rules.record.disputes import DisputeState
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import PaymentState, Transition
-from tests.support.formats.samples import QUEUE_COMMANDS
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import NO_BOUNDS, MemoryQueue
 from utils.domain.order import BillTerms, PaymentMethod, Seller, Tender
@@ -221,10 +219,6 @@ def test_an_earlier_bill_keeps_its_implied_entries_when_it_changes() -> None:
     order.queue.commit(commands.ClosePeriod(50))
     assert order.repay().entries() == ["payment 2999", "sale 2999", "cancellation -300", "refund -300"]
     assert [(it.at_ms, it.author) for it in order.record.entries] == [(1, ""), (1, ""), (2, "bob"), (50, "ada")]
-
-
-def test_no_earlier_version_can_apply_a_command_that_opens_the_ledger() -> None:
-    assert min(log_format.encode(one)[0] for one in QUEUE_COMMANDS.values() if opens_ledger(one)) == 12
 
 
 @pytest.mark.parametrize(

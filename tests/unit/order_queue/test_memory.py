@@ -101,14 +101,6 @@ def test_a_large_state_is_captured_whole_and_unaffected_by_later_commands(large_
         restored(bytes([snapshot_format.SNAPSHOT.version + 1]) + paged[1:])
 
 
-def test_below_level_16_a_large_state_is_paged_only_if_release_1_1_paged_it(large_snapshot: bytes) -> None:
-    machine = restored(large_snapshot)
-    machine.format = 15
-    assert capture(machine)()[0] == 15
-    from_release = machine._captured().encode_paged()
-    assert capture(restored(from_release))() == from_release
-
-
 def test_a_small_state_is_captured_for_earlier_releases() -> None:
     queue = MemoryQueue()
     queue.commit(words.enqueue(1), words.rejection(2))

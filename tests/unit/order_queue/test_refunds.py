@@ -30,8 +30,6 @@ from utils.rpc.errors import (
     to_status,
 )
 
-pytestmark = pytest.mark.usefixtures("first_format")
-
 
 def completion(number: int, code: str = "REF-1") -> ChangeOrder:
     return words.change(words.order_id(number), FinishRefund(code))

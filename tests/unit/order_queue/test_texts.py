@@ -1,6 +1,5 @@
 """The queue stores reasons, tracking links and discount codes encrypted, and its callers see plain text."""
 
-import asyncio
 from pathlib import Path
 
 import msgspec
@@ -31,10 +30,8 @@ ADDRESSES = Sealer([KEY])
 DELIVERY = ADDRESSES.seal(replace(ADA, discount_code=CODE).encoded(), ID)
 
 
-async def sold(texts: TextCipher = TEXTS, *, is_finished: bool = True, code: str = CODE) -> MemoryQueue:
+async def sold(texts: TextCipher = TEXTS, *, code: str = CODE) -> MemoryQueue:
     queue = MemoryQueue(texts=texts)
-    if is_finished:
-        queue.start_encrypting()
     order = queued_order_to_proto(replace(words.order(1), discount_code=code))
     await queue.call("Enqueue", pb.EnqueueRequest(order=order, fingerprint=words.fingerprint(1), delivery=DELIVERY))
     claimed = await queue.call("Dequeue", pb.DequeueRequest(executor_id="executor", epoch=1, max_orders=1))
@@ -62,28 +59,15 @@ async def test_a_caller_gets_the_plain_texts_of_an_encrypted_record() -> None:
     assert stored(queue) == ["sealed:"]
 
 
-@pytest.mark.parametrize(("texts", "is_finished"), [(TEXTS, False), (TextCipher(), True)], ids=["upgrading", "no key"])
-async def test_texts_are_stored_plain_if_they_cannot_be_encrypted(texts: TextCipher, is_finished: bool) -> None:
-    queue = await sold(texts, is_finished=is_finished)
+async def test_a_node_without_a_key_stores_plain_texts() -> None:
+    queue = await sold(TextCipher())
     assert seen(await make(queue, SHIP)) == (CODE, LINK)
     assert stored(queue) == [CODE, LINK]
 
 
-async def test_an_order_that_arrives_before_a_new_leader_knows_the_level_is_encrypted() -> None:
-    queue = MemoryQueue(texts=TEXTS)
-    order = queued_order_to_proto(replace(words.order(1), discount_code=CODE))
-    queue.consensus.majority.clear()
-    # These run when the call first waits.
-    asyncio.get_running_loop().call_soon(queue.start_encrypting)
-    asyncio.get_running_loop().call_soon(queue.consensus.majority.set)
-    await queue.call("Enqueue", pb.EnqueueRequest(order=order, fingerprint=words.fingerprint(1)))
-    assert queue.machine.record(ID).order.discount_code.startswith("sealed:")
-
-
-async def test_a_link_from_before_the_upgrade_was_finished_is_recognised_when_it_is_repeated() -> None:
-    queue = await sold(is_finished=False)
-    await make(queue, SHIP)
-    queue.start_encrypting()
+async def test_an_unencrypted_link_is_recognised_when_it_is_repeated() -> None:
+    queue = await sold()
+    queue.commit(words.change(ID, SHIP, 1, "ada"))
     assert not (await make(queue, SHIP)).is_new
     assert (await make(queue, Ship("monday", "RR2GB"))).is_new
 
@@ -100,7 +84,7 @@ async def test_a_node_that_lost_its_key_marks_texts_as_unreadable_and_logs_it_on
 
 
 @pytest.mark.parametrize("texts", [TEXTS, TextCipher()], ids=["key", "lost key"])
-async def test_the_erasure_of_a_client_of_release_1_0_includes_the_discount_code(texts: TextCipher) -> None:
+async def test_every_erasure_includes_the_discount_code(texts: TextCipher) -> None:
     queue = await sold()
     await make(queue, SHIP)
     queue.replica.texts = texts
@@ -108,12 +92,11 @@ async def test_the_erasure_of_a_client_of_release_1_0_includes_the_discount_code
     assert stored(queue) == []
 
 
-async def test_with_the_key_of_the_addresses_an_order_of_release_1_1_is_read_and_erased_during_an_upgrade() -> None:
-    queue = await sold(TextCipher(order_id_key=KEY), is_finished=False, code="")
+async def test_with_the_key_of_the_addresses_an_order_of_release_1_1_is_read_and_erased() -> None:
+    queue = await sold(TextCipher(order_id_key=KEY), code="")
     assert seen(await make(queue, seal_texts(SHIP, ID, ADDRESSES))) == (CODE, LINK)
     assert not (await make(queue, SHIP)).is_new
     assert seen(await make(queue, EraseAll())) == ("", "")
-    assert queue.machine.format < EraseAll.since
 
 
 def test_the_derived_key_opens_stored_texts_but_no_address() -> None:

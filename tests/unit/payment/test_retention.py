@@ -19,7 +19,7 @@ from tests.support.two_phase_commit.builders import attempt, commit, order_id, t
 from tests.unit.payment.machine_commands import SIMULATED, apply, prepare
 from utils.pb.upgrade_pb2 import GetActiveLevelResponse
 from utils.pb.witness_pb2 import GetMarksRequest
-from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unavailable, Unimplemented
+from utils.rpc.errors import FailedPrecondition, Unavailable
 from utils.two_phase_commit.messages import Compensation, VoteKind
 
 
@@ -28,12 +28,10 @@ class Leader:
 
     def __init__(self) -> None:
         self.machine = PaymentMachine()
-        self.versions: list[int] = []
         node = SimpleNamespace(status=SimpleNamespace(ready=True), propose=self._propose, read_barrier=AsyncMock())
         self.participant = ReplicatedPayments(node, self.machine, GATEWAY)
 
     async def _propose(self, command: bytes, *, timeout_s: float) -> Any:
-        self.versions.append(command[0])
         return self.machine.apply(1, command)
 
     def limit(self, payments_max: int) -> None:
@@ -117,15 +115,19 @@ async def test_a_witness_that_keeps_asking_for_an_evicted_payment_causes_one_reb
 
 
 async def test_the_limit_waits_for_its_format_level(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
-    too_early = [Unavailable("down"), Unimplemented("release 1.0"), PermissionDenied("release 1.0 with mutual TLS")]
-    levels = [GetActiveLevelResponse(active_level=level) for level in (15, 16, 16)]
-    ask = AsyncMock(side_effect=[*too_early, *levels, EOFError])
+    responses = [Unavailable("down"), *(GetActiveLevelResponse(active_level=level) for level in (15, 17)), EOFError()]
+    limits = []
+
+    async def ask(request: object, timeout: float) -> GetActiveLevelResponse:
+        limits.append(leader.machine.retention.payments_max)
+        if isinstance(response := responses.pop(0), Exception):
+            raise response
+        return response
+
     monkeypatch.setattr(level_follower, "UpgradeRelayServiceStub", lambda _: SimpleNamespace(GetActiveLevel=ask))
     monkeypatch.setattr(level_follower, "POLL_S", 0)
     monkeypatch.setattr(level_follower, "_RETRY_S", 0)
     await leader.participant.prepare([transaction(attempt())], 0)
     with pytest.raises(EOFError):
         await leader.participant.follow_level(Mock())
-    assert [call.args[0].written_level for call in ask.call_args_list] == [15] * 5 + [16] * 2
-    assert leader.versions == [2, 3]
-    assert leader.machine.retention.payments_max == PAYMENTS_MAX
+    assert limits == [0, 0, 0, PAYMENTS_MAX]
