@@ -1,4 +1,4 @@
-"""A shop of an earlier release runs this checkout, sells, and goes back with every order."""
+"""A shop of an earlier release runs this checkout with every order. It can go back to the previous release."""
 
 import contextlib
 import shutil
@@ -10,12 +10,12 @@ from typing import Any
 
 import pytest
 
+from bookstore.launcher import rollback_copy
 from bookstore.testing.running import RunningSystem
 from tests.e2e.etcd_members import running_members
 from tests.support.command import output_of
 from tests.support.etcd import needs_etcd
-from tests.support.released import NEW_CODE, released_code
-from tests.support.waiting import eventually
+from tests.support.released import NEW_CODE, PREVIOUS_RELEASE, released_code
 from tests.support.whole_shop.shop_http import shop_http
 from utils.api.sample_order import order_body
 
@@ -23,15 +23,20 @@ from utils.api.sample_order import order_body
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(900)]
 
 RELEASES = {"1.0": "3636c48", "1.1": "a8c005e", "1.2": "73c8774", "1.3": "e243b95", "1.4": "cbb886e"}
+RELEASES["1.5"] = PREVIOUS_RELEASE
 UNFINISHED = "The upgrade is not finished"
+
+
+def code_of(release: str, directory: Path) -> Path:
+    (directory / release).mkdir()
+    return released_code(directory / release, ".", ":!tests", commit=RELEASES[release])
 
 
 class Owner:
     """Starts one shop with the code of several releases, and remembers its orders."""
 
     def __init__(self, directory: Path, release: str, **settings: str) -> None:
-        (directory / "old").mkdir()
-        self.old_code = released_code(directory / "old", ".", ":!tests", commit=RELEASES[release])
+        self.old_code = code_of(release, directory)
         # Each release has to read the other's snapshots too.
         settings |= {"PAYMENT_CARD_SUCCESS_RATE": "1", "SNAPSHOT_ENTRIES": "10"}
         self.system = RunningSystem(directory / "shop", settings)
@@ -82,37 +87,24 @@ def engine(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
         yield {"STORE": "etcd", "QUEUE": "etcd", "EXECUTOR_ELECTION": "etcd", "ETCD_ENDPOINTS": endpoints}
 
 
-def test_a_shop_returns_to_release_1_0_until_its_upgrade_is_finished(tmp_path: Path, engine: dict[str, str]) -> None:
+def test_a_shop_of_release_1_5_at_level_15_reaches_the_floor_and_returns(
+    tmp_path: Path, engine: dict[str, str]
+) -> None:
     owner = Owner(tmp_path, "1.0", **(engine or {"MUTUAL_TLS": "on"}))
+    previous = code_of("1.5", tmp_path)
     with owner.running(owner.old_code):
         with_code = owner.sell(discountCode="ADA-40")
+    with owner.running(previous):
+        owner.sell()
+        assert UNFINISHED in owner.run("status")
     with owner.running(NEW_CODE):
         owner.sell()
         owner.run("orders", "refund", with_code, "--reason", "Torn.")
-        assert "bookstore upgrade finish" in owner.run("orders", "erase", "--order", with_code, status=1)
-        assert "not finished" in owner.run("upgrade", "finish", "--backup", tmp_path / "no" / "file", status=1)
-        assert UNFINISHED in owner.run("status")
-    with owner.running(owner.old_code):
-        owner.sell()
-    with owner.running(NEW_CODE):
-        assert "The upgrade is finished" in owner.run("upgrade", "finish")
-        assert "nothing to finish" in owner.run("upgrade", "finish")
         assert UNFINISHED not in owner.run("status")
+        assert "nothing to finish" in owner.run("upgrade", "finish")
+    with owner.running(previous):
+        assert "Torn." in owner.run("orders", "show", with_code)
         owner.run("orders", "erase", "--order", with_code)
-    (backup,) = tmp_path.glob("shop-backups/before-upgrade-*.backup")
-    # A backup is always restored to Raft.
-    if not engine:
-        with owner.running(owner.old_code, backup):
-            owner.sell()
-
-
-def test_a_shop_without_orders_is_not_taken_for_a_new_one(tmp_path: Path) -> None:
-    owner = Owner(tmp_path, "1.0")
-    with owner.running(owner.old_code):
-        pass
-    with owner.running(NEW_CODE):
-        assert UNFINISHED in owner.run("status")
-    with owner.running(owner.old_code):
         owner.sell()
 
 
@@ -125,27 +117,34 @@ def test_a_new_shop_is_finished_and_its_unused_queue_can_be_replaced(tmp_path: P
         output_of(tmp_path, "audit")
 
 
-def test_a_shop_returns_to_release_1_1_until_its_upgrade_is_finished(tmp_path: Path) -> None:
-    owner = Owner(tmp_path, "1.1", MUTUAL_TLS="on")
-    with owner.running(owner.old_code):
-        owner.sell()
-    with owner.running(NEW_CODE):
-        owner.sell()
-        logs = list(owner.system.data_directory.glob("logs/order_queue_*"))
-        eventually(lambda: any('"format_level": 16' in log.read_text() for log in logs), "the queue has 1.1's level")
-        assert UNFINISHED in owner.run("status")
-    with owner.running(owner.old_code):
-        owner.sell()
-    with owner.running(NEW_CODE):
-        assert "The upgrade is finished" in owner.run("upgrade", "finish")
-    (backup,) = tmp_path.glob("shop-backups/before-upgrade-*.backup")
-    with owner.running(owner.old_code, backup):
-        owner.sell()
-
-
-@pytest.mark.parametrize("release", ["1.2", "1.3", "1.4"])
-def test_a_shop_with_the_current_formats_has_no_upgrade_to_finish_and_can_return(tmp_path: Path, release: str) -> None:
+@pytest.mark.parametrize("release", ["1.0", "1.1", "1.2", "1.3", "1.4"])
+def test_the_data_and_the_backup_of_an_older_shop_open(tmp_path: Path, release: str) -> None:
     owner = Owner(tmp_path, release, MUTUAL_TLS="on")
+    backup = tmp_path / "shop.backup"
+    with owner.running(owner.old_code):
+        old_order = owner.sell(discountCode="ADA-40")
+        owner.run("backup", backup)
+    for restored in (None, backup):
+        with owner.running(NEW_CODE, restored):
+            owner.run("orders", "refund", old_order, "--reason", "Torn.")
+            owner.run("orders", "erase", "--order", old_order)
+            assert UNFINISHED not in owner.run("status")
+
+
+def test_release_1_0_starts_again_with_the_copy_from_before_the_floor(tmp_path: Path) -> None:
+    owner = Owner(tmp_path, "1.0")
+    with owner.running(owner.old_code):
+        owner.sell()
+    with owner.running(NEW_CODE):
+        assert "nothing to finish" in owner.run("upgrade", "finish")
+    upgraded = owner.system.data_directory.rename(tmp_path / "upgraded")
+    (upgraded / rollback_copy.FOLDER).rename(owner.system.data_directory)
+    with owner.running(owner.old_code):
+        owner.sell()
+
+
+def test_a_shop_of_release_1_5_has_no_upgrade_to_finish_and_can_return(tmp_path: Path) -> None:
+    owner = Owner(tmp_path, "1.5", MUTUAL_TLS="on")
     with owner.running(owner.old_code):
         old_order = owner.sell()
     with owner.running(NEW_CODE):
@@ -165,9 +164,9 @@ def test_a_shop_with_the_current_formats_has_no_upgrade_to_finish_and_can_return
 
 @needs_etcd
 @pytest.mark.parametrize("engine", ["etcd"], indirect=True)
-def test_a_shop_of_release_1_4_keeps_its_keys_in_etcd_beside_new_shops(tmp_path: Path, engine: dict[str, str]) -> None:
+def test_a_shop_of_release_1_5_keeps_its_keys_in_etcd_beside_new_shops(tmp_path: Path, engine: dict[str, str]) -> None:
     engine |= {"CLUSTER_NODES": "1"}
-    owner = Owner(tmp_path, "1.4", **engine)
+    owner = Owner(tmp_path, "1.5", **engine)
     with owner.running(owner.old_code):
         old_order = owner.sell()
     with owner.running(NEW_CODE):

@@ -16,7 +16,7 @@ from bookstore.launcher.system import DB_NODES, QUEUE_NODES
 from tests.faults.machines.cluster import CONTROL_ADDRESS, KEYS, POD_LOGS, STATE, Cluster, is_ready
 from tests.faults.machines.programs import CACHE, run, unpack_images
 from tests.support.compose import BUILD_TIMEOUT_S, ROOT, Compose
-from tests.support.released import released_code
+from tests.support.released import PREVIOUS_RELEASE, released_code
 from tests.support.waiting import eventually
 from utils.cluster.topology import PAYMENT
 from utils.identity.files import CERTIFICATE, TlsFiles
@@ -29,7 +29,7 @@ READY_TIMEOUT_S = 420
 # Listing the pods takes much CPU time, which the machines need most while pods start.
 _POLL_S = 5.0
 # The run installs this release, and upgrades it to the checkout. Both names are tags of the images.
-RELEASE = "cbb886e"
+RELEASE = PREVIOUS_RELEASE
 _CHECKOUT = "checkout"
 _RELEASED_CODE = CACHE / RELEASE
 _IMAGES = ("services", "suggestions", "postgres", "frontend")

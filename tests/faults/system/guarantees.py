@@ -22,6 +22,7 @@ from utils.pb.order_queue_pb2 import OrderRecord
 from utils.pb.payment_pb2 import Capture, ListCapturesRequest
 from utils.pb.payment_pb2_grpc import PaymentServiceStub
 from utils.rpc.errors import ServiceError
+from utils.storage.format_levels import FLOOR_LEVEL
 
 # Guarantee 1 allows this long after the last fault.
 RECOVERY_S_MAX: Final = 30.0
@@ -182,11 +183,12 @@ async def _check_replicas(shop: SimulatedShop) -> None:
 
 
 async def _check_format_level(shop: SimulatedShop) -> None:
-    release = CURRENT if shop.has_finished_upgrade else shop.setup.release
     level = await shop.format_level()
-    if level is None and any(is_from_earlier_release(node.main) for node in shop.clusters[QUEUE]):
-        return
-    assert level in release.levels, f"the format level is {level}, not {' or '.join(map(str, release.levels))}"
+    lowest = (CURRENT if shop.has_finished_upgrade else shop.setup.release).level
+    levels = {max(lowest, FLOOR_LEVEL)}
+    if any(is_from_earlier_release(node.main) for node in shop.clusters[QUEUE]):
+        levels.add(lowest)
+    assert level in levels, f"the format level is {level}, not {' or '.join(map(str, sorted(levels)))}"
 
 
 async def _check_status(shop: SimulatedShop) -> None:

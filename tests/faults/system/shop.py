@@ -73,8 +73,7 @@ class SimulatedShop(System):
         async with contextlib.aclosing(ClusterChannel(self.addresses(cluster))) as channel:
             yield stub_type(channel)
 
-    async def format_level(self) -> int | None:
-        """Returns None if the queue runs a release without levels."""
+    async def format_level(self) -> int:
         async with self.stub(UpgradeServiceStub, QUEUE) as queue:
             return await active_level(queue, timeout_s=CHECK_TIMEOUT_S)
 

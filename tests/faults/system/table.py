@@ -2,8 +2,7 @@
 
 A cell's name is SETUP/KIND OF PART/PART/FAULT, such as `raft/link/order_executor.leader-db_node.leader/silent`.
 
-With --release, some nodes run an earlier release, so a cell can also fail because of a bug in that release. For
-example, release 1.1 cannot reconnect while DNS is down.
+With --release, some nodes run the previous release, so a cell can also fail because of a bug in that release.
 """
 
 import contextlib

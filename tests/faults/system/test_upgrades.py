@@ -1,4 +1,4 @@
-"""The upgrade gate, with the real code of earlier releases. A node that exits at a format fails its test."""
+"""Upgrades from the previous release, with its real code. A node that exits at a format fails its test."""
 
 import asyncio
 
@@ -6,28 +6,55 @@ import pytest
 
 from bookstore.backup.cut import download
 from bookstore.cli import upgrade
-from order_queue.shop import machine
+from bookstore.shop.checks import advice
+from order_queue import upgrade_gate
+from order_queue.shop import log_format, machine, snapshot_format
+from order_queue.witnesses import cross_check
 from payment.level_follower import POLL_S
+from shop_rules.changes.personal_data import SetNote, digest
 from tests.faults.system import faults, upgrades
+from tests.faults.system.customers import Order
 from tests.faults.system.guarantees import check_guarantees, until_repaired
 from tests.faults.system.operations import LOST_STORE
 from tests.faults.system.run import simulate
 from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.upgrades import erasable_order, erase, switch
-from tests.faults.system.world.releases import CURRENT, EARLIER, RELEASE_1_0, RELEASE_1_1, RELEASE_1_2, RELEASE_1_4
+from tests.faults.system.world.host import Host
+from tests.faults.system.world.releases import CURRENT, EARLIER, PREVIOUS, PREVIOUS_AT_15, PREVIOUS_AT_16, Release
 from tests.faults.system.world.system import DATABASE, PAYMENT, QUEUE, Setup
-from utils.cluster.upgrades import active_level
-from utils.db_client.client import Operation
-from utils.db_client.keys import details_key
+from tests.support.order_queue.words import change_request
+from utils.cluster import upgrades as members
 from utils.pb.backup_pb2 import CaptureStateRequest
 from utils.pb.backup_pb2_grpc import BackupServiceStub
-from utils.pb.upgrade_pb2_grpc import UpgradeServiceStub
+from utils.pb.change_pb2_grpc import ChangeServiceStub
 from utils.pb.witness_pb2 import AcceptStoreLossRequest
 from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
-from utils.rpc.errors import FailedPrecondition
-from utils.storage.format_levels import NEWEST_LEVEL
+from utils.rpc.errors import FailedPrecondition, ServiceError
+from utils.storage.format_levels import FLOOR_LEVEL, LEVELS, NEWEST_LEVEL
 
 COMMAND = "`bookstore upgrade finish`"
+LATER_LEVEL = NEWEST_LEVEL + 1
+
+
+@pytest.fixture
+def later_level(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Gives this checkout a level that the previous release lacks. A note on an order needs it."""
+    monkeypatch.setitem(LEVELS, LATER_LEVEL, {})
+    monkeypatch.setattr(SetNote, "since", LATER_LEVEL)
+    for module in (advice, cross_check, members, upgrade):
+        monkeypatch.setattr(module, "NEWEST_LEVEL", LATER_LEVEL)
+    for stored in (log_format.COMMAND, snapshot_format.SNAPSHOT):
+        monkeypatch.setattr(stored, "version", LATER_LEVEL)
+    monkeypatch.setattr(upgrade_gate.activate, "__defaults__", (LATER_LEVEL,))
+
+
+async def add_note(shop: SimulatedShop, order: Order) -> None:
+    async with shop.stub(ChangeServiceStub, QUEUE) as queue:
+        await queue.ChangeOrder(change_request(order.order_id, SetNote(digest(b""), b"sealed")), timeout=10)
+
+
+async def lead(shop: SimulatedShop, node: Host) -> None:
+    await shop.cluster("transfer", QUEUE, node.name)
 
 
 async def journal_version(shop: SimulatedShop) -> int:
@@ -38,11 +65,6 @@ async def journal_version(shop: SimulatedShop) -> int:
         content = b"".join([piece async for piece in download(payment, capture)])
     # This is `user_version` in SQLite's header.
     return int.from_bytes(content[60:64])
-
-
-async def level(shop: SimulatedShop) -> int:
-    async with shop.stub(UpgradeServiceStub, QUEUE) as queue:
-        return await active_level(queue, timeout_s=5)
 
 
 async def lose_queue_and_accept(shop: SimulatedShop) -> None:
@@ -60,38 +82,134 @@ async def refusal(shop: SimulatedShop) -> str:
     return refused.value.message
 
 
-@pytest.mark.parametrize(("release", "seed"), [("1.0", 0), ("1.0", 1), ("1.1", 2), ("1.2", 3)])
+@pytest.mark.parametrize(("release", "seed"), [("1.5", 0), ("1.5", 1), ("1.5-level-15", 2), ("1.5-level-16", 3)])
 def test_the_guarantees_hold_through_random_upgrades_and_downgrades(release: str, seed: int) -> None:
     simulate(*upgrades.plan(seed, EARLIER[release]), seed=seed)
 
 
-@pytest.mark.parametrize("payment_nodes", [1, 3])
-def test_release_1_0_can_return_until_the_upgrade_is_finished(
-    payment_nodes: int, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize(("previous", "payment_nodes"), [(PREVIOUS, 1), (PREVIOUS_AT_16, 1), (PREVIOUS_AT_15, 3)])
+def test_a_shop_upgrades_node_by_node_while_it_sells_and_goes_back(
+    previous: Release, payment_nodes: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(machine, "_FLAT_PAGES_MAX", -1)
 
     async def scenario(shop: SimulatedShop) -> None:
+        assert await shop.format_level() == previous.level
         order = await erasable_order(shop)
+        shop.customers.start(3, is_varied=True)
+        for release in (CURRENT, previous):
+            for node in shop.nodes:
+                await switch(shop, [node], release)
+                await shop.customers.buy(discount_code="ADA-40")
+            assert await shop.format_level() == FLOOR_LEVEL
+            assert await journal_version(shop) == 6
+            for cluster in shop.raft_clusters:
+                await shop.cluster("snapshot", cluster)
+        await erase(shop, order)
+        assert COMMAND not in await shop.status()
+        await check_guarantees(shop)
+
+    simulate(scenario, Setup(release=previous, payment_nodes=payment_nodes))
+
+
+@pytest.mark.parametrize("previous", [PREVIOUS_AT_15, PREVIOUS_AT_16])
+def test_a_new_leader_raises_its_old_followers_to_the_floor_although_one_is_silent(previous: Release) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
+        new, silent = shop.followers(QUEUE)
+        await switch(shop, [new], CURRENT)
+        await shop.customers.buy()
+        assert await shop.format_level() == previous.level
+        with faults.silent(silent):
+            await lead(shop, new)
+            async with shop.within(10, "the shop sells"):
+                await shop.customers.buy()
+        await until_repaired(shop)
+        await lead(shop, silent)
+        assert await shop.format_level() == FLOOR_LEVEL
+        await check_guarantees(shop)
+
+    simulate(scenario, Setup(release=previous))
+
+
+@pytest.mark.parametrize("delay_ms", [0, 1, 5])
+def test_the_leader_can_lose_power_around_the_activation(delay_ms: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    activation = log_format.activation
+
+    async def scenario(shop: SimulatedShop) -> None:
+        def cut_power_soon(level: int) -> bytes:
+            monkeypatch.setattr(log_format, "activation", activation)
+            shop.loop.schedule(delay_ms * 1_000, new.cut_power)
+            return activation(level)
+
+        new = shop.followers(QUEUE)[0]
+        await switch(shop, [new], CURRENT)
+        monkeypatch.setattr(log_format, "activation", cut_power_soon)
+        shop.customers.start(3, is_varied=True)
+        process = new.process
+        await lead(shop, new)
+        await shop.until(lambda: new.process is not process, "the leader loses power", POLL_S + 5)
+        await check_guarantees(shop)
+
+    simulate(scenario, Setup(release=PREVIOUS_AT_15))
+
+
+def test_the_floor_waits_until_every_node_can_decrypt_the_texts() -> None:
+    async def scenario(shop: SimulatedShop) -> None:
+        keyless = shop.clusters[QUEUE][0]
+        key = keyless.environment.pop("TEXT_KEY")
+        for node in shop.clusters[QUEUE]:
+            shop.install(node, CURRENT)
+        with faults.together(map(faults.dead, shop.clusters[QUEUE])):
+            await asyncio.sleep(1)
+        await asyncio.sleep(POLL_S)
+        with pytest.raises(ServiceError):
+            await shop.format_level()
+        assert f"TEXT_KEY of its peers is missing on {keyless.name}" in await shop.status()
+        assert "format level activated" not in [event.text for event in shop.events.all]
+        keyless.environment["TEXT_KEY"] = key
+        await switch(shop, [keyless], CURRENT)
+        await shop.customers.buy(discount_code="ADA-40")
+        await check_guarantees(shop)
+
+    simulate(scenario, Setup(release=PREVIOUS_AT_15))
+
+
+@pytest.mark.parametrize("previous", [PREVIOUS, PREVIOUS_AT_15])
+def test_the_floor_hides_no_loss_of_the_queue_and_the_shop_can_still_return(previous: Release) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
+        await shop.customers.buy()
+        for node in shop.clusters[QUEUE]:
+            shop.install(node, CURRENT)
+        await lose_queue_and_accept(shop)
+        assert any(event.text.startswith(LOST_STORE) for event in shop.events.all)
+        await switch(shop, shop.nodes, previous)
+        assert await shop.format_level() == FLOOR_LEVEL
+        async with shop.within(10, "the shop sells"):
+            await shop.customers.buy()
+
+    simulate(scenario, Setup(release=previous))
+
+
+@pytest.mark.usefixtures("later_level")
+def test_the_previous_release_can_return_until_a_later_level_is_active() -> None:
+    async def scenario(shop: SimulatedShop) -> None:
+        order = await shop.customers.buy()
         await switch(shop, shop.nodes, CURRENT)
         with pytest.raises(FailedPrecondition, match=COMMAND):
-            await erase(shop, order)
-        # An empty disk is no sign of a new shop.
-        with faults.dead(node := shop.leader(PAYMENT)), faults.disk_deleted(node):
-            await asyncio.sleep(1)
-        assert await journal_version(shop) == 5
+            await add_note(shop, order)
         assert COMMAND in await shop.status()
         for cluster in shop.raft_clusters:
             await shop.cluster("snapshot", cluster)
-        await switch(shop, shop.nodes, RELEASE_1_0)
+        await switch(shop, shop.nodes, PREVIOUS_AT_15)
         await check_guarantees(shop)
 
-    simulate(scenario, Setup(release=RELEASE_1_0, payment_nodes=payment_nodes))
+    simulate(scenario, Setup(release=PREVIOUS_AT_15))
 
 
+@pytest.mark.usefixtures("later_level")
 def test_finishing_needs_every_member_up_and_upgraded() -> None:
     async def scenario(shop: SimulatedShop) -> None:
-        order = await erasable_order(shop)
+        order = await shop.customers.buy()
         await switch(shop, shop.nodes, CURRENT)
         followers = sorted((shop.followers(cluster)[0] for cluster in shop.clusters), key=str)
         with faults.together(map(faults.dead, followers)):
@@ -104,89 +222,29 @@ def test_finishing_needs_every_member_up_and_upgraded() -> None:
         await switch(shop, [added], CURRENT)
         assert await upgrade.needs_finishing(shop.addresses(QUEUE))
         await upgrade.finish(shop.addresses(QUEUE))
-        await erase(shop, order)
-        assert await journal_version(shop) == 6
+        await add_note(shop, order)
         assert COMMAND not in await shop.status()
 
-    simulate(scenario, Setup(release=RELEASE_1_0, payment_nodes=3))
+    simulate(scenario, Setup(release=PREVIOUS, payment_nodes=3))
 
 
-def test_a_shop_that_release_1_1_ran_keeps_its_features_and_can_return_to_it() -> None:
-    async def scenario(shop: SimulatedShop) -> None:
-        order = await erasable_order(shop)
-        await switch(shop, shop.nodes, CURRENT)
-        await asyncio.sleep(2)
-        await erase(shop, order)
-        assert await level(shop) == 16
-        assert COMMAND in await shop.status()
-        await switch(shop, shop.nodes, RELEASE_1_1)
-        await check_guarantees(shop)
-
-    simulate(scenario, Setup(release=RELEASE_1_1))
-
-
-def test_the_queue_does_not_follow_payment_while_one_of_its_nodes_is_old() -> None:
-    async def scenario(shop: SimulatedShop) -> None:
-        old = shop.followers(QUEUE)[0]
-        with faults.dead(old):
-            for node in shop.nodes:
-                if node is not old:
-                    shop.install(node, CURRENT)
-                    node.terminate()
-            # Payment's first poll may still reach an old executor.
-            await asyncio.sleep(2 * POLL_S)
-            assert await level(shop) == 15
-        await switch(shop, [old], CURRENT)
-        await asyncio.sleep(POLL_S)
-        assert await level(shop) == 16
-
-    simulate(scenario, Setup(release=RELEASE_1_1))
-
-
-def test_a_shop_of_release_1_2_keeps_its_level_without_its_queue_and_can_still_return() -> None:
-    async def scenario(shop: SimulatedShop) -> None:
-        await shop.customers.buy()
-        await switch(shop, shop.nodes, CURRENT)
-        await lose_queue_and_accept(shop)
-        assert await level(shop) == 17
-        await switch(shop, shop.nodes, RELEASE_1_2)
-        async with shop.within(10, "the shop sells"):
-            await shop.customers.buy()
-
-    simulate(scenario, Setup(release=RELEASE_1_2))
-
-
-def test_a_shop_of_release_1_4_upgrades_node_by_node_completes_its_stuck_order_and_goes_back() -> None:
-    async def scenario(shop: SimulatedShop) -> None:
-        await shop.database.transact([Operation(details_key("last"), r'{"title": "A\u0000B"}')], timeout_s=5)
-        stuck = asyncio.create_task(shop.customers.buy({"last": 10}))
-        await asyncio.sleep(4)
-        assert "must not hold a NUL character" in await shop.status()
-        for release in (CURRENT, RELEASE_1_4):
-            for node in shop.nodes:
-                await switch(shop, [node], release)
-                await shop.customers.buy()
-            assert stuck.done()
-        await check_guarantees(shop)
-
-    simulate(scenario, Setup(release=RELEASE_1_4))
-
-
+@pytest.mark.usefixtures("later_level")
 def test_an_upgrade_stays_finished_if_the_queue_is_lost_immediately() -> None:
     async def scenario(shop: SimulatedShop) -> None:
         await shop.customers.buy()
         await switch(shop, shop.nodes, CURRENT)
         await upgrade.finish(shop.addresses(QUEUE))
         await lose_queue_and_accept(shop)
-        assert await level(shop) == NEWEST_LEVEL
+        assert await shop.format_level() == LATER_LEVEL
 
-    simulate(scenario, Setup(release=RELEASE_1_1))
+    simulate(scenario, Setup(release=PREVIOUS))
 
 
+@pytest.mark.usefixtures("later_level")
 @pytest.mark.parametrize("recovery", ["on", "off"])
 def test_a_new_shop_starts_finished(recovery: str) -> None:
     async def scenario(shop: SimulatedShop) -> None:
-        assert not await upgrade.needs_finishing(shop.addresses(QUEUE))
+        assert await shop.format_level() == LATER_LEVEL
         assert await journal_version(shop) == 6
 
     simulate(scenario, Setup(environment={"RAFT_RECOVERY": recovery}))

@@ -1,4 +1,4 @@
-"""Runs an earlier release beside this checkout, with random upgrades, downgrades and crashes."""
+"""Runs the previous release beside this checkout, with random upgrades, downgrades and crashes."""
 
 import asyncio
 import contextlib
