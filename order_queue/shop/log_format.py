@@ -9,11 +9,11 @@ from typing import Any, Final
 
 from msgspec.structs import astuple, replace
 
+from order_queue.shop import old_formats
 from order_queue.shop.commands import Adopt, ChangeOrder, Command, Enqueue, ReopenPeriod, Resume
-from order_queue.shop.released import commands as released_commands
 from shop_rules.changes.personal_data import EraseAll
+from shop_rules.old_formats.versions import LAST_FORMAT
 from shop_rules.record.disputes import Disputed
-from shop_rules.record.log_versions import LAST_FORMAT
 from utils.domain.order import QueuedOrder
 from utils.storage.format_levels import FLOOR_LEVEL, NEWEST_LEVEL, Stored, version_at
 from utils.storage.formats import Format
@@ -30,7 +30,7 @@ VERSION: Final = NEWEST_LEVEL
 # This change of no order activates the level in its version byte. Its id is too short for an order.
 ACTIVATION: Final = ChangeOrder("0", EraseAll())
 
-LoggedCommand = Command | released_commands.Change
+LoggedCommand = Command | old_formats.Change
 COMMAND: Format[LoggedCommand] = Format("a command of the order queue", LoggedCommand, version=VERSION)
 
 
@@ -72,8 +72,8 @@ def decode(data: bytes) -> tuple[Command, int, bool]:
     """Returns the command, its `format_of`, and whether it opens the ledger. Raises FormatTooNewError."""
     logged = COMMAND.decode(data)
     version = data[0] if logged == ACTIVATION else format_of(logged)
-    command = released_commands.upgraded(logged) if isinstance(logged, released_commands.Change) else logged
-    return command, version, version > LAST_FORMAT or released_commands.opens_ledger(logged)
+    command = old_formats.upgraded(logged) if isinstance(logged, old_formats.Change) else logged
+    return command, version, version > LAST_FORMAT or old_formats.opens_ledger(logged)
 
 
 def format_of(command: LoggedCommand) -> int:

@@ -22,8 +22,8 @@ from order_queue.shop.snapshot_format import CapturedState, QueueState
 from shop_rules.accounts.ledger import Posting
 from shop_rules.billing.bill_rules import new_bill
 from shop_rules.changes.change import Cause, changed, timeline_item
+from shop_rules.old_formats.versions import LAST_FORMAT
 from shop_rules.orders.timeline import timeline_of, with_item
-from shop_rules.record.log_versions import LAST_FORMAT
 from shop_rules.record.order_record import OrderRecord, Sent
 from shop_rules.record.order_states import ChangeRefusedError
 from utils.domain.order_result import OrderState

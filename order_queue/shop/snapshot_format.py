@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from order_queue.shop import log_format
 from order_queue.shop.completed.ledger_state import LedgerState
 from order_queue.shop.completed.record_pages import Page, compressed, decode_record, encoded_records
-from shop_rules.record.log_versions import LAST_FORMAT
+from shop_rules.old_formats.versions import LAST_FORMAT
 from shop_rules.record.order_record import OrderRecord
 from utils.storage.formats import Format, FormatTooNewError
 

@@ -6,9 +6,9 @@ A cancellation stores its lines, because they depend on the bill, which changes.
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
+from shop_rules.old_formats.documents import inferred_lines
 from shop_rules.record.bill import DASHBOARD, Bill, BillRefund
 from shop_rules.record.entries import LOST_DISPUTE, Entry, EntryKind, EntryLine, LineKind, standing, total_cents
-from shop_rules.released.documents import inferred_lines
 from utils.domain.order import QueuedOrder
 
 

@@ -12,6 +12,8 @@ import msgspec
 from msgspec.structs import replace
 
 from shop_rules.accounts.entry_lines import cancellation_lines
+from shop_rules.old_formats import disputes as old_disputes, documents as old_documents
+from shop_rules.old_formats.versions import LAST_FORMAT, LAST_FORMAT_OF_LOSSES
 from shop_rules.record.bill import RETURNED, Bill, BillRefund, RefundState
 from shop_rules.record.entries import (
     BY_HAND,
@@ -23,9 +25,7 @@ from shop_rules.record.entries import (
     standing,
     total_cents,
 )
-from shop_rules.record.log_versions import LAST_FORMAT, LAST_FORMAT_OF_LOSSES
 from shop_rules.record.order_record import OrderRecord
-from shop_rules.released import disputes as released_disputes, documents as released_documents
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.order import PaymentMethod, QueuedOrder, Tender
 from utils.domain.order_result import OrderState
@@ -40,7 +40,7 @@ class Posting(msgspec.Struct, frozen=True):
     payment_method: str = ""
     # The number of the entry that the owner reverses.
     reverses: int = 0
-    # See `released_disputes.newly_lost`.
+    # See `old_disputes.newly_lost`.
     chargebacks: dict[str, int] = {}
     # See `Cause.format`. The state machine fills it in.
     format: int = LAST_FORMAT
@@ -74,7 +74,7 @@ def posted(record: OrderRecord, entries: tuple[Entry, ...], posting: Posting) ->
     if posting.format <= LAST_FORMAT or all(it.kind.is_money for it in after[len(entries) :]):
         return after
     if order.terms and order.terms.seller:
-        after = _with_differences(order, bill, entries, posting, released_documents.undocumented_write_offs(entries))
+        after = _with_differences(order, bill, entries, posting, old_documents.undocumented_write_offs(entries))
     after = _with_differences(order, bill, after, posting, _misrounded(after))
     described = list(entries)
     for entry in after[len(entries) :]:
@@ -86,7 +86,7 @@ def has_document(record: OrderRecord, entry: Entry, posting: Posting) -> bool:
     """Whether a new entry needs a document's number. Every change of a sale does, if the order has a seller."""
     if entry.kind.is_money or not (record.order and record.order.terms and record.order.terms.seller):
         return False
-    return not released_documents.is_exempt(record.entries, entry, posting.format)
+    return not old_documents.is_exempt(record.entries, entry, posting.format)
 
 
 def is_simulated(record: OrderRecord) -> bool:
@@ -256,7 +256,7 @@ def _totals(order: QueuedOrder, bill: Bill, current: list[Entry], posting: Posti
     def total(kind: EntryKind, amount_cents: int, reference: str = "", how: str = sold_by) -> Entry:
         return Entry(kind, amount_cents=amount_cents, method=how, reference=reference)
 
-    chargebacks = released_disputes.chargebacks(bill, current, posting.chargebacks)
+    chargebacks = old_disputes.chargebacks(bill, current, posting.chargebacks)
     yield replace(payment, amount_cents=bill.received_cents)
     for dispute_id, amount_cents in chargebacks.items():
         yield total(EntryKind.CHARGEBACK, -amount_cents, dispute_id, method)

@@ -9,11 +9,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from shop_rules.old_formats import disputes as old_disputes
+from shop_rules.old_formats.versions import LAST_FORMAT
 from shop_rules.record.bill import OWED, Bill, BillRefund, Notice, RefundState
 from shop_rules.record.dispute_keys import key_of, marked
 from shop_rules.record.disputes import NO_DETAILS, UNREPORTED_DISPUTE, Dispute, Disputed, DisputeState, DisputeStatus
-from shop_rules.record.log_versions import LAST_FORMAT
-from shop_rules.released import disputes as released
 from utils.domain.money import format_cents
 
 _WINS: Final = (DisputeStatus.BLOCKED, DisputeStatus.WON)
@@ -33,8 +33,8 @@ _APPEAL: Final = "The dispute about {} has gone to appeal. Respond in Stripe's d
 
 
 def reported(currency: str, bill: Bill, event: Disputed, format_version: int) -> Bill:
-    if released.applies_to(bill, event, format_version):
-        return released.disputed(currency, bill, event)
+    if old_disputes.applies_to(bill, event, format_version):
+        return old_disputes.disputed(currency, bill, event)
     details = event.details or NO_DETAILS
     dispute = Dispute(marked(event.dispute_id), event.status, event.amount_cents, bool(event.is_converted), details)
     known = next((one for one in bill.all_disputes if one.dispute_id == dispute.dispute_id), None)
@@ -59,7 +59,7 @@ def refund_stopped(currency: str, bill: Bill, refund: BillRefund, state: RefundS
         return bill
     dispute_id = f"{UNREPORTED_DISPUTE}_{refund.refund_id}" if bill.all_disputes else UNREPORTED_DISPUTE
     if format_version <= LAST_FORMAT:
-        return released.disputed(currency, bill, Disputed(dispute_id, DisputeState.OPEN))
+        return old_disputes.disputed(currency, bill, Disputed(dispute_id, DisputeState.OPEN))
     return _advanced(currency, bill, Dispute(dispute_id, DisputeStatus.OPEN), None)
 
 

@@ -5,9 +5,9 @@ from msgspec.structs import replace
 from shop_rules.billing import bill_events
 from shop_rules.changes.change import Cause, Change, Role, require_text
 from shop_rules.changes.money import with_event
+from shop_rules.old_formats.disputes import for_handover
 from shop_rules.record.order_record import OrderRecord, Ready, Sent, TimelineItem
 from shop_rules.record.order_states import UNSENT, ChangeRefusedError, FulfilmentState, Transition
-from shop_rules.released.disputes import for_handover
 from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.personal import Personal, is_sealed

@@ -8,11 +8,11 @@ from shop_rules.accounts.ledger import Posting, entries_of
 from shop_rules.billing import bill_events, bill_rules, bookings
 from shop_rules.billing.bill_events import BillEvent
 from shop_rules.changes.change import Cause, Change, Role, item_of, require_text
+from shop_rules.old_formats.disputes import newly_lost
+from shop_rules.old_formats.versions import LAST_FORMAT
 from shop_rules.record.bill import REVIEW, Bill
-from shop_rules.record.log_versions import LAST_FORMAT
 from shop_rules.record.order_record import OrderRecord, TimelineItem, WholeRefund
 from shop_rules.record.order_states import WITH_CUSTOMER, ChangeRefusedError, HoldReason, PaymentState
-from shop_rules.released.disputes import newly_lost
 from utils.clocks.history import ORDER_QUEUE, EventHistory, append_event, last_clock
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import TEXT_LENGTH_MAX, QueuedOrder

@@ -10,7 +10,7 @@ import msgspec
 
 from shop_rules.accounts.entry_lines import lines_of
 from shop_rules.accounts.ledger import entries_of, is_simulated
-from shop_rules.invoices import old_countries
+from shop_rules.old_formats import countries as old_countries
 from shop_rules.record.entries import Entry, EntryKind, EntryLine, LineKind, standing
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.text.addresses import lines_in_country

@@ -2,10 +2,10 @@
 
 import pytest
 
+from shop_rules.old_formats.disputes import for_handover
 from shop_rules.record.bill import BillState
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import PaymentState, Transition
-from shop_rules.released.disputes import for_handover
 from tests.faults.model.order_explorer import EDGES, LONG_ORDERS, ORDER_SCENARIOS, SHORT_ORDERS, Edge, explore_order
 from tests.faults.model.order_mutants import ORDER_MUTANTS
 from tests.faults.model.order_world import OrderScenario

@@ -17,7 +17,7 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.sales import accounts, counter, exports, ledger_export, reports
 from order_queue.shop import commands
 from order_queue.shop.fulfilment import fulfilment_servicer
-from order_queue.shop.released.commands import AddBooking, ChangeBill
+from order_queue.shop.old_formats import AddBooking, ChangeBill
 from shop_rules.accounts import audit
 from shop_rules.accounts.ledger import entries_of, is_simulated
 from shop_rules.billing import bill_events as events, bookings

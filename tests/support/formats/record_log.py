@@ -14,9 +14,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from order_queue.shop import commands, log_format
+from order_queue.shop import commands, log_format, old_formats as old
 from order_queue.shop.machine import ShopMachine
-from order_queue.shop.released import commands as old
 from shop_rules.billing import bill_events as events, bookings
 from shop_rules.changes.fulfilment import Pack, ReturnUnpaid, Ship
 from shop_rules.changes.money import EditBill, FinishRefund, KeepRest, RecordBooking, RefundAll, ReportOnBill

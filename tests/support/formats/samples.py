@@ -12,9 +12,8 @@ from msgspec.structs import replace
 from db_node import database_machine as database
 from db_node.remembered_requests import RequestId
 from db_node.values import Operation
-from order_queue.shop import commands as queue
+from order_queue.shop import commands as queue, old_formats as old
 from order_queue.shop.log_format import LoggedCommand
-from order_queue.shop.released import commands as old
 from payment import payment_machine as payment
 from payment.commits import Commit, Commits
 from payment.payments import Charge, Payment, PaymentState

@@ -3,9 +3,9 @@
 import msgspec
 from msgspec.structs import replace
 
+from order_queue.shop import old_formats as old
 from order_queue.shop.commands import Bounds, ChangeOrder, CompleteOrders, Enqueue, Evict, MarkRecorded, RecordRejection
 from order_queue.shop.machine import ShopMachine
-from order_queue.shop.released import commands as old
 from shop_rules.billing import bill_events as events
 from shop_rules.billing.bookings import Booking
 from shop_rules.changes import money

@@ -14,8 +14,8 @@ import msgspec
 import pytest
 
 from shop_rules.billing.bill_terms import EDITION
-from shop_rules.invoices import old_countries
 from shop_rules.invoices.document import document_of
+from shop_rules.old_formats import countries as old_countries
 from tests.support.bookstore.local_queue import ADA
 from tests.support.invoices.printer import Specimen, printed
 from tests.support.invoices.specimens import DUBLIN, TOPICS, sale, wording

@@ -2,9 +2,9 @@
 
 from collections.abc import Mapping, Sequence
 
+from shop_rules.old_formats.versions import LAST_FORMAT
 from shop_rules.record.bill import Bill
 from shop_rules.record.entries import Entry, EntryKind, EntryLine, LineKind, standing
-from shop_rules.record.log_versions import LAST_FORMAT
 
 
 def inferred_lines(sold: Sequence[EntryLine], bill: Bill, entries: Sequence[Entry]) -> tuple[EntryLine, ...]:

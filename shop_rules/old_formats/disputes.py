@@ -6,11 +6,11 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from shop_rules.old_formats.versions import LAST_FORMAT, LAST_FORMAT_OF_LOSSES
 from shop_rules.record.bill import Bill, Notice
 from shop_rules.record.dispute_keys import marked
 from shop_rules.record.disputes import UNREPORTED_DISPUTE, Disputed, DisputeState
 from shop_rules.record.entries import Entry, EntryKind
-from shop_rules.record.log_versions import LAST_FORMAT, LAST_FORMAT_OF_LOSSES
 from shop_rules.record.order_record import OrderRecord
 from utils.domain.money import format_cents
 

@@ -1,1 +1,0 @@
-"""Adapters for released commands. Only log_format.py imports them."""
