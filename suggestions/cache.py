@@ -1,10 +1,11 @@
-"""An LRU cache with expiry, and a read-through cache on top of it."""
+"""A read-through cache that serves an expired value while its source fails."""
 
 import asyncio
 import math
-from collections import OrderedDict
 from collections.abc import Callable, Coroutine
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, NamedTuple, TypeVar
+
+from cachetools import LRUCache
 
 from utils.tasks import Tasks
 
@@ -12,24 +13,10 @@ _K = TypeVar("_K")
 _V = TypeVar("_V")
 
 
-class LruCache(Generic[_K, _V]):
-    def __init__(self, entries_max: int) -> None:
-        self._entries_max = entries_max
-        # Each value is stored with its expiry time on the event loop's clock.
-        self._entries: OrderedDict[_K, tuple[_V, float]] = OrderedDict()
-
-    def get(self, key: _K, *, allow_expired: bool = False) -> _V | None:
-        entry = self._entries.get(key)
-        if entry is None or not (allow_expired or asyncio.get_running_loop().time() < entry[1]):
-            return None
-        self._entries.move_to_end(key)
-        return entry[0]
-
-    def put(self, key: _K, value: _V, expires_at: float) -> None:
-        self._entries[key] = (value, expires_at)
-        self._entries.move_to_end(key)
-        if len(self._entries) > self._entries_max:
-            self._entries.popitem(last=False)
+class _Entry(NamedTuple, Generic[_V]):
+    value: _V
+    # On the event loop's clock.
+    expires_at: float
 
 
 class ReadThroughCache(Generic[_K, _V]):
@@ -50,9 +37,9 @@ class ReadThroughCache(Generic[_K, _V]):
         If the load fails, returns the expired value, or raises the load's error if there is none. At `deadline`, in
         event loop time, that error is TimeoutError, and the load continues for later callers.
         """
-        value = self._entries.get(key)
-        if value is not None:
-            return value
+        entry = self._entries.get(key)
+        if entry is not None and asyncio.get_running_loop().time() < entry.expires_at:
+            return entry.value
         if key not in self._loads:
             self._loads[key] = self._tasks.start(self._reload(key, self._entries, self._loads))
         try:
@@ -60,9 +47,9 @@ class ReadThroughCache(Generic[_K, _V]):
                 # Shield the load, so that cancelling this caller does not cancel it for the others.
                 loaded = await asyncio.shield(self._loads[key])
         except TimeoutError:
-            if (expired := self._entries.get(key, allow_expired=True)) is None:
+            if (expired := self._entries.get(key)) is None:
                 raise
-            return expired
+            return expired.value
         if isinstance(loaded, Exception):
             raise loaded
         return loaded
@@ -72,20 +59,20 @@ class ReadThroughCache(Generic[_K, _V]):
 
     def clear(self) -> None:
         """Evicts all values. Loads in flight still return to their callers, but their results are not cached."""
-        self._entries: LruCache[_K, _V] = LruCache(self._entries_max)
+        self._entries: LRUCache[_K, _Entry[_V]] = LRUCache(self._entries_max)
         self._loads: dict[_K, asyncio.Task[_V | Exception]] = {}
 
     async def _reload(
-        self, key: _K, entries: LruCache[_K, _V], loads: dict[_K, asyncio.Task[_V | Exception]]
+        self, key: _K, entries: LRUCache[_K, _Entry[_V]], loads: dict[_K, asyncio.Task[_V | Exception]]
     ) -> _V | Exception:
         """`entries` and `loads` are passed in because `clear` may replace those attributes during the load."""
         started_at = asyncio.get_running_loop().time()
         try:
             value = await self._load(key)
         except Exception as error:  # noqa: BLE001 `get` raises it, if a caller still waits
-            expired = entries.get(key, allow_expired=True)
-            return error if expired is None else expired
+            expired = entries.get(key)
+            return error if expired is None else expired.value
         finally:
             del loads[key]
-        entries.put(key, value, started_at + self._age_s_max)
+        entries[key] = _Entry(value, started_at + self._age_s_max)
         return value

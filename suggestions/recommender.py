@@ -22,9 +22,11 @@ from functools import partial
 from itertools import islice
 from typing import Final, Literal
 
+from cachetools import LRUCache
+
 from shop_rules.catalogue import placeholders
 from suggestions.book_store import BookStore
-from suggestions.cache import LruCache, ReadThroughCache
+from suggestions.cache import ReadThroughCache
 from suggestions.chooser import Chooser
 from suggestions.listings import Candidate, Listing, Listings, are_samples
 from suggestions.postgres import StoreUnavailableError
@@ -144,8 +146,8 @@ class Recommender:
         for cache in self._near.values():
             cache.clear()
         # Replace the cache instead of clearing it. Model calls still in flight then write their outdated choices to the
-        # old cache, which nobody reads.
-        self._choices: LruCache[tuple[Taste, int], Sequence[Listing]] = LruCache(ENTRIES_CACHED_MAX)
+        # old cache, which nobody reads. Each choice is stored with its expiry time.
+        self._choices: LRUCache[tuple[Taste, int], tuple[Sequence[Listing], float]] = LRUCache(ENTRIES_CACHED_MAX)
 
     async def suggest(
         self,
@@ -173,8 +175,8 @@ class Recommender:
             near, source = await self._candidates(taste, limit, store_deadline)
             return Suggestions.of(list(near), source)
         choices, sold_out = self._choices, self._sold_out()
-        chosen = choices.get((taste, limit))
-        if chosen is None or any(listing.key in sold_out for listing in chosen):
+        chosen, expires_at = choices.get((taste, limit), ((), -math.inf))
+        if loop.time() >= expires_at or any(listing.key in sold_out for listing in chosen):
             near, source = await self._candidates(taste, max(limit, CANDIDATES), store_deadline)
             if not near:
                 return Suggestions((), source)
@@ -189,7 +191,7 @@ class Recommender:
             # If the model had to choose from fallback candidates, cache its choice only briefly, so that a better one
             # replaces it soon after PostgreSQL recovers.
             age_s_max = CHOICE_AGE_S_MAX if source == "vectors" else NEAR_AGE_S_MAX
-            choices.put((taste, limit), chosen, loop.time() + age_s_max)
+            choices[taste, limit] = (chosen, loop.time() + age_s_max)
         return Suggestions.of(chosen, "ai")
 
     async def recommend(self, keys: Collection[str], limit: int, *, deadline: float = math.inf) -> Suggestions:

@@ -8,13 +8,12 @@
 """
 
 import threading
-import time
-from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future, wait
 from typing import Final, Literal
 
 import msgspec
+from cachetools import TTLCache
 
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.shop.catalogue.discovery import FOUND_MAX, Discovery
@@ -47,8 +46,7 @@ class SimilarBooks:
         self._discovery = discovery
         self._lock = threading.Lock()
         self._waiting = threading.Lock()
-        # Each query with the time at which it expires, oldest first.
-        self._queries: OrderedDict[tuple[str, str], tuple[float, Future[Similar]]] = OrderedDict()
+        self._queries: TTLCache[tuple[str, str], Future[Similar]] = TTLCache(_KEPT_MAX, KEPT_S)
 
     def to_text(self, text: str) -> Similar:
         return self._ask(("text", text), lambda: _ready(self._discovery.by_meaning(text, FOUND_MAX).books, {}))
@@ -77,16 +75,14 @@ class SimilarBooks:
 
     def _started(self, key: tuple[str, str], query: Callable[[], Similar]) -> Future[Similar] | None:
         """Returns None if too many queries are running."""
-        with self._lock:
-            now = time.monotonic()
-            while self._queries and (len(self._queries) > _KEPT_MAX or next(iter(self._queries.values()))[0] < now):
-                self._queries.popitem(last=False)
+        # The cache's timer stands still in this block, so no query expires between two lookups.
+        with self._lock, self._queries.timer:
             if key not in self._queries:
-                if sum(not future.done() for _, future in self._queries.values()) >= _RUNNING_MAX:
+                if sum(not future.done() for future in self._queries.values()) >= _RUNNING_MAX:
                     return None
-                self._queries[key] = now + KEPT_S, Future()
-                threading.Thread(target=_run, args=(query, self._queries[key][1]), name="similar", daemon=True).start()
-            return self._queries[key][1]
+                self._queries[key] = Future()
+                threading.Thread(target=_run, args=(query, self._queries[key]), name="similar", daemon=True).start()
+            return self._queries[key]
 
 
 def _ready(books: Sequence[Book], reasons: dict[str, str]) -> Similar:

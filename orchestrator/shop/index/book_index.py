@@ -5,12 +5,13 @@ import re
 import threading
 from array import array
 from bisect import bisect_left, insort
-from collections import OrderedDict, deque
+from collections import deque
 from collections.abc import Sequence
 from typing import Final
 
 import msgspec
 import numpy as np
+from cachetools import LRUCache
 from numpy.typing import NDArray
 
 from orchestrator.shop.index.book_query import BookQuery, Choice, Counts, Results, Sort
@@ -47,7 +48,7 @@ class BookIndex:
         """The sample books occupy the first rows."""
         self._lock = threading.Lock()
         self._backlog: deque[tuple[int, CatalogueBook | Offer | None]] = deque()
-        self._kept: OrderedDict[object, Results[int]] = OrderedDict()
+        self._kept: LRUCache[object, Results[int]] = LRUCache(_KEPT_MAX)
         self._words = WordIndex()
         self._facets = {facet: _FacetIndex(facet) for facet in Facet}
         self._sample_rows = np.array(_arranged(samples), np.int32)
@@ -77,11 +78,9 @@ class BookIndex:
             if not with_counts:
                 return self._scan(query, part, exact, candidates, with_counts=False)
             # Most visitors ask for the same few lists. A sale changes the index only if it takes a book's last copy.
-            rows = self._kept.pop(key, None) or self._scan(query, part, exact, candidates, with_counts=True)
-            self._kept[key] = rows
-            if len(self._kept) > _KEPT_MAX:
-                self._kept.popitem(last=False)
-            return rows
+            if key not in self._kept:
+                self._kept[key] = self._scan(query, part, exact, candidates, with_counts=True)
+            return self._kept[key]
 
     def _scan(
         self, query: BookQuery, part: range, exact: list[int], candidates: list[int], *, with_counts: bool
