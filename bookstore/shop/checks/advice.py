@@ -78,7 +78,7 @@ async def _about_cluster(
     try:
         state = await clusters.describe_confirmed(name, nodes, timeout_s=TIMEOUT_S, credentials=credentials)
     except ServiceError:
-        # The nodes do not use Raft, or run an earlier version that only an operator may ask.
+        # The nodes do not use Raft.
         return await _about_problems(nodes, credentials)
     found = [Advice(text, name, state.has_lost_majority) for text in clusters.advice(state, command)]
     # Unlike `nodes`, the state includes the members that joined later.
