@@ -294,6 +294,8 @@ def _show_next_steps(data_directory: Path, *, is_live: bool) -> None:
     else:
         start = "docker compose up -d"
         program = "docker compose run --rm operator"
+    if is_live and not is_remote():
+        print(f"A backup has no Stripe key or mail login. If the shop uses them, first run: {program} secrets set NAME")
     if start:
         print(f"Stop the old shop if it still runs, and then start this one: {start}")
     if is_live:

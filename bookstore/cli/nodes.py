@@ -19,7 +19,7 @@ from bookstore.shop.owner_money import with_amounts
 from utils.cluster.topology import PAYMENT
 from utils.config import ConfigError, from_environment, variable
 from utils.identity.config import TlsConfig
-from utils.rpc.transport import credentials_from, use_credentials
+from utils.rpc.transport import CLEAR_TEXT, credentials_from, own_credentials, use_credentials
 
 Commands: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"  # noqa: SLF001
 Run = Callable[[Path, argparse.Namespace], None]
@@ -35,6 +35,8 @@ class _Remote:
 
 
 _ADDRESS_VARIABLES: Final = {"db_node": "DB_NODES", PAYMENT: "PAYMENT_SERVICE"}
+# What gRPC reports when a client without TLS calls a server with it.
+_TLS_SYMPTOM: Final = "Socket closed"
 
 
 def is_remote() -> bool:
@@ -119,6 +121,8 @@ def error_text(error: Exception) -> str:
     detail = f"--{error.argument.replace('_', '-')}" if error.argument else error.code
     # Only the queue writes plain amounts. Other messages may quote what the owner has typed.
     text = with_amounts(str(error)) if error.code else str(error)
+    if _TLS_SYMPTOM in text and own_credentials() is CLEAR_TEXT:
+        detail = "if the shop uses mutual TLS, as every live shop does by default, set TLS_DIR"
     return f"{text} ({detail})" if detail else text
 
 

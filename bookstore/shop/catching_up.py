@@ -48,7 +48,7 @@ def packing_obstacle(shop: Shop) -> str:
             return ""
         remedy = "Add --database-nodes" if isinstance(error, NotConfiguredError) else "Try again when it responds"
         return f"only the database can confirm that the shop is not catching up after a restore. {remedy}"
-    return "the shop's latest changes are lost. Catch up and reopen the shop first" if flag.value else ""
+    return "the shop's latest changes are lost, and you have not reopened it yet" if flag.value else ""
 
 
 def _may_lack_shipments(shop: Shop) -> bool:
