@@ -17,6 +17,8 @@ class QueueConfig(EtcdConfig):
     database_url: str = variable("DATABASE_URL", default="", secret=True)
     # The launcher sets this folder, with which a new demonstration can run before it has PostgreSQL.
     postgres_stand_in: str = variable("POSTGRES_STAND_IN", default="")
+    # The launcher sets this if a node calls etcd without a client certificate. The shop then cannot go live.
+    open_etcd: str = variable("OPEN_ETCD", default="off", choices=("on", "off"))
     # The queue compares its data with these clusters (docs/operate/runbook.md).
     db_nodes: tuple[str, ...] = variable("DB_NODES", default=())
     order_executor: tuple[str, ...] = variable("ORDER_EXECUTOR", default=())

@@ -127,7 +127,9 @@ class QueueNode(Service):
         )
         self._eraser = Eraser(replica)
         self._outbox = OutboxServicer(replica)
-        bills = BillServicer(replica, read_interval_s=config.bill_read_interval_s)
+        bills = BillServicer(
+            replica, read_interval_s=config.bill_read_interval_s, is_etcd_open=config.open_etcd == "on"
+        )
         add_servicers(
             self._server,
             QueueServicer(replica, check_bill=bills.check_soon),

@@ -63,6 +63,8 @@ class BackOfficeConfig(SiteConfig):
     tls_proxy: str = variable("TLS_PROXY", default="")
     # The folder in which the `orders` commands save packing slips. Erasing a customer deletes them.
     packing_dir: str = variable("PACKING_DIR", default="")
+    # The launcher sets this if a node calls etcd without a client certificate. That is a fault in a live shop.
+    open_etcd: str = variable("OPEN_ETCD", default="off", choices=("on", "off"))
 
     def __post_init__(self) -> None:
         """Raises ConfigError."""

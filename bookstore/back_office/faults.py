@@ -7,6 +7,7 @@ from bookstore.shop.connection import Shop
 from shop_rules.settings.schema import ShopSettings
 from utils.cluster.topology import split_addresses
 from utils.config import from_environment
+from utils.etcd.config import OPEN_ETCD
 from utils.storage.postgres_stand_in import StandIn
 
 
@@ -24,7 +25,10 @@ def of_services(
     shop: Shop, config: BackOfficeConfig, settings: ShopSettings | None, *, fresh: bool = True
 ) -> list[HealthProblem]:
     """See `health.problems`."""
-    return health.problems(shop, _nodes(config), settings, fresh=fresh)
+    found = health.problems(shop, _nodes(config), settings, fresh=fresh)
+    if config.open_etcd == "on" and settings is not None and settings.is_live:
+        found.append(HealthProblem("node", OPEN_ETCD))
+    return found
 
 
 def _nodes(config: BackOfficeConfig) -> health.Nodes:

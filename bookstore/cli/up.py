@@ -214,7 +214,8 @@ async def _report(
                 on_live(system)
         if system.tls_dir and not has_shown_tls:
             has_shown_tls = True
-            _report_tls(runner, system)
+            yours = f"For grpcurl, yours is in {system.tls_dir}"
+            _say(escape(f"The services accept only calls with a certificate. {yours}"))
         # The notice comes last, where the table does not push it off the screen.
         if awaits_postgres:
             postgres = runner.supervisor.processes[POSTGRES]
@@ -262,15 +263,6 @@ class _StartupReport:
         _say(f"[bold green]Ready in {took_s:.1f} s:[/] open [bold]{system.page}[/]  (Ctrl-C stops)")
         link = escape(hints.command(self._data_directory, "back-office", "link"))
         _say(f"Back office: [bold]{system.back_office}[/]  (`{link}` sets its password)")
-
-
-def _report_tls(runner: Runner, system: SystemState) -> None:
-    _say(escape(f"The services accept only calls with a certificate. For grpcurl, yours is in {system.tls_dir}"))
-    if runner.calls_etcd_without_tls:
-        _say(
-            "[yellow]Warning: etcd has no TLS, so any program that reaches it can change the shop's data. "
-            "Make it require certificates (docs/operate/etcd.md)."
-        )
 
 
 def _report_wait(process: Supervised, shown: Counter[str]) -> None:

@@ -21,6 +21,7 @@ from shop_rules.settings import stored
 from utils.api import launcher_token, problem_list
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT
 from utils.db_client.client import DatabaseClient
+from utils.etcd.config import OPEN_ETCD
 from utils.pb.archive_pb2 import CheckArchiveRequest
 from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
@@ -117,6 +118,8 @@ async def current_warnings(system: SystemState, *, fresh: bool) -> Warnings:
         if not settings.is_live:
             return Warnings(found)
         found += closed_shop.reasons(settings)
+        if system.is_etcd_open:
+            found.append(OPEN_ETCD)
         request = providers.card_request(settings.currency, fresh=fresh)
         found += await providers.card_problems(system.addresses(PAYMENT), request) if settings.stripe else []
         queue = ClusterChannel(system.addresses("order_queue"))

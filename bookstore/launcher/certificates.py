@@ -17,6 +17,7 @@ from bookstore.launcher.environment import with_own
 from bookstore.launcher.state import LIVE_MARKER, read_state
 from bookstore.launcher.system import PAGE, ProcessSpec
 from utils.config import from_environment, variable
+from utils.etcd.config import EtcdAccess
 from utils.identity.config import TlsConfig
 from utils.identity.permissions import OPERATOR
 from utils.retries import Backoff, is_worth_logging, repeat, retry
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
     from utils.identity.authority import Authorities
 
 _FOLDER: Final = "identity"
+_ENGINE_VARIABLES: Final = ("STORE", "QUEUE", "EXECUTOR_ELECTION", "ELECTION")
 
 
 @dataclass(frozen=True)
@@ -43,6 +45,8 @@ class Certificates:
         self._switch = "" if self.are_always_used else str(data_directory / LIVE_MARKER)
         self._directory = data_directory / _FOLDER
         self._specs = [spec for spec in specs if spec.probe != "postgres" and spec.name != PAGE]
+        # The launcher does not run etcd, so it cannot close that port when the shop goes live.
+        self.is_etcd_open = any(map(self._calls_etcd_without_certificate, self._specs))
 
     @property
     def operators(self) -> Path:
@@ -87,7 +91,15 @@ class Certificates:
         if spec not in self._specs:
             return replace(spec, environment=with_own(spec.environment, {"MUTUAL_TLS": "off"}))
         own = {"MUTUAL_TLS": "on", "TLS_DIR": str(self._directory / spec.name), "TLS_SWITCH": self._switch}
+        own["OPEN_ETCD"] = "on" if self.is_etcd_open else "off"
         return replace(spec, environment=with_own(spec.environment, own))
+
+    def _calls_etcd_without_certificate(self, spec: ProcessSpec) -> bool:
+        """A node presents its own certificate to etcd only if it has used TLS from its start."""
+        if not any(spec.environment.get(name, "").strip().lower() == "etcd" for name in _ENGINE_VARIABLES):
+            return False
+        access = from_environment(EtcdAccess, spec.environment)
+        return not (access.etcd_certificate if access.etcd_ca else self.are_always_used)
 
 
 def _report(error: Exception, failures: int) -> None:

@@ -16,7 +16,7 @@ from collections.abc import AsyncIterator
 
 import msgspec
 
-from bookstore.launcher import etcd_keys, postgres, state
+from bookstore.launcher import postgres, state
 from bookstore.launcher.backups import LocalBackups
 from bookstore.launcher.certificates import Certificates
 from bookstore.launcher.code import Code
@@ -27,8 +27,6 @@ from bookstore.launcher.postgres_arrival import arrival
 from bookstore.launcher.supervisor import Supervisor, tail
 from bookstore.launcher.system import PAGE, POSTGRES, ProcessSpec, launcher_token_file, processes
 from utils.cluster.topology import BACK_OFFICE, ORCHESTRATOR, ProcessState
-from utils.config import from_environment
-from utils.etcd.config import EtcdAccess
 from utils.retries import keep_running
 from utils.rpc.transport import use_credentials
 from utils.tasks import Tasks
@@ -77,13 +75,6 @@ class Runner:
         self.supervisor = Supervisor(
             specs, self.data_directory / "logs", self._prober, self._changed.set, format_command
         )
-
-    @property
-    def calls_etcd_without_tls(self) -> bool:
-        """The launcher does not run etcd, so it cannot close that port when the shop goes live."""
-        if self._certificates.are_always_used or not etcd_keys.clusters_on_etcd(self.data_directory):
-            return False
-        return not from_environment(EtcdAccess).etcd_ca
 
     def develop(self, dev_socket: str) -> None:
         """`make dev` calls this before `start`. The start then never times out, because it may wait for a save."""
@@ -183,6 +174,7 @@ class Runner:
             dev_socket=self._dev_socket,
             token_file=self._token_file,
             follows_tls_switch=not self._certificates.are_always_used,
+            is_etcd_open=self._certificates.is_etcd_open,
         )
 
     def _start_backups_if_needed(self) -> None:

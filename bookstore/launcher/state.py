@@ -45,6 +45,8 @@ class SystemState(msgspec.Struct, frozen=True):
     token_file: str = ""
     # Whether the services switch to mutual TLS when the shop goes live. Those of releases up to 1.5 do not.
     follows_tls_switch: bool = False
+    # True if a node calls etcd without a client certificate.
+    is_etcd_open: bool = False
 
     def process(self, name: str) -> ProcessState:
         return next(process for process in self.processes if process.name == name)

@@ -2,11 +2,17 @@
 
 import re
 from dataclasses import dataclass
+from typing import Final
 
 import grpc
 
 from utils.config import ConfigError, variable
 from utils.raft.config import RaftConfig
+
+OPEN_ETCD: Final = (
+    "The shop has no client certificate for etcd, so any program that reaches etcd can change the shop's data. "
+    "Make etcd require one, and restart the shop with it (docs/operate/etcd.md)."
+)
 
 
 @dataclass(frozen=True, kw_only=True)

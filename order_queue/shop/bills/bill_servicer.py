@@ -15,6 +15,7 @@ from order_queue.wakeups import loop_time
 from shop_rules.billing import bill_events
 from shop_rules.billing.bill_steps import Step, StepKind
 from shop_rules.changes.money import ReportOnBill
+from utils.etcd.config import OPEN_ETCD
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb, billing_pb2_grpc
@@ -31,9 +32,10 @@ _ALERT_PAUSE_S: Final = 3_600.0
 
 
 class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
-    def __init__(self, replica: Replica, *, read_interval_s: float) -> None:
+    def __init__(self, replica: Replica, *, read_interval_s: float, is_etcd_open: bool = False) -> None:
         """`read_interval_s` is the pause between the first reads of a page."""
         super().__init__(replica)
+        self._is_etcd_open = is_etcd_open
         self._pace = ReadPace(read_interval_s)
         # For each recent reason why no page was opened: the order that has alerted the owner, and when.
         self._alerted: dict[str, tuple[str, float]] = {}
@@ -51,6 +53,9 @@ class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
         await self._replica.confirm_leadership(context)
         if request.live and self._replica.awaits_postgres():
             raise FailedPrecondition("the shop cannot go live without PostgreSQL: `bookstore status` says what to do")
+        # A shop that went live under an earlier release keeps selling, and can change its settings.
+        if request.live and self._is_etcd_open and not self._machine.is_live:
+            raise FailedPrecondition(f"Nothing was changed, because going live is not safe yet. {OPEN_ETCD}")
         if request.live != self._machine.is_live:
             await self._replica.propose(commands.SetLive(request.live), context)
             log.info("the shop is live" if request.live else "the shop is no longer live")

@@ -16,6 +16,7 @@ from bookstore.shop.checks.advice import Advice
 from shop_rules.settings.schema import OnCollection, ShopSettings
 from tests.support.frontend.serving import served
 from utils.cluster.topology import ORCHESTRATOR, ProcessState
+from utils.etcd.config import OPEN_ETCD
 from utils.observe import bugs
 from utils.rpc.errors import Unavailable
 from utils.rpc.server import RpcServer
@@ -40,16 +41,17 @@ def test_status_prints_the_warnings_and_says_if_some_are_unknown(
     assert ("could not be checked" not in printed) == is_complete
 
 
-@pytest.mark.parametrize("mail_problems", [["SMTP_URL is not set."], []])
-async def test_an_outage_of_postgresql_hides_no_other_warning(monkeypatch, mail_problems):
+@pytest.mark.parametrize(("mail_problems", "is_etcd_open"), [(["SMTP_URL is not set."], True), ([], False)])
+async def test_an_outage_of_postgresql_hides_no_other_warning(monkeypatch, mail_problems, is_etcd_open):
     archive = mock.Mock(CheckArchive=mock.AsyncMock(side_effect=Unavailable("PostgreSQL is unavailable")))
     monkeypatch.setattr(warnings, "DatabaseClient", lambda _: mock.AsyncMock())
     monkeypatch.setattr(warnings.stored, "decode", lambda _: ShopSettings(on_collection=OnCollection()))
     monkeypatch.setattr(warnings.providers, "mail_problems", mock.AsyncMock(return_value=mail_problems))
     monkeypatch.setattr(warnings, "ArchiveServiceStub", lambda _: archive)
     system = mock.Mock(addresses=lambda _: [f"127.0.0.1:{reserve_ports(1)[0]}"])
-    system.processes = ()
-    assert await warnings.current_warnings(system, fresh=False) == (mail_problems, False)
+    system.processes, system.is_etcd_open = (), is_etcd_open
+    expected = [OPEN_ETCD, *mail_problems] if is_etcd_open else mail_problems
+    assert await warnings.current_warnings(system, fresh=False) == (expected, False)
 
 
 async def test_an_incomplete_check_neither_repeats_nor_resolves_a_warning(monkeypatch):
