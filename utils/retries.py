@@ -15,9 +15,9 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Final, NoReturn, ParamSpec, TypeVar
 
+from utils.delays import process_delay
 from utils.observe import bugs, metrics, startup
 from utils.observe.logging import get_logger
-from utils.stretch import starvation
 
 log = get_logger()
 
@@ -25,8 +25,8 @@ _P = ParamSpec("_P")
 _T = TypeVar("_T")
 _Error = TypeVar("_Error", bound=Exception)
 _DOUBLINGS_MAX: Final = 20
-# Starvation stretches a pause to at most this length, so that the usual speed returns soon afterwards.
-_STRETCHED_PAUSE_S_MAX: Final = 10.0
+# Starvation lengthens a pause to at most this, so that the usual speed returns soon afterwards.
+_SLOWED_PAUSE_S_MAX: Final = 8.0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -130,10 +130,11 @@ def is_worth_logging(failures: int) -> bool:
 
 async def _pause(usual_s: float) -> None:
     """Background work pauses longer while the process is starved, so that it leaves time for orders."""
-    pause_s = max(usual_s, min(usual_s * starvation().factor, _STRETCHED_PAUSE_S_MAX))
+    delay = process_delay()
+    pause_s = max(usual_s, min(usual_s * delay.slowdown, _SLOWED_PAUSE_S_MAX))
     due_at = asyncio.get_running_loop().time() + pause_s
     await asyncio.sleep(pause_s)
-    starvation().woke(due_at)
+    delay.woke(due_at)
 
 
 def _raise_if_cancelled() -> None:

@@ -15,9 +15,9 @@ from bookstore.launcher.exit_reason import FormatCommand, plain_command, problem
 from bookstore.launcher.health import Prober
 from bookstore.launcher.log_files import older_part
 from bookstore.launcher.system import ProcessSpec, environment_now
+from utils.delays import process_delay
 from utils.portability import cut_beginning, die_with_parent, killed_if_orphaned
 from utils.retries import Backoff, keep_running, repeat
-from utils.stretch import starvation
 from utils.tasks import Tasks
 
 RESTART_DELAY_S_FIRST = 0.2
@@ -262,7 +262,7 @@ class Supervisor:
             if self.all_healthy:
                 interval_s = PROBE_INTERVAL_S_STEADY
             # On a starved machine, frequent probes would take the time that the processes need to become healthy.
-            interval_s = min(interval_s * starvation().factor, PROBE_INTERVAL_S_STEADY)
+            interval_s = min(interval_s * process_delay().slowdown, PROBE_INTERVAL_S_STEADY)
             with contextlib.suppress(TimeoutError):
                 # All probes are due at the same times, so that each process wakes only once for them.
                 async with asyncio.timeout(interval_s - loop.time() % interval_s):

@@ -11,13 +11,14 @@ from collections.abc import Coroutine, Sequence
 from functools import partial
 from typing import Any
 
-from order_executor.bully.core import BullyCore, Message, Role, Timing
+from order_executor.bully.core import BullyCore, Kind, Message, Role, Timing
 from order_executor.bully.fenced_log_client import FencedLogClient
 from order_executor.bully.wire import BullyServicer, Messenger
 from order_executor.config import ExecutorConfig
 from order_executor.ports import LeaderStatus
 from order_executor.recorder import record_decided
 from order_executor.retry_policy import DRAIN_TIMEOUT_S, EPOCH_CHECK_S, until_answered
+from utils.delays import Delay
 from utils.observe import metrics, recording
 from utils.observe.logging import get_logger
 from utils.pb.servicers import add_servicers
@@ -26,15 +27,12 @@ from utils.raft.io.ticker import Ticker
 from utils.retries import repeat
 from utils.rpc.errors import FailedPrecondition, ServiceError, Unavailable
 from utils.rpc.server import RpcServer
-from utils.stretch import Stretch, starvation
 from utils.tasks import Tasks
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command, DecisionLog, RecordDecision
 from utils.two_phase_commit.fenced_log import Epoch
 
 log = get_logger()
-
-_STRETCH_MAX = 64
 
 
 class BullyElection:
@@ -44,12 +42,15 @@ class BullyElection:
         self.decisions = DecisionLog()
         self._peers = config.peers
         self._fenced_log = fenced_log
-        self._core = BullyCore(config.node_id, config.peers, _timing(config))
+        self._timing = _timing(config)
+        self._core = BullyCore(config.node_id, config.peers, self._timing)
         self._servicer = BullyServicer(config.node_id, config.peers, self._receive)
         self._messenger = Messenger(config.node_id, config.peers, config.election_timeout_ms / 1_000)
         self._tick_ms = config.heartbeat_interval_ms
         self._ticker = Ticker(self._tick_ms / 1_000, self._tick)
-        self._late_leaders = Stretch("this node's leader keeps responding late")
+        self._leader_delay = Delay("the leader of the executors responds late")
+        # The leader that owes a response to a ping, and since when.
+        self._pinged: tuple[str, float] | None = None
         # The epoch that this node holds. It stays None until the node has read all earlier decisions.
         self._epoch: Epoch | None = None
         self._epoch_seen = 0
@@ -124,20 +125,15 @@ class BullyElection:
 
     def _tick(self) -> None:
         for _ in range(self._ticker.passed()):
-            leader_id = self._core.leader_id
             self._after_step(self._core.tick())
-            if leader_id is not None and self._core.leader_id is None:
-                self._late_leaders.gave_up(leader_id)
-        # Each follower calls the leader on every tick, which costs it far more CPU time than Raft's heartbeats do.
-        starved = min(starvation().factor ** 2, _STRETCH_MAX)
-        self._ticker.stretch(max(self._late_leaders.factor, starved))
-        self._ticker.wait(1)
+        self._ticker.wait(1, self._leader_delay.growth_s / self._timing.leader_silence)
 
     def _receive(self, message: Message, epoch: int) -> None:
-        if not epoch:
-            # The sender has only just started, so the timeout may have been right.
-            self._late_leaders.gave_up(None)
-        self._late_leaders.heard(message.sender)
+        if self._pinged is not None and self._pinged[0] == message.sender:
+            # A sender without an epoch has only just started, so it was down, and not late.
+            if epoch:
+                self._leader_delay.add(asyncio.get_running_loop().time() - self._pinged[1])
+            self._pinged = None
         self._epoch_seen = max(self._epoch_seen, epoch)
         if self._epoch is not None and self._epoch.number < epoch:
             self._fenced(self._epoch, f"{message.sender} has seen epoch {epoch}")
@@ -147,6 +143,8 @@ class BullyElection:
         """Runs after each step of the core: sends its messages, begins or ends a reign, and publishes the status."""
         for message in messages:
             self._messenger.send(message, self._epoch_seen)
+            if message.kind is Kind.PING and (self._pinged is None or self._pinged[0] != message.recipient):
+                self._pinged = (message.recipient, asyncio.get_running_loop().time())
         leads = self._core.role is Role.LEADER
         if self._reigning is not None and (not leads or self._core.reign != self._reign):
             self._reigning.cancel()

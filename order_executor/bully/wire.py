@@ -4,6 +4,7 @@ import contextlib
 from collections.abc import Callable, Mapping
 
 from order_executor.bully.core import Kind, Message
+from utils.delays import GROWTH_S_MAX
 from utils.observe import recording
 from utils.observe.logging import get_logger
 from utils.pb import bully_pb2 as pb, bully_pb2_grpc
@@ -76,7 +77,8 @@ class Messenger:
         )
         _record(recording.Sent, message, epoch, message.recipient)
         with contextlib.suppress(ServiceError):
-            await stub.Tell(request, timeout=self._timeout_s)
+            # A timeout cancels the message, so it must outlast the longest timeout of the election.
+            await stub.Tell(request, timeout=self._timeout_s + GROWTH_S_MAX)
 
 
 def _record(event: type[recording.Sent | recording.Received], message: Message, epoch: int, peer: str) -> None:

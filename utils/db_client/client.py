@@ -16,16 +16,16 @@ from typing import Protocol, TypeVar
 import msgspec
 
 from utils.db_client.round_robin import RoundRobinChannel
+from utils.delays import Delay
 from utils.domain.movements import Cause, Movement, MovementKind, StockHistory
 from utils.pb import database_pb2 as pb, database_pb2_grpc
 from utils.rpc.channel import Channel, UnaryMethod
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ServiceError, Unavailable
 from utils.rpc.transport import Credentials
-from utils.stretch import Stretch
 
 # A stale read tries the next node if the current node takes longer than this to return a response or a page. The limit
-# doubles whenever no node meets it, up to the caller's timeout, and shrinks once responses are quick again.
+# grows while the nodes respond late (utils/delays.py), up to the caller's timeout.
 STALE_TRY_TIMEOUT_S = 1.0
 # A stale read also tries the next node if the data is older than this, because the current node may be partitioned.
 STALE_MS_ACCEPTED = 5_000
@@ -108,7 +108,7 @@ class DatabaseClient:
         self._primary_channel = ClusterChannel(addresses, credentials)
         self._primary = database_pb2_grpc.DatabaseServiceStub(self._primary_channel)
         self._has_found_primary = False
-        self._slow_reads = Stretch("no database node serves a stale read in time", free_mistakes=0)
+        self._read_delay = Delay("the database serves stale reads late")
         self._channels = {address: Channel(address, credentials) for address in addresses}
         self._nodes = {
             address: database_pb2_grpc.DatabaseServiceStub(channel) for address, channel in self._channels.items()
@@ -267,9 +267,8 @@ class DatabaseClient:
     ) -> _Stale:
         """Returns the first response that is fresh enough, or else the freshest response. Raises if all nodes fail."""
         loop = asyncio.get_running_loop()
-        began_at = loop.time()
-        deadline = began_at + timeout_s
-        try_s = STALE_TRY_TIMEOUT_S * self._slow_reads.factor
+        deadline = loop.time() + timeout_s
+        try_s = STALE_TRY_TIMEOUT_S + self._read_delay.growth_s
         # A node that is skipped for linearizable reads may still have data, so it comes last.
         channels = dict.fromkeys([*self._round_robin.next_nodes(), *self._channels.values()])
         responses: list[_Stale] = []
@@ -285,14 +284,15 @@ class DatabaseClient:
                 error = failure
                 has_timed_out |= isinstance(failure, DeadlineExceeded)
                 continue
-            self._slow_reads.note_response(loop.time() - asked_at, STALE_TRY_TIMEOUT_S)
+            self._read_delay.add(loop.time() - asked_at)
             if _staleness_ms(response) <= STALE_MS_ACCEPTED:
                 return response
             responses.append(response)
         if responses:
             return min(responses, key=_staleness_ms)
         if has_timed_out and try_s < timeout_s:
-            self._slow_reads.add_mistake(began_at)
+            # Every node that is up needs at least this long.
+            self._read_delay.add(try_s)
         raise error or DeadlineExceeded("no time was left to read")
 
 

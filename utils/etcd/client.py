@@ -26,20 +26,16 @@ from typing import Any, TypeVar
 
 import grpc
 
+from utils.delays import Delay, process_delay
 from utils.etcd.errors import EtcdDeniedError, EtcdFullError, EtcdRefusedError, EtcdUnavailableError
 from utils.etcd.member import EtcdMember
 from utils.observe import metrics
 from utils.pb import etcd_pb2 as pb
 from utils.retries import QUICK
-from utils.stretch import Stretch
 from utils.tasks import background
 
 # Long enough for a healthy member with a slow disk, but short enough to retry before a lease expires.
 TRY_TIMEOUT_S = 1.0
-# An election in etcd makes a call to each of three members time out, although none of them is slow.
-_FREE_TIMEOUTS = 3
-# etcd gives up on a request after 7 s, so little is gained by waiting for more than 8 times a try's usual 1 s.
-_DOUBLINGS_MAX = 3
 # A probe on a transfer's own connection waits behind the socket buffers, which hold a few megabytes at most.
 BULK_PROBE_TIMEOUT_S = 60.0
 
@@ -65,7 +61,7 @@ _Response = TypeVar("_Response")
 class EtcdClient:
     """Use the client from one event loop. Every method may raise EtcdUnavailableError or EtcdRefusedError.
 
-    No try begins after `timeout_s`. The last try ends later than that only if timeouts have grown, or in a transfer.
+    No try begins after `timeout_s`, and only a transfer ends later than that.
     """
 
     def __init__(self, endpoints: tuple[str, ...], credentials: grpc.ChannelCredentials | None = None) -> None:
@@ -73,15 +69,7 @@ class EtcdClient:
         self._members = [EtcdMember(address, credentials, grace_s=TRY_TIMEOUT_S) for address in endpoints]
         self._current = 0
         self._watches: set[grpc.aio.Call] = set()
-        self._slow_calls = Stretch(
-            "calls to etcd keep timing out", free_mistakes=_FREE_TIMEOUTS, doublings_max=_DOUBLINGS_MAX
-        )
-        self._slow_bulk_probes = Stretch(
-            "a probe timed out behind a transfer to or from etcd",
-            free_mistakes=0,
-            doublings_max=_DOUBLINGS_MAX,
-            hold_s=10 * BULK_PROBE_TIMEOUT_S,
-        )
+        self.delay = Delay("etcd responds late")
         # The `time.monotonic()` at which a member last responded to a probe.
         self.probed_at = -math.inf
 
@@ -104,12 +92,10 @@ class EtcdClient:
         )
 
     async def revoke_lease(self, lease_id: int, *, timeout_s: float) -> None:
-        """Revokes the lease, unless it has already expired. The timeout never grows, because a node may be stopping."""
+        """Revokes the lease, unless it has already expired."""
         request = pb.LeaseRevokeRequest(ID=lease_id)
         with contextlib.suppress(EtcdRefusedError):
-            await self._with_retries(
-                lambda member, try_s: member.lease.LeaseRevoke(request, timeout=min(try_s, timeout_s)), timeout_s
-            )
+            await self._with_retries(lambda member, try_s: member.lease.LeaseRevoke(request, timeout=try_s), timeout_s)
 
     async def keep_lease_alive(self, lease_id: int, *, timeout_s: float) -> int:
         """Renews the lease. Returns its new TTL in seconds, or 0 if it has expired.
@@ -120,8 +106,9 @@ class EtcdClient:
         async def ask(member: EtcdMember) -> int:
             stream = member.lease.LeaseKeepAlive(timeout=timeout_s)
             try:
-                await stream.write(pb.LeaseKeepAliveRequest(ID=lease_id))
-                response = await stream.read()
+                with _measuring(self.delay):
+                    await stream.write(pb.LeaseKeepAliveRequest(ID=lease_id))
+                    response = await stream.read()
             finally:
                 stream.cancel()
             if not isinstance(response, pb.LeaseKeepAliveResponse):
@@ -162,10 +149,10 @@ class EtcdClient:
 
     @property
     def _try_timeout_s(self) -> float:
-        return TRY_TIMEOUT_S * self._slow_calls.factor
+        return TRY_TIMEOUT_S + max(self.delay.growth_s, process_delay().growth_s)
 
     async def _call(self, method: Callable[..., Awaitable[_Response]], request: object, timeout_s: float) -> _Response:
-        with _measuring(self._slow_calls, TRY_TIMEOUT_S):
+        with _measuring(self.delay):
             return await method(request, timeout=timeout_s)
 
     async def _try_transfer(self, member: EtcdMember, request: pb.TxnRequest, probe: pb.TxnRequest) -> pb.TxnResponse:
@@ -202,8 +189,7 @@ class EtcdClient:
         """Returns when a probe on the transfer's own connection fails."""
         with contextlib.suppress(grpc.aio.AioRpcError):
             while True:
-                with _measuring(self._slow_bulk_probes, BULK_PROBE_TIMEOUT_S):
-                    await member.bulk_kv.Txn(probe, timeout=BULK_PROBE_TIMEOUT_S * self._slow_bulk_probes.factor)
+                await member.bulk_kv.Txn(probe, timeout=BULK_PROBE_TIMEOUT_S)
                 await asyncio.sleep(self._try_timeout_s)
 
     async def _with_retries(
@@ -214,7 +200,7 @@ class EtcdClient:
         deadline = loop.time() + timeout_s
         tries = 0
         while True:
-            try_s = min(TRY_TIMEOUT_S, deadline - loop.time()) * self._slow_calls.factor
+            try_s = min(self._try_timeout_s, deadline - loop.time())
             try:
                 return await self._call_member(self._current, call, try_s)
             except EtcdRefusedError as error:
@@ -266,17 +252,17 @@ class EtcdClient:
 
 
 @contextlib.contextmanager
-def _measuring(stretch: Stretch, usual_timeout_s: float) -> Iterator[None]:
-    """Tells `stretch` how long the call in the block took, or that it timed out."""
+def _measuring(delay: Delay) -> Iterator[None]:
+    """Records how long the call in the block took. A call that timed out would have taken at least that long."""
     loop = asyncio.get_running_loop()
     started_at = loop.time()
     try:
         yield
     except grpc.aio.AioRpcError as error:
         if error.code() == grpc.StatusCode.DEADLINE_EXCEEDED:
-            stretch.add_mistake(started_at)
+            delay.add(loop.time() - started_at)
         raise
-    stretch.note_response(loop.time() - started_at, usual_timeout_s)
+    delay.add(loop.time() - started_at)
 
 
 async def _propagating_cancellation(call: Awaitable[_Response]) -> _Response:

@@ -3,12 +3,12 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 
+from utils.delays import process_delay
 from utils.etcd.client import EtcdClient
 from utils.etcd.errors import EtcdError, EtcdUnavailableError
 from utils.observe import metrics
 from utils.observe.logging import get_logger
 from utils.retries import QUICK
-from utils.stretch import Stretch
 
 log = get_logger()
 
@@ -19,10 +19,11 @@ _KEEP_ALIVES_PER_LEASE = 4
 _REVOKE_TIMEOUT_S = 1.0
 
 
-def lease_stretch(usual_ttl_s: int) -> Stretch:
-    """Returns the stretch of a node's next lease. One expiry may be an outage, but two suggest a short TTL."""
-    # The stretch must outlast the longest lease, which is 8 times the usual one.
-    return Stretch("the lease in etcd keeps expiring", free_mistakes=1, doublings_max=3, hold_s=10 * usual_ttl_s)
+def wanted_ttl_s(client: EtcdClient, usual_ttl_s: int) -> int:
+    """Returns the TTL that suits the recent delay (utils/delays.py)."""
+    growth_s = max(client.delay.growth_s, process_delay().growth_s)
+    # A slow response also delays the next request, so its delay uses up the TTL twice.
+    return usual_ttl_s + int(2 * growth_s)
 
 
 class Lease:
@@ -52,21 +53,16 @@ class Lease:
         while await self._renew():  # noqa: ASYNC110 renewals are periodic
             await asyncio.sleep(self._interval_s)
 
-    async def keep_alive_and_shorten(
-        self, usual_ttl_s: int, stretch: Stretch, move_keys: Callable[[int], Awaitable[bool]]
-    ) -> None:
-        """Like `keep_alive`, for a lease with a stretched TTL. It gets the usual TTL when the stretch has ended.
+    async def keep_alive_and_shorten(self, usual_ttl_s: int, move_keys: Callable[[int], Awaitable[bool]]) -> None:
+        """Like `keep_alive`, for a lease with a long TTL. It gets the usual TTL when the delay has ended.
 
         etcd cannot change a TTL, so `move_keys` must attach this lease's keys to the new lease whose id it is given.
         """
-        due_at = self._loop.time()
         while await self._renew():
-            # A slow response also delays the next request, so its delay uses up the TTL twice.
-            stretch.note_response(2 * (self._loop.time() - due_at), usual_ttl_s)
-            if stretch.factor == 1 and await self._replace(usual_ttl_s, move_keys):
+            if wanted_ttl_s(self._client, usual_ttl_s) == usual_ttl_s and await self._replace(usual_ttl_s, move_keys):
                 break
-            due_at = self._loop.time() + self._interval_s
-            await asyncio.sleep(self._interval_s)
+            # The end of the delay must be noticed soon, however long the lease is.
+            await asyncio.sleep(min(self._interval_s, usual_ttl_s))
         await self.keep_alive()
 
     async def revoke(self) -> None:

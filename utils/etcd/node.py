@@ -20,7 +20,7 @@ from utils.etcd.config import EtcdConfig
 from utils.etcd.errors import EtcdError, EtcdFullError
 from utils.etcd.layout import EtcdLeader, Layout, View
 from utils.etcd.leader_term import LeaderTerm
-from utils.etcd.lease import Lease, lease_stretch
+from utils.etcd.lease import Lease, wanted_ttl_s
 from utils.etcd.problems import Problems
 from utils.etcd.replica import CALL_TIMEOUT_S, Replica
 from utils.observe.logging import get_logger
@@ -77,7 +77,6 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         self._abstains = False
         self._is_etcd_full = False
         self._problems = Problems()
-        self._lease_stretch = lease_stretch(config.etcd_lease_s)
         self._etcd_changed = asyncio.Event()
         self._tasks = Tasks()
         self._watch = StatusWatch()
@@ -238,7 +237,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
 
     async def _campaign(self) -> None:
         """Tries to become the leader, and on success leads until the term is over."""
-        ttl_s = self._config.etcd_lease_s * self._lease_stretch.factor
+        ttl_s = wanted_ttl_s(self._client, self._config.etcd_lease_s)
         lease = await Lease.grant(self._client, ttl_s)
         try:
             request = self._layout.campaign(self._self, lease.id)
@@ -250,8 +249,6 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
             if lease.is_held:
                 await self._lead(lease, term, has_long_lease=ttl_s > self._config.etcd_lease_s)
         finally:
-            if not lease.is_held:
-                self._lease_stretch.add_mistake()
             await lease.revoke()
 
     async def _catch_up(self, lease: Lease) -> None:
@@ -263,7 +260,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
     async def _lead(self, lease: Lease, term: int, *, has_long_lease: bool) -> None:
         leading = LeaderTerm(self._client, self._layout, self._replica, lease, term, problems=self._problems)
         move_keys = partial(self._change_lease, term)
-        shorten = partial(lease.keep_alive_and_shorten, self._config.etcd_lease_s, self._lease_stretch, move_keys)
+        shorten = partial(lease.keep_alive_and_shorten, self._config.etcd_lease_s, move_keys)
         self._term, self._leading = term, leading
         self._publish()
         try:

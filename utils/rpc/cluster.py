@@ -77,15 +77,16 @@ class ClusterChannel(StubChannel):
         while (remaining_s := deadline - loop.time()) > 0:
             node = self._channels[self._target]
             relay = node.peer.health.relay
+            try_s = min(remaining_s, self._try_timeout_s + node.peer.growth_s)
             try:
-                return await node.call(method, request, timeout_s=min(remaining_s, self._try_timeout_s))
+                return await node.call(method, request, timeout_s=try_s)
             except ServiceError as error:
                 tries.outcome_unknown = error.outcome_unknown = tries.outcome_unknown or error.outcome_unknown
                 if not _is_worth_retrying(error):
                     raise
                 has_new_detour = node.peer.health.relay not in ("", relay) and not isinstance(error, NotLeader)
                 knows_the_way = has_new_detour or self._move_on(node.address, error, tries)
-                if isinstance(error, DeadlineExceeded) and remaining_s <= self._try_timeout_s:
+                if isinstance(error, DeadlineExceeded) and try_s == remaining_s:
                     if not tries.count:
                         raise
                     # The last try may have had almost no time to run, so report the error of the one before it.

@@ -4,13 +4,15 @@ import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from utils.stretch import Stretch, starvation
+from utils.delays import Delay
 
 
 @dataclass
 class Health:
     """All times are those of the event loop."""
 
+    # How long the peer takes to respond to a ping.
+    delay: Delay
     responded_at: float = -math.inf
     # When the direct link last failed, or None if the peer has responded on it since.
     failed_at: float | None = None
@@ -22,12 +24,6 @@ class Health:
     # The address of the relay through which calls take a detour, or empty.
     relay: str = ""
     is_comparing_routes: bool = False
-    silences: Stretch = field(default_factory=lambda: Stretch("a peer keeps falling silent"))
-
-    @property
-    def stretch(self) -> int:
-        """The factor by which this process waits longer than usual for the peer."""
-        return max(self.silences.factor, starvation().factor)
 
     @property
     def is_reachable(self) -> bool:

@@ -7,12 +7,11 @@
 | closes or refuses the connection | raise Unreachable | reconnect |
 | stays unreachable while nobody calls it | none | dial again, because an idle connection stops dialling |
 | takes over CONNECT_WAIT_S to connect | raise Unreachable | raise it immediately, while the handshake continues |
-| is silent for SILENCE_S_MAX | raise Unreachable | use a new connection |
+| responds to no ping for SILENCE_S_MAX | raise Unreachable | use a new connection |
 | has a new address, or this process has a new certificate | finish on the old connection | use a new connection |
 | is switching to TLS (`DeferredTls`) | finish on the old connection | wait until it has switched |
 
-These limits grow while the peer keeps falling silent or this process is starved (utils/stretch.py). Starvation also
-stretches each call's timeout.
+These limits grow while the peer or this process is late (utils/delays.py). A call's own timeout does not.
 """
 
 import asyncio
@@ -23,7 +22,7 @@ from typing import NamedTuple
 
 import grpc
 
-from utils import stretch
+from utils import delays
 from utils.observe.counters import count
 from utils.retries import QUICK, keep_running, repeat
 from utils.rpc.errors import Unavailable, Unreachable
@@ -61,17 +60,22 @@ class Peer:
 
     def __init__(self, key: _Key) -> None:
         self.address = key.address
-        self.health = Health()
+        self.health = Health(delays.Delay(f"{key.address} responds late"))
         self.tasks = Tasks()
         self._key = key
         self._loop = asyncio.get_running_loop()
-        self._starvation = stretch.starvation()
+        self._own_delay = delays.process_delay()
         self._name = Name(key.address, self.tasks, on_lookup=self._follow_name)
         self._users = 0
         self._is_watched = False
         self._connection: _Connection | None = None
         self._stream: Stream | None = None
         self._retired: dict[grpc.aio.Channel, Stream | None] = {}
+
+    @property
+    def growth_s(self) -> float:
+        """How much longer than usual a try should wait for this peer before it turns to another."""
+        return max(self.health.delay.growth_s, self._own_delay.growth_s)
 
     def acquire(self) -> None:
         self._users += 1
@@ -119,7 +123,7 @@ class Peer:
             raise error
         if self._is_handshake_overdue():
             raise unreachable(self.address, "still connecting", outcome_unknown=False, timed_out=True)
-        return await self._live_stream().call(method, request, timeout_s * self._starvation.factor, calls)
+        return await self._live_stream().call(method, request, timeout_s, calls)
 
     def ping(self) -> None:
         """Checks in the background whether the peer responds. The result appears in `health`."""
@@ -139,7 +143,7 @@ class Peer:
         if self._connection is None:
             target = self._name.target
             version = credentials.version
-            channel = open_channel(target, credentials, stretch=self._starvation.factor)
+            channel = open_channel(target, credentials, growth_s=self._own_delay.growth_s)
             self._connection = _Connection(channel, target, version, self._loop.time())
         return self._connection.channel
 
@@ -163,7 +167,7 @@ class Peer:
         """Whether the last stream has failed in a way that a new stream on the same connection would not fix."""
         if self._connection is None or self._stream is None or not self._stream.closed:
             return False
-        is_old = self._loop.time() - self._connection.opened_at > REOPEN_S * self._starvation.factor
+        is_old = self._loop.time() - self._connection.opened_at > REOPEN_S + self._own_delay.growth_s
         return is_old or self._stream.fell_silent or self._connection.target != self._name.target
 
     def _is_handshake_overdue(self) -> bool:
@@ -199,7 +203,7 @@ class Peer:
 
 def acquire_peer(address: str, credentials: Credentials) -> Peer:
     """Returns this process's peer at `address`. The caller must `release` it."""
-    key = _Key(stretch.this_process(), credentials, address)
+    key = _Key(delays.this_process(), credentials, address)
     peer = _peers[key] = _peers.get(key) or Peer(key)
     peer.acquire()
     return peer

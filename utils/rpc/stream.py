@@ -2,6 +2,7 @@
 
 utils/pb/multiplex.proto defines its messages.
 Silence is measured from the first unanswered message, even if its call has since timed out or been cancelled.
+Only a response to a ping ends it for sure: earlier calls may complete while the connection swallows all later ones.
 
 On a slow link, calls wait behind large batches, which travel in fragments (fragments.py). A call's timeout therefore
 starts again with each fragment that arrives at either end. The peer still enforces the timeout on its own work.
@@ -15,6 +16,7 @@ from collections.abc import Collection
 import grpc
 from google.rpc import status_pb2
 
+from utils.delays import process_delay
 from utils.observe import metrics, tracing
 from utils.observe.counters import count
 from utils.pb.multiplex_pb2 import CallBatch, Outcome, OutcomeBatch
@@ -23,7 +25,6 @@ from utils.rpc.errors import STOPPING, DeadlineExceeded, Unavailable, Unreachabl
 from utils.rpc.fragments import CALL_FRAGMENT_BYTES, Reassembly, fragments_of, needs_fragments
 from utils.rpc.health import Health
 from utils.rpc.outbox import Outbox
-from utils.stretch import starvation
 from utils.tasks import Tasks, background
 
 # Small writes to a paused (SIGSTOP) or partitioned peer keep succeeding, so only unanswered pings reveal the failure.
@@ -37,6 +38,7 @@ LATE_S = 0.2
 LINGER_CALLS_MIN = 4
 # An older call is a long poll, or waits for a failed peer. It does not show that the caller is busy.
 LINGER_CALL_AGE_S_MAX = 0.5
+_TRANSFER_BYTES_MIN = 4 * 1024
 CLOSED = "the channel was closed"
 
 
@@ -61,7 +63,7 @@ class Stream:
         self._health = health
         self._exchange = MultiplexServiceStub(connection).Exchange()
         self._loop = asyncio.get_running_loop()
-        self._starvation = starvation()
+        self._own_delay = process_delay()
         self._ids = itertools.count(1)
         self._pending: dict[int, asyncio.Future[bytes]] = {}
         self._timeouts: dict[int, asyncio.TimerHandle] = {}
@@ -76,6 +78,8 @@ class Stream:
         self._watch: asyncio.TimerHandle | None = None
         # The number of the latest ping, and the timer that its response cancels.
         self._ping_number = 0
+        # When the first ping since the latest pong was sent.
+        self._pinged_at: float | None = None
         self._late: asyncio.TimerHandle | None = None
         self._is_unanswered = False
         self._is_peer_stopping = False
@@ -120,9 +124,11 @@ class Stream:
     def ping(self) -> None:
         """The result appears in the peer's health."""
         self._ping_number += 1
+        if self._pinged_at is None:
+            self._pinged_at = self._loop.time()
         self._send(CallBatch(ping=self._ping_number))
         if self._late is None:
-            self._late = self._loop.call_later(LATE_S * self._starvation.factor, self._report_late)
+            self._late = self._loop.call_later(LATE_S + self._own_delay.growth_s, self._report_late)
 
     def close(self, why: str = CLOSED, *, timed_out: bool = False) -> None:
         if self.closed:
@@ -160,7 +166,7 @@ class Stream:
         self._is_unanswered = True
         if self._watch is None:
             self._watched_at = self._loop.time()
-            interval_s = PING_INTERVAL_S * self._starvation.factor
+            interval_s = PING_INTERVAL_S + self._own_delay.growth_s
             self._watch = self._loop.call_later(interval_s, self._check_silence, self._watched_at + interval_s)
         self._outbox.put(batch, size_bytes)
 
@@ -173,22 +179,22 @@ class Stream:
 
     def _check_silence(self, due_at: float) -> None:
         self._watch = None
-        self._starvation.woke(due_at)
+        self._own_delay.woke(due_at)
         if self._is_idle():
             return
         now = self._loop.time()
         # A late wake-up means that this process was stalled, so do not count that time as silence from the peer.
-        if now - due_at > PING_INTERVAL_S:
-            self._silent_since = self._opened_at = now
+        stalled_s = now - due_at
+        self._silent_since = min(self._silent_since + stalled_s, now)
+        self._opened_at += stalled_s
         # Timers are not exact, and one that fires early must not cost another interval.
         now += PING_INTERVAL_S / 10
-        stretch = self._health.stretch
-        if self._is_connecting() and now - self._opened_at > CONNECT_WAIT_S * stretch:
-            self._fail(f"not connected after {CONNECT_WAIT_S * stretch} s", timed_out=True)
-        elif now - self._silent_since > SILENCE_S_MAX * stretch:
+        growth_s = max(self._health.delay.growth_s, self._own_delay.growth_s)
+        if self._is_connecting() and now - self._opened_at > CONNECT_WAIT_S + growth_s:
+            self._fail(f"not connected after {CONNECT_WAIT_S + growth_s:.1f} s", timed_out=True)
+        elif now - self._silent_since > SILENCE_S_MAX + growth_s:
             self.fell_silent = True
-            self._health.silences.gave_up(self._address)
-            self._fail(f"silent for {SILENCE_S_MAX * stretch} s", timed_out=True)
+            self._fail(f"silent for {SILENCE_S_MAX + growth_s:.1f} s", timed_out=True)
         else:
             self.ping()
 
@@ -279,8 +285,14 @@ class Stream:
             self._peer_reads_fragments = batch.reads_fragments or batch.HasField("fragment")
             self._has_response.set()
             metrics.record("bookstore.connections.open", 1)
-        self._health.silences.heard(self._address)
         now = self._loop.time()
+        if self._pinged_at is None:
+            self._health.delay.add(0.0)
+        elif batch.HasField("pong"):
+            self._health.delay.add(now - self._pinged_at)
+            self._pinged_at = None
+        elif not _is_part_of_transfer(batch):
+            return
         self._is_unanswered = False
         self._silent_since = self._health.responded_at = now
         self._health.failed_at = now if self._is_peer_stopping else None
@@ -293,6 +305,11 @@ class Stream:
             self._watch.cancel()
             self._watch = None
             self._health.is_late = False
+
+
+def _is_part_of_transfer(batch: OutcomeBatch) -> bool:
+    """On a slow link, a ping or its pong may wait for long behind such batches."""
+    return batch.acknowledges_fragment or batch.HasField("fragment") or batch.ByteSize() >= _TRANSFER_BYTES_MIN
 
 
 def unreachable(address: str, why: str, *, outcome_unknown: bool, timed_out: bool = False) -> Unreachable:

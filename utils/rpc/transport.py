@@ -253,18 +253,18 @@ def _mutual_tls(directory: Path) -> MutualTls:
     return MutualTls(files)
 
 
-def open_channel(address: str, credentials: Credentials | None = None, *, stretch: int = 1) -> grpc.aio.Channel:
+def open_channel(address: str, credentials: Credentials | None = None, *, growth_s: float = 0.0) -> grpc.aio.Channel:
     """Returns a gRPC channel to host:port, which connects when it is first used.
 
     With an address of the form name@ip:port, the channel connects to the IP address and TLS verifies the name. That
     address may become stale, so such a channel disconnects while it has no calls.
-    A handshake may take `stretch` times CONNECT_TIMEOUT_S.
+    A handshake may take `growth_s` longer than CONNECT_TIMEOUT_S.
     """
     name, _, address = address.rpartition("@")
     credentials = credentials or credentials_for(address)
-    timeout_ms = int(stretch * CONNECT_TIMEOUT_S * 1_000)
-    stretched = dict(CHANNEL_OPTIONS) | {_CONNECT_TIMEOUT_MS: timeout_ms}
-    options = [*stretched.items(), *PROXY_OPTIONS, *credentials.options]
+    timeout_ms = int((CONNECT_TIMEOUT_S + growth_s) * 1_000)
+    with_timeout = dict(CHANNEL_OPTIONS) | {_CONNECT_TIMEOUT_MS: timeout_ms}
+    options = [*with_timeout.items(), *PROXY_OPTIONS, *credentials.options]
     if name:
         options.append((_IDLE_TIMEOUT_MS, timeout_ms))
     tls = credentials.channel()

@@ -11,6 +11,7 @@ from collections import OrderedDict
 from collections.abc import Sequence
 from functools import partial
 
+from utils.delays import process_delay
 from utils.observe import tracing
 from utils.observe.logging import get_logger
 from utils.pb import verification_pb2, verification_pb2_grpc
@@ -118,7 +119,7 @@ class _Sender:
             return []
         request = verification_pb2.NotifyRequest(notifications=[wire.notification(run) for run in batch])
         try:
-            response = await self._stub.Notify(request, timeout=ATTEMPT_TIMEOUT_S)
+            response = await self._stub.Notify(request, timeout=ATTEMPT_TIMEOUT_S + process_delay().growth_s)
         except _TRANSIENT:
             raise
         except ServiceError as error:

@@ -5,9 +5,9 @@ import math
 import pytest
 
 from tests.faults.simulation.mutation import mutant
+from utils.delays import Delay, ProcessDelay
 from utils.raft.core.progress import Progress
 from utils.rpc.stream import Stream
-from utils.stretch import Stretch
 
 _SLOW = "tests/faults/system/test_slow_conditions.py::test_"
 
@@ -45,16 +45,17 @@ def times_out_while_fragments_arrive(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_SLOW}a_starved_shop_sells_and_regains_its_speed")
 def timeouts_never_grow(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a starved shop spends its time on elections and handshakes, and sells nothing."""
-    patch.setattr(Stretch, "add_mistake", lambda _self: None)
+    patch.setattr(Delay, "add", lambda *_: None)
 
 
 @mutant(killer=f"{_SLOW}a_starved_shop_sells_and_regains_its_speed")
 def timeouts_never_shrink(patch: pytest.MonkeyPatch) -> None:
     """Mutant: failovers stay slow after the CPU has returned."""
-    patch.setattr(Stretch, "_recent_mistakes", lambda self: self._mistakes)
+    add = Delay.add
+    patch.setattr(Delay, "add", lambda delay, delay_s: add(delay, max(delay_s, delay._average_s)))
 
 
 @mutant(killer=f"{_SLOW}five_starved_executors_keep_a_leader_under_bully")
-def stretches_bully_no_further_than_raft(patch: pytest.MonkeyPatch) -> None:
+def pings_as_often_when_starved(patch: pytest.MonkeyPatch) -> None:
     """Mutant: the followers' pings use up a starved leader's CPU time, so they keep deposing it."""
-    patch.setattr("order_executor.bully.election._STRETCH_MAX", 16)
+    patch.setattr(ProcessDelay, "slowdown", 1)

@@ -245,7 +245,7 @@ class SimulatedLoop:
 
 
 def this_process() -> Process | None:
-    """Replaces `utils.stretch.this_process` in the simulation."""
+    """Replaces `utils.delays.this_process` in the simulation."""
     return _PROCESS.get()
 
 

@@ -11,7 +11,6 @@ from utils.raft.io import transport
 from utils.raft.io.files import OsFiles
 from utils.raft.io.last_record import LastRecord
 from utils.raft.io.owner import Owner
-from utils.raft.io.pace import Pace
 from utils.raft.io.storage import FileStorage
 from utils.storage.disk_watcher import DiskWatcher
 
@@ -30,8 +29,8 @@ def sends_no_keepalive(patch: pytest.MonkeyPatch) -> None:
 def never_waits_longer_for_votes(patch: pytest.MonkeyPatch) -> None:
     """Mutant: every election times out before a voter has written its vote."""
     patch.setattr(ElectionTimer, "back_off", lambda *_: None)
-    # Late votes also stretch the ticks, which is enough to elect a leader.
-    patch.setattr(Pace, "gave_up", lambda *_: None)
+    # Late votes also extend the timeout, which is enough to elect a leader.
+    patch.setattr(RaftCore, "extend_timeout", lambda *_: None)
 
 
 @mutant(killer=f"{_SCENARIO}a_leader_whose_disk_hangs_gives_way_to_one_that_can_send_a_snapshot")

@@ -3,16 +3,16 @@
 import pytest
 
 from tests.faults.simulation.mutation import mutant
+from utils import delays
 from utils.raft.core.progress import Progress, ProgressState
 from utils.raft.core.replication import Replication
 from utils.raft.io import heartbeats, transport
-from utils.raft.io.pace import Pace
-from utils.stretch import Stretch
+from utils.raft.io.majority import MajorityDelay
 
 _SENDER = "tests/unit/raft/core/test_snapshot_sender.py::test_"
 _LINK = "tests/faults/simulation/test_link.py::test_"
-_PACE = "tests/unit/raft/io/test_pace.py::test_"
-_STRETCH = "tests/unit/test_stretch.py::test_"
+_MAJORITY = "tests/unit/raft/io/test_majority.py::test_"
+_DELAYS = "tests/unit/test_delays.py::test_"
 
 
 @mutant(killer=f"{_SENDER}chunks_on_their_way_are_not_repeated")
@@ -60,19 +60,26 @@ def keeps_any_log_for_a_stalled_follower(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Replication, "_memory_bytes", lambda *_: 0)
 
 
-@mutant(killer=f"{_STRETCH}repeated_mistakes_double_a_timeout_which_returns_to_normal_within_30_s")
-def never_stretches_a_timeout(patch: pytest.MonkeyPatch) -> None:
+@mutant(killer=f"{_DELAYS}a_lasting_delay_counts_fully_up_to_a_limit_and_is_over_10_s_later")
+def never_grows_a_timeout(patch: pytest.MonkeyPatch) -> None:
     """Mutant: on starved machines, no leader lasts."""
-    patch.setattr(Stretch, "add_mistake", lambda *_: None)
+    patch.setattr(delays.Delay, "add", lambda *_: None)
 
 
-@mutant(killer=f"{_PACE}a_timeout_was_a_mistake_if_the_peer_was_alive_in_that_term")
+@mutant(killer=f"{_MAJORITY}only_the_fastest_majority_of_the_voters_counts")
 def learns_nothing_from_late_peers(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a fast leader keeps stepping down, because its starved followers respond late."""
-    patch.setattr(Pace, "gave_up", lambda *_: None)
+    patch.setattr(MajorityDelay, "received", lambda *_: None)
 
 
-@mutant(killer=f"{_STRETCH}repeated_mistakes_double_a_timeout_which_returns_to_normal_within_30_s")
+@mutant(killer=f"{_DELAYS}a_lasting_delay_counts_fully_up_to_a_limit_and_is_over_10_s_later")
 def never_shrinks_a_timeout(patch: pytest.MonkeyPatch) -> None:
     """Mutant: long after the CPU has returned, a failover is still slow."""
-    patch.setattr(Stretch, "_recent_mistakes", lambda stretch, *_: stretch._mistakes)
+    add = delays.Delay.add
+    patch.setattr(delays.Delay, "add", lambda delay, delay_s: add(delay, max(delay_s, delay._average_s)))
+
+
+@mutant(killer=f"{_DELAYS}recurring_pauses_hardly_slow_a_process")
+def takes_a_pause_for_a_lasting_delay(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a failover is slow on a machine that pauses now and then."""
+    patch.setattr(delays, "_STEP_S", delays.GROWTH_S_MAX)

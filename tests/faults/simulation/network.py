@@ -137,8 +137,11 @@ class SimulatedTransport:
         for message in messages:
             self._send(message)
 
-    def heard(self, peer: str) -> None:
+    def heard(self, message: RaftMessage) -> None:
         """The simulated network has no connections that could hang."""
+
+    def stream_ended(self, peer: str) -> None:
+        """There are no connections to replace."""
 
     def keep(self, peers: Collection[str]) -> None:
         """There are no connections to close."""

@@ -177,11 +177,11 @@ async def test_timeouts_grow_until_a_slow_member_responds(monkeypatch: pytest.Mo
         assert (await client.txn(pb.TxnRequest(), timeout_s=TIMEOUT_S)).succeeded
 
 
-async def test_an_election_in_etcd_stretches_no_timeout() -> None:
+async def test_an_election_in_etcd_lengthens_no_timeout() -> None:
     electing = [Member(grpc.StatusCode.DEADLINE_EXCEEDED)] * 3
     async with client_of(*electing, Member()) as client:
         await client.txn(pb.TxnRequest(), timeout_s=TIMEOUT_S)
-        assert client._slow_calls.factor == 1
+        assert client.delay.growth_s == 0
 
 
 async def test_a_transfer_is_not_repeated_while_the_member_responds_to_probes() -> None:

@@ -1,14 +1,13 @@
 """A node treats its lease as expired before etcd expires it, and never treats that lease as valid again."""
 
 import asyncio
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from utils.etcd.errors import EtcdUnavailableError
-from utils.etcd.lease import CLOCK_DRIFT_MAX, Lease, lease_stretch
+from utils.etcd.lease import CLOCK_DRIFT_MAX, Lease, wanted_ttl_s
 from utils.pb import etcd_pb2 as pb
-from utils.stretch import Stretch
 
 GRANTED_S = 1
 
@@ -19,6 +18,7 @@ class EtcdDouble:
     def __init__(self) -> None:
         self.late_s = 0.0
         self.ttl_s: int | None = GRANTED_S
+        self.delay = Mock(growth_s=0.0)
         self.grants = 0
         self.asked = 0
         self.given_up = 0
@@ -96,35 +96,22 @@ async def test_a_late_response_does_not_revive_an_expired_lease(monkeypatch: pyt
     assert not lease.is_held, "the lease stays expired"
 
 
-async def long_lease(etcd: EtcdDouble) -> tuple[Lease, Stretch]:
-    stretch = lease_stretch(GRANTED_S)
-    for _ in range(2):
-        stretch.add_mistake()
-    etcd.ttl_s = GRANTED_S * stretch.factor
-    return await Lease.grant(etcd, etcd.ttl_s), stretch
-
-
-@pytest.mark.parametrize("usual_ttl_s", [2, 60])
-async def test_the_ttl_doubles_up_to_a_limit_but_not_at_the_first_expiry(usual_ttl_s: int) -> None:
-    stretch = lease_stretch(usual_ttl_s)
-    factors = []
-    for _ in range(7):
-        factors.append(stretch.factor)
-        await asyncio.sleep(usual_ttl_s * stretch.factor)
-        stretch.add_mistake()
-    assert factors == [1, 1, 2, 4, 8, 8, 8]
+async def long_lease(etcd: EtcdDouble) -> Lease:
+    etcd.delay.growth_s = 8
+    etcd.ttl_s = wanted_ttl_s(etcd, GRANTED_S)
+    assert etcd.ttl_s == GRANTED_S + 16
+    return await Lease.grant(etcd, etcd.ttl_s)
 
 
 async def test_a_long_lease_is_replaced_only_when_renewals_are_quick_again() -> None:
     etcd = EtcdDouble()
-    etcd.late_s = 0.4 * GRANTED_S
-    lease, stretch = await long_lease(etcd)
+    lease = await long_lease(etcd)
     move_keys = AsyncMock(return_value=True)
-    keeping = asyncio.create_task(lease.keep_alive_and_shorten(GRANTED_S, stretch, move_keys))
+    keeping = asyncio.create_task(lease.keep_alive_and_shorten(GRANTED_S, move_keys))
     await asyncio.sleep(60)
     move_keys.assert_not_called()
-    etcd.late_s = 0
-    await asyncio.sleep(15)
+    etcd.delay.growth_s = 0
+    await asyncio.sleep(2 * GRANTED_S)
     move_keys.assert_awaited_once_with(2)
     assert (lease.id, lease.is_held) == (2, True)
     keeping.cancel()
@@ -132,8 +119,10 @@ async def test_a_long_lease_is_replaced_only_when_renewals_are_quick_again() -> 
 
 @pytest.mark.parametrize("outcome", [False, EtcdUnavailableError("unavailable")])
 async def test_it_expires_if_its_keys_may_not_have_moved(outcome: object) -> None:
-    lease, stretch = await long_lease(EtcdDouble())
-    await asyncio.wait_for(lease.keep_alive_and_shorten(GRANTED_S, stretch, AsyncMock(side_effect=[outcome])), 60)
+    etcd = EtcdDouble()
+    lease = await long_lease(etcd)
+    etcd.delay.growth_s = 0
+    await asyncio.wait_for(lease.keep_alive_and_shorten(GRANTED_S, AsyncMock(side_effect=[outcome])), 60)
     assert not lease.is_held
 
 

@@ -10,15 +10,15 @@ import pytest
 from tests.support.rpc import payment_double
 from tests.support.rpc.serving import Get, stub_of
 from tests.unit.rpc.memory_network import SILENT, Host, MemoryNetwork, _Pipe
+from utils.delays import ProcessDelay
 from utils.pb.fragment_pb2 import Fragment
-from utils.pb.multiplex_pb2 import CallBatch, OutcomeBatch
+from utils.pb.multiplex_pb2 import CallBatch, Outcome, OutcomeBatch
 from utils.pb.payment_pb2 import GetPaymentResponse
 from utils.rpc import errors, server, stream
 from utils.rpc.channel import Channel
 from utils.rpc.fragments import Reassembly
 from utils.rpc.stream import PING_INTERVAL_S, SILENCE_S_MAX
 from utils.rpc.transport import MESSAGE_BYTES_MAX
-from utils.stretch import starvation
 
 TWO_MBIT_PER_S = 250_000
 # The payment double returns the order id, so this takes 4 s in each direction.
@@ -120,15 +120,34 @@ async def seconds_to_notice_silence(network: MemoryNetwork, channel: Channel) ->
     return now() - began
 
 
-@pytest.mark.parametrize(("recovers", "factors"), [(True, [1, 1, 1, 2, 4]), (False, [1, 1, 1, 1, 1])])
-async def test_the_silence_limit_grows_only_if_the_peer_turns_out_to_be_alive(
-    network: MemoryNetwork, channel: Channel, recovers: bool, factors: list[int]
+@pytest.mark.parametrize("recovers", [True, False])
+async def test_a_peer_that_was_silent_gets_no_more_time(
+    network: MemoryNetwork, channel: Channel, recovers: bool
 ) -> None:
-    for factor in factors:
-        noticed_s = await seconds_to_notice_silence(network, channel)
-        assert noticed_s == pytest.approx(factor * SILENCE_S_MAX, abs=PING_INTERVAL_S)
+    for _ in range(5):
+        assert await seconds_to_notice_silence(network, channel) == pytest.approx(SILENCE_S_MAX, abs=0.1)
         if recovers:
             await echo(channel, "a")
+
+
+async def test_a_peer_that_keeps_responding_late_gets_more_time(network: MemoryNetwork, channel: Channel) -> None:
+    for delay_s in [1.2] * 8 + [3] * 3:
+        network.delays["payment", "caller"] = delay_s
+        assert await echo(channel, "a", timeout_s=60) == "a"
+
+
+async def test_the_outcomes_of_earlier_calls_do_not_hide_that_later_ones_are_swallowed(
+    network: MemoryNetwork, channel: Channel
+) -> None:
+    network.doubles["payment"].block("stuck")
+    polls = [asyncio.create_task(echo(channel, "stuck", timeout_s=60)) for _ in range(20)]
+    await asyncio.sleep(0.1)
+    pipe = channel.peer._stream._exchange._responses
+    for number in range(1, 20):
+        outcome = OutcomeBatch(outcomes=[Outcome(id=number, response=b"")])
+        asyncio.get_running_loop().call_later(number / 3, pipe.send, outcome)
+    assert await seconds_to_notice_silence(network, channel) <= SILENCE_S_MAX + 2 * PING_INTERVAL_S
+    await asyncio.gather(*polls, return_exceptions=True)
 
 
 async def test_the_callers_own_pause_does_not_count_as_the_peers_silence(
@@ -141,8 +160,12 @@ async def test_the_callers_own_pause_does_not_count_as_the_peers_silence(
     assert await call == "small"
 
 
-async def test_a_starved_caller_waits_longer_for_a_response(network: MemoryNetwork, channel: Channel) -> None:
-    while starvation().factor < 4:
-        starvation().add_mistake()
+async def test_a_starved_caller_waits_longer_for_a_silent_peer_but_not_beyond_its_deadline(
+    network: MemoryNetwork, channel: Channel, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(ProcessDelay, "growth_s", 4)
     network.delays["caller", "payment"] = 3
-    assert await echo(channel, "a", timeout_s=1) == "a"
+    with pytest.raises(errors.DeadlineExceeded):
+        await echo(channel, "a", timeout_s=2)
+    assert now() == pytest.approx(2)
+    assert await echo(channel, "a", timeout_s=4) == "a"

@@ -201,13 +201,16 @@ class RaftCore:
 
     # Input
 
-    def tick(self, *, quorum_checks: int = 1) -> None:
-        """A leader steps down after `quorum_checks` election timeouts in a row without responses from a majority."""
+    def extend_timeout(self, ticks: int) -> None:
+        """Makes the election timeout this much longer than usual from now on. Heartbeats keep their interval."""
+        self._state.timer.extra_ticks = ticks
+
+    def tick(self) -> None:
         timer = self._state.timer
         timer.tick()
         self._follower_reads.tick()
         if self._state.leader_state is not None:
-            self._tick_as_leader(self._state.leader_state, quorum_checks)
+            self._tick_as_leader(self._state.leader_state)
         elif timer.is_over and self._campaign.start():
             self._become_leader()
 
@@ -431,14 +434,14 @@ class RaftCore:
             self._state.events.append(PeerLostLog(peer=sender))
         self._step_down_if_removed(leader_state)
 
-    def _tick_as_leader(self, leader_state: LeaderState, quorum_checks: int) -> None:
+    def _tick_as_leader(self, leader_state: LeaderState) -> None:
         state = self._state
         target = leader_state.tick()
         if target is not None:
             state.events.append(TransferTimedOut(target=target))
         if state.timer.is_minimum_over:
             state.timer.restart()
-            if leader_state.check_quorum() >= quorum_checks:
+            if not leader_state.replication.take_majority_activity():
                 state.become_follower(state.current_term, None, "a majority did not respond")
 
     def _step_down_if_removed(self, leader_state: LeaderState) -> None:

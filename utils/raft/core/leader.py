@@ -57,7 +57,6 @@ class LeaderState:
         self._read_responses: dict[int, tuple[str, ReadIndexResponse]] = {}
         self._heartbeat_ticks = heartbeat_ticks
         self._ticks_since_heartbeat = 0
-        self._failed_quorum_checks = 0
         self._transfer: Transfer | None = None
 
     def tick(self) -> str | None:
@@ -74,12 +73,6 @@ class LeaderState:
             return None
         target, self._transfer = self._transfer.target, None
         return target
-
-    def check_quorum(self) -> int:
-        """Checks that a majority has responded since the last check. Returns how many checks in a row have failed."""
-        has_responded = self.replication.take_majority_activity()
-        self._failed_quorum_checks = 0 if has_responded else self._failed_quorum_checks + 1
-        return self._failed_quorum_checks
 
     @property
     def ticks_to_heartbeat(self) -> int:

@@ -191,6 +191,8 @@ Request = (
 )
 Response = PreVoteResponse | RequestVoteResponse | AppendEntriesResponse | InstallSnapshotResponse | ReadIndexResponse
 Body = Request | Response
+# A peer that is in touch responds to these as soon as its disk allows.
+NEEDS_RESPONSE = (AppendEntriesRequest, InstallSnapshotRequest, PreVoteRequest, RequestVoteRequest)
 
 
 class RaftMessage(msgspec.Struct, frozen=True):
@@ -201,5 +203,3 @@ class RaftMessage(msgspec.Struct, frozen=True):
     body: Body
     # None if the sender belongs to no founding yet, or runs a release without founding ids (founding.py).
     founding_id: int | None = None
-    # How many times longer than usual the sender's timeouts are. The core neither sets nor reads it (io/pace.py).
-    stretch: int = 1

@@ -19,6 +19,8 @@ class ElectionTimer:
         """Timeouts are drawn at random from `election_ticks` to twice that."""
         self._election_ticks = election_ticks
         self._random_ticks = random_ticks
+        # Every timeout is this much longer while the peers respond late.
+        self.extra_ticks = 0
         self.restart_with_new_timeout()
 
     def restart(self) -> None:
@@ -36,28 +38,28 @@ class ElectionTimer:
     def expire_soon(self) -> None:
         """Makes the timer expire after a short random delay, as if the minimum election timeout had already elapsed."""
         self._timeout = self._election_ticks + self._random_ticks(1, max(1, self._election_ticks // 2))
-        self._elapsed = max(self._elapsed, self._election_ticks)
+        self._elapsed = max(self._elapsed, self._election_ticks + self.extra_ticks)
 
     def tick(self) -> None:
         self._elapsed += 1
 
     @property
     def timeout(self) -> int:
-        return self._timeout
+        return self._timeout + self.extra_ticks
 
     @property
     def ticks_left(self) -> int:
         """The ticks until the timeout. It is at least 1, because a non-voter's timer runs on after it has expired."""
-        return max(1, self._timeout - self._elapsed)
+        return max(1, self.timeout - self._elapsed)
 
     @property
     def is_over(self) -> bool:
-        return self._elapsed >= self._timeout
+        return self._elapsed >= self._timeout + self.extra_ticks
 
     @property
     def is_minimum_over(self) -> bool:
         """True once the minimum election timeout has elapsed."""
-        return self._elapsed >= self._election_ticks
+        return self._elapsed >= self._election_ticks + self.extra_ticks
 
 
 class NodeState:

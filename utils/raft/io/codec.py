@@ -46,7 +46,6 @@ def add_message(batch: raft_pb2.MessageBatch, message: messages.RaftMessage) -> 
         sender=message.sender,
         recipient=message.recipient,
         founding_id=message.founding_id,
-        stretch=message.stretch,
         **{_NAMES[type(message.body)]: fields},
     )
     if entries:
@@ -77,7 +76,7 @@ def message_from_proto(proto: raft_pb2.Message) -> messages.RaftMessage:
     if "doubt" in fields:
         fields["doubt"] = messages.Doubt(body.doubt)
     founding_id = proto.founding_id if proto.HasField("founding_id") else None
-    return messages.RaftMessage(proto.sender, proto.recipient, body_type(**fields), founding_id, proto.stretch or 1)
+    return messages.RaftMessage(proto.sender, proto.recipient, body_type(**fields), founding_id)
 
 
 def _entry_from_proto(entry: raft_pb2.Entry) -> messages.LogEntry:

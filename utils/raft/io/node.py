@@ -278,7 +278,7 @@ class RaftNode:
                 # The core ignores the message, and the sender's address must not replace a member's.
                 self._report_other_founding(message)
                 continue
-            self._transport.heard(message.sender)
+            self._transport.heard(message)
             if address:
                 self._addresses.heard(message.sender, address)
         self._owner.receive(messages)
@@ -290,6 +290,7 @@ class RaftNode:
 
     def stream_ended(self, peer: str) -> None:
         """Handles the closing of a stream from `peer`. If `peer` is the leader, checks whether the leader crashed."""
+        self._transport.stream_ended(peer)
         address = self._addresses.of(peer)
         if peer == self.status.leader_id and address is not None:
             self._suspicion.stream_ended(peer, address)

@@ -35,7 +35,7 @@ from utils.raft.errors import MembershipBusyError, NotLeaderError
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.applier import Applier
 from utils.raft.io.failure import FORMAT_TOO_NEW, INVARIANT_BROKEN, end_process
-from utils.raft.io.pace import Pace
+from utils.raft.io.majority import MajorityDelay
 from utils.raft.io.proposals import Proposals
 from utils.raft.io.recorder import RaftRecorder
 from utils.raft.io.role_log import RoleLog
@@ -88,7 +88,7 @@ class Owner:
         # a heartbeat interval, so that only heartbeats wake a follower.
         self._sleep_ticks_max = max(self._election_ticks // 2, self._heartbeat_ticks + 1)
         self._ticker = Ticker(tick_s, self.wake)
-        self._pace = Pace()
+        self._majority = MajorityDelay()
         self._recorder = RaftRecorder(config.node_id, tick_s)
         self._roles = RoleLog()
         self._is_new = False
@@ -131,7 +131,6 @@ class Owner:
         write("this node has read its log", term=self.core.current_term, last_log_index=self.core.last_index)
         if self.core.doubt:
             write("this node counts in no majority until its peers confirm its data", doubt=self.core.doubt.name)
-        self._pace.set_voters(self.core.configuration.voters)
         self._addresses.configured = self.core.configuration.members
         self._recorder.started(self.core)
         self._writer.start()
@@ -274,7 +273,6 @@ class Owner:
             if ready is not None:
                 self._handle(ready)
             self._publish()
-            self._ticker.stretch(self._pace.leader_factor if self.leads else self._pace.follower_factor)
             self._ticker.wait(min(core.quiet_ticks, self._sleep_ticks_max))
             if core.has_more_committed:
                 self.wake()
@@ -285,15 +283,15 @@ class Owner:
             end_process(INVARIANT_BROKEN, "this Raft node cannot continue", error)
 
     def _tick(self, core: RaftCore) -> None:
-        for _ in range(self._ticker.passed()):
+        ticks = self._ticker.passed()
+        if ticks:
+            core.extend_timeout(round(self._majority.growth_s / self._ticker.interval_s))
+        for _ in range(ticks):
             if not self._writer.is_idle:
                 self._write_ticks += 1
             # A vote or a request for votes may be waiting for the disk, so no response to it is overdue yet.
             if core.role is RaftRole.LEADER or not self._is_delayed:
-                term, role = core.current_term, core.role
-                core.tick(quorum_checks=self._pace.quorum_checks)
-                if core.role is not role:
-                    self._pace.gave_up(term)
+                core.tick()
             self._ticks += 1
             if self._ticks % self._election_ticks == 0:
                 self._update_membership(core)
@@ -303,7 +301,7 @@ class Owner:
         message = core.keepalive()
         if message is not None and self._keepalive_tick != self._ticks:
             self._keepalive_tick = self._ticks
-            self._transport.send(self._pace.with_stretch([message]))
+            self._transport.send([message])
 
     def _take_input(self, core: RaftCore) -> list[RaftMessage]:
         """Returns the messages that the core has handled."""
@@ -311,7 +309,7 @@ class Owner:
         for call in calls:
             call(core)
         inbox, self._inbox = self._inbox, []
-        self._pace.received(inbox)
+        self._majority.received(inbox, core.configuration.voters)
         for message in inbox:
             core.step(message)
         if inbox:
@@ -344,7 +342,7 @@ class Owner:
     def _handle(self, ready: Ready) -> None:
         for event in ready.events:
             self._on_event(event)
-        self._transport.send(self._pace.with_stretch(ready.early_messages))
+        self._send(ready.early_messages)
         self._writer.put(ready)
         if ready.snapshot is not None:
             self.applier.restore(ready.snapshot)
@@ -358,6 +356,10 @@ class Owner:
         if ready.needs_snapshot:
             self.applier.provide_snapshot()
 
+    def _send(self, messages: Sequence[RaftMessage]) -> None:
+        self._majority.sent(messages)
+        self._transport.send(messages)
+
     def _on_event(self, event: CoreEvent) -> None:
         match event:
             case RoleChanged(role, term):
@@ -365,12 +367,9 @@ class Owner:
                 # A leader that steps down always becomes a follower, so this check detects every loss of leadership.
                 if role is RaftRole.FOLLOWER:
                     self._stop_leading(term)
-                elif role is RaftRole.LEADER:
-                    self._pace.elected()
             case ConfigurationChanged(configuration, index):
                 voters, learners = list(configuration.voters), list(configuration.learners)
                 log.info("the configuration changed", voters=voters, learners=learners, index=index)
-                self._pace.set_voters(configuration.voters)
                 self._addresses.configured = configuration.members
                 self._transport.keep(configuration.members)
             case LogTruncated(first_index, last_index, term):
@@ -450,7 +449,7 @@ class Owner:
             self._write_ticks = 0
         messages = [message for ready in group for message in ready.messages]
         self._recorder.sent(messages)
-        self._transport.send(self._pace.with_stretch(messages))
+        self._send(messages)
         # It is enough to report the last entry, because if it is durable, so are all earlier ones.
         if last := next((ready.entries[-1] for ready in reversed(group) if ready.entries), None):
             self.tell(lambda core: core.persisted(last.index, last.term))

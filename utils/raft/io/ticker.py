@@ -2,18 +2,20 @@
 
 import asyncio
 from collections.abc import Callable
+from functools import cached_property
 
-from utils.stretch import LATE_WAKE_UP_S, starvation
+from utils.delays import ProcessDelay, process_delay
 
 
 class Ticker:
     """Counts time in ticks, and calls `wake` when the node has something to do.
 
     The node calls `passed` at the start of each round, and `wait` at the end to set the next wake-up.
+    While the process wakes up late, its ticks are longer. So it waits longer for its peers, and sends them less.
     """
 
     def __init__(self, interval_s: float, wake: Callable[[], None]) -> None:
-        self._usual_interval_s = self._interval_s = interval_s
+        self._usual_interval_s = self.interval_s = interval_s
         self._wake = wake
         self._counted_until = 0.0
         self._due_at = 0.0
@@ -29,10 +31,6 @@ class Ticker:
         if self._timer is not None:
             self._timer.cancel()
 
-    def stretch(self, factor: int) -> None:
-        """Makes later ticks `factor` times as long as usual. Call it between `passed` and `wait`."""
-        self._interval_s = self._usual_interval_s * factor
-
     def passed(self) -> int:
         """Returns the number of ticks since the last call.
 
@@ -40,19 +38,19 @@ class Ticker:
         election even though the leader's heartbeats are waiting to be read.
         """
         now = asyncio.get_running_loop().time()
-        # A busy node gets here before its overdue timer has fired, and then cancels that timer. Half of a late
-        # wake-up is enough to keep a stretch.
-        if now - self._due_at > LATE_WAKE_UP_S / 2:
-            starvation().woke(self._due_at)
+        # A busy node gets here before its overdue timer has fired, and then cancels that timer.
+        if now > self._due_at:
+            self._own_delay.woke(self._due_at)
         # A timer may fire a little early.
-        ticks = round((min(now, self._due_at) - self._counted_until) / self._interval_s)
-        was_paused = now > self._due_at + self._interval_s
-        self._counted_until = now if was_paused else self._counted_until + ticks * self._interval_s
+        ticks = round((min(now, self._due_at) - self._counted_until) / self.interval_s)
+        was_paused = now > self._due_at + self.interval_s
+        self._counted_until = now if was_paused else self._counted_until + ticks * self.interval_s
         return ticks
 
-    def wait(self, ticks: int) -> None:
-        """Schedules the next call to `wake`. The delay, `ticks`, is measured from the last tick that was counted."""
-        due_at = self._counted_until + ticks * self._interval_s
+    def wait(self, ticks: int, tick_growth_s: float = 0.0) -> None:
+        """Schedules the next call to `wake`, `ticks` after the last counted tick. Each lasts `tick_growth_s` more."""
+        self.interval_s = self._usual_interval_s * self._own_delay.slowdown + tick_growth_s
+        due_at = self._counted_until + ticks * self.interval_s
         # Deadlines are whole ticks, so a busy node resets its timer at most once per tick.
         if self._is_stopped or (self._timer is not None and due_at == self._due_at):
             return
@@ -60,6 +58,10 @@ class Ticker:
             self._timer.cancel()
         self._due_at = due_at
         self._timer = asyncio.get_running_loop().call_at(due_at, self._fire)
+
+    @cached_property
+    def _own_delay(self) -> ProcessDelay:
+        return process_delay()
 
     def _fire(self) -> None:
         self._timer = None

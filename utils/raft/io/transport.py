@@ -3,6 +3,10 @@
 Raft tolerates lost, delayed and duplicated messages. Sending therefore never blocks, and a full queue drops messages.
 A large message travels in fragments (heartbeats.py), and a write may take any time while the peer keeps responding.
 
+A stream may swallow its messages while every write succeeds. The peer's own requests arrive on another stream, so only
+its responses prove that ours works. A follower sends no requests, and so gets no such proof. But a leader that misses
+its responses reconnects, and the follower then does the same.
+
 An election must not wait for a handshake. On a slow link, that takes as long as an election timeout, so a second
 candidate would start meanwhile and split the vote. Followers therefore keep idle connections to each other.
 
@@ -25,10 +29,11 @@ from typing import Protocol
 
 import grpc
 
+from utils.delays import Delay, process_delay
 from utils.observe import metrics, startup
 from utils.observe.logging import get_logger
 from utils.pb import raft_pb2, raft_pb2_grpc
-from utils.raft.core.messages import AppendEntriesRequest, InstallSnapshotRequest, RaftMessage
+from utils.raft.core.messages import NEEDS_RESPONSE, AppendEntriesRequest, InstallSnapshotRequest, RaftMessage, Response
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.codec import add_message, approximate_bytes, message_to_proto
 from utils.raft.io.heartbeats import FRAGMENT_BYTES, WHOLE_BYTES_MAX, heartbeat_of
@@ -38,7 +43,6 @@ from utils.rpc.fragments import fragments_of, needs_fragments
 from utils.rpc.names import Name
 from utils.rpc.outbox import Outbox
 from utils.rpc.transport import CONNECT_TIMEOUT_S, Credentials, open_channel, own_credentials
-from utils.stretch import Stretch, starvation
 from utils.tasks import Tasks, background
 
 log = get_logger()
@@ -47,10 +51,8 @@ log = get_logger()
 # control bounds those, and on a slow link, dropping one would make it repeat all the later ones.
 MESSAGES_WAITING_MAX = 128
 # Reconnect if a peer is silent for this long. Waiting for a write error would take much longer, because writes to a
-# paused or partitioned peer keep succeeding. The limit grows if the peer keeps responding later (utils/stretch.py).
+# paused or partitioned peer keep succeeding. The limit grows with the delay (utils/delays.py).
 _SILENCE_S_MAX = 1.5
-# A handshake with a peer that has lost its power ends only at its timeout, so starvation may not stretch that further.
-_CONNECT_S_MAX = 20.0
 # How long a new connection waits for DNS before it uses the peer's last known address.
 _LOOKUP_S_MAX = 0.1
 # Missing connections to members are opened at this interval. An open one carries no messages while it is idle.
@@ -67,8 +69,11 @@ class Transport(Protocol):
     def send(self, messages: Sequence[RaftMessage]) -> None:
         """Never blocks. Drops messages to this node itself, and to nodes without a known address."""
 
-    def heard(self, peer: str) -> None:
-        """Records that a message from `peer` has arrived, which shows that the peer is responsive."""
+    def heard(self, message: RaftMessage) -> None:
+        """Records that a message has arrived. A response shows that the stream to its sender works."""
+
+    def stream_ended(self, peer: str) -> None:
+        """Records that a stream from `peer` has ended, perhaps because this node's responses do not reach it."""
 
     def keep(self, peers: Collection[str]) -> None:
         """Closes the connections to all nodes except `peers`. A later message to such a node reconnects."""
@@ -106,10 +111,14 @@ class GrpcTransport:
             if peer not in self._links:
                 self._open(peer)
 
-    def heard(self, peer: str) -> None:
-        if link := self._links.get(peer):
-            link.heard()
+    def heard(self, message: RaftMessage) -> None:
+        if link := self._links.get(message.sender):
+            link.heard(message)
         self._keep_open()
+
+    def stream_ended(self, peer: str) -> None:
+        if link := self._links.get(peer):
+            link.peer_has_reconnected()
 
     async def close(self) -> None:
         await asyncio.gather(*(link.close() for link in self._links.values()), self._ending.wait())
@@ -138,7 +147,8 @@ class _Connection:
 
     def __init__(self, address: str, credentials: Credentials) -> None:
         self.credentials_version = credentials.version
-        self._channel = open_channel(address, credentials, stretch=starvation().factor)
+        self._channel = open_channel(address, credentials, growth_s=process_delay().growth_s)
+        self.opened_at = asyncio.get_running_loop().time()
         self.stream = raft_pb2_grpc.RaftServiceStub(self._channel).Deliver()
 
     async def close(self) -> None:
@@ -168,10 +178,13 @@ class _PeerLink:
         # Each failed attempt moves on to the peer's next address.
         self._attempts = 0
         self._written_at = -math.inf
+        # When the latest request was written, and the first one since the peer's latest response.
+        self._requested_at = -math.inf
         self._unanswered_since: float | None = None
+        self._may_swallow = False
         self._write_timeout: asyncio.Timeout | None = None
-        self._late_peer = Stretch(f"{peer} keeps responding late")
-        self._starvation = starvation()
+        self._delay = Delay(f"{peer} responds late")
+        self._own_delay = process_delay()
         # The number of stream failures since the peer last responded. A successful write does not reset the count,
         # because the peer may still reject what was written.
         self._failures = 0
@@ -191,11 +204,11 @@ class _PeerLink:
         if not self._is_connected() and not len(self._outbox):
             self._outbox.put(None)
 
-    def heard(self) -> None:
-        self._unanswered_since = None
-        self._late_peer.heard(self._peer)
-        if self._write_timeout is not None and not self._write_timeout.expired():
-            self._write_timeout.reschedule(asyncio.get_running_loop().time() + self._silence_s_max)
+    def heard(self, message: RaftMessage) -> None:
+        if isinstance(message.body, Response):
+            self._responded()
+        elif self._unanswered_since is not None and self._is_requesting():
+            return
         if not self._has_written:
             return
         self._failures = 0
@@ -204,8 +217,25 @@ class _PeerLink:
             self._has_warned = False
             log.info("this node can reach a peer again", peer=self._peer)
 
+    def peer_has_reconnected(self) -> None:
+        """Has the next write replace the connection, unless that is new or a response can show that it works."""
+        if self._connection is not None and not self._is_requesting():
+            age_s = asyncio.get_running_loop().time() - self._connection.opened_at
+            self._may_swallow = age_s > _SILENCE_S_MAX
+
     async def close(self) -> None:
         await self._tasks.close()
+
+    def _responded(self) -> None:
+        now = asyncio.get_running_loop().time()
+        if self._unanswered_since is not None:
+            self._delay.add(now - self._unanswered_since)
+            self._unanswered_since = None
+        if self._write_timeout is not None and not self._write_timeout.expired():
+            self._write_timeout.reschedule(now + self._silence_s_max)
+
+    def _is_requesting(self) -> bool:
+        return asyncio.get_running_loop().time() - self._requested_at <= self._silence_s_max
 
     async def _stream(self) -> None:
         task = asyncio.current_task()
@@ -246,9 +276,10 @@ class _PeerLink:
             connection = None
         if connection is None:
             connection = await self._connect()
-        elif not self._is_connected() or now - self._written_at > self._silence_s_max:
+        elif not self._is_connected() or self._may_swallow or now - self._written_at > self._silence_s_max:
             connection, messages = await self._replace(connection, messages)
-        self._check_silence()
+        if any(isinstance(message.body, NEEDS_RESPONSE) for message in messages):
+            self._check_silence()
         await self._write_to(connection, messages)
         self._written_at = asyncio.get_running_loop().time()
 
@@ -268,6 +299,7 @@ class _PeerLink:
 
         connection = old
         self._unanswered_since = None
+        self._may_swallow = False
         async with background(send_meanwhile()):
             try:
                 connection = await self._connect()
@@ -290,14 +322,16 @@ class _PeerLink:
 
     def _check_silence(self) -> None:
         now = asyncio.get_running_loop().time()
-        if self._unanswered_since is None:
+        # A peer may ignore a single request, such as one for a vote while it has a leader.
+        if self._unanswered_since is None or not self._is_requesting():
             self._unanswered_since = now
-        elif now - self._unanswered_since > self._silence_s_max:
-            raise TimeoutError(f"silent for {self._silence_s_max} s")
+        self._requested_at = now
+        if now - self._unanswered_since > self._silence_s_max:
+            raise TimeoutError(f"silent for {self._silence_s_max:.1f} s")
 
     @property
     def _silence_s_max(self) -> float:
-        return _SILENCE_S_MAX * max(self._late_peer.factor, self._starvation.factor)
+        return _SILENCE_S_MAX + max(self._delay.growth_s, self._own_delay.growth_s)
 
     async def _connect(self) -> _Connection:
         """Opens a connection, and replaces the current one only once the new one works."""
@@ -305,7 +339,7 @@ class _PeerLink:
         await name.refreshed(_LOOKUP_S_MAX)
         connection = _Connection(name.target, self._credentials)
         try:
-            async with asyncio.timeout(min(CONNECT_TIMEOUT_S * self._starvation.factor, _CONNECT_S_MAX)):
+            async with asyncio.timeout(CONNECT_TIMEOUT_S + self._own_delay.growth_s):
                 await connection.stream.write(self._empty_batch())
         except BaseException:
             await connection.close()
@@ -317,14 +351,13 @@ class _PeerLink:
         previous = self._connection
         self._connection = connection
         self._unanswered_since = None
+        self._may_swallow = False
         if previous is not None:
             await previous.close()
 
     async def _failed(self, error: Exception) -> None:
         self._failures += 1
         self._has_written = False
-        # Any other error shows that the peer was down, and not late.
-        self._late_peer.gave_up(self._peer if isinstance(error, TimeoutError) else None)
         if not self._has_warned:
             self._report(error)
         self._attempts += 1

@@ -97,7 +97,7 @@ def _replace_network(system: System, patch: pytest.MonkeyPatch) -> None:
     async def ip_addresses(host: str, _port: int) -> list[str]:
         return [await network.resolve(host)]
 
-    patch.setattr("utils.stretch.this_process", current_process)
+    patch.setattr("utils.delays.this_process", current_process)
     for release in system.releases:
         # Releases up to 1.1 have no shared connections, and leave names to gRPC.
         with contextlib.suppress(ModuleNotFoundError):
@@ -208,7 +208,7 @@ def _observe_unlogged_states(system: System, patch: pytest.MonkeyPatch) -> None:
 
     patch.setattr(DecisionLog, "record", observed_record)
     # Only a process that has configured its log says that its timeouts grow.
-    patch.setattr("utils.stretch.uptime_s", lambda: 0.0)
+    patch.setattr("utils.delays.uptime_s", lambda: 0.0)
     patch.setattr(FencedLog, "record", observed_record_fenced)
     patch.setattr(snapshot_format.CapturedState, "encode_paged", observed_encode)
     patch.setattr(snapshot_format, "decode", observed_decode)

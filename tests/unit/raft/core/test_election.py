@@ -220,16 +220,14 @@ def test_a_leader_steps_down_after_an_election_timeout_without_a_majority_d_6_2(
     assert bench.hard_state == HardState(1, "a")
 
 
-def test_a_leader_that_is_allowed_several_quorum_checks_steps_down_only_if_they_fail_in_a_row() -> None:
+def test_a_leader_with_an_extended_timeout_waits_that_much_longer_for_a_majority() -> None:
     bench = Bench()
     bench.lead()
-    for _ in range(3):
-        bench.accept("b", 0)
-        for _ in range(4 * ELECTION_TICKS):
-            bench.core.tick(quorum_checks=4)
-        assert bench.role() is RaftRole.LEADER
-    for _ in range(ELECTION_TICKS):
-        bench.core.tick(quorum_checks=4)
+    bench.core.extend_timeout(3 * ELECTION_TICKS)
+    bench.accept("b", 0)
+    bench.tick(8 * ELECTION_TICKS - 1)
+    assert bench.role() is RaftRole.LEADER
+    bench.tick(1)
     assert bench.role() is RaftRole.FOLLOWER
 
 

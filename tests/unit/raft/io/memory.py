@@ -104,8 +104,11 @@ class MemoryTransport:
         for message in messages:
             self._network.carry(message)
 
-    def heard(self, peer: str) -> None:
+    def heard(self, message: RaftMessage) -> None:
         """Does nothing, because the in-memory network has no connections that could hang."""
+
+    def stream_ended(self, peer: str) -> None:
+        """Does nothing, because the in-memory network has no connections to replace."""
 
     def keep(self, peers: Collection[str]) -> None:
         """Does nothing, because the in-memory network has no connections to close."""

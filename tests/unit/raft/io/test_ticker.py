@@ -6,7 +6,6 @@ from collections.abc import Callable
 import pytest
 
 from utils.raft.io.ticker import Ticker
-from utils.stretch import starvation
 
 
 class Timer:
@@ -34,6 +33,9 @@ class Clock:
         self.timers.append(Timer(self, when, call))
         return self.timers[-1]
 
+    def call_later(self, *_: object) -> None:
+        """Drops the timer with which a late process measures its delay."""
+
     def go_to(self, now: float) -> None:
         self.now = now
         for timer in [timer for timer in self.timers if timer.when() <= now]:
@@ -59,7 +61,7 @@ class Node:
 def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
     clock = Clock()
     monkeypatch.setattr(asyncio, "get_running_loop", lambda: clock)
-    monkeypatch.setattr("utils.stretch.this_process", lambda: clock)
+    monkeypatch.setattr("utils.delays.this_process", lambda: clock)
     return clock
 
 
@@ -81,7 +83,8 @@ def test_a_busy_node_is_not_woken(clock: Clock) -> None:
     assert node.woken == [(float(now), 1) for now in range(1, 10)]
 
 
-def test_only_the_planned_sleep_counts_if_the_process_was_paused(clock: Clock) -> None:
+def test_only_the_planned_sleep_counts_if_the_process_was_paused(clock: Clock, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("utils.delays.ProcessDelay.slowdown", 1)
     node = Node()
     for now in (1.0, 2.25, 7.5, 8.5):
         clock.go_to(now)
@@ -91,21 +94,12 @@ def test_only_the_planned_sleep_counts_if_the_process_was_paused(clock: Clock) -
     assert node.woken == [(1.0, 1), (2.25, 1), (7.5, 1), (8.5, 1), (9.5, 1), (20.0, 3), (23.0, 3)]
 
 
-def test_a_busy_node_notices_that_it_is_starved_although_its_timer_never_fires(clock: Clock) -> None:
+def test_a_busy_node_that_keeps_being_late_gets_longer_ticks_although_its_timer_never_fires(clock: Clock) -> None:
     node = Node()
     for now in (3.0, 6.0, 9.0):
         clock.now = now
         node.work()
-    assert starvation().factor == 2
-
-
-@pytest.mark.parametrize(("late_s", "factor"), [(0.15, 2), (0.05, 1)])
-def test_a_node_keeps_its_stretch_while_it_is_a_little_late(clock: Clock, late_s: float, factor: int) -> None:
-    node = Node()
-    for now in (3.0, 6.0, 9.0, *(second + late_s for second in range(10, 40))):
-        clock.now = now
-        node.work()
-    assert starvation().factor == factor
+    assert clock.timers[0].when() - clock.now > 2
 
 
 def test_a_node_that_has_stopped_is_not_woken(clock: Clock) -> None:

@@ -35,6 +35,7 @@ from utils.rpc.server import RpcServer
 from utils.rpc.transport import Credentials
 
 _WAIT_S_MAX = 20.0
+_RESPONSE = RaftMessage("node_2", "node_1", PreVoteResponse(1, granted=False))
 
 
 class Inbox:
@@ -211,7 +212,7 @@ async def test_a_stream_in_use_is_replaced_only_if_the_peer_is_unresponsive(paus
             await _deliver(_message(term), transport, inbox)
             await pause(transport, 50)
             if responds:
-                transport.heard("node_2")
+                transport.heard(_RESPONSE)
     assert (servicer.streams == 1) is responds
 
 
@@ -232,11 +233,38 @@ def test_a_slow_write_keeps_its_connection_while_the_peer_responds(
                 transport.send([_chunk(1)])
                 await asyncio.sleep(1)
                 if responds:
-                    transport.heard("node_2")
+                    transport.heard(_RESPONSE)
 
     with asyncio.Runner(loop_factory=VirtualTimeLoop) as runner:
         runner.run(scenario())
     assert (connect.call_count == 1) is responds
+
+
+@pytest.mark.parametrize("sends_requests", [True, False], ids=["leader", "follower"])
+async def test_a_stream_that_swallows_small_messages_is_replaced_although_the_peer_is_heard(
+    pause: Any, sends_requests: bool
+) -> None:
+    inbox = Inbox()
+    message = _message(1) if sends_requests else RaftMessage("node_1", "node_2", _RESPONSE.body)
+    async with (
+        _served(_servicer(inbox)) as port,
+        Relay(port) as relay,
+        _transport(int(relay.address.rpartition(":")[2])) as transport,
+    ):
+        transport.send([message])
+        await inbox.next()
+        relay.move()
+        for _ in range(6):
+            await pause(transport, 50)
+            transport.heard(_message(1, sender="node_2", recipient="node_1"))
+            transport.send([message])
+        if not sends_requests:
+            # The leader has missed these responses, so it reconnects.
+            transport.stream_ended("node_2")
+        await pause(transport, 50)
+        transport.send([message])
+        assert await inbox.next() == message
+        assert relay.connections == 2
 
 
 async def test_the_first_vote_request_arrives_although_the_idle_connection_has_died_silently(pause: Any) -> None:
@@ -268,7 +296,7 @@ async def test_an_election_does_not_wait_for_a_handshake(pause: Any, peer_restar
         async def follow_the_leader() -> None:
             await pause(transport, 1_000)
             inbox.heard_from.clear()
-            transport.heard("node_3")
+            transport.heard(_message(1, sender="node_3", recipient="node_1"))
             await eventually_async(lambda: inbox.heard_from and link._is_connected(), "the followers are connected")
 
         if peer_restarts:
@@ -338,7 +366,7 @@ async def test_a_peer_that_refuses_again_and_again_is_logged_once() -> None:
         def has_logged_recovery() -> bool:
             transport.send([_message(1)])
             if not inbox.messages.empty():
-                transport.heard("node_2")
+                transport.heard(_RESPONSE)
             return bool(logs)
 
         with structlog.testing.capture_logs() as logs:

@@ -1,6 +1,7 @@
 """Scenarios on complete nodes whose disks stay slow or hang."""
 
 from collections.abc import Iterator
+from unittest import mock
 
 import pytest
 
@@ -28,20 +29,16 @@ def _slow_down(nodes: list[SimulatedNode], write_s: float) -> None:
         node.process.disk_delay_us = lambda: round(write_s * 1e6)
 
 
-def test_a_leader_with_longer_timeouts_than_its_followers_stays_and_waits_longer_for_them() -> None:
+def test_a_leader_with_a_longer_timeout_than_its_followers_stays_and_waits_longer_for_them(monkeypatch) -> None:
     stage, leader = _settled()
     term = leader.raft.status.term
-
-    async def make_mistakes(raft) -> None:
-        for _ in range(6):
-            raft._owner._pace._late_peers.add_mistake()
-
-    stage.ask(leader, make_mistakes)
+    monkeypatch.setattr(leader.raft._owner, "_majority", mock.Mock(growth_s=6))
     stage.run(3)
     assert {node.raft.status.term for node in stage.nodes} == {term}
     stage.drop_incoming(leader)
     stage.run(5)
     assert leader.leads
+    stage.run(5)
     stage.leader(other_than=leader)
 
 
