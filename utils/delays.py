@@ -108,6 +108,10 @@ class ProcessDelay(Delay):
         """The factor by which ticks and other intervals are longer. Heartbeats would otherwise take all CPU time."""
         return min(1 + self.growth_s / _GROWTH_S_PER_INTERVAL, _SLOWDOWN_MAX)
 
+    def slowed_s(self, interval_s: float) -> float:
+        """Returns the interval of periodic work. It grows by at most GROWTH_S_MAX, so the usual speed returns soon."""
+        return min(interval_s * self.slowdown, interval_s + GROWTH_S_MAX)
+
     def woke(self, due_at: float) -> None:
         """Records that a timer has fired, which was due at this time of the event loop."""
         loop = asyncio.get_running_loop()

@@ -25,8 +25,6 @@ _P = ParamSpec("_P")
 _T = TypeVar("_T")
 _Error = TypeVar("_Error", bound=Exception)
 _DOUBLINGS_MAX: Final = 20
-# Starvation lengthens a pause to at most this, so that the usual speed returns soon afterwards.
-_SLOWED_PAUSE_S_MAX: Final = 8.0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -131,7 +129,7 @@ def is_worth_logging(failures: int) -> bool:
 async def _pause(usual_s: float) -> None:
     """Background work pauses longer while the process is starved, so that it leaves time for orders."""
     delay = process_delay()
-    pause_s = max(usual_s, min(usual_s * delay.slowdown, _SLOWED_PAUSE_S_MAX))
+    pause_s = delay.slowed_s(usual_s)
     due_at = asyncio.get_running_loop().time() + pause_s
     await asyncio.sleep(pause_s)
     delay.woke(due_at)

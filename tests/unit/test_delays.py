@@ -79,7 +79,7 @@ def test_a_process_without_other_timers_notices_that_its_starvation_is_over_and_
     in_virtual_time(scenario)
 
 
-@pytest.mark.parametrize(("every_s", "pause_s"), [(1, 4), (5, 8), (60, 60)])
+@pytest.mark.parametrize(("every_s", "pause_s"), [(1, 4), (5, 13)])
 def test_a_starved_process_repeats_short_background_work_less_often(
     every_s: float, pause_s: float, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -78,9 +78,9 @@ class Stream:
         self._watch: asyncio.TimerHandle | None = None
         # The number of the latest ping, and the timer that its response cancels.
         self._ping_number = 0
-        # When the first ping since the latest pong was sent.
-        self._pinged_at: float | None = None
         self._late: asyncio.TimerHandle | None = None
+        # When each unanswered ping was sent, by its number.
+        self._pinged_at: dict[int, float] = {}
         self._is_unanswered = False
         self._is_peer_stopping = False
         self._has_response = asyncio.Event()
@@ -124,11 +124,10 @@ class Stream:
     def ping(self) -> None:
         """The result appears in the peer's health."""
         self._ping_number += 1
-        if self._pinged_at is None:
-            self._pinged_at = self._loop.time()
+        self._pinged_at[self._ping_number] = self._loop.time()
         self._send(CallBatch(ping=self._ping_number))
         if self._late is None:
-            self._late = self._loop.call_later(LATE_S + self._own_delay.growth_s, self._report_late)
+            self._late = self._loop.call_later(self._own_delay.slowed_s(LATE_S), self._report_late)
 
     def close(self, why: str = CLOSED, *, timed_out: bool = False) -> None:
         if self.closed:
@@ -166,7 +165,7 @@ class Stream:
         self._is_unanswered = True
         if self._watch is None:
             self._watched_at = self._loop.time()
-            interval_s = PING_INTERVAL_S + self._own_delay.growth_s
+            interval_s = self._own_delay.slowed_s(PING_INTERVAL_S)
             self._watch = self._loop.call_later(interval_s, self._check_silence, self._watched_at + interval_s)
         self._outbox.put(batch, size_bytes)
 
@@ -286,12 +285,14 @@ class Stream:
             self._has_response.set()
             metrics.record("bookstore.connections.open", 1)
         now = self._loop.time()
-        if self._pinged_at is None:
+        if not self._pinged_at:
             self._health.delay.add(0.0)
         elif batch.HasField("pong"):
-            self._health.delay.add(now - self._pinged_at)
-            self._pinged_at = None
+            self._health.delay.add(now - min(self._pinged_at.values()))
+            self._pinged_at = {number: at for number, at in self._pinged_at.items() if number > batch.pong}
         elif not _is_part_of_transfer(batch):
+            # This shows only that the stream worked before the first unanswered ping.
+            self._silent_since = max(self._silent_since, min(self._pinged_at.values()))
             return
         self._is_unanswered = False
         self._silent_since = self._health.responded_at = now

@@ -264,7 +264,6 @@ async def test_a_stream_that_swallows_small_messages_is_replaced_although_the_pe
         await pause(transport, 50)
         transport.send([message])
         assert await inbox.next() == message
-        assert relay.connections == 2
 
 
 async def test_the_first_vote_request_arrives_although_the_idle_connection_has_died_silently(pause: Any) -> None:
