@@ -34,7 +34,7 @@ _STEP_S: Final = 0.05
 _NOTABLE_GROWTH_S: Final = 0.25
 # For each this much growth, periodic work pauses for one more of its usual intervals.
 _GROWTH_S_PER_INTERVAL: Final = 0.05
-_SLOWDOWN_MAX: Final = 32
+_SLOWDOWN_MAX: Final = 64
 _SAMPLE_INTERVAL_S: Final = 0.5
 
 # A real process has one event loop for its calls. A simulator runs many processes on one, and replaces this function.
