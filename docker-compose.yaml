@@ -238,7 +238,7 @@ services:
       BILL_READ_INTERVAL_S: ${BILL_READ_INTERVAL_S:-}
       DATABASE_URL_FILE: /run/secrets/database_url
       TEXT_KEY_FILE: /run/secrets/text_key
-      # This file is empty without QUEUE_READS_OLD_TEXTS=on (docs/operate/upgrading.md).
+      # This file is empty without QUEUE_READS_OLD_TEXTS=on (CHANGELOG.md, under 1.2).
       ORDER_ID_KEY_FILE: /run/secrets/old_text_key
       RAFT_PEERS: order_queue_1=order_queue_1:50054,order_queue_2=order_queue_2:50054,order_queue_3=order_queue_3:50054
     volumes:
