@@ -18,7 +18,7 @@ from rich.markup import escape
 from bookstore.cli import hints, secrets, warnings
 from bookstore.cli.nodes import Commands
 from bookstore.cli.table import process_table
-from bookstore.launcher import stored_shop
+from bookstore.launcher import rollback_copy, stored_shop
 from bookstore.launcher.handover import serve_handovers
 from bookstore.launcher.lifecycle import CannotStart, Cause, Plan, claim
 from bookstore.launcher.logged_errors import LoggedErrors
@@ -67,6 +67,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     try:
         with claim(data_directory, is_empty=arguments.empty, on_free_ports=free, settings_file=file) as plan:
             secrets.refuse_conflicts(data_directory, plan.own_settings)
+            _copy_old_data(data_directory)
             _say(escape(f"Starting {len(plan.ports)} processes; logs are in {data_directory / 'logs'}"))
             # This may take minutes. It runs before the event loop, so that a signal interrupts it immediately.
             postgres_spec = prepare_or_postpone(data_directory, plan.ports[POSTGRES])
@@ -75,6 +76,12 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
         sys.exit(_with_advice(error, data_directory))
     except (PostgresError, ConfigError) as error:
         sys.exit(str(error))
+
+
+def _copy_old_data(data_directory: Path) -> None:
+    if copy := asyncio.run(rollback_copy.keep(data_directory)):
+        kept = f"A copy of the old data stays in {copy} for {rollback_copy.KEPT_DAYS} days"
+        _say(escape(f"The shop switches to formats that releases before 1.2 cannot read. {kept}."))
 
 
 def _with_advice(error: CannotStart, data_directory: Path) -> str:
