@@ -124,7 +124,7 @@ def sample(number: int) -> OrderRecord:
     # An event history and an address make a row as wide as a real one.
     history, address = tuple(chance.randbytes(40) for _ in range(25)), sealed_address(number)
     record = OrderRecord(order_id, OrderState.APPROVED, number, bytes(32), order=order, ended_index=number, bill=paid)
-    record = replace(record, story=history, delivery=address)
+    record = replace(record, history=history, delivery=address)
     if number <= RARE:
         held = replace(paid, notices=(Notice(REVIEW, "Review this order."),))
         return (

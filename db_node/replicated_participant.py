@@ -44,7 +44,7 @@ class ReplicatedParticipant(ReplicatedRecords[Quantities], Inventory):
         )
         result: EventHistory | Refusal = await self._propose(restock)
         if not isinstance(result, Refusal):
-            return Compensated(story=result)
+            return Compensated(history=result)
         is_unknown = result.reason in (RefusalReason.NOT_COMMITTED, RefusalReason.KEY_UNKNOWN)
         if is_unknown and precedes_accepted_loss(self._machine, compensation.position):
             # This stock was never reduced for the order, so adding its copies could oversell them. The response has no

@@ -147,7 +147,7 @@ class LeaderEpoch:
             log.info("leading", epoch=self.epoch, unfinished=len(unfinished))
             for decision in unfinished:
                 record_decision("decision found", decision)
-                self._take(decision.order_id, decision.position, None, pack_clock(last_clock(decision.story)))
+                self._take(decision.order_id, decision.position, None, pack_clock(last_clock(decision.history)))
             if not self._is_retiring:
                 self._polling = tasks.create_task(self._poll())
             for work in self._background:
@@ -342,7 +342,7 @@ class LeaderEpoch:
                     clock.recorded(known)
                 message = msgspec.structs.replace(message, position=order.position, clock=clock.now)
                 acknowledgement = await self._deliveries[participant].submit(message)
-                clock.acknowledged(participant, acknowledgement.story)
+                clock.acknowledged(participant, acknowledgement.history)
                 return coordinator.acknowledged(action, acknowledgement)
             case actions.Complete(order_id, approved, confirmation_code, reasons):
                 result = OrderResult(

@@ -68,13 +68,13 @@ class OrderClock:
         """Returns the decision with its event history attached. A retried proposal gets the identical decision."""
         if self._decision is None:
             self._append("commit decided" if decision.commit else "reject decided", decision.attempt)
-            self._decision = msgspec.structs.replace(decision, story=self._history)
+            self._decision = msgspec.structs.replace(decision, history=self._history)
         return self._decision
 
     def recorded(self, decision: OrderDecision) -> None:
         """Adopts the event history of the recorded decision, which may come from an earlier leader."""
-        self._history = decision.story
-        self._clock = self._clock.merge(last_clock(decision.story))
+        self._history = decision.history
+        self._clock = self._clock.merge(last_clock(decision.history))
 
     def _append(self, name: str, attempt: Attempt) -> None:
         history = append_event(

@@ -52,7 +52,7 @@ class OrderQueueClient:
                 approved=result.approved,
                 confirmation_code=result.confirmation_code,
                 reasons=[convert.reason_to_proto(_storable(reason)) for reason in result.reasons],
-                story=result.story,
+                story=result.history,
                 clock=convert.packed_clock_to_proto(result.clock),
             )
             for result in results

@@ -64,7 +64,7 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
         order_id = order_id_from_proto(request.order_id)
         self._check_leads()
         if (decision := self._election.decisions.decision(order_id)) is not None:
-            return story_pb2.GetStoryResponse(events=history_to_proto(decision.story))
+            return story_pb2.GetStoryResponse(events=history_to_proto(decision.history))
         leading = self._executor.leading
         if leading is not None and (in_flight := leading.history(order_id)) is not None:
             attempt, history = in_flight

@@ -16,7 +16,7 @@ class HistoryServicer(story_pb2_grpc.StoryServiceServicer):
         order_id = order_id_from_proto(request.order_id)
         await self._replica.confirm_leadership(context)
         record = known(order_id, await self._replica.read(order_id))
-        response = pb.GetStoryResponse(events=history_to_proto(record.story), record=self._replica.message_of(record))
+        response = pb.GetStoryResponse(events=history_to_proto(record.history), record=self._replica.message_of(record))
         claims = self._replica.claims
         if not record.ended_index and order_id in claims.held:
             response.claimed_by = claims.executor_id

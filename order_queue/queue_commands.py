@@ -23,7 +23,7 @@ class Enqueue(msgspec.Struct, frozen=True, tag="Enqueue"):
     fingerprint: bytes
     bounds: Bounds
     # The order's event history from verification.
-    story: EventHistory = ()
+    history: EventHistory = msgspec.field(default=(), name="story")
     # The encrypted delivery details. See `OrderRecord.delivery`.
     delivery: bytes = b""
     # Set for an order with a real payment method.
@@ -39,7 +39,7 @@ class RecordRejection(msgspec.Struct, frozen=True, tag="RecordRejection"):
     risk_score: int
     bounds: Bounds
     # The order's event history from verification.
-    story: EventHistory = ()
+    history: EventHistory = msgspec.field(default=(), name="story")
 
 
 # The tag is part of the on-disk format, so it must not be changed to match the class name.

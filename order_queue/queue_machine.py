@@ -139,7 +139,7 @@ class QueueCore:
             command.fingerprint,
             risk_score=order.risk_score,
             order=order,
-            story=append_event(command.story, ORDER_QUEUE, "enqueued", VectorClock(order.clock)),
+            history=append_event(command.history, ORDER_QUEUE, "enqueued", VectorClock(order.clock)),
             delivery=command.delivery,
         )
         self._push(record)
@@ -169,7 +169,7 @@ class QueueCore:
             risk_score=command.risk_score,
             reasons=command.reasons,
             ended_index=index,
-            story=append_event(command.story, ORDER_QUEUE, "rejection recorded", VectorClock()),
+            history=append_event(command.history, ORDER_QUEUE, "rejection recorded", VectorClock()),
         )
         self._shop.on_rejected(record)
         return Registered(record, is_new=True)
@@ -190,12 +190,12 @@ class QueueCore:
 
 
 def _with_result(record: OrderRecord, result: OrderResult, index: int) -> OrderRecord:
-    clock = last_clock(record.story).merge(unpack_clock(result.clock))
+    clock = last_clock(record.history).merge(unpack_clock(result.clock))
     return replace(
         record,
         state=result.state,
         reasons=result.reasons,
         confirmation_code=result.confirmation_code,
         ended_index=index,
-        story=append_event((*record.story, *result.story), ORDER_QUEUE, "completed", clock, epoch=result.epoch),
+        history=append_event((*record.history, *result.history), ORDER_QUEUE, "completed", clock, epoch=result.epoch),
     )

@@ -269,7 +269,7 @@ def _claimed_orders(records: Iterable[OrderRecord]) -> Iterable[pb.ClaimedOrder]
         yield pb.ClaimedOrder(
             order=queued_order_to_proto(record.order),
             position=record.position,
-            clock=onward_clock_to_proto(record.story),
+            clock=onward_clock_to_proto(record.history),
         )
 
 

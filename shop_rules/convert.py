@@ -21,7 +21,7 @@ _STATES_FROM_PROTO = {number: state for state, number in _STATES_TO_PROTO.items(
 # The fields of OrderRecord that the message has unchanged.
 _SAME = ("order_id", "position", "fingerprint", "confirmation_code", "risk_score")
 # Those that are converted by hand below, or never leave the queue.
-_CORE = "state order reasons ended_index story refund delivery erased_index orders_ahead revised_index is_test note"
+_CORE = "state order reasons ended_index history refund delivery erased_index orders_ahead revised_index is_test note"
 # All other fields are called parts. This maps each part to its default.
 _PARTS = {field.name: field.default for field in fields(OrderRecord) if field.name not in (*_SAME, *_CORE.split())}
 _PART_TYPES = {field.name: field.type for field in fields(OrderRecord)}

@@ -63,7 +63,7 @@ class Orders:
             order=order,
             fingerprint=self._random.randbytes(32),
             bounds=self._bounds,
-            story=self._verification,
+            history=self._verification,
             delivery=self._random.randbytes(_DELIVERY_BYTES),
         )
 
@@ -73,7 +73,7 @@ class Orders:
             epoch=1,
             approved=True,
             confirmation_code=f"PAY-{self._random.randbytes(8).hex().upper()}",
-            story=self._execution,
+            history=self._execution,
             clock=pack_clock(last_clock(self._execution)),
         )
 

@@ -129,7 +129,7 @@ class Bills:
             items = tuple(replace(item, quantity=copies[item.title]) for item in whole.items if item.title in copies)
             part = replace(whole, items=items, refund_id=refund_id)
         restock = await self._undo(DATABASE, part)
-        if not restock.story:
+        if not restock.history:
             # The notice goes first: a crash then repeats the step, and nobody sees the bill restocked without it.
             notice = event_to_proto(skipped_restock(refund_id))
             await self._report(pb.ReportBillRequest(order_id=record.order_id, event=notice))

@@ -71,13 +71,13 @@ class Refunds:
             failing=self._failing,
         )
         code = refunded.refund_code
-        history = refunded.story
+        history = refunded.history
         for name, participant in self._participants.items():
             if name != PAYMENT and (name != DATABASE or refund.restock):
                 compensation = msgspec.structs.replace(compensation, clock=pack_clock(last_clock(history)))
                 undo = partial(participant.compensate, compensation)
                 undone = await until_answered(f"undo at {name}", undo, order_id=order_id, failing=self._failing)
-                history += undone.story
+                history += undone.history
         complete = partial(self._queue.complete_refund, order_id, code, history)
         await until_answered("complete the refund", complete, order_id=order_id, failing=self._failing)
         log.info("refunded", order_id=order_id, refund_code=code, restocked=refund.restock)

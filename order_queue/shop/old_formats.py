@@ -37,7 +37,7 @@ class CompleteRefund(_OfOrder, frozen=True, tag="CompleteRefund", omit_defaults=
     """This command was also written in format 14."""
 
     refund_code: str
-    story: EventHistory = ()
+    history: EventHistory = msgspec.field(default=(), name="story")
     at_ms: int = 0
 
 
@@ -174,7 +174,7 @@ def _parts(old: Change) -> tuple[TypedChange, int, str]:  # noqa: C901 - one cas
         case RequestRefund():
             return money.RefundAll(old.reason, old.restock), old.requested_at_ms, old.operator
         case CompleteRefund():
-            return money.FinishRefund(old.refund_code, old.story), old.at_ms, ""
+            return money.FinishRefund(old.refund_code, old.history), old.at_ms, ""
         case MarkSent(sent=sent):
             ship = fulfilment.Ship(sent.packing_list, sent.tracking_url, sent.is_collected)
             return ship, sent.sent_at_ms, sent.operator

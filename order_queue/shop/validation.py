@@ -233,7 +233,7 @@ def _result(message: order_queue_pb2.OrderResult) -> OrderResult:
         approved=message.approved,
         confirmation_code=message.confirmation_code,
         reasons=() if message.approved else reasons(message.reasons),
-        story=convert.packed_history_from_proto(message.story),
+        history=convert.packed_history_from_proto(message.story),
         clock=convert.packed_clock_from_proto(message.clock),
     )
 
@@ -275,12 +275,13 @@ def _storable_field(name: str, value: object) -> None:
 
 def _require_known(sent: Any, decoded: object) -> None:
     if isinstance(decoded, msgspec.Struct):
+        attributes = dict(zip(decoded.__struct_encode_fields__, decoded.__struct_fields__, strict=True))
         for name in sent.keys() - {"type"}:
-            if name not in decoded.__struct_fields__:
+            if name not in attributes:
                 raise Unimplemented(
                     f"this version of the queue has no field {name[:_NAME_LENGTH_MAX]!r} in that change"
                 )
-            _require_known(sent[name], getattr(decoded, name))
+            _require_known(sent[name], getattr(decoded, attributes[name]))
 
 
 def _text(name: str, value: str, length_max: int) -> None:

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+import msgspec
 from msgspec.structs import replace
 
 from shop_rules.accounts.ledger import Posting, entries_of
@@ -51,8 +52,8 @@ class RefundAll(Change, frozen=True, tag="refund_all"):
         if record.state is not OrderState.APPROVED:
             raise ChangeRefusedError(f"it is {record.state}: only an approved order is refunded")
         refund = WholeRefund(cause.operator, self.reason, self.restock, cause.at_ms, cause.index)
-        history = append_event(record.story, ORDER_QUEUE, "refund requested", VectorClock())
-        return replace(record, refund=refund, story=history)
+        history = append_event(record.history, ORDER_QUEUE, "refund requested", VectorClock())
+        return replace(record, refund=refund, history=history)
 
 
 class FinishRefund(Change, frozen=True, tag="finish_refund"):
@@ -62,7 +63,7 @@ class FinishRefund(Change, frozen=True, tag="finish_refund"):
 
     refund_code: str
     # The events of the refund, to append to the order's event history.
-    story: EventHistory = ()
+    history: EventHistory = msgspec.field(default=(), name="story")
 
     def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
         if record.refund is None or (record.refund.done_index and record.refund.refund_code != self.refund_code):
@@ -70,8 +71,8 @@ class FinishRefund(Change, frozen=True, tag="finish_refund"):
         if record.refund.done_index:
             return record
         refund = replace(record.refund, refund_code=self.refund_code, done_index=cause.index)
-        history = append_event((*record.story, *self.story), ORDER_QUEUE, "refunded", last_clock(record.story))
-        return replace(record, refund=refund, story=history)
+        history = append_event((*record.history, *self.history), ORDER_QUEUE, "refunded", last_clock(record.history))
+        return replace(record, refund=refund, history=history)
 
     def posting(self, before: OrderRecord, after: OrderRecord, cause: Cause) -> Posting:
         return Posting(cause.at_ms, after.refund.operator if after.refund else "")

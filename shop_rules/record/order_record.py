@@ -109,7 +109,7 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     ended_index: int = 0
     # The order's event history. At first it holds only the events from verification and from the queue. The other
     # services' events are added when the order is completed.
-    story: EventHistory = ()
+    history: EventHistory = msgspec.field(default=(), name="story")
     refund: WholeRefund | None = None
     # A `utils.domain.delivery.Delivery`, encrypted and bound to the order id. Empty if the order was rejected, if its
     # personal data was erased, or if it was accepted by an older orchestrator that did not store addresses.

@@ -110,19 +110,19 @@ def unpack_clock(data: PackedClock) -> VectorClock:
     return _named(_clock_decoder.decode(data)) if data else VectorClock()
 
 
-def last_clock(story: EventHistory) -> VectorClock:
+def last_clock(history: EventHistory) -> VectorClock:
     """Returns the last event's clock. If all events are from one host, this clock also covers the earlier events."""
-    return unpack(story[-1]).clock if story else VectorClock()
+    return unpack(history[-1]).clock if history else VectorClock()
 
 
 def append_event(
-    story: EventHistory, host: str, name: str, heard: VectorClock, *, epoch: int = 0, number: int = 0
+    history: EventHistory, host: str, name: str, heard: VectorClock, *, epoch: int = 0, number: int = 0
 ) -> EventHistory:
     """Returns the history with a new event on `host` appended.
 
     `heard` is the merged clock of the messages that caused the event.
     """
-    return (*story, _next_event(tuple(story[-1:]), host, name, pack_clock(heard), epoch=epoch, number=number))
+    return (*history, _next_event(tuple(history[-1:]), host, name, pack_clock(heard), epoch=epoch, number=number))
 
 
 @lru_cache(CACHED_MAX)

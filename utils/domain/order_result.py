@@ -35,8 +35,8 @@ class OrderResult(msgspec.Struct, frozen=True):
     confirmation_code: str = ""
     reasons: tuple[Reason, ...] = ()
     # The events that the executors and the participants recorded for this order.
-    story: EventHistory = ()
-    # A vector clock that covers all events in `story`.
+    history: EventHistory = msgspec.field(default=(), name="story")
+    # A vector clock that covers all events in `history`.
     clock: PackedClock = b""
 
     @property

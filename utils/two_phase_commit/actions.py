@@ -16,7 +16,7 @@ class OrderDecision(msgspec.Struct, frozen=True):
     """The final decision on an order, as stored in the decision log. A rejection has at least one reason.
 
     A commit applies to exactly `attempt`; a rejection applies to all attempts up to `attempt`. `position` is the
-    order's index in the queue's log. `story` is the executors' event history, which ends with this decision.
+    order's index in the queue's log. `history` is the executors' event history, which ends with this decision.
 
     `participants` lists the participants that were sent a Prepare. The decision goes only to them, because a
     participant that was added later has no record of the order. Older stored decisions lack this field and get its
@@ -27,7 +27,7 @@ class OrderDecision(msgspec.Struct, frozen=True):
     position: int
     commit: bool
     reasons: tuple[Reason, ...] = ()
-    story: EventHistory = ()
+    history: EventHistory = msgspec.field(default=(), name="story")
     participants: tuple[str, ...] = (DATABASE, PAYMENT)
 
     @property

@@ -138,7 +138,7 @@ def acknowledgement_to_proto(acknowledgement: Acknowledgement) -> pb.Acknowledge
         done=acknowledgement.done,
         confirmation_code=acknowledgement.confirmation_code,
         finished=acknowledgement.finished,
-        story=acknowledgement.story,
+        story=acknowledgement.history,
     )
 
 

@@ -37,7 +37,7 @@ def order_decision_to_proto(decision: OrderDecision) -> pb.OrderDecision:
         position=decision.position,
         commit=decision.commit,
         reasons=[reason_to_proto(reason) for reason in decision.reasons],
-        story=decision.story,
+        story=decision.history,
         participants=decision.participants,
     )
 

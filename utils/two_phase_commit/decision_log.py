@@ -149,7 +149,7 @@ def resolve(attempt: Attempt, *, epoch: int, log: DecisionLog, was_abandoned: bo
     earlier epoch therefore either precedes this leader's no-op in the log, or is never recorded.
     """
     decision = log.decision(attempt.order_id)
-    clock = pack_clock(last_clock(decision.story)) if decision is not None else b""
+    clock = pack_clock(last_clock(decision.history)) if decision is not None else b""
     return Resolution(attempt, _resolution(attempt, epoch, decision, was_abandoned), clock)
 
 

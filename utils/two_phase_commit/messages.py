@@ -1,7 +1,7 @@
 """The messages of two-phase commit (presumed abort; Mohan, Lindsay & Obermarck 1986).
 
-A `clock` field is the sender's packed vector clock, or empty if the sender keeps none. A `story` field is the sender's
-part of the order's event history (utils.clocks.history).
+A `clock` field is the sender's packed vector clock, or empty if the sender keeps none. A `history` field is the
+sender's part of the order's event history (utils.clocks.history).
 """
 
 import enum
@@ -102,7 +102,7 @@ class Acknowledgement(msgspec.Struct, frozen=True):
     # Set only after a commit. The customer is shown the code from the payment service.
     confirmation_code: str = ""
     finished: bool = False
-    story: EventHistory = ()
+    history: EventHistory = msgspec.field(default=(), name="story")
 
 
 class Compensation(msgspec.Struct, frozen=True):
@@ -125,7 +125,7 @@ class Compensated(msgspec.Struct, frozen=True):
 
     # Only the payment service returns a refund code.
     refund_code: str = ""
-    story: EventHistory = ()
+    history: EventHistory = msgspec.field(default=(), name="story")
 
 
 class ResolutionKind(enum.StrEnum):

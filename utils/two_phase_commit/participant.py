@@ -88,7 +88,7 @@ class Record(msgspec.Struct, Generic[Work], frozen=True):
     # `confirmation_code` is set only in the COMMITTED phase.
     confirmation_code: str = ""
     # The event history is empty if no message about the order carried a vector clock.
-    story: EventHistory = ()
+    history: EventHistory = msgspec.field(default=(), name="story")
 
     def without_wording(self) -> "Record[Work]":
         """For comparing replicas. Each node words its own reasons, so the messages can differ between releases."""
@@ -126,7 +126,7 @@ class ParticipantCore(Generic[Work]):
         if before is None and 0 < decision.position < self._records.finished_below:
             return Acknowledgement(decision.attempt, done=True, finished=True)
         acknowledgement, record = self._commit(before, decision) if decision.commit else self._abort(before, decision)
-        return msgspec.structs.replace(acknowledgement, story=self._store(before, record, decision.clock))
+        return msgspec.structs.replace(acknowledgement, history=self._store(before, record, decision.clock))
 
     def _vote(
         self, record: Record[Work] | None, attempt: Attempt, position: int, work: Work
@@ -183,8 +183,8 @@ class ParticipantCore(Generic[Work]):
         """If `record` differs from `before`, adds an event to its history and stores it. Returns the event history."""
         if record is None:
             return ()
-        history = before.story if before is not None else ()
-        record = msgspec.structs.replace(record, story=history)
+        history = before.history if before is not None else ()
+        record = msgspec.structs.replace(record, history=history)
         if record != before:
             if received or history:
                 attempt, clock = record.attempt, unpack_clock(received)
@@ -192,7 +192,7 @@ class ParticipantCore(Generic[Work]):
                     history, self._host, record.phase.value, clock, epoch=attempt.epoch, number=attempt.number
                 )
                 history = history[-EVENTS_MAX:]
-            self._records.put(msgspec.structs.replace(record, story=history))
+            self._records.put(msgspec.structs.replace(record, history=history))
         return history
 
 

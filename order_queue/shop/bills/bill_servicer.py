@@ -132,7 +132,7 @@ class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
     def _task(self, order_id: str, step: Step) -> pb.BillTask:
         record = self._machine.record(order_id)
         assert record is not None, "an order with a step is not evicted"
-        clock = onward_clock_to_proto(record.story)
+        clock = onward_clock_to_proto(record.history)
         return pb.BillTask(record=self._replica.message_of(record), step=fields_of(step), clock=clock)
 
     async def _apply_report(self, order_id: str, event: bill_events.Report, context: CallContext) -> None:

@@ -62,5 +62,5 @@ def _unfinished(record: OrderRecord) -> pb.UnfinishedRefund:
         items=[priced_item_to_proto(item) for item in record.order.items],
         amount_cents=record.order.amount_cents,
         restock=record.refund.restock,
-        clock=onward_clock_to_proto(record.story),
+        clock=onward_clock_to_proto(record.history),
     )

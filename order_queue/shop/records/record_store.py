@@ -68,7 +68,7 @@ _COLUMNS: Final = sorted({
 _MORE_FIELDS: Final = {
     field.name: field.default
     for field in (*msgspec.structs.fields(OrderRecord), *msgspec.structs.fields(QueuedOrder))
-    if field.name
+    if field.encode_name
     not in (*_COLUMNS, "order", "instrument", "accepted_at_ms", "is_test", "orders_ahead", "recorded_at_ms")
 }
 
@@ -373,7 +373,7 @@ def _row(record: OrderRecord) -> dict[str, Any]:
         **dict.fromkeys(("changed_index", *_MARKERS), record.changed_index),
         "state": record.state.value,
         "reasons": _json(record.reasons),
-        "story": list(record.story),
+        "story": list(record.history),
         "refund": None if record.refund is None else Jsonb(asdict(record.refund)),
         "ready": record.ready and Jsonb(asdict(record.ready)),
         "note": record.note or None,

@@ -215,7 +215,7 @@ class Database(Service):
         command = Restock(compensation.order_id, compensation.position, dict(quantities))
         history = await self.call("compensate", lambda: self._apply(command))
         assert isinstance(history, tuple), history
-        return Compensated(story=history)
+        return Compensated(history=history)
 
     def _apply(self, command: Any) -> Any:
         self._index += 1

@@ -36,7 +36,9 @@ def quotes_a_title_with_a_nul(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=_CLIENTS)
 def hands_out_a_full_clock(patch: pytest.MonkeyPatch) -> None:
     """Mutant: the queue hands out a clock without room for later events, so the participants refuse the order."""
-    patch.setattr("order_queue.servicer.onward_clock_to_proto", lambda story: clock_to_proto(last_clock(story).entries))
+    patch.setattr(
+        "order_queue.servicer.onward_clock_to_proto", lambda history: clock_to_proto(last_clock(history).entries)
+    )
 
 
 @mutant(killer=_ANYBODY)

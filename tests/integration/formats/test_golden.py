@@ -80,8 +80,8 @@ def without_histories(snapshot: bytes) -> bytes:
     return QUEUE_SNAPSHOT.encode(
         replace(
             state,
-            pending=[replace(record, story=()) for record in state.pending],
-            ended=[msgspec.msgpack.encode(replace(decoder.decode(record), story=())) for record in state.ended],
+            pending=[replace(record, history=()) for record in state.pending],
+            ended=[msgspec.msgpack.encode(replace(decoder.decode(record), history=())) for record in state.ended],
         ),
         version=snapshot[0],
     )

@@ -214,7 +214,7 @@ QUEUE_COMMANDS: Final[dict[str, LoggedCommand]] = {
     ),
     "RecordRejection": queue.RecordRejection(_THIRD, b"\x03fingerprint", (_REASON,), 88, _BOUNDS, (_VERIFIED,)),
     "Complete": queue.CompleteOrders(
-        (OrderResult(_FIRST, 3, approved=True, confirmation_code="PAY-1", story=(_DECIDED,), clock=_DECIDED_CLOCK),)
+        (OrderResult(_FIRST, 3, approved=True, confirmation_code="PAY-1", history=(_DECIDED,), clock=_DECIDED_CLOCK),)
     ),
     "MarkRecorded": queue.MarkRecorded(3),
     "Forget": queue.Evict(3, 100),
@@ -351,7 +351,7 @@ QUEUE_COMMANDS: Final[dict[str, LoggedCommand]] = {
 }
 
 _ATTEMPTS = tuple(Attempt(order_id, 3, 1) for order_id in (_FIRST, _SECOND, _THIRD))
-_COMMIT = OrderDecision(_ATTEMPTS[0], 1, commit=True, story=(_DECIDED,))
+_COMMIT = OrderDecision(_ATTEMPTS[0], 1, commit=True, history=(_DECIDED,))
 _REJECT = OrderDecision(_ATTEMPTS[1], 2, commit=False, reasons=(Reason("out_of_stock", "None is left."),))
 _OF_THREE = OrderDecision(_ATTEMPTS[2], 3, commit=True, participants=("database", "payment", "loyalty"))
 
@@ -401,7 +401,7 @@ _CHARGE = Charge(4_998, _CARD)
 # The payment service stores a (participant record, payment) pair for each order. Each sample is one such pair.
 PAYMENTS: Final[tuple[tuple[Record[Charge], Payment | None], ...]] = (
     (
-        Record(_ATTEMPTS[0], Phase.COMMITTED, 1, confirmation_code="PAY-1", story=_HISTORY),
+        Record(_ATTEMPTS[0], Phase.COMMITTED, 1, confirmation_code="PAY-1", history=_HISTORY),
         Payment(_ATTEMPTS[0], PaymentState.CAPTURED, _CHARGE, "PAY-1"),
     ),
     (

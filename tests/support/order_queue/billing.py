@@ -111,4 +111,4 @@ class Peer:
     async def compensate(self, compensation: Compensation) -> Compensated:
         self._fail()
         self.compensations.append(compensation)
-        return Compensated(story=append_event((), DATABASE, "restocked", VectorClock()))
+        return Compensated(history=append_event((), DATABASE, "restocked", VectorClock()))

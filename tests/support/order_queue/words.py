@@ -114,8 +114,8 @@ def released(command: ChangeOrder) -> old.Change:
     match command.change:
         case money.RefundAll(reason, restock):
             return old.RequestRefund(order_id, operator, reason, restock, at_ms, bounds, command.archived)
-        case money.FinishRefund(refund_code, story):
-            return old.CompleteRefund(order_id, refund_code, story, at_ms)
+        case money.FinishRefund(refund_code, history):
+            return old.CompleteRefund(order_id, refund_code, history, at_ms)
         case Ship(packing_list, tracking_url, is_collected):
             sent = Sent(operator, packing_list, at_ms, tracking_url=tracking_url, is_collected=is_collected)
             return old.MarkSent(order_id, sent, bounds)

@@ -21,7 +21,7 @@ _KEPT = {
     "EntryLine": "name",
     "Mail": "refund_id",
     "Notice": "key text",
-    "OrderRecord": "order_id fingerprint confirmation_code story",
+    "OrderRecord": "order_id fingerprint confirmation_code history",
     "Payee": "account_holder iban bic account",
     "PaymentInstrument": "brand last_four",
     "PricedItem": "title label sku location",

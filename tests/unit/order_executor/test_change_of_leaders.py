@@ -63,8 +63,8 @@ async def test_a_decided_order_that_is_dequeued_again_keeps_its_decision(decline
         world.queue.put(queued_order(2))
         await setup.all_complete()
     again = world.queue.results[order_id(1)]
-    assert set(again.story) == set(first.story)
-    assert replace(again, story=()) == replace(first, story=())
+    assert set(again.history) == set(first.history)
+    assert replace(again, history=()) == replace(first, history=())
 
 
 async def test_an_order_from_a_queue_that_lost_its_data_raises_an_alarm() -> None:

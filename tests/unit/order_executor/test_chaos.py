@@ -62,7 +62,7 @@ def assert_histories_are_causal(results: Mapping[str, OrderResult]) -> None:
     """Uses vector clocks to check that in each order, votes precede the decision, which precedes completion."""
     assert len(results) == ORDERS
     for result in results.values():
-        history = [unpack(event) for event in result.story]
+        history = [unpack(event) for event in result.history]
         parse(shiviz_log(history, lambda event: event.name))
         [decided] = [event for event in history if event.name.endswith("decided")]
         attempt = [event for event in history if (event.epoch, event.number) == (decided.epoch, decided.number)]

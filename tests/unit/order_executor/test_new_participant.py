@@ -96,7 +96,7 @@ async def test_the_queue_takes_the_result_of_an_order_that_many_participants_tri
         await eventually_async(lambda: attempts(joined["gifts"]) > EVENTS_MAX, "it is tried again and again")
         world.payment.is_down = False
         await setup.all_complete()
-    history = world.queue.results[order_id(1)].story
+    history = world.queue.results[order_id(1)].history
     assert packed_history_from_proto(history) == history
     assert {unpack(event).name for event in history} >= {"commit decided", "committed"}
 

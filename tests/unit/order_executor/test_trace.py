@@ -28,7 +28,7 @@ async def test_the_decision_of_an_earlier_leader_is_delivered_in_the_same_trace(
     for participant in (world.database, world.payment):
         participant.core.prepare(attempt, 0, Transaction(attempt, 0, order.items, order.amount_cents, order.instrument))
     history = append_event((), ORDER_EXECUTOR, "commit decided", clock, epoch=6, number=2)
-    setup.decisions.apply(1, encode([RecordDecision(OrderDecision(attempt, 0, commit=True, story=history))]))
+    setup.decisions.apply(1, encode([RecordDecision(OrderDecision(attempt, 0, commit=True, history=history))]))
     tracing.use(SdkTracer(provider))
     try:
         async with setup.running():

@@ -51,7 +51,7 @@ def test_an_order_arrives_at_its_index_and_waits() -> None:
         words.fingerprint(9),
         risk_score=12,
         order=words.order(1, 3),
-        story=append_event((), "order_queue", "enqueued", VectorClock(words.order(1, 3).clock)),
+        history=append_event((), "order_queue", "enqueued", VectorClock(words.order(1, 3).clock)),
     )
     assert outcome == Registered(expected, is_new=True)
     assert machine.record(order_id(1)) == expected

@@ -14,14 +14,14 @@ DECIDED = pack_clock(VectorClock({"order_executor": 2, "payment": 1}))
 
 
 def events(node: Node) -> list[HistoryEvent]:
-    return [unpack(event) for event in node.memory.by_order_id[attempt().order_id].story]
+    return [unpack(event) for event in node.memory.by_order_id[attempt().order_id].history]
 
 
 def decide(node: Node, decision: Decision, clock: bytes = DECIDED) -> VectorClock:
     acknowledgement = node.decide(msgspec.structs.replace(decision, clock=clock))
     record = node.memory.get(decision.attempt.order_id)
-    assert acknowledgement.story == (record.story if record else ())
-    return last_clock(acknowledgement.story)
+    assert acknowledgement.history == (record.history if record else ())
+    return last_clock(acknowledgement.history)
 
 
 def test_a_vote_and_a_commit_are_events_whose_clocks_cover_their_causes() -> None:
@@ -40,7 +40,7 @@ def test_a_vote_and_a_commit_are_events_whose_clocks_cover_their_causes() -> Non
 def test_an_order_without_a_clock_has_no_history() -> None:
     node = Node()
     assert node.prepare(attempt(), 10, "work").clock == b""
-    assert node.decide(commit(attempt())).story == ()
+    assert node.decide(commit(attempt())).history == ()
     assert events(node) == []
 
 
@@ -74,4 +74,4 @@ def test_the_clock_counts_the_changes_and_nothing_else(history: list[tuple[str, 
         after = node.memory.get(of.order_id)
         changes += (before and (before.attempt, before.phase)) != (after and (after.attempt, after.phase))
         if after is not None:
-            assert last_clock(after.story)["database"] == changes == len(after.story)
+            assert last_clock(after.history)["database"] == changes == len(after.history)

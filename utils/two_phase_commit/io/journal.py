@@ -256,9 +256,9 @@ class JournalledParticipant(Generic[Work]):
     async def in_doubt(self) -> Sequence[Attempt]:
         return await self.ask(self.records.in_doubt)
 
-    async def story(self, order_id: str) -> EventHistory:
+    async def history(self, order_id: str) -> EventHistory:
         record = await self.ask(lambda: self.records.get(order_id))
-        return record.story if record is not None else ()
+        return record.history if record is not None else ()
 
     async def ask(self, question: Callable[[], _T]) -> _T:
         """Calls `question` inside a journal transaction, and returns its result once the transaction has committed."""

@@ -59,7 +59,7 @@ class LocalParticipant(Participant, Protocol):
         The result is empty if this process cannot currently apply decisions.
         """
 
-    async def story(self, order_id: str) -> EventHistory:
+    async def history(self, order_id: str) -> EventHistory:
         """Returns the part of the order's event history that this participant still stores."""
 
 
@@ -150,10 +150,10 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
         compensated = await self._participant.compensate(compensation)
         stock = _stock_field(self._participant, (item.title for item in compensation.items))
         log.info("compensated", order_id=request.order_id, refund_code=compensated.refund_code, **stock)
-        return pb.CompensateResponse(refund_code=compensated.refund_code, story=compensated.story)
+        return pb.CompensateResponse(refund_code=compensated.refund_code, story=compensated.history)
 
     async def GetStory(self, request: story_pb2.GetStoryRequest, context: CallContext) -> story_pb2.GetStoryResponse:
-        history = await self._participant.story(order_id_from_proto(request.order_id))
+        history = await self._participant.history(order_id_from_proto(request.order_id))
         return story_pb2.GetStoryResponse(events=history_to_proto(history))
 
 

@@ -54,9 +54,9 @@ class ReplicatedRecords(Generic[Work]):
         """A follower returns no attempts, because only the leader resolves them."""
         return self._prepared() if self._node.status.ready else ()
 
-    async def story(self, order_id: str) -> EventHistory:
+    async def history(self, order_id: str) -> EventHistory:
         record = await self.ask(lambda: self.records.get(order_id))
-        return record.story if record is not None else ()
+        return record.history if record is not None else ()
 
     async def ask(self, question: Callable[[], _T]) -> _T:
         """A linearizable read of the state machine. `question` must change nothing."""
