@@ -46,7 +46,7 @@ class Transact(msgspec.Struct, frozen=True, tag="Transact", omit_defaults=True):
 
 
 class DecrementStock(msgspec.Struct, frozen=True, tag="DecrementStock"):
-    title: str
+    book_key: str = msgspec.field(name="title")
     quantity: int
     request_id: RequestId
 
@@ -253,7 +253,7 @@ class DatabaseMachine:
             case Transact():
                 result = self.keyspace.transact(command.operations, command.cause, self._unseen_position())
             case DecrementStock():
-                result = self.keyspace.decrement(command.title, command.quantity)
+                result = self.keyspace.decrement(command.book_key, command.quantity)
         self._requests.remember(command.request_id, result)
         return result
 

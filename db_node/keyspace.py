@@ -64,14 +64,14 @@ class Keyspace:
         """Reserves the copies. Votes BUSY if the stock is sufficient, but other orders have reserved too much of it."""
         reasons: list[Reason] = []
         busy = False
-        for title, quantity in work.items():
-            entry = self.get(stock_key(title))
+        for book_key, quantity in work.items():
+            entry = self.get(stock_key(book_key))
             if entry is None:
-                reasons.append(Reason("book_unknown", f"We do not have a book called “{title}”."))
+                reasons.append(Reason("book_unknown", f"We do not have a book called “{book_key}”."))
                 continue
             assert isinstance(entry.value, int)
             if quantity > entry.value:
-                shown = self._title(title)
+                shown = self._title(book_key)
                 left = f"Only {entry.value} of {quantity} copies of “{shown}” are left."
                 reasons.append(Reason("out_of_stock", left if entry.value else f"“{shown}” is sold out."))
             busy = busy or quantity > entry.value - entry.reserved
@@ -191,15 +191,15 @@ class Keyspace:
             return Refusal(RefusalReason.TOO_MANY_COPIES, f"{key} would be {value}, beyond {COPIES_MAX}")
         return value
 
-    def decrement(self, title: str, quantity: int) -> StockLeft | Refusal:
-        key = stock_key(title)
+    def decrement(self, book_key: str, quantity: int) -> StockLeft | Refusal:
+        key = stock_key(book_key)
         entry = self.get(key)
         if entry is None:
             return Refusal(RefusalReason.KEY_UNKNOWN, f"{key} was never written")
         assert isinstance(entry.value, int)
         free = entry.value - entry.reserved
         if quantity > free:
-            return Refusal(RefusalReason.TOO_FEW_COPIES, f"{free} copies of {title} are free, not {quantity}")
+            return Refusal(RefusalReason.TOO_FEW_COPIES, f"{free} copies of {book_key} are free, not {quantity}")
         left = entry.value - quantity
         return StockLeft(left, self._write(key, left).version)
 
@@ -274,4 +274,4 @@ class Keyspace:
 
 
 def _by_key(quantities: Quantities) -> dict[str, int]:
-    return {stock_key(title): quantity for title, quantity in quantities.items()}
+    return {stock_key(book_key): quantity for book_key, quantity in quantities.items()}

@@ -53,13 +53,13 @@ class ReplicatedParticipant(ReplicatedRecords[Quantities], Inventory):
             return Compensated()
         raise FailedPrecondition(result.message, reason=result.reason)
 
-    def reserved_titles(self, order_id: str) -> Sequence[str]:
+    def reserved_book_keys(self, order_id: str) -> Sequence[str]:
         record = self.records.get(order_id)
         return list(record.work) if record and record.work else ()
 
-    def stock_of(self, titles: Iterable[str]) -> dict[str, int]:
-        entries = {title: self._machine.keyspace.get(stock_key(title)) for title in titles}
-        return {title: int(entry.value) for title, entry in entries.items() if entry is not None}
+    def stock_of(self, book_keys: Iterable[str]) -> dict[str, int]:
+        entries = {book_key: self._machine.keyspace.get(stock_key(book_key)) for book_key in book_keys}
+        return {book_key: int(entry.value) for book_key, entry in entries.items() if entry is not None}
 
     def _prepared(self) -> Sequence[Attempt]:
         return self.records.in_doubt
@@ -69,8 +69,8 @@ class ReplicatedParticipant(ReplicatedRecords[Quantities], Inventory):
 
 
 def _copies(items: Iterable[PricedItem]) -> Quantities:
-    """Sums the quantities by title, because an order may list a title more than once."""
+    """Sums the quantities by book, because an order may list a book more than once."""
     quantities: Counter[str] = Counter()
     for item in items:
-        quantities[item.title] += item.quantity
+        quantities[item.book_key] += item.quantity
     return dict(quantities)

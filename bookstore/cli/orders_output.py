@@ -258,8 +258,8 @@ def _show_refund(record: OrderRecord, bill: Bill, refund: BillRefund, time_zone:
         say(f"  refund of {money(record, refund.amount_cents)}: {state}")
     by = f" by {refund.operator}" if refund.operator else ""
     say(f"    requested{by} at {local_time(refund.requested_at_ms, time_zone)}: {refund.reason}".removesuffix(": "))
-    items = [item for item in record.items if item.title in refund.copies]
-    if books := ", ".join(f"{refund.copies[item.title]} × {item.display_title}" for item in items):
+    items = [item for item in record.items if item.book_key in refund.copies]
+    if books := ", ".join(f"{refund.copies[item.book_key]} × {item.display_title}" for item in items):
         stock = "back in stock" if refund.restocked else "returning to stock"
         if not refund.restock or is_restock_skipped(bill, refund.refund_id):
             stock = "not restocked"

@@ -104,7 +104,7 @@ async def suggest_books(channel: Channel, start: RunStart, order: PricedCheckout
     """Anybody can type another person's contact, so a live shop's suggestions must not depend on it."""
     request = SuggestBooksRequest(
         start=start,
-        titles=[item.title for item in order.items],
+        titles=[item.book_key for item in order.items],
         customer_hash="" if order.request.is_real else order.customer_hash,
         limit=SUGGESTIONS_MAX,
         wait_ms=round(run.suggestions_wait_s * 1_000),

@@ -53,7 +53,7 @@ def price_items(items: Sequence[RequestedItem], books: BookFinder, *, is_live: b
                 f"/items/{position}/quantity", f"should add up to at most {QUANTITY_MAX} copies of one title"
             )
     priced = tuple(_priced(entry, quantities[key], books) for key, entry in sold.items())
-    labels = {item.title: item.label for item in priced}
+    labels = {item.book_key: item.label for item in priced}
     requested = tuple(OrderItem(name, quantity, labels.get(name, "")) for name, quantity in quantities.items())
     # A book with details is the shop's own, even if an old version gave it one of the lab's keys.
     is_lab_book = len(sold) == 1 and all(is_lab_key(key) and not entry.details for key, entry in sold.items())

@@ -126,7 +126,9 @@ class Bills:
         )
         if refund_id:
             copies = next(refund.copies for refund in record.bill.refunds if refund.refund_id == refund_id)
-            items = tuple(replace(item, quantity=copies[item.title]) for item in whole.items if item.title in copies)
+            items = tuple(
+                replace(item, quantity=copies[item.book_key]) for item in whole.items if item.book_key in copies
+            )
             part = replace(whole, items=items, refund_id=refund_id)
         restock = await self._undo(DATABASE, part)
         if not restock.history:

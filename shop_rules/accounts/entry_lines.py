@@ -54,7 +54,9 @@ def _is_fully_cancelled(bill: Bill) -> bool:
 
 
 def _is_wholly_returned(order: QueuedOrder, bill: Bill) -> bool:
-    return _is_fully_cancelled(bill) and all(bill.refunded_copies(item.title) == item.quantity for item in order.items)
+    return _is_fully_cancelled(bill) and all(
+        bill.refunded_copies(item.book_key) == item.quantity for item in order.items
+    )
 
 
 def _refunds_to_credit(bill: Bill, entries: Sequence[Entry]) -> Sequence[BillRefund]:
@@ -96,7 +98,9 @@ def _kind_of_extra(refunds: Sequence[BillRefund], *, is_whole: bool) -> LineKind
 
 
 def _sold(order: QueuedOrder) -> tuple[EntryLine, ...]:
-    books = (EntryLine(LineKind.BOOK, it.quantity * it.unit_price_cents, it.title, it.quantity) for it in order.items)
+    books = (
+        EntryLine(LineKind.BOOK, it.quantity * it.unit_price_cents, it.book_key, it.quantity) for it in order.items
+    )
     charges = (
         *(EntryLine(LineKind.ADJUSTMENT, line.cents, line.label) for line in order.adjustments),
         EntryLine(LineKind.DELIVERY, order.shipping_cents),

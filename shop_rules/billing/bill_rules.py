@@ -194,7 +194,7 @@ def _refund(order: QueuedOrder, bill: Bill, request: Refund, at_ms: int) -> Bill
         if is_whole:
             return _cancelled(order, bill, at_ms)
         raise BillRefusedError("it is not paid, so it can only be cancelled as a whole")
-    left = {item.title: item.quantity - bill.refunded_copies(item.title) for item in order.items}
+    left = {item.book_key: item.quantity - bill.refunded_copies(item.book_key) for item in order.items}
     if is_whole:
         copies = {key: count for key, count in left.items() if count}
         amount_cents = bill.refundable_cents
@@ -232,11 +232,11 @@ def _part_copies(order: QueuedOrder, request: Refund, left: dict[str, int]) -> d
         raise BillRefusedError("it does not contain that book")
     copies = {}
     for item in order.items:
-        count = request.copies.get(item.title, 0)
-        if count > left[item.title]:
-            raise BillRefusedError(f"it has only {left[item.title]} × {item.display_title} left to refund")
+        count = request.copies.get(item.book_key, 0)
+        if count > left[item.book_key]:
+            raise BillRefusedError(f"it has only {left[item.book_key]} × {item.display_title} left to refund")
         if count:
-            copies[item.title] = count
+            copies[item.book_key] = count
     return copies
 
 
@@ -244,7 +244,7 @@ def _part_amount_cents(
     order: QueuedOrder, bill: Bill, request: Refund, copies: dict[str, int], left: dict[str, int]
 ) -> int:
     """Returns the requested amount, or else the price of the refunded copies and delivery."""
-    price_cents = sum(copies.get(item.title, 0) * item.unit_price_cents for item in order.items)
+    price_cents = sum(copies.get(item.book_key, 0) * item.unit_price_cents for item in order.items)
     if request.delivery:
         _check_delivery(order, bill, request)
         price_cents += order.shipping_cents

@@ -151,7 +151,7 @@ def _of_kind(entries: Iterable[Entry], kind: EntryKind) -> tuple[Entry, ...]:
 
 def _line(order: QueuedOrder, terms: BillTerms, line: EntryLine, *, is_alone: bool) -> Line:
     if line.kind is LineKind.BOOK:
-        item = next(item for item in order.items if item.title == line.name)
+        item = next(item for item in order.items if item.book_key == line.name)
         return Line(display_title(item), line.cents, line.quantity, item.unit_price_cents)
     is_collected = terms.edition > 0 and terms.country == IN_SHOP
     labels = {

@@ -14,7 +14,7 @@ def ordered_copies(record: OrderRecord) -> Counter[str]:
     """Like the other functions, returns copies by book key."""
     copies: Counter[str] = Counter()
     for item in record.items:
-        copies[item.title] += item.quantity
+        copies[item.book_key] += item.quantity
     return copies
 
 

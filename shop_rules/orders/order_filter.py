@@ -74,7 +74,7 @@ class OrderFilter(msgspec.Struct, frozen=True):
             and record.order_id.startswith(self.id_prefix)
             and (self.customer_hash in ("", record.customer_hash) or (self.or_with_address and record.delivery != b""))
             and (not self.due_before_ms or is_due_before(record, self.due_before_ms))
-            and (not self.book_key or any(item.title == self.book_key for item in record.items))
+            and (not self.book_key or any(item.book_key == self.book_key for item in record.items))
             and (not self.has_committed_copies or self._has_committed_copies(record))
             and (not self.entries_before_ms or any(entry.at_ms in period_ms for entry in entries_of(record)))
         )

@@ -187,7 +187,7 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     def items_left(self) -> tuple[PricedItem, ...]:
         """The ordered items without the copies that a bill has refunded."""
         bill = self.bill or Bill()
-        left = (replace(item, quantity=item.quantity - bill.refunded_copies(item.title)) for item in self.items)
+        left = (replace(item, quantity=item.quantity - bill.refunded_copies(item.book_key)) for item in self.items)
         return tuple(item for item in left if item.quantity)
 
     @property

@@ -62,16 +62,16 @@ def refusal_of_plain_write(key: str) -> str:
     return f"{key} is one of the shop's own keys: {advice}"
 
 
-def stock_key(title: str) -> str:
-    """Returns the database key for a book's stock level, including reserved copies. `title` is the book's `key`."""
-    return STOCK_PREFIX + title
+def stock_key(book_key: str) -> str:
+    """Returns the database key for a book's stock level, including reserved copies."""
+    return STOCK_PREFIX + book_key
 
 
-def price_key(title: str) -> str:
-    """Returns the database key for a book's price in cents. `title` is the book's `key`."""
-    return PRICE_PREFIX + title
+def price_key(book_key: str) -> str:
+    """Returns the database key for a book's price in cents."""
+    return PRICE_PREFIX + book_key
 
 
-def details_key(title: str) -> str:
-    """Returns the database key for a book's details, such as its author. `title` is the book's `key`."""
-    return DETAILS_PREFIX + title
+def details_key(book_key: str) -> str:
+    """Returns the database key for a book's details, such as its author."""
+    return DETAILS_PREFIX + book_key

@@ -32,4 +32,4 @@ def passes_for_lab_order(order: QueuedOrder) -> bool:
     if order.terms is not None or len(order.items) != 1:
         return False
     (item,) = order.items
-    return is_lab_key(item.title) and item == PricedItem(item.title, item.quantity, LAB_PRICE_CENTS)
+    return is_lab_key(item.book_key) and item == PricedItem(item.book_key, item.quantity, LAB_PRICE_CENTS)

@@ -73,10 +73,10 @@ class OrderItem(msgspec.Struct, frozen=True, omit_defaults=True):
 class PricedItem(msgspec.Struct, frozen=True, omit_defaults=True):
     """An item as it was sold, unaffected by later edits to the book.
 
-    `title` holds the book's key, which participants use to reserve stock. Use `display_title` in text for people.
+    Participants use `book_key` to reserve stock. Use `display_title` in text for people.
     """
 
-    title: str
+    book_key: str = msgspec.field(name="title")
     quantity: int
     unit_price_cents: int
     # The book's title, plus its format and condition if known. Empty if the label would equal the book's key.
@@ -87,7 +87,7 @@ class PricedItem(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def display_title(self) -> str:
-        return self.label or self.title
+        return self.label or self.book_key
 
 
 class Confidential(msgspec.Struct, frozen=True):

@@ -5,7 +5,6 @@ from functools import lru_cache
 from typing import get_type_hints
 
 import msgspec
-from msgspec.structs import asdict
 
 from utils.clocks.history import (
     CACHED_MAX,
@@ -208,7 +207,7 @@ def titles_from_proto(titles: Sequence[str]) -> tuple[str, ...]:
 
 
 def priced_item_to_proto(item: PricedItem) -> order_pb2.PricedItem:
-    return order_pb2.PricedItem(**asdict(item))
+    return order_pb2.PricedItem(**msgspec.to_builtins(item))
 
 
 def priced_item_from_proto(message: order_pb2.PricedItem) -> PricedItem:

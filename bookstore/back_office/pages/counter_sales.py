@@ -175,7 +175,7 @@ def _change_cents(total_cents: int, currency: str) -> int | None:
 
 def _keep_unsold(payment: TillPayment, sale: OrderRecord) -> None:
     till = current_till()
-    sold = {item.title: item.quantity for item in sale.items}
+    sold = {item.book_key: item.quantity for item in sale.items}
     # The read can fail, so it comes before any change to the till.
     lines = owner_orders.price_lines(shop(), payment.copies)
     till.abort_payment(is_key_used=True)

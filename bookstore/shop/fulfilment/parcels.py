@@ -152,7 +152,7 @@ def _book_keys(records: Iterable[OrderRecord]) -> set[str]:
     """Returns the keys of the books in these orders, apart from refunded copies."""
     keys: set[str] = set()
     for record in records:
-        keys.update(item.title for item in record.items_left)
+        keys.update(item.book_key for item in record.items_left)
     return keys
 
 

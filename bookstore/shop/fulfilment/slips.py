@@ -88,8 +88,8 @@ def pick_list(orders: Iterable[QueuedOrder]) -> list[PricedItem]:
     by_key: dict[str, PricedItem] = {}
     for order in sorted(orders, key=lambda order: order.accepted_at_ms):
         for item in order.items:
-            earlier = by_key.get(item.title)
-            by_key[item.title] = replace(item, quantity=item.quantity + earlier.quantity) if earlier else item
+            earlier = by_key.get(item.book_key)
+            by_key[item.book_key] = replace(item, quantity=item.quantity + earlier.quantity) if earlier else item
     return sorted(
         by_key.values(),
         key=lambda item: (not item.location, _natural(item.location), _natural(item.display_title), _natural(item.sku)),

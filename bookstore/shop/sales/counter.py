@@ -82,8 +82,8 @@ def find_sales(shop: Shop, code: str) -> list[FoundSale]:
     for key in keys:
         records += [record for record in levels.orders_of(shop, key) if record.fulfilment in WITH_CUSTOMER]
     for record in sorted(records, key=lambda record: -record.position):
-        left = keys & {item.title for item in record.items_left}
-        if lines := [number for number, item in enumerate(record.items, 1) if item.title in left]:
+        left = keys & {item.book_key for item in record.items_left}
+        if lines := [number for number, item in enumerate(record.items, 1) if item.book_key in left]:
             found.setdefault(record.order_id, FoundSale(record, lines))
     return list(found.values())[:SALES_MAX]
 

@@ -142,8 +142,8 @@ def _item_event(record: OrderRecord, item: TimelineItem) -> Event:
             stock = "restocked" if refund.restocked else "being restocked"
             if not refund.restock or is_restock_skipped(bill, refund.refund_id):
                 stock = "not restocked"
-            books = (book for book in record.items if book.title in refund.copies)
-            details += (f"{refund.copies[book.title]} × {book.display_title}: {stock}" for book in books)
+            books = (book for book in record.items if book.book_key in refund.copies)
+            details += (f"{refund.copies[book.book_key]} × {book.display_title}: {stock}" for book in books)
             details.append(f"For the {charge_name(record)}" * refund.delivery)
         case "finish_refund" if record.order and record.refund:
             text = _ENTRIES[EntryKind.REFUND].format(money(record, record.order.amount_cents))

@@ -73,7 +73,7 @@ def refund_order(
         restock = _are_missing(shop, record, committed_copies(record))
     change: Change = RefundAll(reason, restock)
     if is_charged_back(record):
-        if not (copies := {item.title: item.quantity for item in record.items_left}):
+        if not (copies := {item.book_key: item.quantity for item in record.items_left}):
             return record
         change = EditBill(Refund("charged back", operator, reason, restock, copies, amount_cents=0))
     _require_shown(record, change, shown_cents)
@@ -143,7 +143,7 @@ def refund_part(
     if amount is not None:
         amount_cents = amount_in_currency_of(before, amount)
     elif counts or delivery:
-        amount_cents = sum(counts.get(item.title, 0) * item.unit_price_cents for item in items)
+        amount_cents = sum(counts.get(item.book_key, 0) * item.unit_price_cents for item in items)
     else:
         raise InvalidInputError("a partial refund needs copies, the delivery or an amount")
 
@@ -202,7 +202,7 @@ def find_item(items: Sequence[PricedItem], book: str, keys: Collection[str] = ()
     wanted = spelling.key(book)
     lines = list(enumerate(items, 1))
     found = [item for number, item in lines if wanted == f"line{number}"] or [
-        item for number, item in lines if wanted == str(number) or _is_named(item, wanted) or item.title in keys
+        item for number, item in lines if wanted == str(number) or _is_named(item, wanted) or item.book_key in keys
     ]
     # A mistyped line number must not select a title that contains this digit.
     is_line = re.fullmatch(r"line[0-9]+", wanted) or (re.fullmatch(r"[0-9]{1,3}", wanted) and int(wanted) <= ITEMS_MAX)
@@ -226,8 +226,8 @@ def _copies_by_key(shop: Shop, items: Sequence[PricedItem], copies: Sequence[tup
     for book, count in copies:
         if not 0 < count <= QUANTITY_MAX:
             raise InvalidInputError(f"the number of copies must be from 1 to {QUANTITY_MAX}", argument="copies")
-        title = find_item(items, book, _keys_with_isbn(shop, items, book)).title
-        counts[title] = counts.get(title, 0) + count
+        book_key = find_item(items, book, _keys_with_isbn(shop, items, book)).book_key
+        counts[book_key] = counts.get(book_key, 0) + count
     return counts
 
 

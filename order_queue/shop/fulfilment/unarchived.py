@@ -62,8 +62,8 @@ class UnarchivedOrders:
         copies: Counter[str] = Counter()
         for number, record in enumerate(self._pending, 1):
             for item in record.items:
-                if not book_keys or item.title in book_keys:
-                    copies[item.title] += item.quantity
+                if not book_keys or item.book_key in book_keys:
+                    copies[item.book_key] += item.quantity
                     self.read_ids.add(record.order_id)
             if number % _PENDING_SLICE == 0:
                 await asyncio.sleep(0)

@@ -199,7 +199,7 @@ class Database(Service):
         for one in transactions:
             quantities: Counter[str] = Counter()
             for item in one.items:
-                quantities[item.title] += item.quantity
+                quantities[item.book_key] += item.quantity
             orders.append(OrderedCopies(one.attempt, one.position, dict(quantities)))
         votes: Sequence[Vote] = await self.call("prepare", lambda: self._apply(Prepare(tuple(orders), finished_below)))
         return votes
@@ -211,7 +211,7 @@ class Database(Service):
     async def compensate(self, compensation: Compensation) -> Compensated:
         quantities: Counter[str] = Counter()
         for item in compensation.items:
-            quantities[item.title] += item.quantity
+            quantities[item.book_key] += item.quantity
         command = Restock(compensation.order_id, compensation.position, dict(quantities))
         history = await self.call("compensate", lambda: self._apply(command))
         assert isinstance(history, tuple), history

@@ -285,7 +285,7 @@ def test_test_orders_leave_the_lists_and_sums_when_the_shop_goes_live(history: H
 
 @pytest.mark.parametrize("where", ["queue", "PostgreSQL", "rows of an earlier version"])
 def test_the_labs_orders_are_found_only_on_request(history: History, postgres: PostgresServer, where: str) -> None:
-    queue, contest = history.queue, replace(LAB_BOOK, title="Lab Edition 3fa9, last copy 12")
+    queue, contest = history.queue, replace(LAB_BOOK, book_key="Lab Edition 3fa9, last copy 12")
     numbers = [
         queue.order("card", items=(LAB_BOOK,), review_reasons=RISK, notify=True),
         queue.order("card", items=(contest,)),
@@ -314,7 +314,7 @@ def test_the_labs_orders_are_found_only_on_request(history: History, postgres: P
 def test_a_real_order_that_resembles_the_labs_is_listed_and_packed(history: History) -> None:
     titles = ("Lab Edition", "Lab Edition of Physics", "Lab Edition 3fa9 [0a1b2c3d]", "My Lab Edition 3fa9")
     baskets = [
-        *((replace(LAB_BOOK, title=title),) for title in titles),
+        *((replace(LAB_BOOK, book_key=title),) for title in titles),
         (replace(LAB_BOOK, unit_price_cents=1_499),),
         (replace(LAB_BOOK, label="Lab Edition 3fa9 (paperback)"),),
         (replace(LAB_BOOK, sku="L-1"),),

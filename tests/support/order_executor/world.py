@@ -53,7 +53,7 @@ class Inventory:
         self.restocked: set[str] = set()
 
     def hold(self, attempt: Attempt, work: Transaction) -> HoldResult:
-        wanted = {item.title: item.quantity for item in work.items}
+        wanted = {item.book_key: item.quantity for item in work.items}
         for title, quantity in wanted.items():
             held = sum(copies.get(title, 0) for copies in self.reserved.values())
             if quantity > self.stock.get(title, 0):

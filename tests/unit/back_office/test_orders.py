@@ -87,7 +87,7 @@ def test_the_labs_orders_have_their_own_view_and_are_no_task(office: LocalOffice
     assert "The lab placed this test order" in office.get(f"/office/orders/{lab}").text
     for page in (office.get("/office/"), office.get("/office/orders/slips")):
         assert "Emma" in page.text
-        assert LAB_BOOK.title not in page.text
+        assert LAB_BOOK.book_key not in page.text
 
 
 def test_the_page_and_the_command_show_an_adjustment(office: LocalOffice) -> None:

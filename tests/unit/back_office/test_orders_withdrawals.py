@@ -106,7 +106,7 @@ def test_a_withdrawn_order_stays_listed_while_the_shop_keeps_its_delivery(
     queue, number = office.queue, office.queue.paid_order()
     queue.output("ship", number)
     withdraw(office, number)
-    copies = {item.title: item.quantity for item in queue.record(number).items}
+    copies = {item.book_key: item.quantity for item in queue.record(number).items}
     queue.happens(number, Refund("books", "olga", copies=copies))
     queue.work()
     assert "the customer has withdrawn, but £2.90 is not refunded" in queue.output("list", "--attention")

@@ -29,7 +29,7 @@ ITEMS = (
     ],
 )
 def test_a_number_can_be_a_title_an_sku_or_a_line(book: str, key: str) -> None:
-    assert refunds.find_item(ITEMS, book).title == key
+    assert refunds.find_item(ITEMS, book).book_key == key
 
 
 @pytest.mark.parametrize(("book", "problem"), [("3", "several books"), ("22", "no book"), ("line 451", "no book")])

@@ -213,7 +213,7 @@ def test_the_labs_orders_are_test_orders_that_are_shown_only_on_request(queue: L
     assert list(exported(queue)) == [real]
     assert "Test orders left out: 1" in queue.output("export", file := queue.folder / "lab.csv")
     assert queue.output("export", file, "--lab") == f"Exported 1 orders to {file}\n"
-    assert LAB_BOOK.title in file.read_text()
+    assert LAB_BOOK.book_key in file.read_text()
     assert "a test order" in queue.run("ship", lab)[1]
     assert queue.output("slips", lab) == Containing(lab, "no slip", "test order")
     queue.output("pack")

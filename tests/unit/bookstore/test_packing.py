@@ -41,7 +41,7 @@ CUSTOMERS = CustomerData(KEY)
 FIRST, SECOND, THIRD, UNKNOWN = (letter * 32 for letter in "abcd")
 CARD = PaymentInstrument(PaymentMethod.CARD, "", "")
 USED_COPY = PricedItem(
-    title="Dune [0a1b2c3d]", quantity=1, unit_price_cents=0, label="Dune (Used - Good)", sku="U-17", location="A2"
+    book_key="Dune [0a1b2c3d]", quantity=1, unit_price_cents=0, label="Dune (Used - Good)", sku="U-17", location="A2"
 )
 
 
@@ -52,7 +52,7 @@ def delivery(name: str, shipping_method: str = "Standard", contact: str = "ada@e
 
 def record(order_id: str, name: str = "Ada", shipping_method: str = "Standard", *, key: str = KEY) -> OrderRecord:
     sealed = Sealer([key]).seal(delivery(name, shipping_method).encoded(), order_id)
-    items = (PricedItem(title="=1+1", quantity=2, unit_price_cents=500),)
+    items = (PricedItem(book_key="=1+1", quantity=2, unit_price_cents=500),)
     customer = Identities(key).customer_hash("ada@example.com")
     order = QueuedOrder(order_id, items, 0, 1_000, CARD, accepted_at_ms=1, customer_hash=customer)
     return OrderRecord(order_id, OrderState.APPROVED, 0, b"", order=order, delivery=sealed)
@@ -249,15 +249,15 @@ def sold(*items: PricedItem, at_ms: int = 1) -> OrderRecord:
 
 def test_the_pick_list_has_one_row_per_book_in_the_order_of_the_shelves() -> None:
     later = sold(
-        PricedItem(title="Dun", quantity=2, unit_price_cents=0, label="Dune", location="a10"), USED_COPY, at_ms=2
+        PricedItem(book_key="Dun", quantity=2, unit_price_cents=0, label="Dune", location="a10"), USED_COPY, at_ms=2
     )
     earlier = sold(
-        PricedItem(title="Dun", quantity=1, unit_price_cents=0, location="Z1"),
-        PricedItem(title="Anna Karenina", quantity=1, unit_price_cents=0),
+        PricedItem(book_key="Dun", quantity=1, unit_price_cents=0, location="Z1"),
+        PricedItem(book_key="Anna Karenina", quantity=1, unit_price_cents=0),
     )
     other_copy = sold(
         PricedItem(
-            title="Dune [ffffffff]", quantity=1, unit_price_cents=0, label=USED_COPY.label, sku="U-9", location="A2"
+            book_key="Dune [ffffffff]", quantity=1, unit_price_cents=0, label=USED_COPY.label, sku="U-9", location="A2"
         )
     )
     rows = slips.pick_list(one.order for one in (later, earlier, other_copy))

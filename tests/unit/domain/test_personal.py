@@ -24,7 +24,7 @@ _KEPT = {
     "OrderRecord": "order_id fingerprint confirmation_code history",
     "Payee": "account_holder iban bic account",
     "PaymentInstrument": "brand last_four",
-    "PricedItem": "title label sku location",
+    "PricedItem": "book_key label sku location",
     "QueuedOrder": "order_id discount_code clock currency tax_percent",
     "Ready": "operator packing_list",
     "Reason": "code message field",

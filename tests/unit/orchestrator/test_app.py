@@ -364,7 +364,7 @@ def test_the_fingerprint_uses_the_typed_title_and_the_order_the_resolved_one(sho
     order_id = shop.post(headers=key, items=[{"name": "book a", "quantity": 1}]).get_json()["orderId"]
     order = shop.queue.records[order_id].order
     assert order is not None
-    assert [item.title for item in order.items] == ["Book A"]
+    assert [item.book_key for item in order.items] == ["Book A"]
     assert shop.post(headers=key, items=[{"name": "Book A", "quantity": 1}]).status_code == 422
 
 

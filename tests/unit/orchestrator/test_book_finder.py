@@ -35,7 +35,7 @@ class FinderOnFakes:
     def sells(self, item: str | RequestedItem) -> str | None:
         """Orders the item, and returns the key of the book that it resolves to, or None if there is no such book."""
         priced = self.order(item)
-        return None if priced.unknown_titles else priced.items[0].title
+        return None if priced.unknown_titles else priced.items[0].book_key
 
 
 def by_id(key: str, quantity: int = 1) -> RequestedItem:

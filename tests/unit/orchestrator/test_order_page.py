@@ -230,7 +230,7 @@ def test_a_customer_whose_bank_took_the_payment_back_is_not_told_that_the_books_
     assert (
         "Order cancelled"
         in customer.has(
-            events.Refund(copies={it.title: it.quantity for it in customer.record.items}, amount_cents=0)
+            events.Refund(copies={it.book_key: it.quantity for it in customer.record.items}, amount_cents=0)
         ).reads()
     )
 

@@ -67,11 +67,11 @@ class Inventory(ABC):
     """A participant that keeps stock. Its log lines show the stock of each order's books after the order's batch."""
 
     @abstractmethod
-    def reserved_titles(self, order_id: str) -> Sequence[str]: ...
+    def reserved_book_keys(self, order_id: str) -> Sequence[str]: ...
 
     @abstractmethod
-    def stock_of(self, titles: Iterable[str]) -> dict[str, int]:
-        """Includes reserved copies. Leaves out unknown titles, which could be any text that a customer typed."""
+    def stock_of(self, book_keys: Iterable[str]) -> dict[str, int]:
+        """Includes reserved copies. Leaves out unknown keys, which could be any text that a customer typed."""
 
 
 class ParticipantClient:
@@ -131,7 +131,7 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
             annotate_vote(vote, transaction.clock)
             count(f"participant.votes.{vote.kind}")
             reasons = [reason.code for reason in vote.reasons]
-            stock = _stock_field(self._participant, (item.title for item in transaction.items))
+            stock = _stock_field(self._participant, (item.book_key for item in transaction.items))
             log.info("answered a prepare", **vote.attempt.log_fields, vote=str(vote.kind), reasons=reasons, **stock)
         record_sent(self._name, votes)
         return pb.PrepareResponse(votes=[convert.vote_to_proto(vote) for vote in votes])
@@ -148,7 +148,7 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
     async def Compensate(self, request: pb.CompensateRequest, context: CallContext) -> pb.CompensateResponse:
         compensation = convert.compensation_from_proto(request)
         compensated = await self._participant.compensate(compensation)
-        stock = _stock_field(self._participant, (item.title for item in compensation.items))
+        stock = _stock_field(self._participant, (item.book_key for item in compensation.items))
         log.info("compensated", order_id=request.order_id, refund_code=compensated.refund_code, **stock)
         return pb.CompensateResponse(refund_code=compensated.refund_code, story=compensated.history)
 
@@ -163,25 +163,25 @@ async def carry_out(participant: Participant, decisions: Sequence[Decision]) -> 
     Raises an alarm if a decision contradicts the participant's record.
     """
     # A decision names no books, and it ends the reservation that does.
-    reserved = [_reserved_titles(participant, decision) for decision in decisions]
+    reserved = [_reserved_book_keys(participant, decision) for decision in decisions]
     acknowledgements = await participant.decide(decisions)
-    for decision, acknowledgement, titles in zip(decisions, acknowledgements, reserved, strict=True):
+    for decision, acknowledgement, book_keys in zip(decisions, acknowledgements, reserved, strict=True):
         annotate_decision(decision.attempt, decision.clock, commit=decision.commit)
         fields = decision.attempt.log_fields | {"commit": decision.commit}
         if acknowledgement.done:
-            log.info("carried out a decision", **fields, **_stock_field(participant, titles))
+            log.info("carried out a decision", **fields, **_stock_field(participant, book_keys))
         else:
             count("participant.alarms")
             log.error("alarm: a decision contradicts this participant's record", **fields)
     return acknowledgements
 
 
-def _reserved_titles(participant: Participant, decision: Decision) -> Sequence[str]:
-    return participant.reserved_titles(decision.attempt.order_id) if isinstance(participant, Inventory) else ()
+def _reserved_book_keys(participant: Participant, decision: Decision) -> Sequence[str]:
+    return participant.reserved_book_keys(decision.attempt.order_id) if isinstance(participant, Inventory) else ()
 
 
-def _stock_field(participant: Participant, titles: Iterable[str]) -> dict[str, dict[str, int]]:
-    return {"stock": participant.stock_of(titles)} if isinstance(participant, Inventory) else {}
+def _stock_field(participant: Participant, book_keys: Iterable[str]) -> dict[str, dict[str, int]]:
+    return {"stock": participant.stock_of(book_keys)} if isinstance(participant, Inventory) else {}
 
 
 def _check_size(orders: int) -> None:

@@ -78,7 +78,7 @@ class Cashier(Clerk):
         title = self._random.choice(list(sale.kept))
         copies, key = self._random.randint(1, sale.kept[title]), f"with {sale.kept.total()} left"
         items = self._ask(lambda shop: orders.get_order(shop, order_id)).items
-        line = 1 + [item.title for item in items].index(title)
+        line = 1 + [item.book_key for item in items].index(title)
         with self._shelf.handling([title]):
             self._change(lambda shop: counter.return_copies(shop, order_id, line, copies, key=key, operator=OPERATOR))
             self._shelf.put({title: copies})

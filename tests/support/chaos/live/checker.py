@@ -195,7 +195,7 @@ def _counter_differences(record: OrderRecord, sale: CounterSale) -> Iterator[str
     for what, ours, theirs in (
         ("takings", till, noted),
         ("sales", sum(entry.amount_cents for entry in entries if not entry.kind.is_money), noted.total()),
-        ("copies", Counter({item.title: item.quantity for item in record.items_left}), sale.kept),
+        ("copies", Counter({item.book_key: item.quantity for item in record.items_left}), sale.kept),
         ("bill", record.bill.state, BillState.PAID if sale.kept else BillState.REFUNDED),
         ("fulfilment", record.fulfilment, FulfilmentState.COLLECTED),
     ):
@@ -267,7 +267,7 @@ def _matches(order: _Order, refund: BillRefund, request: Refund) -> bool:
         return False
     if request.key == WHOLE:
         return not order.record.items_left
-    prices = {item.title: item.unit_price_cents for item in order.record.order.items}
+    prices = {item.book_key: item.unit_price_cents for item in order.record.order.items}
     amount_cents = request.amount_cents or sum(prices[title] * count for title, count in request.copies.items())
     # Only the part that the dashboard or a chargeback has not returned meanwhile is repaid by hand.
     is_rest = (

@@ -173,7 +173,7 @@ class Owner(Actor):
             OPERATOR,
             "A test.",
             restock=self._random.random() < 0.6,
-            copies={} if by == "amount" else {item.title: self._random.randint(1, item.quantity)},
+            copies={} if by == "amount" else {item.book_key: self._random.randint(1, item.quantity)},
             amount_cents=None if by == "copies" else self._random.randint(1, record.bill.amount_cents // 2),
         )
         if self._refund(record, account, request):
@@ -297,4 +297,4 @@ def _is_short(record: OrderRecord, account: Account) -> bool:
 
 
 def _unrefunded(record: OrderRecord, account: Account) -> Counter[str]:
-    return Counter({item.title: item.quantity for item in record.order.items}) - account.refunded_copies
+    return Counter({item.book_key: item.quantity for item in record.order.items}) - account.refunded_copies
