@@ -18,9 +18,11 @@ with no_garbage_collection():
     from orchestrator.web.origins import accept_host_aliases
     from utils import portability
     from utils.api.http_server import http_server
-    from utils.api.problem_list import with_problem_list
+    from utils.api.problem_list import with_problem_list, with_timeout_growth
     from utils.config import from_environment
+    from utils.delays import Growth, timeout_growth
     from utils.observe.logging import configure_logging, get_logger
+    from utils.rpc.blocking import BlockingRuntime
     from utils.rpc.service import run_service
     from utils.rpc.transport import listen
     from utils.tasks import Service, background
@@ -48,7 +50,7 @@ class Orchestrator(Service):
 
     async def _start_parts(self, stack: AsyncExitStack) -> None:
         config = self._config
-        app, clients = compose(config, self._shutdown)
+        app, clients, runtime = compose(config, self._shutdown)
         stack.enter_context(clients)
         edge = Edge(
             accept_host_aliases(app.wsgi_app, config.cors_origins),
@@ -59,7 +61,7 @@ class Orchestrator(Service):
             web_servers=config.web_servers,
             launcher_token=config.launcher_token,
         )
-        server = _server(edge, config)
+        server = _server(edge, runtime, config)
         serving, _ = await stack.enter_async_context(
             background(self._serve(server), _time_out_stalled_clients(config.port, config.response_timeout_s))
         )
@@ -90,9 +92,14 @@ async def main(stopping: asyncio.Event) -> None:
     log.info("stopped")
 
 
-def _server(edge: Edge, config: OrchestratorConfig) -> Server:
+def _server(edge: Edge, runtime: BlockingRuntime, config: OrchestratorConfig) -> Server:
+    async def read_growth() -> Growth | None:
+        return timeout_growth()
+
+    # The timeouts belong to the event loop that makes the calls, which is not the server's.
+    app = with_timeout_growth(edge, config.launcher_token, lambda: asyncio.wrap_future(runtime.submit(read_growth())))
     server = http_server(
-        with_problem_list(edge, config.launcher_token, problem=edge.problem),
+        with_problem_list(app, config.launcher_token, problem=edge.problem),
         address=config.bind_host,
         port=config.port,
         http1_settings=HTTP1Settings(header_read_timeout=HEADER_TIMEOUT_MS, max_buffer_size=HEADER_BYTES_MAX),

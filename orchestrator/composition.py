@@ -44,8 +44,8 @@ from utils.rpc.blocking import BlockingRuntime
 from utils.storage.sealing import Sealer
 
 
-def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Flask, ExitStack]:
-    """Returns the application and an ExitStack to close after the last request has completed."""
+def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Flask, ExitStack, BlockingRuntime]:
+    """Returns the application, an ExitStack to close after its last request, and the event loop of its calls."""
     stack = ExitStack()
     runtime = stack.enter_context(closing(BlockingRuntime()))
     verifiers = {
@@ -141,7 +141,8 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
             acknowledge=mail.acknowledge,
         ),
     )
-    return create_app(routes, *blueprints, cors_origins=config.cors_origins, shop_url=catalogue.shop_url), stack
+    app = create_app(routes, *blueprints, cors_origins=config.cors_origins, shop_url=catalogue.shop_url)
+    return app, stack, runtime
 
 
 def _clusters_and_participants(config: OrchestratorConfig) -> tuple[dict[str, tuple[str, ...]], dict[str, str]]:

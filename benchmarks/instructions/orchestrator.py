@@ -59,7 +59,7 @@ def take_orders(measured: Measured) -> None:
 
     async def main(_stopping: asyncio.Event) -> None:
         configure_logging("orchestrator", _CONFIG.node_id)
-        app, closing = compose(_CONFIG, ShutdownDeadline())
+        app, closing, _ = compose(_CONFIG, ShutdownDeadline())
         requests = [_request(number) for number in range(WARM_UP_ORDERS + ORDERS)]
         with closing, ThreadPoolExecutor(CLIENTS) as clients:
             _order_all(app, clients, requests[:WARM_UP_ORDERS])

@@ -7,7 +7,7 @@ import sys
 from functools import partial
 from pathlib import Path
 
-from bookstore.cli import confirmation, hints, warnings
+from bookstore.cli import confirmation, grown_timeouts, hints, warnings
 from bookstore.cli.nodes import Commands, exit_on
 from bookstore.cli.table import print_table, process_table
 from bookstore.launcher import etcd_keys, lifecycle, state, stored_shop
@@ -96,6 +96,8 @@ async def _show_status(data_directory: Path, system: state.SystemState) -> None:
             f"Restart the shop: run `{down}`, and then `{up}`."
         )
     use_credentials(operator_credentials(data_directory))
+    for line in await grown_timeouts.describe(system):
+        print(line)
     await _warn(data_directory, system)
 
 

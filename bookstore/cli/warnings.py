@@ -138,8 +138,9 @@ async def _own_problems(system: SystemState, name: str) -> list[str]:
         return await providers.own_problems(name, system.addresses(name))
     (address,) = system.addresses(name)
     try:
+        headers = launcher_token.header_from(system.token_file)
         async with httpx2.AsyncClient(timeout=_TIMEOUT_S, trust_env=False) as http:
-            response = await http.get(f"http://{address}{problem_list.PATH}", headers=_token_header(system))
+            response = await http.get(f"http://{address}{problem_list.PATH}", headers=headers)
         response.raise_for_status()
     except httpx2.HTTPError:
         # The process is down, which its health shows, or runs a release without this list.
@@ -147,10 +148,6 @@ async def _own_problems(system: SystemState, name: str) -> list[str]:
     except OSError as error:
         return [f"{name} cannot be asked for its problems: {error}"]
     return [f"{name} {text}" for text in response.json()]
-
-
-def _token_header(system: SystemState) -> dict[bytes, bytes]:
-    return {launcher_token.HEADER: Path(system.token_file).read_bytes()} if system.token_file else {}
 
 
 async def news(until_live: Callable[[], Awaitable[SystemState]]) -> AsyncIterator[str]:

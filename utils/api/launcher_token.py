@@ -5,9 +5,15 @@ Their addresses cannot do that, because a local visitor and a tunnel connect fro
 
 import hmac
 from collections.abc import Iterable
+from pathlib import Path
 from typing import Final
 
 HEADER: Final = b"launcher-token"
+
+
+def header_from(token_file: str) -> dict[bytes, bytes]:
+    """Returns the header for a request, or none without a file. Raises OSError."""
+    return {HEADER: Path(token_file).read_bytes()} if token_file else {}
 
 
 def is_in(headers: Iterable[tuple[bytes, bytes]], token: str) -> bool:

@@ -6,6 +6,7 @@
 | anybody else, or a proxy that names its client | the application's 404, because the texts name source files |
 
 Under `make up`, the launcher's token is required instead, because other accounts and a tunnel's visitors are local too.
+The same callers can read at TIMEOUTS_PATH how much the process's timeouts have grown, which is no problem in itself.
 """
 
 import json
@@ -13,9 +14,11 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
 from utils.api import launcher_token
+from utils.delays import Growth
 from utils.observe import bugs
 
 PATH: Final = "/internal/problems"
+TIMEOUTS_PATH: Final = "/internal/timeouts"
 _LOOPBACK: Final = ("127.0.0.1", "::1", "::ffff:127.0.0.1")
 
 _Application = Callable[..., Awaitable[None]]
@@ -30,13 +33,26 @@ def with_problem_list(app: _Application, token: str = "", problem: Callable[[], 
 
     async def serve(scope: dict[str, Any], receive: object, send: _Send) -> None:
         if scope["path"] == PATH and _may_read(scope, token):
-            await _send_list(send, [*filter(None, [problem()]), *bugs.problems()])
+            await _send_json(send, [*filter(None, [problem()]), *bugs.problems()])
             return
         try:
             await app(scope, receive, send)
         except Exception as error:
             bugs.record(error)
             raise
+
+    return serve
+
+
+def with_timeout_growth(app: _Application, token: str, growth: Callable[[], Awaitable[Growth | None]]) -> _Application:
+    """Wraps an ASGI application. TIMEOUTS_PATH returns the fields of the result of `growth` in JSON, or null."""
+
+    async def serve(scope: dict[str, Any], receive: object, send: _Send) -> None:
+        if scope["path"] == TIMEOUTS_PATH and _may_read(scope, token):
+            found = await growth()
+            await _send_json(send, found and found._asdict())
+        else:
+            await app(scope, receive, send)
 
     return serve
 
@@ -48,6 +64,6 @@ def _may_read(scope: dict[str, Any], token: str) -> bool:
     return host in _LOOPBACK and b"x-forwarded-for" not in dict(scope["headers"])
 
 
-async def _send_list(send: _Send, problems: list[str]) -> None:
+async def _send_json(send: _Send, body: object) -> None:
     await send({"type": "http.response.start", "status": 200, "headers": [(b"content-type", b"application/json")]})
-    await send({"type": "http.response.body", "body": json.dumps(problems).encode()})
+    await send({"type": "http.response.body", "body": json.dumps(body).encode()})

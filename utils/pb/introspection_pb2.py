@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cutils/pb/introspection.proto\x12\x0c\x62ookstore.v1\"\x14\n\x12GetCountersRequest\"\xd7\x01\n\x13GetCountersResponse\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x41\n\x08\x63ounters\x18\x02 \x03(\x0b\x32/.bookstore.v1.GetCountersResponse.CountersEntry\x12\x10\n\x08problems\x18\x03 \x03(\t\x12\x0f\n\x07version\x18\x04 \x01(\t\x12\x18\n\x10key_fingerprints\x18\x05 \x03(\t\x1a/\n\rCountersEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01\x32j\n\x14IntrospectionService\x12R\n\x0bGetCounters\x12 .bookstore.v1.GetCountersRequest\x1a!.bookstore.v1.GetCountersResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cutils/pb/introspection.proto\x12\x0c\x62ookstore.v1\"\x14\n\x12GetCountersRequest\"\x8c\x02\n\x13GetCountersResponse\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x41\n\x08\x63ounters\x18\x02 \x03(\x0b\x32/.bookstore.v1.GetCountersResponse.CountersEntry\x12\x10\n\x08problems\x18\x03 \x03(\t\x12\x0f\n\x07version\x18\x04 \x01(\t\x12\x18\n\x10key_fingerprints\x18\x05 \x03(\t\x12\x33\n\x0etimeout_growth\x18\x06 \x01(\x0b\x32\x1b.bookstore.v1.TimeoutGrowth\x1a/\n\rCountersEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01\"/\n\rTimeoutGrowth\x12\x0f\n\x07seconds\x18\x01 \x01(\x01\x12\r\n\x05\x63\x61use\x18\x02 \x01(\t2j\n\x14IntrospectionService\x12R\n\x0bGetCounters\x12 .bookstore.v1.GetCountersRequest\x1a!.bookstore.v1.GetCountersResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -36,9 +36,11 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_GETCOUNTERSREQUEST']._serialized_start=46
   _globals['_GETCOUNTERSREQUEST']._serialized_end=66
   _globals['_GETCOUNTERSRESPONSE']._serialized_start=69
-  _globals['_GETCOUNTERSRESPONSE']._serialized_end=284
-  _globals['_GETCOUNTERSRESPONSE_COUNTERSENTRY']._serialized_start=237
-  _globals['_GETCOUNTERSRESPONSE_COUNTERSENTRY']._serialized_end=284
-  _globals['_INTROSPECTIONSERVICE']._serialized_start=286
-  _globals['_INTROSPECTIONSERVICE']._serialized_end=392
+  _globals['_GETCOUNTERSRESPONSE']._serialized_end=337
+  _globals['_GETCOUNTERSRESPONSE_COUNTERSENTRY']._serialized_start=290
+  _globals['_GETCOUNTERSRESPONSE_COUNTERSENTRY']._serialized_end=337
+  _globals['_TIMEOUTGROWTH']._serialized_start=339
+  _globals['_TIMEOUTGROWTH']._serialized_end=386
+  _globals['_INTROSPECTIONSERVICE']._serialized_start=388
+  _globals['_INTROSPECTIONSERVICE']._serialized_end=494
 # @@protoc_insertion_point(module_scope)

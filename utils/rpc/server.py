@@ -12,6 +12,7 @@ from grpc_health.v1 import health, health_pb2
 from grpc_reflection.v1alpha import reflection
 
 from utils.config import ConfigError, from_environment
+from utils.delays import timeout_growth
 from utils.identity.certificate import Certificate
 from utils.identity.spiffe import Identity
 from utils.observe import bugs, tracing
@@ -255,12 +256,14 @@ class _Introspection(introspection_pb2_grpc.IntrospectionServiceServicer):
     async def GetCounters(self, request: Any, context: CallContext) -> introspection_pb2.GetCountersResponse:
         texts = [source() for source in self.sources]
         found = [text for text in texts if text] + bugs.problems()
+        growth = timeout_growth()
         return introspection_pb2.GetCountersResponse(
             node_id=self._node_id,
             counters=counters(),
             problems=found,
             version=VERSION,
             key_fingerprints=self.key_fingerprints,
+            timeout_growth=growth and introspection_pb2.TimeoutGrowth(seconds=growth.seconds, cause=growth.cause),
         )
 
 

@@ -20,7 +20,7 @@ from utils.pb import database_pb2 as db
 
 @contextlib.contextmanager
 def composed(cluster: Cluster) -> Iterator[FlaskClient]:
-    app, closing = compose(from_environment(OrchestratorConfig, environment(cluster, port=1)), ShutdownDeadline())
+    app, closing, _ = compose(from_environment(OrchestratorConfig, environment(cluster, port=1)), ShutdownDeadline())
     with closing:
         client = app.test_client()
         eventually(lambda: client.get("/books").status_code == 200, "the catalogue is cached", START_S_MAX)

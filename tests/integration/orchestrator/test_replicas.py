@@ -36,7 +36,7 @@ def start(cluster: Cluster) -> Iterator[Start]:
 
         def start(**settings: str) -> FlaskClient:
             config = from_environment(OrchestratorConfig, environment(cluster, port=1, **settings))
-            app, closing = compose(config, ShutdownDeadline())
+            app, closing, _ = compose(config, ShutdownDeadline())
             stack.enter_context(closing)
             client = app.test_client()
             eventually(lambda: client.get("/books").status_code == 200, "the catalogue is cached", START_S_MAX)

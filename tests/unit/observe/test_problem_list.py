@@ -6,7 +6,8 @@ import httpx
 import pytest
 from starlette.responses import Response
 
-from utils.api.problem_list import PATH, with_problem_list
+from utils.api.problem_list import PATH, TIMEOUTS_PATH, with_problem_list, with_timeout_growth
+from utils.delays import Growth
 from utils.observe import bugs
 
 
@@ -24,6 +25,14 @@ async def test_an_exception_that_escapes_from_the_application_joins_the_list() -
     with pytest.raises(KeyError):
         await with_problem_list(mock.AsyncMock(side_effect=KeyError))({"path": "/"}, None, None)
     assert "KeyError" in bugs.problems()[0]
+
+
+async def test_only_the_launchers_token_reads_the_growth_of_the_timeouts() -> None:
+    app = with_timeout_growth(Response(status_code=404), "secret", mock.AsyncMock(return_value=Growth(1.5, "why")))
+    async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://shop") as http:
+        assert (await http.get(TIMEOUTS_PATH)).status_code == 404
+        response = await http.get(TIMEOUTS_PATH, headers={"launcher-token": "secret"})
+    assert response.json() == {"seconds": 1.5, "cause": "why"}
 
 
 async def test_the_list_has_the_applications_own_problem() -> None:
