@@ -64,7 +64,7 @@ class Freshness:
             if status.leader_address not in self._channels:
                 self._channels[status.leader_address] = Channel(status.leader_address)
             stub = database_pb2_grpc.DatabaseServiceStub(self._channels[status.leader_address])
-            response = await stub.GetDatabaseStatus(database_pb2.GetDatabaseStatusRequest(), timeout=RPC_TIMEOUT_S)
+            response = await stub.GetStatus(database_pb2.GetDatabaseStatusRequest(), timeout=RPC_TIMEOUT_S)
             if response.is_primary and response.HasField("stale_ms") and len(self._pending) < _PENDING_MAX:
                 self._pending.append((started_at - response.stale_ms / 1_000, response.last_applied))
 

@@ -203,7 +203,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             stale_ms=self._freshness.stale_ms,
         )
 
-    GetDatabaseStatus = GetStatus  # a released name
+    GetDatabaseStatus = GetStatus  # Release 1.5 calls it by this name.
 
     @property
     def _applied(self) -> int:

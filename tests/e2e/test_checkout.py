@@ -70,7 +70,7 @@ def test_a_lone_order_needs_no_more_calls_and_log_entries(system: RunningSystem,
     # The final clocks, and the marks that the order is fully acknowledged and in PostgreSQL, follow the response.
     budget.update(Forget=3, order_executor=1, order_queue=1)
     # The test's own calls, and the polls that are so frequent that on a slow machine every order would meet one.
-    unrelated = ("GetCounters", "Check", "GetDatabaseStatus", "GetRaftStatus", "ReadAll", "ReadChanges")
+    unrelated = ("GetCounters", "Check", "GetStatus", "GetRaftStatus", "ReadAll", "ReadChanges")
     excesses: list[Counter[str]] = []
 
     def excess_of_every_order() -> Counter[str]:

@@ -71,12 +71,9 @@ class StaleEntries(msgspec.Struct, frozen=True):
 
 
 class Page(StaleEntries, frozen=True):
-    """One page of keys or changes. The page is up to date as of the log index `revision`.
+    """One page of keys or changes. The page is up to date as of the log index `revision`."""
 
-    `revision` is None if the node runs an older release that does not report it.
-    """
-
-    revision: int | None
+    revision: int
     more: bool
 
 
@@ -154,7 +151,7 @@ class DatabaseClient:
             request.after_book = page.next
 
     async def read_revision(self, *, timeout_s: float) -> int:
-        """Returns a revision that includes every completed write, or 0 if the node is too old to report one."""
+        """Returns a revision that includes every completed write."""
         request = pb.ReadAllRequest(max_entries=1, consistency=pb.CONSISTENCY_LINEARIZABLE)
         revision: int = (await self._any_node.ReadAll(request, timeout=timeout_s)).revision
         return revision
@@ -164,7 +161,7 @@ class DatabaseClient:
 
         async def ask(node: database_pb2_grpc.DatabaseServiceStub) -> pb.GetDatabaseStatusResponse | ServiceError:
             try:
-                return await node.GetDatabaseStatus(pb.GetDatabaseStatusRequest(), timeout=timeout_s)
+                return await node.GetStatus(pb.GetDatabaseStatusRequest(), timeout=timeout_s)
             except ServiceError as error:
                 return error
 
@@ -192,8 +189,7 @@ class DatabaseClient:
         )
 
         async def ask(node: database_pb2_grpc.DatabaseServiceStub, timeout: float) -> Page:
-            page = await node.ReadAll(request, timeout=timeout)
-            return _page(page, page.revision if page.HasField("revision") else None)
+            return _page(await node.ReadAll(request, timeout=timeout))
 
         return await self._read_round_robin(ask, timeout_s)
 
@@ -202,8 +198,7 @@ class DatabaseClient:
         request = pb.ReadChangesRequest(prefixes=prefixes, after_revision=after_revision)
 
         async def ask(node: database_pb2_grpc.DatabaseServiceStub, timeout: float) -> Page:
-            page = await node.ReadChanges(request, timeout=timeout)
-            return _page(page, page.revision)
+            return _page(await node.ReadChanges(request, timeout=timeout))
 
         return await self._read_round_robin(ask, timeout_s)
 
@@ -320,9 +315,9 @@ def _staleness_ms(response: StaleEntries) -> float:
     return float("inf") if response.stale_ms is None else response.stale_ms
 
 
-def _page(response: pb.ReadAllResponse | pb.ReadChangesResponse, revision: int | None) -> Page:
+def _page(response: pb.ReadAllResponse | pb.ReadChangesResponse) -> Page:
     stale_ms = response.stale_ms if response.HasField("stale_ms") else None
-    return Page(tuple(map(_entry, response.entries)), stale_ms, revision, response.more)
+    return Page(tuple(map(_entry, response.entries)), stale_ms, response.revision, response.more)
 
 
 def _operation(operation: Operation) -> pb.Operation:

@@ -5,7 +5,6 @@
 | A node is slow, down, partitioned or behind the watcher's revision. | It asks the next node. |
 | All nodes are unavailable. | It raises ServiceError, and the next call resumes where this one stopped. |
 | The watcher has fallen behind the nodes' change history. | It reads all keys again. |
-| A node is too old to report changes. | It reads all keys on every call, until the node is upgraded. |
 | The database was emptied and restarted. | It tells its reader to start over, and reads all keys. |
 """
 
@@ -16,7 +15,7 @@ from typing import Final
 import msgspec
 
 from utils.db_client.client import DatabaseClient, DatabaseEntry
-from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unimplemented
+from utils.rpc.errors import FailedPrecondition
 
 PAGE_TIMEOUT_S: Final = 5.0
 
@@ -36,7 +35,7 @@ class _FullRead(msgspec.Struct):
     after_key: str = ""
     # The revision and freshness of the first page. Later pages are at least as recent, so the whole scan is up to date
     # as of this revision.
-    revision: int | None = None
+    revision: int = 0
     fresh_at: float | None = None
     has_begun: bool = False
 
@@ -66,7 +65,7 @@ class Watcher:
         try:
             async for changes in self._read_all(self._full_read) if self._full_read else self._read_changes():
                 yield changes
-        except (FailedPrecondition, Unimplemented, PermissionDenied) as error:
+        except FailedPrecondition as error:
             if error.metadata.get("reason") == "future_revision":
                 self.fresh_at = None
                 yield Changes((), starts_over=True)
@@ -82,7 +81,6 @@ class Watcher:
             page = await self._database.read_changes(self._prefixes, self.revision, timeout_s=PAGE_TIMEOUT_S)
             if page.entries:
                 yield Changes(page.entries)
-            assert page.revision is not None
             self.revision = page.revision
             more = page.more
         self._caught_up(_fresh_at(asked_at, page.stale_ms))
@@ -100,18 +98,13 @@ class Watcher:
                 read.revision = page.revision
                 read.fresh_at = _fresh_at(asked_at, page.stale_ms)
                 read.has_begun = True
-            if page.revision is None:
-                read.revision = None
             if page.more:
                 read.after_key = page.entries[-1].key
             else:
                 read.after_key = ""
                 del read.prefixes[0]
-        if read.revision is None:
-            self._full_read = _FullRead(list(self._prefixes))
-        else:
-            self.revision = read.revision
-            self._full_read = None
+        self.revision = read.revision
+        self._full_read = None
         self._caught_up(read.fresh_at)
 
     def _caught_up(self, fresh_at: float | None) -> None:

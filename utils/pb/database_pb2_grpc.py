@@ -155,7 +155,7 @@ class DatabaseServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def GetDatabaseStatus(self, request, context):
-        """The same as GetStatus. Earlier versions serve only this name.
+        """The same as GetStatus. Only release 1.5 calls it.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -2,8 +2,6 @@
 
 gRPC delivers a message only once all of it has arrived. Until then, the receiver hears nothing and cannot respond, so
 a timeout would restart a large transfer for ever. Each fragment shows that bytes are still moving.
-
-Release 1.4 and earlier ignore fragments, so a peer gets them only after it has said that it reads them.
 """
 
 from collections.abc import Iterator

@@ -68,7 +68,6 @@ class Stream:
         self._pending: dict[int, asyncio.Future[bytes]] = {}
         self._timeouts: dict[int, asyncio.TimerHandle] = {}
         self._fragment_arrived_at = -math.inf
-        self._peer_reads_fragments = False
         self._outbox: Outbox[CallBatch] = Outbox()
         self._outbox.put(CallBatch(reads_fragments=True))
         self._lingering = Calls()
@@ -83,7 +82,7 @@ class Stream:
         self._pinged_at: dict[int, float] = {}
         self._is_unanswered = False
         self._is_peer_stopping = False
-        self._has_response = asyncio.Event()
+        self._has_response = False
         self.has_connected = False
         self.fell_silent = False
         self.closed = False
@@ -136,7 +135,7 @@ class Stream:
         for running in (self._task, self._exchange, self._watch, self._late):
             if running is not None:
                 running.cancel()
-        if self._has_response.is_set():
+        if self._has_response:
             metrics.record("bookstore.connections.open", -1)
         for future in self._pending.values():
             if not future.done():
@@ -229,7 +228,8 @@ class Stream:
             self._may_write.clear()
             try:
                 if needs_fragments(batch.ByteSize(), CALL_FRAGMENT_BYTES):
-                    await self._write_large(batch)
+                    for fragment in fragments_of(batch.SerializeToString(), CALL_FRAGMENT_BYTES):
+                        await self._exchange.write(CallBatch(fragment=fragment))
                 else:
                     await self._exchange.write(batch)
             except (asyncio.InvalidStateError, grpc.aio.AioRpcError):
@@ -239,17 +239,6 @@ class Stream:
                 timer = self._loop.call_later(self._lingering.linger_s, self._may_write.set)
                 await self._may_write.wait()
                 timer.cancel()
-
-    async def _write_large(self, batch: CallBatch) -> None:
-        if not self._has_response.is_set():
-            # Only the first response says whether the peer reads fragments.
-            await self._exchange.write(CallBatch(ping=0))
-            await self._has_response.wait()
-        if self._peer_reads_fragments:
-            for fragment in fragments_of(batch.SerializeToString(), CALL_FRAGMENT_BYTES):
-                await self._exchange.write(CallBatch(fragment=fragment))
-        else:
-            await self._exchange.write(batch)
 
     async def _read(self) -> None:
         reassembly = Reassembly()
@@ -280,9 +269,8 @@ class Stream:
         future.set_exception(error)
 
     def _record_response(self, batch: OutcomeBatch) -> None:
-        if not self._has_response.is_set():
-            self._peer_reads_fragments = batch.reads_fragments or batch.HasField("fragment")
-            self._has_response.set()
+        if not self._has_response:
+            self._has_response = True
             metrics.record("bookstore.connections.open", 1)
         now = self._loop.time()
         if not self._pinged_at:

@@ -89,7 +89,7 @@ def trusts_an_unanswered_stream(patch: pytest.MonkeyPatch) -> None:
 
     def close_as_unconnected(self: Stream, *why: str, timed_out: bool = False) -> None:
         has_connected = self.has_connected
-        self.has_connected = self._has_response.is_set()
+        self.has_connected = self._has_response
         close(self, *why, timed_out=timed_out)
         self.has_connected = has_connected
 

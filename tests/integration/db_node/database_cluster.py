@@ -148,7 +148,7 @@ class DatabaseProcesses:
         channel = Channel(self.peers[node_id])
         stub = database_pb2_grpc.DatabaseServiceStub(channel)
         try:
-            return await stub.GetDatabaseStatus(database_pb2.GetDatabaseStatusRequest(), timeout=2)
+            return await stub.GetStatus(database_pb2.GetDatabaseStatusRequest(), timeout=2)
         except ServiceError:
             return None
         finally:

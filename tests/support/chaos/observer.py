@@ -199,7 +199,7 @@ async def _read_database(channel: Any) -> tuple[dict[str, StockLevel], list[str]
         more = page.more
         after = page.entries[-1].key if page.entries else ""
     # The channel stays with the node that served the linearizable read above, so this status is at least as recent.
-    status = await stub.GetDatabaseStatus(database_pb2.GetDatabaseStatusRequest(), timeout=RPC_TIMEOUT_S)
+    status = await stub.GetStatus(database_pb2.GetDatabaseStatusRequest(), timeout=RPC_TIMEOUT_S)
     return stock, [reservation.order_id for reservation in status.reservations]
 
 

@@ -19,7 +19,7 @@ class _Unserved(database_pb2_grpc.DatabaseServiceServicer):
     async def DecrementStock(self, request: Any, context: Any) -> pb.DecrementStockResponse:
         raise NotImplementedError
 
-    async def GetDatabaseStatus(self, request: Any, context: Any) -> pb.GetDatabaseStatusResponse:
+    async def GetStatus(self, request: Any, context: Any) -> pb.GetDatabaseStatusResponse:
         raise NotImplementedError
 
 

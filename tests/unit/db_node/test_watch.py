@@ -14,18 +14,17 @@ from tests.support.two_phase_commit.builders import attempt
 from tests.unit.db_client.fake_node import serving
 from utils.db_client.client import DatabaseClient
 from utils.db_client.watch import Watcher
-from utils.rpc.errors import Unavailable, Unimplemented
+from utils.rpc.errors import Unavailable
 from utils.two_phase_commit.messages import Decision
 
 
 class Node(Primary):
-    """A node that a test can take down, or can make act like the older release that lacks ReadChanges."""
+    """A node that a test can take down."""
 
     def __init__(self) -> None:
         super().__init__()
         self.consensus.become(last_applied=1)
         self.responses_left = 10**6
-        self.is_old = False
 
     def _respond(self) -> None:
         self.responses_left -= 1
@@ -34,15 +33,10 @@ class Node(Primary):
 
     async def ReadAll(self, request: Any, context: Any) -> Any:
         self._respond()
-        response = await super().ReadAll(request, context)
-        if self.is_old:
-            response.ClearField("revision")
-        return response
+        return await super().ReadAll(request, context)
 
     async def ReadChanges(self, request: Any, context: Any) -> Any:
         self._respond()
-        if self.is_old:
-            raise Unimplemented("no such method")
         return await super().ReadChanges(request, context)
 
 
@@ -160,20 +154,6 @@ async def test_changes_inside_a_restored_snapshot_are_not_missed(reader: Reader)
         node.db.restore(node.db.snapshot())
     await reader.pages()
     assert reader.entries["stock:Book B"] == (7, 0)
-    assert await reader.pages() == []
-
-
-async def test_nodes_of_the_previous_release_are_read_in_full_until_they_are_upgraded(reader: Reader) -> None:
-    await reader.pages()
-    for node in reader.nodes:
-        node.is_old = True
-    for copies in (7, 8):
-        put({"stock:Book B": copies}, *reader.nodes)
-        await reader.pages()
-        assert reader.entries["stock:Book B"] == (copies, 0)
-    for node in reader.nodes:
-        node.is_old = False
-    await reader.pages()
     assert await reader.pages() == []
 
 

@@ -3,18 +3,15 @@
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator
-from types import SimpleNamespace
 
 import pytest
 
-from tests.support.rpc import payment_double
 from tests.support.rpc.serving import Get, stub_of
 from tests.unit.rpc.memory_network import SILENT, Host, MemoryNetwork, _Pipe
 from utils.delays import ProcessDelay
 from utils.pb.fragment_pb2 import Fragment
 from utils.pb.multiplex_pb2 import CallBatch, Outcome, OutcomeBatch
-from utils.pb.payment_pb2 import GetPaymentResponse
-from utils.rpc import errors, server, stream
+from utils.rpc import errors
 from utils.rpc.channel import Channel
 from utils.rpc.fragments import Reassembly
 from utils.rpc.stream import PING_INTERVAL_S, SILENCE_S_MAX
@@ -54,16 +51,6 @@ async def test_a_large_call_and_one_behind_it_outlast_their_timeouts(network: Me
     assert network.doubles["payment"].calls == 2
 
 
-async def test_a_large_first_response_also_shows_that_the_peer_reads_fragments(
-    channel: Channel, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    with monkeypatch.context() as patch:
-        large = SimpleNamespace(GetPaymentResponse=lambda order_id: GetPaymentResponse(order_id=LARGE))
-        patch.setattr(payment_double, "payment_pb2", large)
-        assert await echo(channel, "small") == LARGE
-    assert await echo(channel, LARGE) == LARGE
-
-
 async def test_the_transfers_of_others_do_not_prolong_a_stuck_call(network: MemoryNetwork, channel: Channel) -> None:
     network.doubles["payment"].block("stuck")
     stuck = asyncio.create_task(echo(channel, "stuck"))
@@ -83,24 +70,18 @@ async def test_a_call_times_out_once_its_bytes_stop(network: MemoryNetwork, chan
     assert 2.5 < now() < 3.1
 
 
-@pytest.mark.parametrize(
-    ("announcement", "sender"), [(CallBatch | OutcomeBatch, server), (OutcomeBatch, stream)], ids=["caller", "server"]
-)
-async def test_a_peer_that_does_not_announce_fragments_gets_whole_batches(
-    network: MemoryNetwork, channel: Channel, monkeypatch: pytest.MonkeyPatch, announcement: type, sender: object
-) -> None:
-    """Release 1.4 would ignore the fragments."""
-    send = _Pipe.send
+async def test_both_ends_announce_that_they_read_fragments(channel: Channel, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise release 1.5 would send them whole batches."""
+    announced, send = set(), _Pipe.send
 
-    def send_as_release_1_4(pipe: _Pipe, batch: CallBatch | OutcomeBatch) -> None:
-        if isinstance(batch, announcement):
-            batch.ClearField("reads_fragments")
+    def note(pipe: _Pipe, batch: CallBatch | OutcomeBatch) -> None:
+        if batch.reads_fragments:
+            announced.add(type(batch))
         send(pipe, batch)
 
-    monkeypatch.setattr(_Pipe, "send", send_as_release_1_4)
-    monkeypatch.setattr(sender, "fragments_of", None)
-    network.bandwidth *= 10
-    assert await echo(channel, LARGE, timeout_s=5) == LARGE
+    monkeypatch.setattr(_Pipe, "send", note)
+    await echo(channel, "small")
+    assert announced == {CallBatch, OutcomeBatch}
 
 
 def test_fragments_cannot_exceed_the_limit_of_a_message() -> None:

@@ -71,7 +71,6 @@ class Follower:
             state.send(sender, AppendEntriesResponse(state.current_term, success=False))
             return
         self._recognize_leader(sender, request.term)
-        state.leader_serves_read_index = request.serves_read_index
         state.send(sender, self.keepalive() if request.is_keepalive else self._append(request))
 
     def keepalive(self) -> AppendEntriesResponse:

@@ -109,8 +109,6 @@ class AppendEntriesRequest(msgspec.Struct, frozen=True, tag=True):
     read_id: int = 0
     # A per-peer sequence number for empty requests (probes), which lets the leader recognize stale responses.
     probe_id: int = 0
-    # False if the leader runs an earlier release, which does not know ReadIndexRequest.
-    serves_read_index: bool = True
     # The follower with this recovery id has recovered once its log matches up to `recovery_index`.
     recovery_id: int = 0
     recovery_index: int = 0

@@ -89,8 +89,6 @@ class NodeState:
         # The elections that this node has started since it last had a leader.
         self.elections_started = 0
         self.leader_id: str | None = None
-        # True once the current leader has announced that it responds to ReadIndexRequest.
-        self.leader_serves_read_index = False
         self.leader_state: LeaderState | None = None
         self.messages: list[RaftMessage] = []
         self.events: list[CoreEvent] = []
@@ -124,7 +122,7 @@ class NodeState:
     def read_index_source(self) -> str | None:
         """The leader that this node can ask for a read index, if there is one."""
         is_member = self.node_id in self.log.configuration.members
-        return self.leader_id if self.hears_leader and self.leader_serves_read_index and is_member else None
+        return self.leader_id if self.hears_leader and is_member else None
 
     @property
     def founding_id(self) -> int | None:
@@ -151,7 +149,6 @@ class NodeState:
     def become(self, role: RaftRole, leader_id: str | None, why: str) -> None:
         self.role = role
         self.leader_id = leader_id
-        self.leader_serves_read_index = False
         self.leader_state = None
         if leader_id is not None:
             self.elections_started = 0

@@ -73,11 +73,8 @@ class RaftNode:
         self._transport = transport or GrpcTransport(
             cluster_id=config.cluster_id, node_id=config.node_id, credentials=credentials
         )
-        fragment_readers = self._transport.fragment_readers if isinstance(self._transport, GrpcTransport) else None
         self._addresses = Addresses(config.node_id, config.peers)
-        self._servicer = RaftServicer(
-            self, cluster_id=config.cluster_id, node_id=config.node_id, fragment_readers=fragment_readers
-        )
+        self._servicer = RaftServicer(self, cluster_id=config.cluster_id, node_id=config.node_id)
         self._owner = Owner(
             config,
             machine,

@@ -297,7 +297,7 @@ class Owner:
                 self._update_membership(core)
 
     def _send_keepalive(self, core: RaftCore) -> None:
-        """Sends at most one for each tick, because a leader of an earlier release may respond to it."""
+        """Sends at most one for each tick."""
         message = core.keepalive()
         if message is not None and self._keepalive_tick != self._ticks:
             self._keepalive_tick = self._ticks

@@ -20,7 +20,7 @@ ENTRIES_MAX: Final = 8
 REPEAT_S: Final = 0.5
 _NOT_RECORDED: Final = frozenset((
     "founding_id", "is_keepalive",
-    "data", "configuration", "serves_read_index", "doubt", "recovery_index",
+    "data", "configuration", "doubt", "recovery_index",
     "recovery_id", "candidate_recovery_id", "excused_recovery_id",
 ))  # fmt: skip
 

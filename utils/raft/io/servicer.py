@@ -40,12 +40,8 @@ class MessageReceiver(Protocol):
 
 
 class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
-    def __init__(
-        self, node: MessageReceiver, *, cluster_id: str, node_id: str, fragment_readers: set[str] | None = None
-    ) -> None:
-        """Keeps the peers that read fragments in `fragment_readers`, for the node's transport."""
+    def __init__(self, node: MessageReceiver, *, cluster_id: str, node_id: str) -> None:
         self._node = node
-        self._fragment_readers = set() if fragment_readers is None else fragment_readers
         self._cluster_id = cluster_id
         self._node_id = node_id
         self._stopped = asyncio.Event()
@@ -96,18 +92,8 @@ class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
             if batch.HasField("fragment") and (large := reassembly.add(batch.fragment)) is not None:
                 batch.messages.add().ParseFromString(large)
             messages = self._validate(batch, peer)
-            for message in messages:
-                if message.sender not in senders:
-                    senders.add(message.sender)
-                    self._note_release(message.sender, batch)
+            senders.update(message.sender for message in messages)
             self._node.receive(messages, batch.sender_address)
-
-    def _note_release(self, sender: str, batch: raft_pb2.MessageBatch) -> None:
-        """Each new stream may come from a peer that has gone back to an earlier release."""
-        if batch.reads_fragments:
-            self._fragment_readers.add(sender)
-        else:
-            self._fragment_readers.discard(sender)
 
     def _validate(self, batch: raft_pb2.MessageBatch, peer: Certificate | None) -> list[RaftMessage]:
         """Returns the batch's messages.

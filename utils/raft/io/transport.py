@@ -24,7 +24,7 @@ Heartbeats that waited for the handshake would cause an election on a busy machi
 import asyncio
 import contextlib
 import math
-from collections.abc import Collection, Container, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Protocol
 
 import grpc
@@ -85,8 +85,6 @@ class GrpcTransport:
     """Keeps a connection to each member, and connects to any other node when it has a message for it."""
 
     def __init__(self, *, cluster_id: str, node_id: str, credentials: Credentials | None = None) -> None:
-        # The peers that read fragments. The node's RaftServicer keeps this set up to date.
-        self.fragment_readers: set[str] = set()
         self._cluster_id = cluster_id
         self._node_id = node_id
         self._credentials = credentials or own_credentials()
@@ -137,7 +135,7 @@ class GrpcTransport:
         addresses = self._addresses
         if addresses is None or peer == self._node_id or addresses.of(peer) is None or len(self._links) >= LINKS_MAX:
             return None
-        link = _PeerLink(peer, addresses, self._cluster_id, self._credentials, self.fragment_readers)
+        link = _PeerLink(peer, addresses, self._cluster_id, self._credentials)
         self._links[peer] = link
         return link
 
@@ -159,16 +157,8 @@ class _Connection:
 class _PeerLink:
     """The queue of messages to one peer, and the task that writes them."""
 
-    def __init__(
-        self,
-        peer: str,
-        addresses: Addresses,
-        cluster_id: str,
-        credentials: Credentials,
-        fragment_readers: Container[str],
-    ) -> None:
+    def __init__(self, peer: str, addresses: Addresses, cluster_id: str, credentials: Credentials) -> None:
         self._peer = peer
-        self._fragment_readers = fragment_readers
         self._addresses = addresses
         self._cluster_id = cluster_id
         self._credentials = credentials
@@ -391,7 +381,7 @@ class _PeerLink:
             if size and size + message_bytes > WHOLE_BYTES_MAX:
                 yield batch
                 batch, size = self._empty_batch(), 0
-            if needs_fragments(message_bytes, WHOLE_BYTES_MAX) and self._peer in self._fragment_readers:
+            if needs_fragments(message_bytes, WHOLE_BYTES_MAX):
                 yield from self._fragments(message)
             else:
                 add_message(batch, message)

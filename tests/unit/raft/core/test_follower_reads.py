@@ -79,17 +79,6 @@ def test_a_follower_refuses_a_read_if_it_hears_no_leader_or_was_removed() -> Non
             bench.core.request_follower_read()
 
 
-def test_a_leader_of_an_earlier_release_is_never_asked() -> None:
-    bench = follower()
-    bench.core.request_follower_read()
-    # The leader changes before the request is sent.
-    bench.receive("c", AppendEntriesRequest(2, 3, 1, (), 1, serves_read_index=False))
-    assert not any(isinstance(message.body, ReadIndexRequest) for message in bench.sent)
-    with pytest.raises(NotLeaderError) as refusal:
-        bench.core.request_follower_read()
-    assert refusal.value.leader_id == "c"
-
-
 def test_the_leader_responds_with_its_commit_index_once_a_majority_has_confirmed_it() -> None:
     bench = leader(voters=FIVE)
     bench.commit_commands(2)

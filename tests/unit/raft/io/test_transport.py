@@ -145,29 +145,13 @@ async def test_a_full_queue_still_takes_what_flow_control_allows() -> None:
         assert [await inbox.next() for _ in kept] == kept
 
 
-@pytest.mark.parametrize(("readers", "heartbeats"), [({"node_2"}, 3), (set(), 0)], ids=["current", "release 1.4"])
-async def test_each_fragment_of_a_large_message_brings_a_heartbeat(readers: set[str], heartbeats: int) -> None:
+async def test_each_fragment_of_a_large_message_brings_a_heartbeat() -> None:
     inbox = Inbox()
     large = _chunk(3 * FRAGMENT_BYTES)
     async with _served(_servicer(inbox)) as port, _transport(port) as transport:
-        transport.fragment_readers.update(readers)
         transport.send([_message(1), large, _message(2)])
-        expected = [_message(1), *[heartbeat_of(large)] * heartbeats, large, _message(2)]
+        expected = [_message(1), *[heartbeat_of(large)] * 3, large, _message(2)]
         assert [await inbox.next() for _ in expected] == expected
-
-
-async def test_a_peer_that_goes_back_to_an_earlier_release_gets_no_more_fragments() -> None:
-    inbox, readers = Inbox(), set[str]()
-    servicer = RaftServicer(inbox, cluster_id="c", node_id="node_2", fragment_readers=readers)
-    async with _served(servicer) as port, _transport(port) as transport:
-        await _deliver(_message(1), transport, inbox)
-        assert readers == {"node_1"}
-        async with grpc.aio.insecure_channel(f"127.0.0.1:{port}") as channel:
-            batch = raft_pb2.MessageBatch(cluster_id="c", messages=[message_to_proto(_message(2))])
-            await transport.close()
-            await inbox.ended.get()
-            await raft_pb2_grpc.RaftServiceStub(channel).Deliver(iter([batch]))
-        assert readers == set()
 
 
 class Counted(RaftServicer):
