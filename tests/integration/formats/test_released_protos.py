@@ -24,6 +24,8 @@ _UNUSED_FIELDS = {
         "to_be_sent", "is_sent", "needs_attention", "needs_review", "has_waiting_mail", "to_be_packed", "is_ready",
         "has_open_withdrawal",
     ),
+    # Without this field, it assumes that the sender's timeouts are the usual ones.
+    "raft.Message": ("stretch",),
     "raft.MessageBatch": ("direct_port", "direct_version"),
 }  # fmt: skip
 # It sets these, but they only raised a queue's format, which the floor level now does.
