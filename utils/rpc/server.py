@@ -292,7 +292,7 @@ class _Multiplex(multiplex_pb2_grpc.MultiplexServiceServicer):
                         batch.outcomes.append(message)
                     else:
                         batch.MergeFrom(message)
-                if calls.caller_reads_fragments and needs_fragments(batch.ByteSize(), CALL_FRAGMENT_BYTES):
+                if needs_fragments(batch.ByteSize(), CALL_FRAGMENT_BYTES):
                     for fragment in fragments_of(batch.SerializeToString(), CALL_FRAGMENT_BYTES):
                         yield multiplex_pb2.OutcomeBatch(fragment=fragment)
                 else:
@@ -314,7 +314,6 @@ class _StreamCalls:
         self._running: dict[int, asyncio.Task[None]] = {}
         # The outbox holds call results, and the responses to pings and fragments.
         self.outbox: Outbox[multiplex_pb2.Outcome | multiplex_pb2.OutcomeBatch] = Outbox()
-        self.caller_reads_fragments = False
 
     async def read(self, batches: AsyncIterator[multiplex_pb2.CallBatch]) -> None:
         """Reads calls from the stream and starts a handler for each, until the caller closes the stream."""
@@ -338,7 +337,6 @@ class _StreamCalls:
             await asyncio.wait(self._running.values())
 
     def _handle(self, batch: multiplex_pb2.CallBatch) -> None:
-        self.caller_reads_fragments |= batch.reads_fragments
         for call in batch.calls:
             self._running[call.id] = self.tasks.start(self._run(call))
         for call_id in batch.cancelled:
