@@ -15,9 +15,9 @@ with no_garbage_collection():
     from orchestrator.config import OrchestratorConfig
     from orchestrator.deadline import ShutdownDeadline
     from orchestrator.web.edge import Edge
-    from orchestrator.web.origins import accept_host_aliases
     from utils import portability
     from utils.api.http_server import http_server
+    from utils.api.origins import accept_host_aliases
     from utils.api.problem_list import with_problem_list, with_timeout_growth
     from utils.config import from_environment
     from utils.delays import Growth, timeout_growth

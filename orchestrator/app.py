@@ -14,8 +14,8 @@ from orchestrator.model.problems import Problem
 from orchestrator.routes import Routes
 from orchestrator.shop.responses import error_response, json_response, problem_response
 from orchestrator.web.canned import METRIC_LABELS, PROBLEM
-from orchestrator.web.origins import OWN_ORIGIN, accept_own_origin, origin_patterns
-from orchestrator.web.wsgi import ARRIVED_AT
+from utils.api.origins import OWN_ORIGIN, accept_own_origin, origin_patterns
+from utils.api.wsgi import ARRIVED_AT
 from utils.observe import metrics, tracing
 from utils.observe.logging import get_logger
 

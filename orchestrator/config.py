@@ -1,8 +1,8 @@
 import re
 from dataclasses import dataclass
 
-from orchestrator.web.origins import check_origin
-from orchestrator.web.proxies import check_trusted_proxies
+from utils.api.origins import check_origin
+from utils.api.proxies import check_trusted_proxies
 from utils.cluster.topology import split_addresses
 from utils.config import ConfigError, variable
 from utils.generative_ai.config import LiveShopAiConfig

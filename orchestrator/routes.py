@@ -31,8 +31,8 @@ from orchestrator.shop.responses import book_response, json_response
 from orchestrator.status.shiviz import shiviz_log
 from orchestrator.web.admission import LEASE_S, SLOT, Slot
 from orchestrator.web.json_body import decode_object
-from orchestrator.web.origins import ALIAS
 from shop_rules.record.order_record import OrderRecord
+from utils.api.origins import ALIAS
 from utils.domain.order import ORDER_ID
 from utils.domain.order_result import OrderState
 from utils.observe import tracing

@@ -20,8 +20,8 @@ from benchmarks.instructions.load import CLIENTS, ORDERS, WARM_UP_ORDERS, Measur
 from orchestrator.composition import compose
 from orchestrator.config import OrchestratorConfig
 from orchestrator.deadline import ShutdownDeadline
-from orchestrator.web.wsgi import run_app
 from utils.api.sample_order import order_body
+from utils.api.wsgi import run_app
 from utils.observe.logging import configure_logging, flush_logs
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel

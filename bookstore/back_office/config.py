@@ -2,8 +2,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from orchestrator.web.origins import check_origin
-from orchestrator.web.proxies import check_trusted_proxies
+from utils.api.origins import check_origin
+from utils.api.proxies import check_trusted_proxies
 from utils.api.web_page import HOST
 from utils.config import ConfigError, variable
 

@@ -15,8 +15,8 @@ from typing import Any, Final
 from wsgiref.types import WSGIApplication, WSGIEnvironment
 
 from bookstore.back_office.config import LOGIN_BYTES_MAX, PREFIX
-from orchestrator.web.proxies import TrustedProxies
-from orchestrator.web.wsgi import Receive, Send, WsgiResponse, environ, run_app, send_beginning
+from utils.api.proxies import TrustedProxies
+from utils.api.wsgi import Receive, Send, WsgiResponse, environ, run_app, send_beginning
 from utils.observe.logging import get_logger
 
 log = get_logger()

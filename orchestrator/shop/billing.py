@@ -15,9 +15,9 @@ import msgspec
 from orchestrator.clients.provider import ProviderClient
 from orchestrator.identity import Client, Identities
 from orchestrator.model.problems import ComponentUnavailable, RequestInvalid, TooManyUnpaid
-from orchestrator.web.origins import storefront_origin
 from shop_rules.billing.bill_terms import terms_for
 from shop_rules.settings.schema import ShopSettings
+from utils.api.origins import storefront_origin
 from utils.domain.order import PaymentMethod, QueuedOrder, Reason, UnpaidLimits
 from utils.i18n.translation import N_
 from utils.observe.logging import get_logger

@@ -1,1 +1,1 @@
-"""HTTP itself: limits against slow clients and floods, proxies, CORS and strict JSON (docs/operate/security.md)."""
+"""HTTP itself: limits against slow clients and floods, and strict JSON (docs/operate/security.md)."""

@@ -23,7 +23,7 @@ from typing import Final
 
 from orchestrator.model.problems import Overloaded
 from orchestrator.web.waiting_room import WaitingRoom
-from orchestrator.web.wsgi import Receive
+from utils.api.wsgi import Receive
 
 # The WSGI environ key of an admitted checkout's Slot.
 SLOT: Final = "bookstore.slot"

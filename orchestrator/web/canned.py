@@ -11,7 +11,7 @@ from typing import Any, Final
 from wsgiref.types import WSGIApplication, WSGIEnvironment
 
 from orchestrator.model.problems import Problem
-from orchestrator.web.wsgi import ARRIVED_AT, WsgiResponse, environ, run_app
+from utils.api.wsgi import ARRIVED_AT, WsgiResponse, environ, run_app
 from utils.observe import metrics
 
 # The WSGI environ key that marks a refused request. Its value is the Problem to respond with.

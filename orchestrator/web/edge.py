@@ -30,7 +30,8 @@ from orchestrator.web.canned import CannedResponses
 from orchestrator.web.lanes import storefront_lanes
 from orchestrator.web.visitors import Visitors
 from orchestrator.web.waiting_room import BUSY
-from orchestrator.web.wsgi import (
+from utils.api.asgi import disconnection
+from utils.api.wsgi import (
     ARRIVED_AT,
     Receive,
     Send,
@@ -39,7 +40,6 @@ from orchestrator.web.wsgi import (
     run_app,
     send_beginning,
 )
-from utils.api.asgi import disconnection
 from utils.observe import metrics
 from utils.observe.logging import get_logger
 from utils.tasks import background

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Final, TypeVar
 
 from orchestrator.web.waiting_room import WaitingRoom
-from orchestrator.web.wsgi import Receive
+from utils.api.wsgi import Receive
 
 _T = TypeVar("_T")
 

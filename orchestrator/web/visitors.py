@@ -14,8 +14,8 @@ import time
 from collections.abc import Sequence
 from typing import Final
 
-from orchestrator.web.proxies import TrustedProxies
 from utils.api import launcher_token
+from utils.api.proxies import TrustedProxies
 from utils.observe.logging import get_logger
 
 log = get_logger()

@@ -5,8 +5,8 @@ from collections import deque
 from typing import Final
 
 from orchestrator.model.problems import Overloaded
-from orchestrator.web.wsgi import Receive
 from utils.api.asgi import disconnection
+from utils.api.wsgi import Receive
 from utils.tasks import background
 
 BUSY: Final = "The shop is too busy to process this request. Please try again."

@@ -1,1 +1,1 @@
-"""The HTTP interface: its OpenAPI file, a sample request, and the headers of pages."""
+"""The HTTP interface: its OpenAPI file, and the plumbing that the web servers share."""

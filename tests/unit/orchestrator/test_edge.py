@@ -14,8 +14,8 @@ from orchestrator.config import OrchestratorConfig
 from orchestrator.model.problems import Problem
 from orchestrator.web.canned import PROBLEM
 from orchestrator.web.edge import _LARGE_BODIES_MAX, BODY_BYTES_MAX, Edge
-from orchestrator.web.wsgi import BUFFERED_BYTES_MAX
 from tests.support.orchestrator.raw_requests import Request, echo
+from utils.api.wsgi import BUFFERED_BYTES_MAX
 from utils.config import ConfigError, from_environment
 
 LARGE = b" " * 32 * 1024

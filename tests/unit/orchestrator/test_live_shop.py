@@ -13,7 +13,6 @@ from orchestrator.identity import Identities
 from orchestrator.model.history import OrderHistory
 from orchestrator.model.readiness import Component
 from orchestrator.shop.responses import order_response
-from orchestrator.web.origins import accept_host_aliases
 from shop_rules.billing import bill_events
 from shop_rules.changes.fulfilment import Pack, Ship
 from shop_rules.changes.money import RefundAll
@@ -23,6 +22,7 @@ from tests.support.orchestrator.fakes import fail_first
 from tests.support.orchestrator.shop import FRAUD, LINKS, ORDER, PAGE, PAUSED, PAY_URL, SETTINGS, URL, LiveShop, error
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import NO_BOUNDS
+from utils.api.origins import accept_host_aliases
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.watch import Changes
 from utils.domain.order import UnpaidLimits

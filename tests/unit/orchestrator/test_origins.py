@@ -7,7 +7,7 @@ from flask import Flask
 from flask_cors import CORS
 from werkzeug.test import Client
 
-from orchestrator.web.origins import accept_host_aliases, origin_patterns
+from utils.api.origins import accept_host_aliases, origin_patterns
 
 DEFAULT = ("http://localhost:8080", "http://127.0.0.1:8080")
 PUBLIC = ("https://shop.example.org",)
