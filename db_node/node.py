@@ -21,6 +21,7 @@ from utils.cluster.digest_service import DigestServicer, ObservedMachine
 from utils.cluster.engines import claim, consensus_node
 from utils.cluster.leadership import whenever_leading
 from utils.cluster.upgrades import MemberServicer
+from utils.cluster.witnesses import VERDICT_TIMEOUT_S, Gate, GatedNode, HaltedError, gate_of_store
 from utils.config import ConfigError
 from utils.db_client.keys import IDENTITY_KEY, price_key, stock_key
 from utils.identity.permissions import DB_NODE
@@ -36,7 +37,6 @@ from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
 from utils.tasks import Service
 from utils.two_phase_commit.io.replica import Replica
-from utils.witnesses import VERDICT_TIMEOUT_S, Gate, GatedNode, HaltedError, gate_of_store
 
 log = get_logger()
 

@@ -10,6 +10,7 @@ from db_node.json_values import accepted_losses_in, is_identity
 from db_node.remembered_requests import RequestId
 from db_node.values import Operation, Refusal
 from shop_rules.settings import stored as stored_settings
+from utils.cluster.witnesses import WITNESS_TIMEOUT_S
 from utils.db_client.keys import IDENTITY_KEY
 from utils.identity.permissions import DB_NODE
 from utils.pb import witness_pb2 as pb, witness_pb2_grpc
@@ -18,7 +19,7 @@ from utils.raft.io.service_errors import raft_errors
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition
 from utils.two_phase_commit.convert import attempt_from_proto
-from utils.witnesses import WITNESS_TIMEOUT_S, known_order, newest_orders
+from utils.two_phase_commit.known_orders import known_order, newest_orders
 
 
 def precedes_accepted_loss(machine: DatabaseMachine, position: int) -> bool:

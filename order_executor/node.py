@@ -26,6 +26,7 @@ from utils.cluster.backup_service import BackupServicer
 from utils.cluster.digest_service import DigestServicer, ObservedMachine
 from utils.cluster.engines import claim, consensus_node
 from utils.cluster.upgrades import MemberServicer
+from utils.cluster.witnesses import gate_of_store
 from utils.identity.permissions import ORDER_EXECUTOR
 from utils.observe import metrics
 from utils.pb.archive_pb2_grpc import ArchiveServiceStub
@@ -39,7 +40,6 @@ from utils.rpc.server import RpcServer
 from utils.tasks import Service, background
 from utils.two_phase_commit.decision_log import COMMANDS, DecisionLog
 from utils.two_phase_commit.io.participant_service import ParticipantClient
-from utils.witnesses import gate_of_store
 
 # Each election method has its own decision log, so switching methods with orders in flight would decide them twice.
 _HOW_TO_SWITCH = "let the executors finish every order first, stop them all and the queue"

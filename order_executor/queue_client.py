@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from order_executor.ports import Claimed, ClaimedOrder, UnfinishedRefund
 from order_executor.retry_policy import OPERATION_TIMEOUT_S
 from utils.clocks.history import EventHistory
+from utils.cluster.witnesses import Gate
 from utils.domain.order import REASON_CODE_LENGTH_MAX, TEXT_LENGTH_MAX, Reason
 from utils.domain.order_result import OrderResult
 from utils.pb import order_queue_pb2, refund_pb2
@@ -14,7 +15,6 @@ from utils.raft.io.service_errors import raft_errors
 from utils.rpc import convert
 from utils.rpc.cluster import ClusterChannel
 from utils.two_phase_commit.messages import Compensation
-from utils.witnesses import Gate
 
 
 class OrderQueueClient:

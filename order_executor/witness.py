@@ -12,7 +12,7 @@ from utils.rpc.errors import ServiceError
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.convert import attempt_from_proto, attempt_to_proto
 from utils.two_phase_commit.decision_log import PublishFinished, RecordDecision
-from utils.witnesses import newest_orders
+from utils.two_phase_commit.known_orders import newest_orders
 
 _PAYMENT_TIMEOUT_S: Final = 0.5
 _INTERRUPTED: Final = (

@@ -48,6 +48,7 @@ from order_queue.witnesses.stand_in_marks import StandInMarks
 from utils.cluster.digest_service import DigestServicer, ObservedMachine
 from utils.cluster.engines import claim, consensus_node
 from utils.cluster.upgrades import MemberServicer
+from utils.cluster.witnesses import GatedNode
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR
 from utils.observe import metrics
 from utils.observe.logging import get_logger
@@ -59,7 +60,6 @@ from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
 from utils.storage.postgres_stand_in import StandIn
 from utils.tasks import Service, background
-from utils.witnesses import GatedNode
 
 log = get_logger()
 

@@ -40,6 +40,7 @@ from order_queue.config import QueueConfig
 from order_queue.shop import log_format
 from order_queue.shop.machine import ShopMachine
 from utils.cluster import upgrades
+from utils.cluster.witnesses import HaltedError
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.observe.logging import get_logger
 from utils.pb import upgrade_pb2 as pb, upgrade_pb2_grpc
@@ -49,7 +50,6 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, ServiceError
 from utils.storage.format_levels import FLOOR_LEVEL, NEWEST_LEVEL
-from utils.witnesses import HaltedError
 
 log = get_logger()
 

@@ -11,7 +11,7 @@ from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotFound
 from utils.two_phase_commit.convert import attempt_to_proto
 from utils.two_phase_commit.io.journal import JournalledParticipant
-from utils.witnesses import known_order
+from utils.two_phase_commit.known_orders import known_order
 
 CAPTURES_MAX = 1_000
 

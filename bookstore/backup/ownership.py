@@ -19,7 +19,7 @@ import pyrage
 
 from bookstore.backup import archive
 from bookstore.shop.errors import InvalidInputError
-from utils.witnesses import fingerprint
+from utils.cluster.witnesses import fingerprint
 
 ORDER_ID_KEY: Final = "secrets/order_id_key"
 # RFC 8709: the type and the key, each after its length.

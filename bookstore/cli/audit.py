@@ -22,7 +22,7 @@ from bookstore.shop.checks.clusters import FormatCommand
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from utils.cluster.topology import PAYMENT
-from utils.witnesses import ACCEPTABLE
+from utils.cluster.witnesses import ACCEPTABLE
 
 _MISMATCH: Final = 1
 _INCOMPLETE: Final = 2

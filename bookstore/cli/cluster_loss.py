@@ -7,11 +7,11 @@ from typing import Final
 
 from bookstore.shop.checks import witnesses
 from bookstore.shop.checks.clusters import FormatCommand
+from utils.cluster.witnesses import ABSTAINS, ACCEPTABLE, names
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR
 from utils.pb.witness_pb2 import AcceptStoreLossRequest, AnnounceQueueLossRequest
 from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
 from utils.rpc.errors import FailedPrecondition, ServiceError
-from utils.witnesses import ABSTAINS, ACCEPTABLE, names
 
 _ANNOUNCE_TIMEOUT_S: Final = 15.0
 _POLL_INTERVAL_S: Final = 0.2

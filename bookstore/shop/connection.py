@@ -13,6 +13,7 @@ from shop_rules.convert import order_record_from_proto
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.sealed_texts import open_texts, with_discount_code
 from utils.cluster.topology import split_addresses
+from utils.cluster.witnesses import ABSTAINS, problem_of
 from utils.db_client.client import DatabaseClient
 from utils.pb import (
     archive_pb2_grpc,
@@ -39,7 +40,6 @@ from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import ReplicaChannel
 from utils.rpc.transport import Credentials
 from utils.storage.sealing import Sealer
-from utils.witnesses import ABSTAINS, problem_of
 
 TIMEOUT_S: Final = 10.0
 # A change to an old order also reads it from PostgreSQL.

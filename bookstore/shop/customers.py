@@ -4,12 +4,12 @@ from bookstore.shop import customer_matching
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.withdrawal import Statement, Withdrawal, statement_owner
 from shop_rules.text import addresses
+from utils.cluster.witnesses import fingerprint
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
 from utils.domain.keyed_hashes import customer_hash, keyed_hash
 from utils.storage.sealing import CannotOpenError, Sealer
 from utils.verification.phones import has_phone
-from utils.witnesses import fingerprint
 
 
 class CustomerData:

@@ -17,12 +17,12 @@ from msgspec.structs import replace
 
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.sealed_texts import UNREADABLE, may_have_sealed_texts, open_text, seal_text, with_discount_code
+from utils.cluster.witnesses import fingerprint
 from utils.domain.order import QueuedOrder
 from utils.domain.personal import SEALED_PREFIX, is_sealed, with_personal_texts
 from utils.observe.logging import get_logger
 from utils.storage.sealing import CannotOpenError, Sealer
 from utils.storage.text_key import text_key_of
-from utils.witnesses import fingerprint
 
 log = get_logger()
 

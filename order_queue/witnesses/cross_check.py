@@ -29,6 +29,7 @@ from order_queue.wakeups import Wakeups
 from order_queue.witnesses import rules
 from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.rules import Heard
+from utils.cluster.witnesses import ABSTAINS, ACCEPTABLE, KEY, POSTGRES, WITNESS_TIMEOUT_S, Gate, problem_of
 from utils.domain.shop_identity import Identity
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, PAYMENT
 from utils.observe import metrics
@@ -41,7 +42,6 @@ from utils.raft.errors import RaftError
 from utils.rpc.errors import ServiceError
 from utils.storage.format_levels import FLOOR_LEVEL, NEWEST_LEVEL
 from utils.tasks import Tasks
-from utils.witnesses import ABSTAINS, ACCEPTABLE, KEY, POSTGRES, WITNESS_TIMEOUT_S, Gate, problem_of
 
 log = get_logger()
 

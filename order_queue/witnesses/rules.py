@@ -11,10 +11,10 @@ from msgspec.structs import asdict, replace
 
 from order_queue.shop.machine import ShopMachine
 from shop_rules.record.order_number import order_number
+from utils.cluster.witnesses import KEY, NAMES, POSTGRES
 from utils.domain.shop_identity import Identity
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.pb.witness_pb2 import Finding, KnownOrder, Marks
-from utils.witnesses import KEY, NAMES, POSTGRES
 
 # The marks of the stores that have responded, by store.
 Heard = Mapping[str, Marks]

@@ -17,6 +17,7 @@ from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.rules import Heard
 from shop_rules.record.order_number import order_number
 from shop_rules.record.order_record import OrderRecord
+from utils.cluster.witnesses import ACCEPTABLE, KEY, POSTGRES, names
 from utils.identity import spiffe
 from utils.identity.permissions import DB_NODE, ORCHESTRATOR, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.observe.logging import get_logger
@@ -25,7 +26,6 @@ from utils.raft.io.service_errors import raft_errors
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, PermissionDenied, Unavailable
 from utils.two_phase_commit.convert import attempt_from_proto
-from utils.witnesses import ACCEPTABLE, KEY, POSTGRES, names
 
 log = get_logger()
 

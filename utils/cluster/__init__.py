@@ -1,1 +1,1 @@
-"""What the clusters share: node names, the choice of a consensus engine, status and backup."""
+"""What the clusters share: node names, the choice of a consensus engine, status, backup and the cross-check."""

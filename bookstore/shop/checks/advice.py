@@ -13,6 +13,7 @@ from bookstore.shop.checks.probes import confirmed
 from shop_rules.record.order_number import order_number
 from utils.cluster.node_status import ask_each
 from utils.cluster.upgrades import active_level
+from utils.cluster.witnesses import POSTGRES
 from utils.pb.introspection_pb2 import GetCountersRequest, GetCountersResponse
 from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
 from utils.pb.order_executor_pb2 import GetExecutorStatusRequest, GetExecutorStatusResponse
@@ -26,7 +27,6 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.rpc.transport import Credentials
 from utils.storage.format_levels import NEWEST_LEVEL
-from utils.witnesses import POSTGRES
 
 # An order normally completes within a second, and within seconds during a failover.
 PENDING_MINUTES_MAX: Final = 2

@@ -7,11 +7,11 @@ from bookstore.shop import catching_up
 from bookstore.shop.checks.clusters import FormatCommand
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, ShopError
+from utils.cluster.witnesses import ABSTAINS, KEY, POSTGRES, VERDICT_TIMEOUT_S, names
 from utils.identity.permissions import ORDER_QUEUE
 from utils.pb import witness_pb2 as pb
 from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
 from utils.rpc.errors import ServiceError
-from utils.witnesses import ABSTAINS, KEY, POSTGRES, VERDICT_TIMEOUT_S, names
 
 # The queue may have to read every order from PostgreSQL.
 ACCEPT_TIMEOUT_S: Final = 3_600.0

@@ -9,7 +9,7 @@ from tests.faults.system.guarantees import until_repaired
 from tests.faults.system.shop import CommandFailed, SimulatedShop
 from tests.faults.system.world.disk import DiskImage
 from tests.faults.system.world.host import Host
-from utils.witnesses import NAMES
+from utils.cluster.witnesses import NAMES
 
 LOST_STORE: Final = "alarm: a store has lost data"
 _COMMAND_S_MAX: Final = 90.0

@@ -18,13 +18,13 @@ from order_queue.witnesses.servicer import CrossCheckServicer
 from tests.support.fake_consensus import FakeConsensus
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import Context, MemoryQueue
+from utils.cluster.witnesses import GatedNode
 from utils.domain.order import PaymentMethod
 from utils.pb import witness_pb2 as pb
 from utils.rpc.errors import ServiceError, Unavailable
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import DecisionLog, RecordDecision
 from utils.two_phase_commit.messages import Attempt, Decision
-from utils.witnesses import GatedNode
 
 QUEUE, DATABASE, EXECUTORS, KEY = "order_queue", "db_node", "order_executor", "order_id_key"
 

@@ -23,6 +23,7 @@ from tests.integration.order_queue.stores import DATABASE, EXECUTORS, KEY, QUEUE
 from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer
 from tests.support.wording import Containing
+from utils.cluster.witnesses import HaltedError, gate_of_store
 from utils.identity.spiffe import Identity
 from utils.pb import witness_pb2 as pb
 from utils.pb.fulfilment_pb2 import CheckShipmentsRequest
@@ -31,7 +32,6 @@ from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unavailable, 
 from utils.storage.format_levels import FIRST_LEVEL, FLOOR_LEVEL, NEWEST_LEVEL
 from utils.storage.postgres_stand_in import StandIn
 from utils.two_phase_commit.messages import Attempt, Decision
-from utils.witnesses import HaltedError, gate_of_store
 
 
 @pytest.fixture

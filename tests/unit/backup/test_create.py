@@ -15,10 +15,10 @@ from bookstore.shop.checks import health
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, UnavailableError
 from tests.support.waiting import eventually
+from utils.cluster.witnesses import fingerprint
 from utils.pb.archive_pb2 import CheckArchiveResponse
 from utils.rpc.errors import FailedPrecondition
 from utils.storage.postgres import Connection
-from utils.witnesses import fingerprint
 
 SOURCE = create.Source(Path(), {"order_queue": []}, "", "on")
 

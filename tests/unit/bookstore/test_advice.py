@@ -10,10 +10,10 @@ from bookstore.shop.checks import clusters, health, replicas, servers, witnesses
 from bookstore.shop.checks.advice import _about_cluster, _about_witnesses
 from bookstore.shop.checks.probes import confirmed
 from tests.support.wording import Containing
+from utils.cluster.witnesses import POSTGRES
 from utils.pb.raft_pb2 import DOUBT_DAMAGED, DOUBT_EMPTY, DOUBT_UNCONFIRMED, GetRaftStatusResponse, Member
 from utils.pb.witness_pb2 import Verdict
 from utils.rpc.errors import DeadlineExceeded, Unreachable
-from utils.witnesses import POSTGRES
 
 RECOVER = "`bookstore cluster recover db_node`"
 LEADER = {"role": "leader", "leader_id": "a"}

@@ -2,8 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Coroutine, Iterable
-from operator import attrgetter
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from utils.domain.keyed_hashes import keyed_hash
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT
@@ -13,11 +12,6 @@ from utils.raft.errors import NotLeaderError, ProposalDroppedError
 from utils.rpc.channel import StubChannel
 from utils.rpc.errors import PermissionDenied, ServiceError, Unimplemented
 from utils.tasks import Tasks
-from utils.two_phase_commit.actions import OrderDecision
-from utils.two_phase_commit.convert import attempt_to_proto
-from utils.two_phase_commit.participant import Phase, Record
-
-_Order = TypeVar("_Order", bound=Record[Any] | OrderDecision)
 
 POSTGRES: Final = "postgres"
 KEY: Final = "order_id_key"
@@ -47,22 +41,6 @@ def fingerprint(key: str) -> str:
 
 def names(stores: Iterable[str]) -> str:
     return " and ".join(NAMES[store] for store in stores)
-
-
-def newest_orders(orders: Iterable[_Order], orders_max: int) -> list[_Order]:
-    """Returns the orders with the highest positions, or all of them if `orders_max` is 0."""
-    if not orders_max:
-        return list(orders)
-    return sorted(orders, key=attrgetter("position"))[-orders_max:]
-
-
-def known_order(record: Record[Any]) -> pb.KnownOrder:
-    return pb.KnownOrder(
-        order_id=record.attempt.order_id,
-        position=record.position,
-        attempt=attempt_to_proto(record.attempt),
-        is_committed=record.phase is Phase.COMMITTED,
-    )
 
 
 def problem_of(verdict: pb.Verdict) -> str:
