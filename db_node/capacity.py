@@ -9,7 +9,7 @@ from typing import Final
 
 from db_node.database_machine import ClientWrite, Transact, Write, WriteAll
 from db_node.keyspace import Keyspace
-from db_node.values import Stored, Value, footprint
+from db_node.values import StoredValue, Value, footprint
 from utils.db_client.keys import OFFICE_PREFIX, SETTINGS_PREFIX
 from utils.rpc.errors import ResourceExhausted
 
@@ -53,6 +53,6 @@ def _growth(keyspace: Keyspace, key: str, value: Value) -> int:
         return 0
     before = keyspace.stored.get(key)
     if before is None:
-        return footprint(key, Stored(value, version=1))
+        return footprint(key, StoredValue(value, version=1))
     history = before.history + _MOVEMENT if before.history else b""
-    return footprint(key, Stored(value, before.version, history)) - footprint(key, before)
+    return footprint(key, StoredValue(value, before.version, history)) - footprint(key, before)

@@ -10,9 +10,9 @@ from db_node import snapshot_parts
 from db_node.change_history import ChangeHistory
 from db_node.keyspace import Keyspace
 from db_node.remembered_requests import LastRequest, RememberedRequests, RequestId
-from db_node.values import Operation, Quantities, Refusal, RefusalReason, Stored, Value, WriteResult
+from db_node.values import LoggedOperation, Quantities, Refusal, RefusalReason, StoredValue, Value, WriteResult
 from utils.clocks.history import DATABASE, EventHistory, PackedClock, append_event, unpack_clock
-from utils.domain.movements import Cause, StockHistory
+from utils.domain.movements import MovementCause, StockHistory
 from utils.domain.order_ids import OrderIds
 from utils.storage.formats import Format
 from utils.two_phase_commit.actions import OrderDecision
@@ -40,9 +40,9 @@ class WriteAll(msgspec.Struct, frozen=True, tag="WriteAll"):
 class Transact(msgspec.Struct, frozen=True, tag="Transact", omit_defaults=True):
     """Applies all operations or none. With a `cause`, its changes of stock are recorded as movements."""
 
-    operations: tuple[Operation, ...]
+    operations: tuple[LoggedOperation, ...]
     request_id: RequestId
-    cause: Cause | None = None
+    cause: MovementCause | None = None
 
 
 class DecrementStock(msgspec.Struct, frozen=True, tag="DecrementStock"):
@@ -109,7 +109,7 @@ encode = COMMAND.encode
 class _State(msgspec.Struct):
     """The content of a snapshot. Reservations are rebuilt from the records of prepared orders."""
 
-    stored: dict[str, Stored]
+    stored: dict[str, StoredValue]
     clients: dict[str, LastRequest]
     records: dict[str, Record[Quantities]]
     finished_below: int
@@ -128,7 +128,7 @@ SNAPSHOT: Format[_State] = Format("a snapshot of the database", _State, version=
 _IN_PARTS, _WITH_HISTORIES = bytes((5,)), bytes((6,))
 # Encoding a part holds the GIL, so parts are kept small.
 _PART_KEYS = 1_000
-_PART = msgspec.msgpack.Decoder(dict[str, Stored])
+_PART = msgspec.msgpack.Decoder(dict[str, StoredValue])
 
 
 class DatabaseMachine:
@@ -284,7 +284,7 @@ class DatabaseMachine:
         self._highest_epoch = max([self._highest_epoch, *(attempt.epoch for attempt in attempts)])
 
 
-def _comparable_key(key: str, stored: Stored) -> object:
+def _comparable_key(key: str, stored: StoredValue) -> object:
     history = msgspec.msgpack.decode(stored.history, type=StockHistory) if stored.history else None
     return key, stored.value, stored.version, history
 

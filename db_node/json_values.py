@@ -8,7 +8,7 @@ import msgspec
 
 from utils.db_client.keys import DETAILS_PREFIX, IDENTITY_KEY, refusal_of_plain_write
 from utils.domain.order import TITLE_LENGTH_MAX
-from utils.domain.shop_identity import Identity
+from utils.domain.shop_identity import ShopIdentity
 
 _T = TypeVar("_T")
 # The decoder recurses. Its own limit depends on the stack and on Python's version, so replicas would disagree about it.
@@ -31,12 +31,12 @@ def title_in(details: str) -> str:
 
 
 def is_identity(text: str) -> bool:
-    return _decode(text, Identity) is not None
+    return _decode(text, ShopIdentity) is not None
 
 
 def accepted_losses_in(identity: str) -> dict[str, int]:
     """Returns the queue's position at each store's last accepted loss, or none if the identity is unreadable."""
-    decoded = _decode(identity, Identity)
+    decoded = _decode(identity, ShopIdentity)
     return decoded.accepted if decoded else {}
 
 

@@ -9,19 +9,19 @@ from sortedcontainers import SortedList
 
 from db_node import json_values, stock_history
 from db_node.values import (
-    Entry,
-    Operation,
+    KeyEntry,
+    LoggedOperation,
     Quantities,
     Refusal,
     RefusalReason,
     StockLeft,
-    Stored,
+    StoredValue,
     Value,
     Written,
     footprint,
 )
 from utils.db_client.keys import PRICE_PREFIX, STOCK_PREFIX, details_key, stock_key
-from utils.domain.movements import Cause, MovementKind
+from utils.domain.movements import MovementCause, MovementKind
 from utils.domain.order import REASONS_MAX, Reason
 from utils.two_phase_commit.messages import Attempt, VoteKind
 from utils.two_phase_commit.participant import HoldResult
@@ -34,7 +34,7 @@ RELEASED_KEYS_MAX = 100_000
 # The largest stock level that fits into the int64 of a read response.
 COPIES_MAX = 2**63 - 1
 
-_UNWRITTEN = Stored(0, 0)
+_UNWRITTEN = StoredValue(0, 0)
 
 
 class Keyspace:
@@ -42,7 +42,7 @@ class Keyspace:
 
     def __init__(
         self,
-        stored: dict[str, Stored],
+        stored: dict[str, StoredValue],
         held: Iterable[Quantities] = (),
         position_of: Callable[[Attempt], int] = lambda _: 0,
     ) -> None:
@@ -98,17 +98,17 @@ class Keyspace:
                 del self._reserved[key]
             self._changed[key] = None
 
-    def get(self, key: str) -> Entry | None:
+    def get(self, key: str) -> KeyEntry | None:
         """Returns None for a key that was never written."""
         stored = self.stored.get(key)
         if stored is None:
             return None
         reserved = self._reserved[key]
         if isinstance(stored.value, int) and stored.value < reserved:
-            return Entry(key, reserved, stored.version, reserved, missing=reserved - stored.value)
-        return Entry(key, stored.value, stored.version, reserved)
+            return KeyEntry(key, reserved, stored.version, reserved, missing=reserved - stored.value)
+        return KeyEntry(key, stored.value, stored.version, reserved)
 
-    def scan(self, prefix: str, after_key: str, entries_max: int) -> tuple[list[Entry], bool]:
+    def scan(self, prefix: str, after_key: str, entries_max: int) -> tuple[list[KeyEntry], bool]:
         """Returns a page of the keys after `after_key` that begin with `prefix`, and whether there are more."""
         later = self._keys.irange(max(prefix, after_key), inclusive=(after_key < prefix, True))
         keys = list(islice(takewhile(lambda key: key.startswith(prefix), later), entries_max + 1))
@@ -144,7 +144,7 @@ class Keyspace:
         return Written(max(versions))
 
     def transact(
-        self, operations: Sequence[Operation], cause: Cause | None = None, since_position: int = 0
+        self, operations: Sequence[LoggedOperation], cause: MovementCause | None = None, since_position: int = 0
     ) -> Written | Refusal:
         """Applies all operations or none. No two operations may have the same key.
 
@@ -164,7 +164,7 @@ class Keyspace:
         versions = [self._write(key, value, cause, since_position).version for key, value in values.items()]
         return Written(max(versions, default=0))
 
-    def _outcome(self, operation: Operation, *, is_count: bool) -> Value | Refusal | None:
+    def _outcome(self, operation: LoggedOperation, *, is_count: bool) -> Value | Refusal | None:
         """Returns the key's new value, or None if the operation only checks the version."""
         if refusal := self._refuse_version(operation.key, operation.expected_version):
             return refusal
@@ -246,13 +246,13 @@ class Keyspace:
             return Refusal(RefusalReason.FULL, f"the database has {old} keys, and {keys_max} are the limit")
         return None
 
-    def _write(self, key: str, value: Value, cause: Cause | None = None, since_position: int = 0) -> Written:
+    def _write(self, key: str, value: Value, cause: MovementCause | None = None, since_position: int = 0) -> Written:
         """Writes for a client. Once a stock has a history, a change without a cause is recorded too."""
         stored = self.stored.get(key, _UNWRITTEN)
         history = stored.history
         if history or (cause and key.startswith(STOCK_PREFIX)):
             history = history or stock_history.start(int(stored.value), since_position)
-            history = stock_history.with_movement(history, int(value) - int(stored.value), cause or Cause())
+            history = stock_history.with_movement(history, int(value) - int(stored.value), cause or MovementCause())
         return self._put(key, value, history)
 
     def _move_for_order(self, key: str, difference: int, position: int) -> None:
@@ -267,7 +267,7 @@ class Keyspace:
             self._keys.add(key)
         self._changed[key] = None
         version = self.stored.get(key, _UNWRITTEN).version + 1
-        self.stored[key] = Stored(value, version, history)
+        self.stored[key] = StoredValue(value, version, history)
         self.footprint += footprint(key, self.stored[key])
         self.writes += 1
         return Written(version)

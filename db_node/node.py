@@ -36,7 +36,7 @@ from utils.rpc.errors import ServiceError
 from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
 from utils.tasks import Service
-from utils.two_phase_commit.io.replica import Replica
+from utils.two_phase_commit.io.replica import ParticipantReplica
 
 log = get_logger()
 
@@ -88,7 +88,7 @@ class DatabaseNode(Service):
         decisions = DecisionLogServicer(self.consensus, self.machine)
         add_servicers(self._server, witness, database, decisions, MemberServicer(self.consensus))
         BackupServicer(partial(capture_machine, self.consensus, self.machine)).add_to(self._server)
-        self._replica = Replica(
+        self._replica = ParticipantReplica(
             self.consensus,
             self._server,
             ReplicatedParticipant(self._node, self.machine),

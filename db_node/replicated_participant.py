@@ -13,7 +13,7 @@ from utils.domain.order import PricedItem
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
 from utils.rpc.errors import FailedPrecondition
-from utils.two_phase_commit.io.participant_service import Inventory
+from utils.two_phase_commit.io.participant_service import StockParticipant
 from utils.two_phase_commit.io.replica import ReplicatedRecords
 from utils.two_phase_commit.messages import Attempt, Compensated, Compensation, Transaction, Vote
 from utils.two_phase_commit.participant import MemoryRecords
@@ -21,7 +21,7 @@ from utils.two_phase_commit.participant import MemoryRecords
 log = get_logger()
 
 
-class ReplicatedParticipant(ReplicatedRecords[Quantities], Inventory):
+class ReplicatedParticipant(ReplicatedRecords[Quantities], StockParticipant):
     """A LocalParticipant (utils.two_phase_commit.io.participant_service)."""
 
     def __init__(self, node: Consensus, machine: DatabaseMachine) -> None:

@@ -9,9 +9,9 @@ from db_node.database_machine import ClientWrite, DatabaseMachine, DecrementStoc
 from db_node.freshness import Freshness
 from db_node.keyspace import RELEASED_KEYS_MAX
 from db_node.remembered_requests import RequestId
-from db_node.values import Entry, Operation, Refusal, RefusalReason, StockLeft, Value, WriteResult, Written
+from db_node.values import KeyEntry, LoggedOperation, Refusal, RefusalReason, StockLeft, Value, WriteResult, Written
 from utils.db_client.keys import LAB_EDITION, OFFICE_PREFIX, STOCK_PREFIX, price_key, refusal_of_plain_write, stock_key
-from utils.domain.movements import Cause
+from utils.domain.movements import MovementCause
 from utils.domain.order import TITLE_LENGTH_MAX
 from utils.identity.permissions import BACK_OFFICE, LAB, OPERATOR
 from utils.identity.spiffe import Identity
@@ -122,7 +122,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         operations = tuple(map(_operation, request.operations))
         if len({operation.key for operation in operations}) < len(operations):
             raise InvalidArgument("a transaction may name each key only once")
-        cause = struct_from_proto(request.cause, Cause) if request.HasField("cause") else None
+        cause = struct_from_proto(request.cause, MovementCause) if request.HasField("cause") else None
         if cause and len(cause.author) > AUTHOR_LENGTH_MAX:
             raise InvalidArgument(f"an author's name has at most {AUTHOR_LENGTH_MAX} characters")
         await self._write(Transact(operations, self._request_id(request), cause), context)
@@ -155,7 +155,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         value, request_id = _value(request.key, request.value), self._request_id(request)
         command: ClientWrite = Write(request.key, value, expected_version, request_id)
         if self._exceeds_released_limit(1):
-            command = Transact((Operation(request.key, value, None, expected_version),), request_id)
+            command = Transact((LoggedOperation(request.key, value, None, expected_version),), request_id)
         result = await self._write(command, context)
         if not isinstance(result, Written):
             raise InvalidArgument(_REUSED_REQUEST_ID)
@@ -171,7 +171,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         request_id = self._request_id(request)
         command: ClientWrite = WriteAll(values, request_id)
         if self._exceeds_released_limit(len(values)):
-            command = Transact(tuple(Operation(key, value) for key, value in values.items()), request_id)
+            command = Transact(tuple(LoggedOperation(key, value) for key, value in values.items()), request_id)
         await self._write(command, context)
         return pb.WriteAllResponse()
 
@@ -210,7 +210,9 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         # `status.last_applied` may lag behind the state machine, so take the higher of the two.
         return max(self._node.status.last_applied, self._machine.changes.revision)
 
-    def _scan(self, prefix: str, after_key: str, entries_max: int, caller: Identity | None) -> tuple[list[Entry], bool]:
+    def _scan(
+        self, prefix: str, after_key: str, entries_max: int, caller: Identity | None
+    ) -> tuple[list[KeyEntry], bool]:
         entries, more = self._machine.keyspace.scan(prefix, after_key, entries_max)
         before = list(takewhile(lambda entry: not _is_hidden(entry.key, caller), entries))
         if len(before) == len(entries):
@@ -286,7 +288,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         return reservations[:RESERVATIONS_MAX]
 
 
-def _entry(entry: Entry) -> pb.Entry:
+def _entry(entry: KeyEntry) -> pb.Entry:
     value = pb.Value(integer=entry.value) if isinstance(entry.value, int) else pb.Value(text=entry.value)
     return pb.Entry(key=entry.key, value=value, version=entry.version, reserved=entry.reserved, missing=entry.missing)
 
@@ -298,14 +300,14 @@ def _history(packed: bytes) -> pb.StockHistory | None:
     return pb.StockHistory(opening=history.opening, since_position=history.since_position, movements=movements)
 
 
-def _within_size(entries: list[Entry]) -> list[Entry]:
+def _within_size(entries: list[KeyEntry]) -> list[KeyEntry]:
     sizes = accumulate(len(entry.value) if isinstance(entry.value, str) else 0 for entry in entries)
     return [entry for entry, size in zip(entries, sizes, strict=True) if size <= PAGE_TEXT_MAX]
 
 
-def _operation(message: pb.Operation) -> Operation:
+def _operation(message: pb.Operation) -> LoggedOperation:
     _check_key(message.key)
-    return Operation(
+    return LoggedOperation(
         message.key,
         _value(message.key, message.put) if message.HasField("put") else None,
         message.add if message.HasField("add") else None,

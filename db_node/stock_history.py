@@ -5,7 +5,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from utils.domain.movements import Cause, Movement, StockHistory
+from utils.domain.movements import Movement, MovementCause, StockHistory
 
 # Earlier movements are added to the opening stock. A history then fits in one response, and in bounded memory.
 MOVEMENTS_MAX: Final = 500
@@ -20,7 +20,7 @@ def start(stock: int, since_position: int) -> bytes:
     return msgspec.msgpack.encode(StockHistory(stock, since_position))
 
 
-def with_movement(packed: bytes, difference: int, cause: Cause) -> bytes:
+def with_movement(packed: bytes, difference: int, cause: MovementCause) -> bytes:
     if not difference:
         return packed
     history = _DECODER.decode(packed)

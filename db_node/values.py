@@ -12,7 +12,7 @@ Value = int | str
 Quantities = dict[str, int]
 
 
-class Entry(msgspec.Struct, frozen=True):
+class KeyEntry(msgspec.Struct, frozen=True):
     """The result of reading a key. For a stock key, `value` includes the `reserved` copies."""
 
     key: str
@@ -23,7 +23,7 @@ class Entry(msgspec.Struct, frozen=True):
     missing: int = 0
 
 
-class Stored(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class StoredValue(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     # A count can take a book's stock below its reserved copies, and below 0. The difference is missing, so copies that
     # arrive or are restocked replace the missing ones before any can be sold.
     value: Value
@@ -32,7 +32,7 @@ class Stored(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     history: bytes = b""
 
 
-class Operation(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class LoggedOperation(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """One step of a transaction. It writes `put`, or adds `add` to an integer, or only checks the key's version."""
 
     key: str
@@ -74,7 +74,7 @@ class Refusal(msgspec.Struct, frozen=True, tag="Refusal", omit_defaults=True):
 WriteResult = Written | StockLeft | Refusal
 
 
-def footprint(key: str, stored: Stored) -> int:
+def footprint(key: str, stored: StoredValue) -> int:
     """Estimates the bytes that a key adds to its node's peak memory, which includes a snapshot and the log."""
     text = stored.value if isinstance(stored.value, str) else ""
     # With one character beyond ASCII, Python may use two bytes for each, and keeps a copy in UTF-8.

@@ -8,7 +8,7 @@ from typing import Any
 from db_node.database_machine import Command, DatabaseMachine, OrderedCopies, Prepare, Seed, Transact, encode
 from db_node.json_values import accepted_losses_in, is_identity
 from db_node.remembered_requests import RequestId
-from db_node.values import Operation, Refusal
+from db_node.values import LoggedOperation, Refusal
 from shop_rules.settings import stored as stored_settings
 from utils.cluster.witnesses import WITNESS_TIMEOUT_S
 from utils.db_client.keys import IDENTITY_KEY
@@ -84,11 +84,11 @@ class DatabaseWitness(witness_pb2_grpc.WitnessServiceServicer):
         ]
         if votes:
             await self._propose(Prepare(tuple(votes), 0))
-        writes = [Operation(IDENTITY_KEY, request.identity, None, stored.version if stored else 0)]
+        writes = [LoggedOperation(IDENTITY_KEY, request.identity, None, stored.version if stored else 0)]
         if request.must_catch_up:
             header = self._machine.keyspace.get(stored_settings.HEADER_KEY)
             flags = stored_settings.after_loss(header.value if header else None)
-            writes += [Operation(key, value, None, None) for key, value in flags.items()]
+            writes += [LoggedOperation(key, value, None, None) for key, value in flags.items()]
         result = await self._propose(Transact(tuple(writes), RequestId(self._client_id, next(self._sequence))))
         if isinstance(result, Refusal):
             raise FailedPrecondition(result.message)

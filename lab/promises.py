@@ -10,7 +10,7 @@ from lab.board import Board
 from lab.customers import Customers, Purchase
 from lab.timeline import LAB
 from lab.timing import now_ms
-from shop_rules.accounts.audit import Sale, check_captures
+from shop_rules.accounts.audit import AuditedSale, check_captures
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import STOCK_PREFIX, stock_key
 from utils.pb import payment_pb2, payment_pb2_grpc
@@ -125,7 +125,7 @@ class Promises:
         sale = None
         if purchase.state == "approved":
             self._charged += 1
-            sale = Sale(purchase.amount_cents, purchase.confirmation_code)
+            sale = AuditedSale(purchase.amount_cents, purchase.confirmation_code)
         else:
             self._uncharged += 1
         is_captured = charge.state == payment_pb2.GetPaymentResponse.STATE_CAPTURED

@@ -4,7 +4,7 @@ from typing import Any, Final
 
 import msgspec
 
-from orchestrator.model.history import DECISIONS, VOTES, AttemptKey, OrderHistory, attempt_of
+from orchestrator.model.history import DECISIONS, VOTES, AttemptKey, CollectedHistory, attempt_of
 from orchestrator.shop.responses import STATUSES, non_empty, refund_response
 from orchestrator.status.shiviz import in_causal_order
 from utils.clocks.history import ORDER_EXECUTOR, HistoryEvent
@@ -18,7 +18,7 @@ _TEXTS: Final = {
 }
 
 
-def trace_response(history: OrderHistory) -> dict[str, Any]:
+def trace_response(history: CollectedHistory) -> dict[str, Any]:
     record, decided = history.record, history.decided
     decision = decided and {"commit": DECISIONS[decided.name] == "committed", "attempt": _number(attempt_of(decided))}
     return {
@@ -39,7 +39,7 @@ def trace_response(history: OrderHistory) -> dict[str, Any]:
     }
 
 
-def clock_response(history: OrderHistory) -> dict[str, Any]:
+def clock_response(history: CollectedHistory) -> dict[str, Any]:
     # After renumbering, the n-th event of a host has the count n, which leads back to the clock that was stored.
     stored: dict[str, dict[int, VectorClock]] = {}
     for event in history.events:
@@ -70,12 +70,12 @@ def _number(attempt: AttemptKey) -> dict[str, int]:
     return {"epoch": epoch, "number": number}
 
 
-def _attempts(history: OrderHistory) -> list[AttemptKey]:
+def _attempts(history: CollectedHistory) -> list[AttemptKey]:
     known = {attempt_of(event) for event in history.events if event.number}
     return sorted(known | ({history.under_way} if history.under_way else set()))
 
 
-def _attempt(history: OrderHistory, attempt: AttemptKey) -> dict[str, Any]:
+def _attempt(history: CollectedHistory, attempt: AttemptKey) -> dict[str, Any]:
     events = [event for event in history.events if attempt_of(event) == attempt]
     if history.decided is not None and attempt == attempt_of(history.decided):
         state = DECISIONS[history.decided.name]
@@ -88,7 +88,7 @@ def _attempt(history: OrderHistory, attempt: AttemptKey) -> dict[str, Any]:
     }
 
 
-def _pending(history: OrderHistory) -> list[str]:
+def _pending(history: CollectedHistory) -> list[str]:
     """Returns the steps that remain for the order, based on the services that responded."""
     if history.record.state is not OrderState.PENDING:
         refund = history.record.refund
@@ -105,7 +105,7 @@ def _pending(history: OrderHistory) -> list[str]:
     return [*pending, "the queue records the result"]
 
 
-def _unrecorded(history: OrderHistory) -> list[str]:
+def _unrecorded(history: CollectedHistory) -> list[str]:
     """Describes the gaps in the history: events that must have happened, although no service has a record of them."""
     unrecorded: list[str] = []
     begun = {attempt_of(event) for event in history.events if event.host == ORDER_EXECUTOR}

@@ -14,7 +14,7 @@ from orchestrator.clients.history import HistoryClient
 from orchestrator.history_responses import clock_response, event_text, trace_response
 from orchestrator.identity import Client
 from orchestrator.model import problems
-from orchestrator.model.history import OrderHistory
+from orchestrator.model.history import CollectedHistory
 from orchestrator.model.readiness import Component
 from orchestrator.shop import responses
 from orchestrator.shop.billing import Billing
@@ -287,7 +287,7 @@ class Routes:
         """The page shows the address, so its path is only for a client that has placed the order or knows its key."""
         return {"orderPath": self.links.page_path(record.order_id)} if self.links and record.order else {}
 
-    def _history(self, order_id: str) -> OrderHistory:
+    def _history(self, order_id: str) -> CollectedHistory:
         if not ORDER_ID.fullmatch(order_id):
             raise problems.OrderNotFound("This is not a valid order id.")
         g.order_id = order_id

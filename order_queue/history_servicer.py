@@ -1,14 +1,14 @@
 """The queue's StoryService: returns an order's event history, and the executor that has claimed the order."""
 
 from order_queue.replica import known
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from utils.pb import story_pb2 as pb, story_pb2_grpc
 from utils.rpc.convert import history_to_proto, order_id_from_proto
 from utils.rpc.dispatch import CallContext
 
 
 class HistoryServicer(story_pb2_grpc.StoryServiceServicer):
-    def __init__(self, replica: Replica) -> None:
+    def __init__(self, replica: ShopReplica) -> None:
         self._replica = replica
 
     async def GetStory(self, request: pb.GetStoryRequest, context: CallContext) -> pb.GetStoryResponse:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from order_queue.node_state import NodeState
+from order_queue.node_state import QueueNodeState
 from shop_rules.record.order_record import OrderRecord
 from utils.domain.order_result import OrderResult, OrderState
 from utils.observe import recording
@@ -20,7 +20,7 @@ def record_for_lab(record: OrderRecord) -> None:
         recording.happened("completed", **names, approved=record.state is OrderState.APPROVED)
 
 
-def record_results_for_lab(machine: NodeState, results: Iterable[OrderResult]) -> None:
+def record_results_for_lab(machine: QueueNodeState, results: Iterable[OrderResult]) -> None:
     if not recording.is_on():
         return
     for result in results:
@@ -28,7 +28,7 @@ def record_results_for_lab(machine: NodeState, results: Iterable[OrderResult]) -
             record_for_lab(record)
 
 
-def completed_for_lab(machine: NodeState, orders_max: int) -> list[pb.CompletedOrder]:
+def completed_for_lab(machine: QueueNodeState, orders_max: int) -> list[pb.CompletedOrder]:
     # An id gives access to its order, so the lab gets none once the shop has gone live.
     if machine.test_below:
         return []

@@ -2,7 +2,7 @@
 
 A servicer's command passes these parts in turn:
 
-    Replica          encodes it, and turns Raft's errors into RPC errors
+    ShopReplica      encodes it, and turns Raft's errors into RPC errors
     UpgradeGate      raises an old shop to the floor level, and refuses a command whose format is not active yet
     GatedNode        refuses everything while a store is known to have lost data
     consensus        replicates it, and then applies it on every node:
@@ -36,7 +36,7 @@ from order_queue.shop.records.archive_store import ArchiveStore
 from order_queue.shop.records.record_store import RecordStore
 from order_queue.shop.records.recorder import OrderRecorder
 from order_queue.shop.records.totals import CountingMachine
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from order_queue.shop.snapshot_format import SNAPSHOT
 from order_queue.shop.texts import TextCipher
 from order_queue.upgrade_gate import UpgradeGate, activate
@@ -114,7 +114,7 @@ class QueueNode(Service):
         self._server.report_problem(texts.problem)
         self._server.report_keys(texts.fingerprints)
         add_servicers(self._server, self._node, MemberServicer(self.consensus, texts.fingerprints))
-        replica = Replica(
+        replica = ShopReplica(
             self._node,
             self.machine,
             self.claims,

@@ -14,7 +14,7 @@ class UnpaidOrders(Protocol):
     def exceeds_own_limit(self, order: QueuedOrder, limits: UnpaidLimits) -> bool: ...
 
 
-class NodeState(Protocol):
+class QueueNodeState(Protocol):
     """The pending orders in `queue`, and the completed ones. shop/machine.py implements and documents it."""
 
     queue: QueueCore

@@ -7,7 +7,7 @@
   the executor that took it (claims.py).
 - When too many orders are pending, new orders are refused. Results are always accepted.
 
-Everything that happens to an order after its completion is behind the `Shop` interface.
+Everything that happens to an order after its completion is behind the `CompletedOrders` interface.
 """
 
 from collections.abc import Collection, Iterable
@@ -37,7 +37,7 @@ from utils.clocks.vector_clock import VectorClock
 from utils.domain.order_result import OrderResult, OrderState
 
 
-class Shop(Protocol):
+class CompletedOrders(Protocol):
     """Keeps the completed orders. It is part of the replicated state, so it must be deterministic too."""
 
     def completed_record(self, order_id: str) -> OrderRecord | None:
@@ -62,7 +62,7 @@ class Shop(Protocol):
 class QueueCore:
     """The pending orders. Parameters named `excluding` are sets of order ids."""
 
-    def __init__(self, shop: Shop, *, ageing: int = 0) -> None:
+    def __init__(self, shop: CompletedOrders, *, ageing: int = 0) -> None:
         self._shop = shop
         self._heap = OrderHeap(ageing=ageing)
         self._pending: dict[str, OrderRecord] = {}

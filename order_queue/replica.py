@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Any, Generic, TypeVar
 
 from order_queue.claims import Claims
-from order_queue.node_state import NodeState
+from order_queue.node_state import QueueNodeState
 from order_queue.queue_commands import Bounds, Full
 from order_queue.wakeups import Wakeups, loop_time
 from shop_rules.record.order_record import OrderRecord
@@ -34,7 +34,9 @@ class QueueReplica(ABC, Generic[_Command_contra]):
     orders are stored, so it implements the abstract methods.
     """
 
-    def __init__(self, node: Consensus, machine: NodeState, claims: Claims, wakeups: Wakeups, bounds: Bounds) -> None:
+    def __init__(
+        self, node: Consensus, machine: QueueNodeState, claims: Claims, wakeups: Wakeups, bounds: Bounds
+    ) -> None:
         self.node = node
         self.machine = machine
         self.claims = claims

@@ -37,7 +37,7 @@ with no_garbage_collection():
     from utils.two_phase_commit.participant import Record
 
 
-class Payment(Service):
+class PaymentServer(Service):
     """The providers, and either a node of a cluster or a single participant."""
 
     def __init__(self, config: PaymentConfig | PaymentNodeConfig) -> None:
@@ -64,7 +64,7 @@ class Payment(Service):
 async def main(stopping: asyncio.Event) -> None:
     config = read_config()
     configure_logging("payment", config.node_id)
-    await Payment(config).run(stopping)
+    await PaymentServer(config).run(stopping)
 
 
 async def _start_alone(config: PaymentConfig, server: RpcServer, stack: contextlib.AsyncExitStack) -> None:

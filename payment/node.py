@@ -18,7 +18,7 @@ from utils.pb.servicers import add_servicers
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
 from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
-from utils.two_phase_commit.io.replica import Replica
+from utils.two_phase_commit.io.replica import ParticipantReplica
 
 
 async def start_node(config: PaymentNodeConfig, server: RpcServer, stack: contextlib.AsyncExitStack) -> None:
@@ -37,7 +37,7 @@ async def start_node(config: PaymentNodeConfig, server: RpcServer, stack: contex
         server, peers=config.peers, callees=config.order_executor, leader_address=lambda: node.status.leader_address
     )
     stack.push_async_callback(links.close)
-    replica = Replica(
+    replica = ParticipantReplica(
         node,
         server,
         participant,

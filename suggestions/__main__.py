@@ -44,7 +44,7 @@ with no_garbage_collection():
 SEMANTIC_SEARCH = "semantic-search"
 
 
-class Suggestions(Service):
+class SuggestionsServer(Service):
     """The stores, the gRPC server, and the tasks that keep the stores current."""
 
     def __init__(self, config: SuggestionsConfig) -> None:
@@ -127,7 +127,7 @@ class Suggestions(Service):
 async def main(stopping: asyncio.Event) -> None:
     config = from_environment(SuggestionsConfig)
     configure_logging("suggestions", config.node_id)
-    await Suggestions(config).run(stopping)
+    await SuggestionsServer(config).run(stopping)
 
 
 if __name__ == "__main__":

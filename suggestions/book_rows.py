@@ -12,7 +12,7 @@ from utils.domain import spelling
 _INDEXED_LENGTH_MAX: Final = 200
 
 
-class BookRow(msgspec.Struct, frozen=True):
+class BookColumns(msgspec.Struct, frozen=True):
     """The columns of the table `books`, except for the derived column `words`."""
 
     book_id: str
@@ -28,9 +28,9 @@ class BookRow(msgspec.Struct, frozen=True):
     plain_title: str
 
 
-def row_of(book: CatalogueBook) -> BookRow:
+def row_of(book: CatalogueBook) -> BookColumns:
     """Drops any data that PostgreSQL would reject, because one invalid book would make the whole batch fail."""
-    return BookRow(
+    return BookColumns(
         book.book_id,
         _storable(book.key),
         _storable(book.title),
@@ -54,7 +54,7 @@ def plain_title(title: str) -> str:
     return spelling.key(title)[:_INDEXED_LENGTH_MAX]
 
 
-def text_of(book: CatalogueBook | BookRow) -> str:
+def text_of(book: CatalogueBook | BookColumns) -> str:
     return f"{book.title} by {book.author}. {', '.join(book.subjects)}. {book.description}"
 
 

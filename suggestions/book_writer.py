@@ -9,7 +9,7 @@ import psycopg
 from pgvector import Vector
 
 from shop_rules.catalogue import CatalogueBook
-from suggestions.book_rows import BookRow, digest_of, row_of, text_of
+from suggestions.book_rows import BookColumns, digest_of, row_of, text_of
 from suggestions.encoder import ENGLISH, Model
 from suggestions.postgres import Postgres, TableMissingError, execute_with_vectors
 from utils.domain.spelling import without_accents
@@ -32,7 +32,7 @@ _SESSION: Final = (
 # A restored backup may have the same epoch but fewer books. So may a promoted standby. To detect both, the value also
 # includes the server's start time and the table's OID.
 _EPOCH: Final = "SELECT concat_ws(' ', epoch, pg_postmaster_start_time(), 'books'::regclass::oid) FROM books_epoch"
-# Selects the columns of BookRow, followed by the digest of the text from which the vector was computed.
+# Selects the fields of BookColumns, followed by the digest of the text from which the vector was computed.
 _STORED: Final = """
     SELECT book_id, key, title, author, year, subjects, description, also_called, isbn, plain_sku, plain_title, (
         SELECT text_sha256 FROM book_embeddings WHERE book_id = books.book_id AND model = %(model)s
@@ -167,16 +167,16 @@ class BookWriter(Postgres):
             lambda connection: execute_with_vectors(connection, _UPSERT_VECTORS, parameters), WRITE_TIMEOUT_S
         )
 
-    async def _stored(self, book_ids: list[str]) -> dict[str, tuple[BookRow, bytes | None]]:
+    async def _stored(self, book_ids: list[str]) -> dict[str, tuple[BookColumns, bytes | None]]:
         rows = await self.fetch(_STORED, {"model": self._model, "book_ids": book_ids}, WRITE_TIMEOUT_S)
-        return {row[0]: (BookRow(*row[:-1]), row[-1]) for row in rows}
+        return {row[0]: (BookColumns(*row[:-1]), row[-1]) for row in rows}
 
     async def _execute(self, statement: str, parameters: dict[str, Any]) -> int:
         cursor = await self.run(lambda connection: connection.execute(statement, parameters), WRITE_TIMEOUT_S)
         return cursor.rowcount
 
 
-def _with_words(row: BookRow) -> dict[str, Any]:
+def _with_words(row: BookColumns) -> dict[str, Any]:
     return {
         **msgspec.structs.asdict(row),
         "title_words": without_accents(" ".join((row.title, *row.also_called))),

@@ -11,7 +11,7 @@ from shop_rules.catalogue.audience import is_for_children
 from shop_rules.catalogue.volumes import plain
 from suggestions.listings import Candidate, Listing, are_samples
 from suggestions.people import have_same_author, people_of
-from suggestions.sales import Sales
+from suggestions.sales import WorkSales
 from suggestions.series import Place, later_volumes, places_in_series
 from suggestions.works import Works
 
@@ -28,7 +28,7 @@ LATER_VOLUME_PENALTY: Final = 0.3
 BOOKS_BY_AUTHOR_MAX: Final = 3
 
 
-class Reason(StrEnum):
+class SuggestionReason(StrEnum):
     """Why a book is suggested, from the strongest reason to the weakest."""
 
     NEXT_IN_SERIES = "next_in_series"
@@ -41,9 +41,9 @@ def ranked(
     candidates: Collection[Candidate],
     basket: Collection[Listing],
     bought: Collection[Listing],
-    sales: Sales,
+    sales: WorkSales,
     is_broad: Callable[[str], bool],
-) -> dict[Listing, Reason]:
+) -> dict[Listing, SuggestionReason]:
     """Returns the candidates for which there is a reason, best first. Sales affect only their order.
 
     If the basket has a book for children, only such books and the basket's series remain.
@@ -81,9 +81,12 @@ def ranked(
         group.append((score, book))
 
     in_series.sort(key=lambda pair: pair[0])
-    reasons = {book: Reason.NEXT_IN_SERIES if place.is_next else Reason.SAME_SERIES for place, book in in_series}
-    reasons |= dict.fromkeys(_best_first(by_author), Reason.SAME_AUTHOR)
-    return reasons | dict.fromkeys(_best_first(similar), Reason.SIMILAR)
+    reasons = {
+        book: SuggestionReason.NEXT_IN_SERIES if place.is_next else SuggestionReason.SAME_SERIES
+        for place, book in in_series
+    }
+    reasons |= dict.fromkeys(_best_first(by_author), SuggestionReason.SAME_AUTHOR)
+    return reasons | dict.fromkeys(_best_first(similar), SuggestionReason.SIMILAR)
 
 
 def arranged(

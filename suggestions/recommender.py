@@ -30,8 +30,8 @@ from suggestions.cache import ReadThroughCache
 from suggestions.chooser import Chooser
 from suggestions.listings import Candidate, Listing, Listings, are_samples
 from suggestions.postgres import StoreUnavailableError
-from suggestions.ranking import Reason, arranged, ranked
-from suggestions.sales import Sales
+from suggestions.ranking import SuggestionReason, arranged, ranked
+from suggestions.sales import WorkSales
 from utils.domain.order import Book
 from utils.generative_ai.config import AI_SHARE
 from utils.generative_ai.errors import GenerativeAiError
@@ -75,7 +75,7 @@ class Suggestions:
     books: tuple[Book, ...]
     source: Source
     # Why each book is suggested. Only `recommend` gives reasons, because an order does not store them.
-    reasons: tuple[Reason, ...] = field(default=(), compare=False)
+    reasons: tuple[SuggestionReason, ...] = field(default=(), compare=False)
 
     @classmethod
     def of(cls, listings: Sequence[Listing], source: Source) -> "Suggestions":
@@ -98,7 +98,7 @@ class Taste:
 class _Near:
     """The ranked candidates of a query by vector. `is_complete` means that a larger query would find no more."""
 
-    books: Mapping[Listing, Reason]
+    books: Mapping[Listing, SuggestionReason]
     is_complete: bool
     has_vectors: bool
 
@@ -116,7 +116,7 @@ class Recommender:
         listings: Listings,
         sold_out: Callable[[], Container[str]],
         chooser: Chooser | None = None,
-        sales: Callable[[], Sales] = Sales,
+        sales: Callable[[], WorkSales] = WorkSales,
     ) -> None:
         self._store = store
         self._listings = listings
@@ -206,17 +206,19 @@ class Recommender:
         except (StoreUnavailableError, TimeoutError):
             return frozenset()
 
-    async def _candidates(self, taste: Taste, limit: int, deadline: float) -> tuple[dict[Listing, Reason], Source]:
+    async def _candidates(
+        self, taste: Taste, limit: int, deadline: float
+    ) -> tuple[dict[Listing, SuggestionReason], Source]:
         keys = taste.keys
         owned = self._listings.of(keys)
         has_placeholder = any(listing.book in placeholders() for listing in self._listings.of(taste.basket))
         hidden = frozenset() if has_placeholder else placeholders()
 
-        def best_of(found: Mapping[Listing, Reason]) -> dict[Listing, Reason]:
+        def best_of(found: Mapping[Listing, SuggestionReason]) -> dict[Listing, SuggestionReason]:
             eligible = (listing for listing in found if listing.key not in keys and listing.book not in hidden)
             return {listing: found[listing] for listing in arranged(eligible, owned, self._sold_out(), limit)}
 
-        books: dict[Listing, Reason] = {}
+        books: dict[Listing, SuggestionReason] = {}
         for cache in self._near.values():
             try:
                 near = await cache.get(taste, deadline=deadline)
@@ -237,7 +239,7 @@ class Recommender:
                 break
         return books, "static"
 
-    def _ranked(self, taste: Taste, similar: Sequence[Candidate]) -> dict[Listing, Reason]:
+    def _ranked(self, taste: Taste, similar: Sequence[Candidate]) -> dict[Listing, SuggestionReason]:
         """Ranks the similar books together with the other books by the same authors."""
         basket = self._listings.of(sorted(taste.basket))
         bought = self._listings.of(sorted(taste.bought))
@@ -259,7 +261,7 @@ class Recommender:
             similar = [candidate for candidate in similar if candidate.similarity >= least]
         books = self._ranked(taste, similar) if similar else {}
         # If most of the nearest books are unrelated, more distant ones will be too. Sample books need no relation.
-        related = sum(reason is Reason.SIMILAR for reason in books.values())
+        related = sum(reason is SuggestionReason.SIMILAR for reason in books.values())
         is_exhausted = related < count // 2 and not are_samples(self._listings.of(taste.basket))
         is_complete = len(similar) < count or is_exhausted
         return _Near(dict(islice(books.items(), 2 * count)), is_complete, has_vectors=bool(similar))

@@ -32,7 +32,7 @@ BEST_SELLERS: Final = 40
 _POPULAR_ORDERS_MIN: Final = 10
 
 
-class Sales:
+class WorkSales:
     """The orders of each work, summed over its editions."""
 
     def __init__(self, orders: Mapping[Listing, int] = {}) -> None:
@@ -59,10 +59,10 @@ class SalesWatcher:
         self._is_live = is_live
         self._store = store
         self._listings = listings
-        self._sales = Sales()
+        self._sales = WorkSales()
         self._reads = 0
 
-    def sales(self) -> Sales:
+    def sales(self) -> WorkSales:
         self._reads += 1
         return self._sales
 
@@ -92,4 +92,4 @@ class SalesWatcher:
     async def refresh(self) -> None:
         """Raises StoreUnavailableError, and the previous counts then stay."""
         orders = await self._store.orders_by_book(is_live=self._is_live(), timeout_s=QUERY_TIMEOUT_S)
-        self._sales = Sales({book: orders[book.key] for book in self._listings.of(orders)})
+        self._sales = WorkSales({book: orders[book.key] for book in self._listings.of(orders)})

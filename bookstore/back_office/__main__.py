@@ -49,12 +49,12 @@ def _watch(config: BackOfficeConfig, shared: "DatabaseStore | None") -> None:
 
     if is_off(config.smtp_url):
         return
-    from bookstore.back_office.alerts.memory import Memory  # noqa: PLC0415
-    from bookstore.back_office.alerts.watcher import Watcher  # noqa: PLC0415
+    from bookstore.back_office.alerts.memory import AlertMemory  # noqa: PLC0415
+    from bookstore.back_office.alerts.watcher import AlertWatcher  # noqa: PLC0415
     from bookstore.back_office.app import connect  # noqa: PLC0415
 
     try:
-        watcher = Watcher(config, connect(config), Memory(config.directory, shared))
+        watcher = AlertWatcher(config, connect(config), AlertMemory(config.directory, shared))
     except ConfigError as error:
         # The orchestrator cannot start either, and the owner needs the pages to see that.
         log.error("alarm: faults cannot be reported by email", why=str(error))  # noqa: TRY400

@@ -14,7 +14,7 @@ from typing import Final
 
 import msgspec
 
-from bookstore.back_office.rings import Record, Ring, Rings
+from bookstore.back_office.rings import Ring, RingRecord, Rings
 from bookstore.back_office.store import LINK_LIFETIME_S, SESSION_LIFETIME_S, Activity, token_hash
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import UnavailableError
@@ -72,7 +72,7 @@ class DatabaseStore:
 
     def set_password(self, link: str, password_hash: str) -> bool:
         """Raises ShopError while the database is unavailable."""
-        record = Record(secrets.token_hex(16), self._now_ms(), (password_hash,))
+        record = RingRecord(secrets.token_hex(16), self._now_ms(), (password_hash,))
         return self.rings.commit(_PASSWORD, record, lambda: self._valid(_LINK, link, LINK_LIFETIME_S) is not None)
 
     def start_session(self, name: str, password_hash: str | None = None) -> str:
@@ -117,22 +117,22 @@ class DatabaseStore:
         if len(msgspec.json.encode(text)) > _ALERTS_BYTES_MAX:
             log.warning("there are too many faults to store in the database, so an email may be repeated")
             return
-        self.rings.add(_ALERTS, Record(secrets.token_hex(8), self._now_ms(), (text,)))
+        self.rings.add(_ALERTS, RingRecord(secrets.token_hex(8), self._now_ms(), (text,)))
 
     def _copied_hash(self) -> str:
         return next((record.texts[0] for record in self.rings.records(_PASSWORD)), "")
 
-    def _valid(self, ring: Ring, token: str, lifetime_s: int) -> Record | None:
+    def _valid(self, ring: Ring, token: str, lifetime_s: int) -> RingRecord | None:
         record = self.rings.find(ring, token_hash(token))
         if record is None or record.at_ms + lifetime_s * 1000 <= self._now_ms():
             return None
         # Each hash has a random salt, so it identifies one setting of the password.
         return record if record.texts[0] == token_hash(self._copied_hash()) else None
 
-    def _record(self, name: str, *texts: str) -> Record:
+    def _record(self, name: str, *texts: str) -> RingRecord:
         # A file's name can have lone surrogates, which JSON cannot encode.
         storable = tuple(text[:_TEXT_LENGTH_MAX].encode(errors="replace").decode() for text in texts)
-        return Record(name, self._now_ms(), storable)
+        return RingRecord(name, self._now_ms(), storable)
 
     def _now_ms(self) -> int:
         return int(self._clock() * 1000)

@@ -52,7 +52,7 @@ class Ring(NamedTuple):
     size: int
 
 
-class Record(msgspec.Struct, frozen=True, gc=False):
+class RingRecord(msgspec.Struct, frozen=True, gc=False):
     # Unique in its ring.
     name: str
     at_ms: int
@@ -85,8 +85,8 @@ class Rings:
         self._lock = threading.Lock()
         # The head that belongs to the copy, or None until the first load.
         self._head: _Head | None = None
-        self._stored: dict[Ring, dict[str, Record]] = {ring: {} for ring in rings}
-        self._waiting: dict[Ring, dict[str, Record]] = {ring: {} for ring in rings}
+        self._stored: dict[Ring, dict[str, RingRecord]] = {ring: {} for ring in rings}
+        self._waiting: dict[Ring, dict[str, RingRecord]] = {ring: {} for ring in rings}
         self._unreadable: set[Ring] = set()
 
     def follow(self) -> NoReturn:
@@ -111,11 +111,11 @@ class Rings:
         if self._head is None:
             raise UnavailableError(_NOT_LOADED)
 
-    def find(self, ring: Ring, name: str) -> Record | None:
+    def find(self, ring: Ring, name: str) -> RingRecord | None:
         with self._lock:
             return self._stored[ring].get(name) or self._waiting[ring].get(name)
 
-    def records(self, ring: Ring) -> list[Record]:
+    def records(self, ring: Ring) -> list[RingRecord]:
         """Returns the records, oldest first. The ids of those that wait for the database are provisional."""
         with self._lock:
             return [*self._stored[ring].values(), *self._numbered(ring, self._waiting[ring].values())][-ring.size :]
@@ -125,7 +125,7 @@ class Rings:
         with self._lock:
             return ring in self._unreadable and not self._stored[ring]
 
-    def add(self, ring: Ring, record: Record) -> None:
+    def add(self, ring: Ring, record: RingRecord) -> None:
         """Adds a record unless its name is in the ring. During an outage, only this instance has it."""
         with self._lock:
             waiting = self._waiting[ring]
@@ -134,7 +134,7 @@ class Rings:
                 del waiting[next(iter(waiting))]
         self._try_sync()
 
-    def commit(self, ring: Ring, record: Record, condition: Callable[[], bool] = lambda: True) -> bool:
+    def commit(self, ring: Ring, record: RingRecord, condition: Callable[[], bool] = lambda: True) -> bool:
         """Atomically checks `condition` on the current records and adds one. Raises ShopError during an outage."""
         with self._syncing, self._noting_outage():
             self._write(lambda: (ring, [record]) if not self.find(ring, record.name) and condition() else None)
@@ -161,7 +161,7 @@ class Rings:
             log.info("the database is available for logins again")
         self._is_down = False
 
-    def _write(self, next_batch: Callable[[], tuple[Ring, list[Record]] | None]) -> None:
+    def _write(self, next_batch: Callable[[], tuple[Ring, list[RingRecord]] | None]) -> None:
         """Updates the copy, and writes batches until there is none."""
         for _ in range(_CONFLICTS_MAX):
             self._load()
@@ -171,12 +171,12 @@ class Rings:
                 return
         raise UnavailableError("other instances of the back office keep changing its state")
 
-    def _next_batch(self) -> tuple[Ring, list[Record]] | None:
+    def _next_batch(self) -> tuple[Ring, list[RingRecord]] | None:
         with self._lock:
             ring = next((ring for ring in self._rings if self._waiting[ring]), None)
             return (ring, list(islice(self._waiting[ring].values(), _BATCH_MAX))) if ring else None
 
-    def _transact(self, ring: Ring, records: list[Record]) -> None:
+    def _transact(self, ring: Ring, records: list[RingRecord]) -> None:
         assert self._head is not None
         new_head = _Head(value=secrets.token_hex(16), version=self._head.version + 1)
         records = self._numbered(ring, records)
@@ -213,24 +213,26 @@ class Rings:
             return _Head(value="", version=0)
         return _Head(entry.value, entry.version)
 
-    def _open_ring(self, ring: Ring, entries: Iterable[DatabaseEntry]) -> list[Record | None]:
+    def _open_ring(self, ring: Ring, entries: Iterable[DatabaseEntry]) -> list[RingRecord | None]:
         """Decrypts the entries that belong to the ring. None stands for one that cannot be read."""
         return [self._open(entry) for entry in entries if entry.key.startswith(ring.prefix) and entry.value]
 
-    def _keep(self, ring: Ring, records: list[Record]) -> None:
+    def _keep(self, ring: Ring, records: list[RingRecord]) -> None:
         stored = self._stored[ring] = {record.name: record for record in records[-ring.size :]}
         self._waiting[ring] = {name: record for name, record in self._waiting[ring].items() if name not in stored}
 
-    def _numbered(self, ring: Ring, records: Iterable[Record]) -> list[Record]:
+    def _numbered(self, ring: Ring, records: Iterable[RingRecord]) -> list[RingRecord]:
         last_id = next((record.id for record in reversed(self._stored[ring].values())), 0)
         return [msgspec.structs.replace(record, id=number) for number, record in enumerate(records, last_id + 1)]
 
-    def _put(self, ring: Ring, record: Record) -> Operation:
+    def _put(self, ring: Ring, record: RingRecord) -> Operation:
         key = f"{ring.prefix}{record.id % ring.size}"
         return Operation(key, base64.b64encode(self._sealer.seal(msgspec.json.encode(record), key)).decode())
 
-    def _open(self, entry: DatabaseEntry) -> Record | None:
+    def _open(self, entry: DatabaseEntry) -> RingRecord | None:
         try:
-            return msgspec.json.decode(self._sealer.open(base64.b64decode(str(entry.value)), entry.key), type=Record)
+            return msgspec.json.decode(
+                self._sealer.open(base64.b64decode(str(entry.value)), entry.key), type=RingRecord
+            )
         except (CannotOpenError, ValueError):
             return None

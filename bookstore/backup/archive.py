@@ -42,7 +42,7 @@ class Position(msgspec.Struct, frozen=True):
     term: int
 
 
-class Table(msgspec.Struct, frozen=True):
+class ArchivedTable(msgspec.Struct, frozen=True):
     schema_version: int
     columns: tuple[str, ...]
 
@@ -57,14 +57,14 @@ class Manifest(msgspec.Struct, frozen=True, kw_only=True):
     clusters: dict[str, Position]
     # The file name of each participant's journal.
     journals: dict[str, str]
-    tables: dict[str, Table]
+    tables: dict[str, ArchivedTable]
 
 
 class _Version(msgspec.Struct):
     version: int
 
 
-class Writer:
+class ArchiveWriter:
     def __init__(self, tar: tarfile.TarFile) -> None:
         self._tar = tar
         self._name = ""
@@ -143,7 +143,7 @@ class _GzipWriter(io.RawIOBase):
 
 
 @contextlib.contextmanager
-def writing(file: IO[bytes], manifest: Manifest, recipients: Sequence[Any]) -> Iterator[Writer]:
+def writing(file: IO[bytes], manifest: Manifest, recipients: Sequence[Any]) -> Iterator[ArchiveWriter]:
     """Encrypts the archive if there are `recipients`, which are age public keys. Raises OSError."""
     with contextlib.ExitStack() as stack:
         if recipients:
@@ -151,7 +151,7 @@ def writing(file: IO[bytes], manifest: Manifest, recipients: Sequence[Any]) -> I
             file = stack.enter_context(_pipe("wb", lambda plain: _encrypt(plain, encrypted, recipients)))
         compressed = _GzipWriter(file)
         with tarfile.open(fileobj=compressed, mode="w|") as tar:
-            writer = Writer(tar)
+            writer = ArchiveWriter(tar)
             writer.add(_MANIFEST, msgspec.json.encode(manifest))
             yield writer
             writer.finish()

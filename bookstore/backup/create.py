@@ -190,7 +190,7 @@ async def _write(source: Source, connections: Connections, recipients: Sequence[
 
 
 async def _dump_tables(
-    postgres: tables.Connection, described: Mapping[str, archive.Table], writer: archive.Writer
+    postgres: tables.Connection, described: Mapping[str, archive.ArchivedTable], writer: archive.ArchiveWriter
 ) -> None:
     for name, table in described.items():
         await tables.dump(postgres, name, table, functools.partial(writer.add, name))

@@ -28,7 +28,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from bookstore.backup import tables
-from bookstore.backup.archive import Table
+from bookstore.backup.archive import ArchivedTable
 from bookstore.backup.concurrency import concurrently
 from bookstore.backup.downloads import naming, read_pieces, release
 from order_queue.shop.backup.backup_servicer import PAUSE_S_MAX
@@ -46,7 +46,7 @@ class Cut:
 
     captures: dict[str, pb.CaptureStateResponse]
     decisions: bytes
-    tables: dict[str, Table]
+    tables: dict[str, ArchivedTable]
 
 
 async def take_cut(stubs: Mapping[str, BackupServiceStub], postgres: tables.Connection) -> Cut:

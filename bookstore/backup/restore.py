@@ -184,7 +184,9 @@ async def _restore(
     return restored
 
 
-async def _has_exactly(postgres: tables.Connection, name: str, table: archive.Table, pieces: Iterable[bytes]) -> bool:
+async def _has_exactly(
+    postgres: tables.Connection, name: str, table: archive.ArchivedTable, pieces: Iterable[bytes]
+) -> bool:
     """Compares a table with the backup's rows, without changing it."""
 
     async def digest() -> int:

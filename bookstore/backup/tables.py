@@ -12,7 +12,7 @@ from typing import Any, Final, TypeAlias
 import psycopg
 from psycopg.sql import SQL, Identifier, Literal
 
-from bookstore.backup.archive import Table
+from bookstore.backup.archive import ArchivedTable
 from bookstore.shop.errors import InvalidInputError, UnavailableError
 from order_queue.shop.records import record_schema
 from suggestions import cover_store
@@ -75,7 +75,7 @@ async def using(session: Awaitable[postgres.Connection]) -> AsyncIterator[postgr
         raise UnavailableError(f"PostgreSQL: {cause}") from error
 
 
-async def take_snapshot(connection: Connection) -> dict[str, Table]:
+async def take_snapshot(connection: Connection) -> dict[str, ArchivedTable]:
     """Fixes the state that `dump` reads, and describes the tables that exist in it. Ends any earlier snapshot."""
     # Without autocommit, psycopg begins the transaction itself.
     begin = "BEGIN" if connection.autocommit else "SET TRANSACTION"
@@ -87,10 +87,10 @@ async def take_snapshot(connection: Connection) -> dict[str, Table]:
         await cursor.set_result(-1)
         columns = dict(await cursor.fetchall())
         versions = dict(await _rows(connection, _VERSIONS)) if columns else {}
-    return {name: Table(versions.get(name, 0), tuple(columns[name])) for name in _STEPS if name in columns}
+    return {name: ArchivedTable(versions.get(name, 0), tuple(columns[name])) for name in _STEPS if name in columns}
 
 
-async def dump(connection: Connection, name: str, table: Table, write: Callable[[memoryview], None]) -> None:
+async def dump(connection: Connection, name: str, table: ArchivedTable, write: Callable[[memoryview], None]) -> None:
     statement = SQL("COPY {} ({}) TO STDOUT").format(Identifier(name), _listed(table))
     async with asyncio.timeout(_TABLE_TIMEOUT_S) as timeout, connection.cursor().copy(statement) as copy:
         async for row in copy:
@@ -106,7 +106,7 @@ async def create(connection: Connection) -> bool:
         return any([await _rows(connection, SQL("SELECT 1 FROM {} LIMIT 1").format(Identifier(n))) for n in _STEPS])
 
 
-async def load(connection: Connection, name: str, table: Table, pieces: Iterable[bytes]) -> int:
+async def load(connection: Connection, name: str, table: ArchivedTable, pieces: Iterable[bytes]) -> int:
     """Writes the rows that the table lacks or has in an older state, and returns their number. The caller commits.
 
     Rows of an earlier schema fit, because the previous version of the program must work after each migration.
@@ -138,7 +138,7 @@ def _restart(timeout: asyncio.Timeout) -> None:
         timeout.reschedule(due_at)
 
 
-def _on_conflict(name: str, table: Table) -> Any:
+def _on_conflict(name: str, table: ArchivedTable) -> Any:
     # A cover never changes.
     if name != record_schema.COMPONENT:
         return SQL("DO NOTHING")
@@ -146,7 +146,7 @@ def _on_conflict(name: str, table: Table) -> Any:
     return SQL("(order_id) DO UPDATE SET {} WHERE order_records.changed_index < EXCLUDED.changed_index").format(changes)
 
 
-def _listed(table: Table) -> Any:
+def _listed(table: ArchivedTable) -> Any:
     return SQL(", ").join(map(Identifier, table.columns))
 
 

@@ -3,10 +3,10 @@
 from bookstore.book_lists import texts, titles
 from bookstore.book_lists.identifiers import ISBN_PREFIXES, NoIsbnError, read_barcode, read_isbn, read_sku
 from bookstore.book_lists.problems import CellError, RowProblem, TooLongError
-from bookstore.book_lists.records import Entry, Record, column_names, parsed
+from bookstore.book_lists.records import Entry, RowRecord, column_names, parsed
 
 
-def title(record: Record, *, may_shorten: bool) -> str:
+def title(record: RowRecord, *, may_shorten: bool) -> str:
     text = record.first("title", texts.name)
     if text and (volume := record.first("volume", texts.line)):
         column, _ = record.cells["volume"][0]
@@ -16,24 +16,24 @@ def title(record: Record, *, may_shorten: bool) -> str:
     return _limited(record, "title", text, may_shorten=may_shorten)
 
 
-def author(record: Record) -> str:
+def author(record: RowRecord) -> str:
     if "author" not in record.cells and "last_name" in record.cells:
         parts = (record.first(role, texts.line, is_optional=True) or "" for role in ("first_name", "last_name"))
         record.cells["author"] = [(record.cells["last_name"][0][0], " ".join(parts))]
     return _limited(record, "author", ", ".join(dict.fromkeys(filter(None, record.each("author", texts.authors)))))
 
 
-def identifier(record: Record, role: str) -> str:
+def identifier(record: RowRecord, role: str) -> str:
     """Returns the SKU or the book id. The value is never truncated, because it could then match the wrong book."""
     return _limited(record, role, record.first(role, read_sku), may_shorten=False)
 
 
-def optional_text(record: Record, role: str) -> str:
+def optional_text(record: RowRecord, role: str) -> str:
     parse = texts.paragraphs if role == "description" else texts.line
     return _limited(record, role, record.first(role, parse, is_optional=True))
 
 
-def subjects(record: Record) -> tuple[str, ...]:
+def subjects(record: RowRecord) -> tuple[str, ...]:
     found = [subject for each in record.each("subjects", texts.subjects, is_optional=True) for subject in each]
     try:
         return texts.limited_subjects(found)
@@ -42,7 +42,7 @@ def subjects(record: Record) -> tuple[str, ...]:
         return tuple(error.kept)
 
 
-def isbn(record: Record) -> str:
+def isbn(record: RowRecord) -> str:
     """Returns the ISBN from the record's ISBN and barcode columns, which must agree. Falls back to any other EAN."""
     found: dict[str, Entry] = {}
     flaws: list[tuple[Entry, CellError]] = []
@@ -67,7 +67,7 @@ def isbn(record: Record) -> str:
     return numbers[0] if numbers else ""
 
 
-def _limited(record: Record, role: str, text: str | None, *, may_shorten: bool = True) -> str:
+def _limited(record: RowRecord, role: str, text: str | None, *, may_shorten: bool = True) -> str:
     try:
         return texts.limited(text or "", role)
     except TooLongError as error:

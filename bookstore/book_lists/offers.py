@@ -20,7 +20,7 @@ from bookstore.book_lists.headings import has_phrase, is_in_cents, words_of
 from bookstore.book_lists.layouts import DATA, status_of
 from bookstore.book_lists.numbers import DecimalMark, read_number, read_price
 from bookstore.book_lists.problems import CellError
-from bookstore.book_lists.records import Entry, Record
+from bookstore.book_lists.records import Entry, RowRecord
 from bookstore.book_lists.remarks import is_withdrawing
 from bookstore.book_lists.shop_time import shop_today
 from utils.domain.money import format_cents
@@ -71,7 +71,7 @@ class OfferReader:
         self._counts = {column.index: counts_of(column.name) for column in header.columns.get("copies", ())}
         self._today = shop_today()
 
-    def read(self, record: Record) -> Offer:
+    def read(self, record: RowRecord) -> Offer:
         if not record.is_strict:
             _move_stock_word(record)
         statuses = _statuses(record)
@@ -97,14 +97,14 @@ class OfferReader:
             record.remark(withdrawn, "means that the book is not for sale", "The shop will not offer the book")
         return offer
 
-    def _meaning_of_copies(self, record: Record) -> Counts | None:
+    def _meaning_of_copies(self, record: RowRecord) -> Counts | None:
         if "copies" not in record.cells:
             # The total comes from a status such as "sold out", which is about the available copies.
             return Counts.AVAILABLE
         column, _ = record.cells["copies"][0]
         return self._counts.get(column.index)
 
-    def _price_cents(self, record: Record) -> int | None:
+    def _price_cents(self, record: RowRecord) -> int | None:
         role = "sale_price" if "sale_price" in record.cells and self._is_sale_on(record) else "price"
         if role not in record.cells:
             return None
@@ -117,7 +117,7 @@ class OfferReader:
         factor = 1 if column.index in self._in_cents else self._unit
         return record.parse(entry, functools.partial(self._cents, factor=factor))
 
-    def _is_sale_on(self, record: Record) -> bool:
+    def _is_sale_on(self, record: RowRecord) -> bool:
         starts = record.first("sale_starts", _date) or self._today
         ends = record.first("sale_ends", _date) or self._today
         if starts <= self._today <= ends:
@@ -140,7 +140,7 @@ class OfferReader:
             raise CellError(f"is not a price from {lowest} to {self._cents_max // self._unit:,}")
         return cents
 
-    def _copies(self, record: Record, out_of_stock: Entry | None) -> int | None:
+    def _copies(self, record: RowRecord, out_of_stock: Entry | None) -> int | None:
         if self._is_foreign and _is_negative(record.text("copies")):
             record.remark(record.cells["copies"][0], "means that the book was oversold", "The stock is read as 0")
             return 0
@@ -166,7 +166,7 @@ class OfferReader:
         return int(copies)
 
 
-def _move_stock_word(record: Record) -> None:
+def _move_stock_word(record: RowRecord) -> None:
     """Treats a word such as "in stock" in the column of copies as a status. Some lists count only some books."""
     text = record.text("copies")
     if text[:1].isalpha() and status_of(text) in ("in stock", "out of stock"):
@@ -174,7 +174,7 @@ def _move_stock_word(record: Record) -> None:
         record.cells.setdefault("in_stock", []).append(entry)
 
 
-def _reject_conflicting_quantities(record: Record, offer: Offer) -> None:
+def _reject_conflicting_quantities(record: RowRecord, offer: Offer) -> None:
     has_count = offer.copies_on_hand is not None
     if has_count and offer.copies not in (None, offer.copies_exported):
         reason = "is a count, but the row's copies were edited too: change only one of the two cells"
@@ -197,7 +197,7 @@ def _is_for_sale(statuses: dict[str, Entry]) -> bool | None:
     return True if "for sale" in statuses else None
 
 
-def _statuses(record: Record) -> dict[str, Entry]:
+def _statuses(record: RowRecord) -> dict[str, Entry]:
     """Maps each status that the record mentions to the first cell that mentions it."""
     statuses = {NOT_FOR_SALE: record.cells[NOT_FOR_SALE][0]} if NOT_FOR_SALE in record.cells else {}
     for role, flags in _FLAGS.items():

@@ -23,7 +23,7 @@ _GARBLED: Final = re.compile("Ã[¡-º¼-¿‰Ÿœ]|â€")
 Entry = tuple[Column, Cell]
 
 
-class Record:
+class RowRecord:
     """Holds one row's cells and their problems.
 
     A strict record holds text that a person has just typed. In a strict record, even a minor flaw is an error.
@@ -81,7 +81,7 @@ class RecordMaker:
         # Typed text and the shop's own export are taken literally, even a sequence such as "&amp;".
         self._is_literal = is_strict or layout.is_own or "id" in header.columns
 
-    def make(self, number: int, row: Row) -> Record:
+    def make(self, number: int, row: Row) -> RowRecord:
         cells: dict[str, list[Entry]] = {}
         for role, column in self._columns:
             cell = row[column.index] if column.index < len(row) else ""
@@ -91,7 +91,7 @@ class RecordMaker:
                 cell = self._cleaned(role, cell)
             if cell != "" or (cell := self._layout.blanks.get(role, "")):
                 cells.setdefault(role, []).append((column, cell))
-        return Record(number, cells, self._notes, is_strict=self._is_strict)
+        return RowRecord(number, cells, self._notes, is_strict=self._is_strict)
 
     def _decoded(self, role: str, cell: Cell) -> Cell:
         layout = self._layout

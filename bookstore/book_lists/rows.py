@@ -25,7 +25,7 @@ from bookstore.book_lists.onix.questions import ask_about_supply
 from bookstore.book_lists.outline import OutlineColumn, describe
 from bookstore.book_lists.problems import FieldsError, Notes, RowProblem
 from bookstore.book_lists.questions import Question, encoding_question, merged, still_open
-from bookstore.book_lists.records import Record, RecordMaker
+from bookstore.book_lists.records import RecordMaker, RowRecord
 from bookstore.book_lists.remarks import may_withdraw
 from bookstore.book_lists.repeated_rows import Part, added_up
 from bookstore.book_lists.statuses import ask_about_attributes
@@ -224,7 +224,7 @@ def read_fields(fields: Mapping[str, object]) -> BookRow:
     return book
 
 
-def _book(record: Record, header: Header, offers: OfferReader) -> BookRow:
+def _book(record: RowRecord, header: Header, offers: OfferReader) -> BookRow:
     # Marketplaces allow longer titles than this shop does. Shorten those, so that their exports can be imported as is.
     title = attributes.title(record, may_shorten=header.layout.is_foreign)
     offer = msgspec.structs.asdict(offers.read(record))

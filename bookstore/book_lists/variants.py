@@ -9,7 +9,7 @@ from bookstore.book_lists.cells import BrokenCell, Row
 from bookstore.book_lists.columns import Column, Header, texts_of
 from bookstore.book_lists.headings import meaning_of
 from bookstore.book_lists.layouts import TITLE_PARTS, is_listed
-from bookstore.book_lists.records import Entry, Record, RecordMaker
+from bookstore.book_lists.records import Entry, RecordMaker, RowRecord
 from shop_rules.catalogue.attributes import TEXT_FIELDS
 
 # A variant inherits its product's value for each of these roles, unless the variant has its own value.
@@ -36,7 +36,7 @@ class Variants:
         self._roles = set(_FROM_OPTIONS) - {*settled, *(("barcode",) if "isbn" in settled else ())}
         self.sources: dict[str, dict[str, None]] = {}
 
-    def records(self, rows: Sequence[tuple[int, Row]]) -> Iterator[Record]:
+    def records(self, rows: Sequence[tuple[int, Row]]) -> Iterator[RowRecord]:
         products: dict[str, tuple[int, Row]] = {}
         for number, row in rows:
             for column, prefix in self._keys.items():
@@ -59,14 +59,14 @@ class Variants:
             else:
                 yield record
 
-    def _apply_values(self, record: Record, row: Row, product: Row) -> None:
+    def _apply_values(self, record: RowRecord, row: Row, product: Row) -> None:
         """Adds each value's meaning as a role. A variant with an empty cell has the value of its product."""
         for column, meanings in self._values.items():
             own, inherited = map(texts.shown, texts_of(column, (row, product)))
             if meaning := meanings.get(own or inherited):
                 record.cells.setdefault(meaning, []).append((column, own or inherited or "(empty)"))
 
-    def _inherit(self, variant: Record, product: Record) -> None:
+    def _inherit(self, variant: RowRecord, product: RowRecord) -> None:
         # Inherit options only from a true parent row. In Shopify, a product's first row is just another variant.
         if product.text("kind") == "parent":
             self._apply_options(product, None)
@@ -81,7 +81,7 @@ class Variants:
             reason = "means that the variations share one stock: give each variation its own number of copies"
             variant.cells["copies"] = [(variant.cells["copies"][0][0], BrokenCell("parent", reason))]
 
-    def _apply_options(self, record: Record, product: Record | None) -> None:
+    def _apply_options(self, record: RowRecord, product: RowRecord | None) -> None:
         """Copies the value of each option into the role with the same name, such as "Author".
 
         If the record is a variant, its remaining options are combined into its format.

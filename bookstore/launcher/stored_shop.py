@@ -29,11 +29,11 @@ from shop_rules.settings.schema import ShopSettings
 from utils.cluster.topology import CLUSTER_NODES_MAX, nodes_of
 from utils.config import ConfigError, from_environment
 from utils.db_client.keys import IDENTITY_KEY
-from utils.domain.shop_identity import Identity
+from utils.domain.shop_identity import ShopIdentity
 from utils.etcd.client import EtcdClient
 from utils.etcd.config import EtcdAccess
 from utils.etcd.layout import Layout
-from utils.etcd.replica import Replica
+from utils.etcd.replica import EtcdReplica
 from utils.identity.permissions import DB_NODE, ORDER_QUEUE
 from utils.raft.core.messages import EntryKind
 from utils.raft.io.snapshots import SnapshotSchedule
@@ -65,9 +65,9 @@ async def is_below_floor(data_directory: Path) -> bool:
 async def _database_has_been_live(data_directory: Path) -> bool:
     values = await _database_values(data_directory)
     try:
-        identity = msgspec.json.decode(str(values.get(IDENTITY_KEY, "")), type=Identity)
+        identity = msgspec.json.decode(str(values.get(IDENTITY_KEY, "")), type=ShopIdentity)
     except msgspec.DecodeError:
-        identity = Identity()
+        identity = ShopIdentity()
     return identity.test_below > 0 or _settings_in(values).is_live
 
 
@@ -107,7 +107,7 @@ async def _replay_etcd(data_directory: Path, cluster: str, machine: StateMachine
     layout = Layout(cluster, etcd_keys.namespace(data_directory))
     client = EtcdClient(etcd_keys.remembered_endpoints(data_directory), from_environment(EtcdAccess).etcd_credentials)
     try:
-        replica = Replica(client, layout, machine, SnapshotSchedule(entries=0, log_bytes=0))
+        replica = EtcdReplica(client, layout, machine, SnapshotSchedule(entries=0, log_bytes=0))
         view = await replica.look()
         while replica.last_applied < view.head:
             await replica.look()

@@ -20,8 +20,8 @@ from shop_rules.settings.schema import ShopSettings
 from utils.db_client import keys
 from utils.db_client.client import DatabaseEntry, Operation
 from utils.domain.money import CURRENCY_CODE
-from utils.domain.movements import Cause, MovementKind
-from utils.domain.shop_identity import Identity
+from utils.domain.movements import MovementCause, MovementKind
+from utils.domain.shop_identity import ShopIdentity
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unimplemented
 from utils.storage.formats import FormatTooNewError
 
@@ -158,7 +158,7 @@ def read_stored_settings(shop: Shop, *, may_be_damaged: bool = False) -> StoredS
     except ValueError as error:
         if not may_be_damaged:
             raise RefusedError(f"{error}. Import the settings again") from error
-        identity, _ = read_json(shop, keys.IDENTITY_KEY, Identity)
+        identity, _ = read_json(shop, keys.IDENTITY_KEY, ShopIdentity)
         defaults = stored_settings.with_flags(ShopSettings(stays_live=identity.is_live), values)
         return StoredSettings(defaults, version, tuple(entries), is_damaged=True)
     current = StoredSettings(settings, version, tuple(entries))
@@ -235,8 +235,8 @@ def batches(changes: Iterable[BookChange]) -> Iterator[list[BookChange]]:
         yield batch
 
 
-def cause_of(kind: MovementKind, operator: str) -> Cause:
-    return Cause(kind, time.time_ns() // 1_000_000, operator[:_AUTHOR_LENGTH_MAX])
+def cause_of(kind: MovementKind, operator: str) -> MovementCause:
+    return MovementCause(kind, time.time_ns() // 1_000_000, operator[:_AUTHOR_LENGTH_MAX])
 
 
 class Writer:
@@ -280,7 +280,7 @@ class Writer:
 
 
 def transact(
-    shop: Shop, operations: Sequence[Operation], books: Iterable[ShopBook], cause: Cause | None = None
+    shop: Shop, operations: Sequence[Operation], books: Iterable[ShopBook], cause: MovementCause | None = None
 ) -> None:
     """Applies the operations atomically. `books` supplies the titles for error messages about stock."""
 

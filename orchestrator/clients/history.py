@@ -6,7 +6,7 @@ from typing import Final
 
 import msgspec
 
-from orchestrator.model.history import Claim, OrderHistory
+from orchestrator.model.history import Claim, CollectedHistory
 from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
 from shop_rules.convert import order_record_from_proto
 from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE
@@ -39,11 +39,11 @@ class HistoryClient:
         }
         self._queue = self._others.pop(ORDER_QUEUE)
 
-    def history(self, order_id: str) -> OrderHistory:
+    def history(self, order_id: str) -> CollectedHistory:
         """Raises OrderNotFound and ComponentUnavailable."""
         return self._runtime.run(self._history(order_id))
 
-    async def _history(self, order_id: str) -> OrderHistory:
+    async def _history(self, order_id: str) -> CollectedHistory:
         # Query the queue first. Any event that happened before one of the queue's events is then already recorded by
         # the time the other services are queried.
         response = await self._query(self._queue, order_id)
@@ -52,7 +52,7 @@ class HistoryClient:
         if isinstance(response, ServiceError):
             raise ComponentUnavailable("The order's status is temporarily unavailable. Please try again.") from response
         claim = Claim(response.claimed_by, response.claimed_in_epoch) if response.claimed_by else None
-        history = OrderHistory(order_record_from_proto(response.record), history_from_proto(response.events), claim)
+        history = CollectedHistory(order_record_from_proto(response.record), history_from_proto(response.events), claim)
         if history.record.state is not OrderState.PENDING:
             return history
         responses = await asyncio.gather(*(self._query(channel, order_id) for channel in self._others.values()))
@@ -69,7 +69,9 @@ class HistoryClient:
             return error
 
 
-def _merged(history: OrderHistory, responses: dict[str, story_pb2.GetStoryResponse | ServiceError]) -> OrderHistory:
+def _merged(
+    history: CollectedHistory, responses: dict[str, story_pb2.GetStoryResponse | ServiceError]
+) -> CollectedHistory:
     missing = {part: response.message for part, response in responses.items() if isinstance(response, ServiceError)}
     received = {part: response for part, response in responses.items() if not isinstance(response, ServiceError)}
     events = list(history.events)

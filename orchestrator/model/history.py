@@ -22,7 +22,7 @@ class Claim(msgspec.Struct, frozen=True):
     epoch: int
 
 
-class OrderHistory(msgspec.Struct, frozen=True):
+class CollectedHistory(msgspec.Struct, frozen=True):
     record: OrderRecord
     events: tuple[HistoryEvent, ...]
     claim: Claim | None = None

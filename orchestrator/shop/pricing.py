@@ -7,7 +7,7 @@ import msgspec
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.model.stages import RequestedItem
 from orchestrator.shop.catalogue.book_finder import BookFinder
-from orchestrator.shop.index.catalogue import Entry
+from orchestrator.shop.index.catalogue import CatalogueEntry
 from orchestrator.shop.schemas import field_invalid
 from shop_rules.catalogue.order_items import priced_item
 from shop_rules.settings.schema import ShopSettings
@@ -66,11 +66,11 @@ def check_currency(currency: str, settings: Callable[[], ShopSettings]) -> None:
         raise ComponentUnavailable("The shop's prices are changing; nothing was ordered. Please try again.")
 
 
-def _is_invented(entry: Entry) -> bool:
+def _is_invented(entry: CatalogueEntry) -> bool:
     """Whether the lab has left this book in the database. The owner can neither see nor remove such a book."""
     return entry.key.startswith(LAB_EDITION) and not entry.details
 
 
-def _priced(entry: Entry, quantity: int, books: BookFinder) -> PricedItem:
+def _priced(entry: CatalogueEntry, quantity: int, books: BookFinder) -> PricedItem:
     assert entry.price_cents is not None, "a book that is for sale has no price"
     return priced_item(entry.key, entry.book(), quantity, entry.price_cents, lambda: books.has_namesake(entry))

@@ -11,7 +11,7 @@ from typing import Final
 
 from order_queue.replica import known, now_ms, partly_done, poll_deadline, queue_full, remaining_s
 from order_queue.shop import commands, log_format, validation
-from order_queue.shop.replica import RecordLost, Replica
+from order_queue.shop.replica import RecordLost, ShopReplica
 from order_queue.wakeups import completion_of
 from shop_rules.billing.bill_steps import StepKind, next_step
 from shop_rules.changes.change import Cause, Change, Role, changed
@@ -37,7 +37,7 @@ class RuleFailed(Internal):
 class OrderChanger:
     """Changes completed orders, for the servicers and for background work. It has no state of its own."""
 
-    def __init__(self, replica: Replica) -> None:
+    def __init__(self, replica: ShopReplica) -> None:
         self._replica = replica
         self._machine = replica.machine
 
@@ -122,7 +122,7 @@ class OrderChanger:
 class ShopServicer:
     """The parts of the node that the shop's servicers use."""
 
-    def __init__(self, replica: Replica) -> None:
+    def __init__(self, replica: ShopReplica) -> None:
         self._replica = replica
         self._machine = replica.machine
         self._wakeups = replica.wakeups

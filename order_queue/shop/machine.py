@@ -36,7 +36,7 @@ _FLAT_PEAK_BYTES_MAX: Final = 16 * MIB
 
 
 class ShopMachine(RetainedOrders):
-    """The whole replicated state of a queue node. Raft sees it as a `StateMachine`, and `queue` as its `Shop`."""
+    """A queue node's whole replicated state. Raft sees it as a `StateMachine`, and `queue` as its `CompletedOrders`."""
 
     def __init__(self, *, ageing: int = 0, memory_mib: int = DEFAULT_MIB) -> None:
         super().__init__()
@@ -186,7 +186,7 @@ class ShopMachine(RetainedOrders):
             "waiting for a payment or refund": len(self.work.steps),
         }
 
-    # The `Shop` interface of queue_machine.py.
+    # The `CompletedOrders` interface of queue_machine.py.
 
     def completed_record(self, order_id: str) -> OrderRecord | None:
         record = self._load(order_id)

@@ -27,7 +27,7 @@ class RecordLost(Unavailable):
     """PostgreSQL responds, but lacks an evicted order or its latest change. Only a backup can bring that back."""
 
 
-class Replica(QueueReplica[commands.Command]):
+class ShopReplica(QueueReplica[commands.Command]):
     """The replica that all of a node's servicers share."""
 
     machine: ShopMachine

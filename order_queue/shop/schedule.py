@@ -27,7 +27,7 @@ class _Entry:
     is_leased: bool = False
 
 
-class Schedule(Generic[_Job]):
+class JobSchedule(Generic[_Job]):
     """The time at which each job is next due: after its lease, its pause or its backoff."""
 
     def __init__(self, wakeups: Wakeups, topic: str, *, lease_s: float, backoff_s_max: float) -> None:

@@ -30,7 +30,7 @@ from order_queue.witnesses import rules
 from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.rules import Heard
 from utils.cluster.witnesses import ABSTAINS, ACCEPTABLE, KEY, POSTGRES, WITNESS_TIMEOUT_S, Gate, problem_of
-from utils.domain.shop_identity import Identity
+from utils.domain.shop_identity import ShopIdentity
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, PAYMENT
 from utils.observe import metrics
 from utils.observe.counters import count
@@ -78,7 +78,7 @@ class CrossCheck:
         self.on_new_shop: Callable[[], Awaitable[None]] | None = None
         # One round runs at a time.
         self.lock = asyncio.Lock()
-        self.identity = Identity()
+        self.identity = ShopIdentity()
         # The fingerprint of the orchestrator's key.
         self.key = ""
         self._verdict = pb.Verdict()
@@ -194,7 +194,7 @@ class CrossCheck:
 
     async def store(
         self,
-        identity: Identity,
+        identity: ShopIdentity,
         heard: Heard,
         interrupted: Sequence[pb.KnownOrder] = (),
         *,
@@ -265,7 +265,7 @@ class CrossCheck:
             return self._is_starting or may_be_recovering
         return DB_NODE in heard and bool(unreachable) and rules.is_first_start(heard, self.machine)
 
-    def _updated(self, heard: Heard) -> Identity:
+    def _updated(self, heard: Heard) -> ShopIdentity:
         identity = self.identity
         if (executors := heard.get(ORDER_EXECUTOR)) is not None and executors.election != identity.election:
             waived = {ORDER_EXECUTOR: self.node.status.last_applied + self.machine.skipped}

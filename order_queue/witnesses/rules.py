@@ -12,7 +12,7 @@ from msgspec.structs import asdict, replace
 from order_queue.shop.machine import ShopMachine
 from shop_rules.record.order_number import order_number
 from utils.cluster.witnesses import KEY, NAMES, POSTGRES
-from utils.domain.shop_identity import Identity
+from utils.domain.shop_identity import ShopIdentity
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.pb.witness_pb2 import Finding, KnownOrder, Marks
 
@@ -26,7 +26,7 @@ class _Note(msgspec.Struct):
     database_writes: int = 0
 
 
-def with_note(identity: Identity, database_writes: int) -> str:
+def with_note(identity: ShopIdentity, database_writes: int) -> str:
     """Returns PostgreSQL's copy of the identity."""
     return msgspec.json.encode(asdict(identity) | asdict(_Note(database_writes))).decode()
 
@@ -41,12 +41,12 @@ def postgres_knows_shop(heard: Heard) -> bool:
     return own.version > 0 and own.shop_id == identity_of(heard).shop_id
 
 
-def identity_in(heard: Heard, store: str) -> Identity:
+def identity_in(heard: Heard, store: str) -> ShopIdentity:
     text = heard[store].identity if store in heard else ""
-    return msgspec.json.decode(text, type=Identity) if text else Identity()
+    return msgspec.json.decode(text, type=ShopIdentity) if text else ShopIdentity()
 
 
-def identity_of(heard: Heard) -> Identity:
+def identity_of(heard: Heard) -> ShopIdentity:
     """Returns the newer copy. If they are of two shops, the database's is right only if the queue agrees with it."""
     database = identity_in(heard, DB_NODE)
     postgres = identity_in(heard, POSTGRES)
@@ -56,7 +56,7 @@ def identity_of(heard: Heard) -> Identity:
     return replace(newer, format_level=max(database.format_level, postgres.format_level))
 
 
-def is_same_version(one: Identity, other: Identity) -> bool:
+def is_same_version(one: ShopIdentity, other: ShopIdentity) -> bool:
     """Whether the two differ at most in their format level.
 
     A new version outdates PostgreSQL's marks, which could hide a loss. The level only rises, so it needs none.
@@ -83,7 +83,7 @@ def find(heard: Heard, queue: ShopMachine, last_applied: int) -> list[Finding]:
     return [finding for findings in suspects if (finding := next(findings, None)) is not None]
 
 
-def about_key(identity: Identity, key: str) -> list[Finding]:
+def about_key(identity: ShopIdentity, key: str) -> list[Finding]:
     if not key or identity.key in ("", key):
         return []
     cause = f"The secret {KEY} is not this shop's: it was lost or replaced."

@@ -44,14 +44,14 @@ class Rule(enum.StrEnum):
 Broken = tuple[Rule, str]
 
 
-class Sale(msgspec.Struct, frozen=True):
+class AuditedSale(msgspec.Struct, frozen=True):
     """An approved order with a simulated payment."""
 
     amount_cents: int
     confirmation_code: str
 
 
-class Capture(Protocol):
+class AuditedCapture(Protocol):
     @property
     def amount_cents(self) -> int: ...
 
@@ -59,7 +59,7 @@ class Capture(Protocol):
     def confirmation_code(self) -> str: ...
 
 
-def check_captures(sale: Sale | None, captures: Sequence[Capture]) -> Iterator[Broken]:
+def check_captures(sale: AuditedSale | None, captures: Sequence[AuditedCapture]) -> Iterator[Broken]:
     """A sale is captured exactly once, for its amount. Any other order has no `sale`, and is not captured."""
     if sale is not None and not captures:
         yield Rule.NOT_CHARGED, f"{sale.amount_cents} cents"

@@ -11,7 +11,7 @@ from utils.domain import spelling
 from utils.domain.lab_orders import is_lab_order
 
 
-class OrderFilter(msgspec.Struct, frozen=True):
+class RecordFilter(msgspec.Struct, frozen=True):
     """Matches orders whose position is above `after`. The other fields, if set, narrow the match further.
 
     ListOrdersRequest in utils/pb/fulfilment.proto explains the fields.

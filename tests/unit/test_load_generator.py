@@ -12,7 +12,7 @@ from bookstore.shop.errors import RefusedError
 from bookstore.shop.storage import ConflictError
 from db_node.database_machine import Transact
 from db_node.remembered_requests import RequestId
-from db_node.values import Operation
+from db_node.values import LoggedOperation
 from shop_rules.catalogue.details import BookDetails, encode
 from shop_rules.settings import stored
 from shop_rules.settings.schema import ShopSettings, Stripe
@@ -35,7 +35,7 @@ def shop(database: LocalDatabase) -> Iterator[Shop]:
 
 
 def write(database: LocalDatabase, values: dict[str, str]) -> None:
-    operations = tuple(Operation(key, put=value) for key, value in values.items())
+    operations = tuple(LoggedOperation(key, put=value) for key, value in values.items())
     database.apply(Transact(operations, RequestId("owner", 1)))
 
 

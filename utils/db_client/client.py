@@ -17,7 +17,7 @@ import msgspec
 
 from utils.db_client.round_robin import RoundRobinChannel
 from utils.delays import Delay
-from utils.domain.movements import Cause, Movement, MovementKind, StockHistory
+from utils.domain.movements import Movement, MovementCause, MovementKind, StockHistory
 from utils.pb import database_pb2 as pb, database_pb2_grpc
 from utils.rpc.channel import Channel, UnaryMethod
 from utils.rpc.cluster import ClusterChannel
@@ -217,7 +217,9 @@ class DatabaseClient:
         request = pb.WriteAllRequest(values={key: _value(value) for key, value in values.items()})
         await self._send_once(self._primary.WriteAll, request, timeout_s)
 
-    async def transact(self, operations: Sequence[Operation], *, timeout_s: float, cause: Cause | None = None) -> None:
+    async def transact(
+        self, operations: Sequence[Operation], *, timeout_s: float, cause: MovementCause | None = None
+    ) -> None:
         """Applies all operations or none. Each key may appear once, and the limits are 1 MiB and 2,000 keys.
 
         Raises FailedPrecondition, whose metadata has the `key` and the `reason`: "version_conflict", "too_few_copies"

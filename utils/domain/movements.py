@@ -14,7 +14,7 @@ class MovementKind(enum.StrEnum):
     CORRECTION = "correction"
 
 
-class Cause(msgspec.Struct, frozen=True):
+class MovementCause(msgspec.Struct, frozen=True):
     """Why a transaction changes the stock. The time is 0, and the author is empty, if they are unknown."""
 
     kind: MovementKind = MovementKind.CORRECTION

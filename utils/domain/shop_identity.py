@@ -8,7 +8,7 @@ import msgspec
 ALL_POSITIONS: Final = 2**63 - 1
 
 
-class Identity(msgspec.Struct, frozen=True):
+class ShopIdentity(msgspec.Struct, frozen=True):
     """The database stores this first, and then PostgreSQL."""
 
     shop_id: str = ""

@@ -21,7 +21,7 @@ from utils.etcd.errors import EtcdError, EtcdFullError, EtcdRefusedError, EtcdUn
 from utils.etcd.layout import Layout, SnapshotPointer
 from utils.etcd.lease import Lease
 from utils.etcd.problems import Problems
-from utils.etcd.replica import CALL_TIMEOUT_S, Replica
+from utils.etcd.replica import CALL_TIMEOUT_S, EtcdReplica
 from utils.observe.logging import get_logger
 from utils.pb.etcd_pb2 import TxnRequest, TxnResponse
 from utils.raft.errors import NotLeaderError, OutcomeUnknownError, ProposalRefusedError
@@ -57,7 +57,7 @@ class LeaderTerm:
         self,
         client: EtcdClient,
         layout: Layout,
-        replica: Replica,
+        replica: EtcdReplica,
         lease: Lease,
         term: int,
         *,

@@ -22,7 +22,7 @@ from utils.etcd.layout import EtcdLeader, Layout, View
 from utils.etcd.leader_term import LeaderTerm
 from utils.etcd.lease import Lease, wanted_ttl_s
 from utils.etcd.problems import Problems
-from utils.etcd.replica import CALL_TIMEOUT_S, Replica
+from utils.etcd.replica import CALL_TIMEOUT_S, EtcdReplica
 from utils.observe.logging import get_logger
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.pb.servicers import add_servicers
@@ -64,7 +64,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         self._client = EtcdClient(config.etcd_endpoints, config.etcd_credentials)
         self._layout = Layout(config.cluster_id, config.etcd_namespace)
         schedule = SnapshotSchedule(entries=config.snapshot_entries, log_bytes=config.snapshot_log_bytes)
-        self._replica = Replica(self._client, self._layout, machine, schedule)
+        self._replica = EtcdReplica(self._client, self._layout, machine, schedule)
         self._self = EtcdLeader(config.node_id, config.peers[config.node_id])
         # This node's current term as leader, or None if it is not the leader.
         self._leading: LeaderTerm | None = None

@@ -28,7 +28,7 @@ class _SnapshotReplacedError(Exception):
     """A newer snapshot has replaced the one that is being read."""
 
 
-class Replica:
+class EtcdReplica:
     """A node's state machine, and how far it has applied the log in etcd."""
 
     def __init__(self, client: EtcdClient, layout: Layout, machine: StateMachine, schedule: SnapshotSchedule) -> None:

@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from bookstore.back_office.alerts.timeline import Fault
+from bookstore.back_office.alerts.timeline import ReportedFault
 from bookstore.back_office.database_store import DatabaseStore
 from bookstore.shop.errors import ShopError
 from shop_rules.settings.schema import ShopSettings
@@ -23,7 +23,7 @@ log = get_logger()
 FILE_NAME: Final = "alerts.json"
 
 
-class Owner(msgspec.Struct, frozen=True):
+class OwnerContact(msgspec.Struct, frozen=True):
     """The settings that an email to the owner needs."""
 
     name: str
@@ -32,25 +32,25 @@ class Owner(msgspec.Struct, frozen=True):
     time_zone: str
 
     @classmethod
-    def of(cls, settings: ShopSettings) -> "Owner":
+    def of(cls, settings: ShopSettings) -> "OwnerContact":
         return cls(name=settings.name, email=settings.email, locale=settings.locale, time_zone=settings.time_zone)
 
     def as_settings(self) -> ShopSettings:
         return ShopSettings(name=self.name, email=self.email, locale=self.locale, time_zone=self.time_zone)
 
 
-class State(msgspec.Struct, frozen=True):
+class AlertState(msgspec.Struct, frozen=True):
     # None while the shop is not live.
-    owner: Owner | None = None
-    reported: tuple[Fault, ...] = ()
+    owner: OwnerContact | None = None
+    reported: tuple[ReportedFault, ...] = ()
     revision: int = 0
 
 
-class Memory:
+class AlertMemory:
     def __init__(self, directory: Path, shared: DatabaseStore | None) -> None:
         self._path = directory / FILE_NAME
         self._shared = shared
-        self._state = State()
+        self._state = AlertState()
         try:
             self._state = _decoded(self._path.read_bytes())
         except FileNotFoundError:
@@ -58,7 +58,7 @@ class Memory:
         except OSError as error:
             log.warning("the reported faults cannot be read, so an email may be repeated", why=str(error))
 
-    def read(self) -> State:
+    def read(self) -> AlertState:
         if self._shared is not None:
             # The store logs an outage of the database.
             with contextlib.suppress(ShopError):
@@ -67,7 +67,7 @@ class Memory:
                     self._keep(shared)
         return self._state
 
-    def write(self, owner: Owner | None, reported: tuple[Fault, ...]) -> None:
+    def write(self, owner: OwnerContact | None, reported: tuple[ReportedFault, ...]) -> None:
         """Writes only a change. If that fails, this process still remembers it."""
         state = replace(self._state, owner=owner, reported=reported)
         if state == self._state:
@@ -76,7 +76,7 @@ class Memory:
         if self._shared is not None:
             self._shared.set_alerts(msgspec.json.encode(self._state).decode())
 
-    def _keep(self, state: State) -> None:
+    def _keep(self, state: AlertState) -> None:
         self._state = state
         try:
             write_durably(self._path, msgspec.json.encode(state).decode())
@@ -84,9 +84,9 @@ class Memory:
             log.warning("the reported faults cannot be stored, so an email may be repeated", why=str(error))
 
 
-def _decoded(stored: str | bytes) -> State:
+def _decoded(stored: str | bytes) -> AlertState:
     try:
-        return msgspec.json.decode(stored, type=State) if stored else State()
+        return msgspec.json.decode(stored, type=AlertState) if stored else AlertState()
     except (msgspec.DecodeError, UnicodeError) as error:
         log.warning("the reported faults are damaged, so an email may be repeated", why=str(error))
-        return State()
+        return AlertState()

@@ -21,7 +21,7 @@ _SUMMARY_LENGTH_MAX: Final = 160
 _ORDER_ID: Final = re.compile(r"\b([0-9a-f]{8})[0-9a-f]{24}\b")
 
 
-class Fault(msgspec.Struct, frozen=True):
+class ReportedFault(msgspec.Struct, frozen=True):
     """What is stored about a fault that has been reported."""
 
     identity: str
@@ -35,16 +35,16 @@ class News:
 
     # The texts that Today shows.
     current: Sequence[str]
-    ended: Sequence[Fault]
+    ended: Sequence[ReportedFault]
     # False if the email is due only because faults have ended.
     has_new_fault: bool
     # The faults whose end the owner awaits after this email.
-    reported: tuple[Fault, ...]
+    reported: tuple[ReportedFault, ...]
 
 
 @dataclass
 class _Course:
-    fault: Fault
+    fault: ReportedFault
     # From the latest check. It is empty if that has not found the fault.
     texts: Sequence[str] = ()
     present_s: float = 0.0
@@ -60,13 +60,13 @@ class _Course:
         return self.absent_s >= ENDED_AFTER_S
 
 
-class Timeline:
+class FaultTimeline:
     """The faults of the latest checks, by their identity."""
 
     def __init__(self) -> None:
         self._courses: dict[str, _Course] = {}
 
-    def adopt(self, reported: Sequence[Fault]) -> None:
+    def adopt(self, reported: Sequence[ReportedFault]) -> None:
         """Learns which faults are reported and not ended, also by an earlier process or another instance."""
         identities = {fault.identity for fault in reported}
         for identity, course in list(self._courses.items()):
@@ -89,7 +89,7 @@ class Timeline:
                 course.absent_s = 0.0
                 course.texts = texts
             else:
-                self._courses[identity] = _Course(Fault(identity, _summary(texts[0]), now_ms), texts)
+                self._courses[identity] = _Course(ReportedFault(identity, _summary(texts[0]), now_ms), texts)
         # A fault that began during an outage was found in spite of it, so its end can be found too.
         outages = [self._courses[problem.identity].fault for problem in problems if problem.hides_others]
         hidden_before_ms = max((outage.since_ms for outage in outages), default=0)

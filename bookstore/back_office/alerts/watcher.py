@@ -8,8 +8,8 @@ from collections.abc import Callable, Sequence
 from typing import Final, NoReturn
 
 from bookstore.back_office import faults
-from bookstore.back_office.alerts.memory import Memory, Owner
-from bookstore.back_office.alerts.timeline import CHECK_INTERVAL_S, Fault, News, Timeline
+from bookstore.back_office.alerts.memory import AlertMemory, OwnerContact
+from bookstore.back_office.alerts.timeline import CHECK_INTERVAL_S, FaultTimeline, News, ReportedFault
 from bookstore.back_office.config import BackOfficeConfig
 from bookstore.shop import storage
 from bookstore.shop.checks.health import HealthProblem
@@ -44,11 +44,11 @@ _LATE_MAIL: Final = HealthProblem(
 )
 
 
-class Watcher:
+class AlertWatcher:
     """Watches one shop. Its methods block, so it needs a thread of its own."""
 
     def __init__(
-        self, config: BackOfficeConfig, shop: Shop, memory: Memory, clock: Callable[[], float] = time.monotonic
+        self, config: BackOfficeConfig, shop: Shop, memory: AlertMemory, clock: Callable[[], float] = time.monotonic
     ) -> None:
         """Raises ConfigError if `config.smtp_url` is invalid."""
         self._config = config
@@ -57,7 +57,7 @@ class Watcher:
         self._clock = clock
         self._composer = Composer(parse_smtp_url(config.smtp_url), Sealer(()), config.origin)
         self._smtp = SmtpClient(self._composer.server)
-        self._timeline = Timeline()
+        self._timeline = FaultTimeline()
         # The settings as they were last read by this process.
         self._settings: ShopSettings | None = None
         self._checked_at_s = clock()
@@ -77,7 +77,7 @@ class Watcher:
     def check(self) -> None:
         owner = self._owner()
         if owner is None:
-            self._timeline = Timeline()
+            self._timeline = FaultTimeline()
             return
         problems = self._problems()
         now_s = self._clock()
@@ -92,7 +92,7 @@ class Watcher:
         elif now_s >= self._send_at_s and not _is_login_refused(problems):
             self._send(news, owner, reported)
 
-    def _owner(self) -> Owner | None:
+    def _owner(self) -> OwnerContact | None:
         """Returns None if the shop is not live, or if this back office has never been able to learn that it is."""
         # The checks report an outage of the database.
         with contextlib.suppress(ShopError):
@@ -106,7 +106,7 @@ class Watcher:
             return None
         if self._settings is None or not self._settings.email:
             return state.owner
-        owner = Owner.of(self._settings)
+        owner = OwnerContact.of(self._settings)
         self._memory.write(owner, state.reported)
         return owner
 
@@ -132,7 +132,7 @@ class Watcher:
             # The other checks report that the orders are unavailable.
             return []
 
-    def _send(self, news: News, owner: Owner, reported: tuple[Fault, ...]) -> None:
+    def _send(self, news: News, owner: OwnerContact, reported: tuple[ReportedFault, ...]) -> None:
         async def is_still_ours() -> bool:
             return (await asyncio.to_thread(self._memory.read)).reported == reported
 

@@ -27,7 +27,7 @@ from utils.db_client.watch import Watcher
 Row = tuple[str, str, ShopBook]
 
 
-class CatalogueCache:
+class OwnerCatalogueCache:
     """Use it only inside `current`."""
 
     def __init__(self, shop: Shop) -> None:
@@ -102,16 +102,16 @@ def _codes(book: ShopBook) -> set[str]:
     return {book.details.isbn, names.sku_key(book.details.sku)} - {""}
 
 
-_caches: Final[weakref.WeakKeyDictionary[Shop, CatalogueCache]] = weakref.WeakKeyDictionary()
+_caches: Final[weakref.WeakKeyDictionary[Shop, OwnerCatalogueCache]] = weakref.WeakKeyDictionary()
 
 
 @contextlib.contextmanager
-def current(shop: Shop, settings: storage.StoredSettings | None = None) -> Iterator[CatalogueCache]:
+def current(shop: Shop, settings: storage.StoredSettings | None = None) -> Iterator[OwnerCatalogueCache]:
     """Yields the shop's cache, locked and up to date. The first use reads every book."""
     # These calls come before the lock, so that threads do not wait in line for a database that is down.
     currency = (settings or storage.read_stored_settings(shop)).settings.currency
     revision = shop.run(shop.database.read_revision, timeout_s=TIMEOUT_S)
-    cache = _caches.get(shop) or _caches.setdefault(shop, CatalogueCache(shop))
+    cache = _caches.get(shop) or _caches.setdefault(shop, OwnerCatalogueCache(shop))
     if not cache.lock.acquire(timeout=storage.READ_ALL_TIMEOUT_S):
         raise UnavailableError("the catalogue is still being read")
     try:

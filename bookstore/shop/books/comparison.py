@@ -8,7 +8,7 @@ from bookstore.book_lists import names
 from bookstore.book_lists.counts import Counts
 from bookstore.book_lists.problems import RowProblem
 from bookstore.book_lists.rows import BookRow
-from bookstore.shop.books.matching import BookIndex, MatchError, corrected_title
+from bookstore.shop.books.matching import MatchError, MatchIndex, corrected_title
 from bookstore.shop.shop_book import BookChange, ShopBook, suffixed_key
 from shop_rules.catalogue.attributes import DETAIL_FIELDS
 from shop_rules.catalogue.details import BookDetails, own_book_id
@@ -59,7 +59,7 @@ class Comparison:
         self._counts = counts
         self._committed = committed
         self._already_delivered = already_delivered
-        self._index = BookIndex(shop, rows)
+        self._index = MatchIndex(shop, rows)
         self._rows_by_key: dict[str, int] = {}
         self._left_out = 0
 

@@ -41,7 +41,7 @@ class _Part(msgspec.Struct, frozen=True):
     copies: Mapping[str, int]
 
 
-class Delivery(msgspec.Struct, frozen=True):
+class StockDelivery(msgspec.Struct, frozen=True):
     """`copies` has the delivered copies by book id, and `parts` is the number of stored parts."""
 
     # Empty if the list is not a delivery.
@@ -61,17 +61,17 @@ def new_id() -> str:
     return f"{dt.datetime.now(dt.UTC):%Y-%m-%d}-{secrets.token_hex(3)}"
 
 
-def read(shop: Shop, delivery_id: str, *, must_exist: bool) -> Delivery:
+def read(shop: Shop, delivery_id: str, *, must_exist: bool) -> StockDelivery:
     found = _read_all(shop, f"{delivery_id}:") if delivery_id else []
     if must_exist and not found:
         raise NotFoundError(f"there is no delivery “{delivery_id}”", argument="corrects")
-    return found[0] if found else Delivery(delivery_id)
+    return found[0] if found else StockDelivery(delivery_id)
 
 
-class Recorder:
+class DeliveryRecorder:
     """Makes the operations that add `copies`, by book id, to a delivery's record. Apply each batch of them in turn."""
 
-    def __init__(self, delivery: Delivery, copies: Mapping[str, int]) -> None:
+    def __init__(self, delivery: StockDelivery, copies: Mapping[str, int]) -> None:
         self._delivery_id = delivery.delivery_id
         self._parts = delivery.parts
         self._unrecorded = dict(copies)
@@ -128,7 +128,7 @@ def _recent_months() -> list[str]:
     return months
 
 
-def _read_all(shop: Shop, start_of_id: str) -> list[Delivery]:
+def _read_all(shop: Shop, start_of_id: str) -> list[StockDelivery]:
     parts: dict[str, dict[int, _Part]] = {}
     for entry in shop.run(shop.database.read_all, _PREFIX + start_of_id, timeout_s=storage.READ_ALL_TIMEOUT_S):
         delivery_id, _, number = entry.key.removeprefix(_PREFIX).partition(":")
@@ -136,11 +136,11 @@ def _read_all(shop: Shop, start_of_id: str) -> list[Delivery]:
     return [_assembled(delivery_id, by_number) for delivery_id, by_number in parts.items()]
 
 
-def _assembled(delivery_id: str, parts: Mapping[int, _Part]) -> Delivery:
+def _assembled(delivery_id: str, parts: Mapping[int, _Part]) -> StockDelivery:
     copies: dict[str, int] = {}
     for number in sorted(parts):
         copies.update(parts[number].copies)
-    return Delivery(delivery_id, _without_zeros(copies), parts=len(parts), imported_at_ms=parts[0].at_ms)
+    return StockDelivery(delivery_id, _without_zeros(copies), parts=len(parts), imported_at_ms=parts[0].at_ms)
 
 
 def _without_zeros(copies: Mapping[str, int]) -> dict[str, int]:

@@ -13,8 +13,15 @@ from bookstore.book_lists.rows import BookRows
 from bookstore.shop import storage
 from bookstore.shop.books import catalogue, catalogue_cache, deliveries, totals
 from bookstore.shop.books.comparison import Comparison
-from bookstore.shop.books.deliveries import Delivery
-from bookstore.shop.books.import_progress import Progress, Start, export_is_old, find_start, is_delivery, is_own_export
+from bookstore.shop.books.deliveries import StockDelivery
+from bookstore.shop.books.import_progress import (
+    ImportProgress,
+    Start,
+    export_is_old,
+    find_start,
+    is_delivery,
+    is_own_export,
+)
 from bookstore.shop.books.levels import Level
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
@@ -22,13 +29,13 @@ from bookstore.shop.shop_book import BookChange, ShopBook
 from utils.domain.movements import MovementKind
 
 
-class Plan(msgspec.Struct, frozen=True):
+class ImportPlan(msgspec.Struct, frozen=True):
     """Holds the changes that `apply_import` will write, and the database versions that the writes expect."""
 
     writes: Sequence[BookChange]
     positions: Mapping[str, int]
     rows: int
-    progress: Progress
+    progress: ImportProgress
     progress_key: str
     progress_version: int
     identities_version: int
@@ -39,7 +46,7 @@ class Plan(msgspec.Struct, frozen=True):
     # The keys of the list's books, if it has counts of the copies on hand.
     counted_keys: frozenset[str]
     # The record of the list's delivery so far, and the copies to record in it, by book id.
-    delivery: Delivery = Delivery()
+    delivery: StockDelivery = StockDelivery()
     delivered: Mapping[str, int] = {}
 
 
@@ -55,7 +62,7 @@ class ImportPreview(msgspec.Struct, frozen=True):
     # True if the option `again` is required. The list was imported before, and repeating the import would change the
     # stock or make a book available.
     needs_again: bool
-    plan: Plan
+    plan: ImportPlan
     # Describes the books whose quantity could mean the available copies or those on hand. If there are any, the option
     # `counts` is required.
     unclear: Sequence[str] = ()
@@ -108,7 +115,7 @@ def preview_import(
     `corrects` is the id of the delivery that the list corrects, or "" if it is a new delivery. Raises NotFoundError for
     an unknown id.
     """
-    requested = Progress(
+    requested = ImportProgress(
         again=again,
         restore=restore,
         counts=_checked_answer(rows, counts),
@@ -202,7 +209,7 @@ def _states_copies_on_hand(rows: BookRows) -> bool:
 
 
 def _compare(
-    shop: Shop, rows: BookRows, start: Start, inventory: storage.Inventory, delivery: Delivery, *, are_plain: bool
+    shop: Shop, rows: BookRows, start: Start, inventory: storage.Inventory, delivery: StockDelivery, *, are_plain: bool
 ) -> tuple[Comparison, dict[str, Level]]:
     """Compares the rows with the inventory. Also returns the levels that were read for it, by book key."""
     compare = partial(
@@ -257,8 +264,12 @@ def _warnings(shop: Shop, start: Start, compared: Comparison) -> list[str]:
 
 
 def _plan(
-    start: Start, inventory: storage.Inventory, compared: Comparison, counted: Sequence[ShopBook], delivery: Delivery
-) -> Plan:
+    start: Start,
+    inventory: storage.Inventory,
+    compared: Comparison,
+    counted: Sequence[ShopBook],
+    delivery: StockDelivery,
+) -> ImportPlan:
     progress = start.progress
     writes = compared.writes
     if start.is_repeat:
@@ -267,7 +278,7 @@ def _plan(
         progress = msgspec.structs.replace(start.stored, rows_done=len(start.rows))
         writes = [_without_count(change) for change in compared.changes]
     keys_with_movement = [change.after.key for change in writes if change.copies_added]
-    return Plan(
+    return ImportPlan(
         writes=writes,
         positions=compared.positions,
         rows=len(start.rows),
@@ -284,7 +295,7 @@ def _plan(
     )
 
 
-def _unrecorded(delivered: Mapping[str, int], delivery: Delivery) -> dict[str, int]:
+def _unrecorded(delivered: Mapping[str, int], delivery: StockDelivery) -> dict[str, int]:
     return {book_id: copies for book_id, copies in delivered.items() if copies != delivery.copies.get(book_id, 0)}
 
 

@@ -22,7 +22,7 @@ from utils.db_client.keys import IMPORT_PREFIX
 EXPORT_IS_OLD_KEY: Final = f"{IMPORT_PREFIX}export-is-old"
 
 
-class Progress(msgspec.Struct, frozen=True):
+class ImportProgress(msgspec.Struct, frozen=True):
     """The value of a list's progress key."""
 
     rows_done: int = 0
@@ -43,15 +43,15 @@ class Start(msgspec.Struct, frozen=True):
     # The list's progress key, with its version and value. The version is 0 if the list is new.
     key: str
     version: int
-    stored: Progress
+    stored: ImportProgress
     # The first row to write, and the options that apply.
-    progress: Progress
+    progress: ImportProgress
     # True if the list was imported completely, and the owner has not asked to apply it again.
     is_repeat: bool
     warnings: Sequence[str]
 
 
-def find_start(shop: Shop, rows: Sequence[BookRow], requested: Progress, *, is_correction: bool = False) -> Start:
+def find_start(shop: Shop, rows: Sequence[BookRow], requested: ImportProgress, *, is_correction: bool = False) -> Start:
     """Looks up the list's earlier imports. `requested` has the options that the owner has given this time.
 
     A correction is never a repeat, because it applies only what the delivery's record lacks.
@@ -63,7 +63,7 @@ def find_start(shop: Shop, rows: Sequence[BookRow], requested: Progress, *, is_c
         key = _progress_key(map(_delivered, rows))
     else:
         key = _progress_key(map(_cells, rows))
-    stored, version = storage.read_json(shop, key, Progress)
+    stored, version = storage.read_json(shop, key, ImportProgress)
 
     progress = requested
     is_repeat = False
@@ -102,8 +102,8 @@ def export_is_old(shop: Shop) -> bool:
     return bool(entry and entry.value)
 
 
-def _resumed(stored: Progress, requested: Progress) -> Progress:
-    return Progress(
+def _resumed(stored: ImportProgress, requested: ImportProgress) -> ImportProgress:
+    return ImportProgress(
         rows_done=stored.rows_done,
         again=requested.again or stored.again,
         restore=requested.restore or stored.restore,

@@ -20,8 +20,8 @@ from bookstore.book_lists.tables import read_tables
 from bookstore.shop import storage
 from bookstore.shop.books import catalogue_cache, deliveries, totals
 from bookstore.shop.books.import_preview import (
+    ImportPlan,
     ImportPreview,
-    Plan,
     preview_import,
 )
 from bookstore.shop.books.import_progress import (
@@ -119,7 +119,7 @@ def apply_import(
     plan = preview.plan
     writer = storage.Writer(shop, plan.identities_version, plan.settings_version, operator=operator)
     version = plan.progress_version
-    record = deliveries.Recorder(plan.delivery, plan.delivered)
+    record = deliveries.DeliveryRecorder(plan.delivery, plan.delivered)
 
     def write(changes: Sequence[BookChange], rows_done: int, *others: Operation) -> None:
         nonlocal version
@@ -213,7 +213,7 @@ def wait_until_indexed(shop: Shop, on_progress: Callable[[int, int], None] = lam
         time.sleep(_POLL_INTERVAL_S)
 
 
-def _batches(plan: Plan) -> list[list[BookChange]]:
+def _batches(plan: ImportPlan) -> list[list[BookChange]]:
     """Returns the changes of each transaction. Even a plan without writes has one, which marks it as complete."""
     batches: list[list[BookChange]] = []
     for run in _runs(plan):
@@ -221,7 +221,7 @@ def _batches(plan: Plan) -> list[list[BookChange]]:
     return batches or [[]]
 
 
-def _runs(plan: Plan) -> Iterator[list[BookChange]]:
+def _runs(plan: ImportPlan) -> Iterator[list[BookChange]]:
     """Splits the writes where the kind of movement changes, because a transaction has only one kind."""
     run: list[BookChange] = []
     current = None

@@ -17,7 +17,7 @@ class MatchError(Exception):
     """A row is ambiguous or contradicts the catalogue. The message is shown after the row's number."""
 
 
-class BookIndex:
+class MatchIndex:
     """An index for matching the given rows to books. The cost of matching a row does not grow with the catalogue."""
 
     def __init__(self, books: Sequence[ShopBook], rows: Sequence[BookRow]) -> None:

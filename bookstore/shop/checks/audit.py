@@ -14,8 +14,8 @@ import msgspec
 
 from bookstore.shop.checks import health
 from bookstore.shop.checks.audit_sources import (
-    Journal,
     Ledger,
+    SimulatedPayments,
     read_journal,
     read_ledger,
     read_recent_events,
@@ -27,7 +27,7 @@ from bookstore.shop.errors import UnavailableError
 from bookstore.shop.sales.orders import iter_orders
 from bookstore.shop.settings import read_settings
 from shop_rules.accounts import audit as rules
-from shop_rules.accounts.audit import Broken, Rule, Sale
+from shop_rules.accounts.audit import AuditedSale, Broken, Rule
 from shop_rules.billing import bill_events, bill_rules
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.text.money_text import display_amount
@@ -66,7 +66,7 @@ class _Facts(msgspec.Struct, frozen=True, gc=False):
     number: str = ""
     position: int = 0
     is_pending: bool = False
-    sale: Sale | None = None
+    sale: AuditedSale | None = None
     # None if no refund of the simulated payment was requested, and empty until it is complete.
     refund_code: str | None = None
     through_provider: tuple[int, int] = (0, 0)
@@ -88,7 +88,7 @@ class _Orders(msgspec.Struct, frozen=True):
 class _Sources(msgspec.Struct, frozen=True):
     """What the orders are compared with."""
 
-    journal: Journal
+    journal: SimulatedPayments
     reserved: set[str]
     ledger: Ledger | None
     # The names under which this shop has taken payments. Other shops may use the same account.
@@ -188,7 +188,7 @@ def _facts(record: OrderRecord) -> _Facts:
     order, bill = record.order, record.bill
     sale = None
     if record.state is OrderState.APPROVED and order is not None and order.instrument.method.is_simulated:
-        sale = Sale(order.amount_cents, record.confirmation_code)
+        sale = AuditedSale(order.amount_cents, record.confirmation_code)
     # The queue also presents a bill's full refund as `refund`, but the bill's rules check that one in every state.
     simulated_refund = record.refund if bill is None else None
     return _Facts(
@@ -204,7 +204,7 @@ def _facts(record: OrderRecord) -> _Facts:
     )
 
 
-def _is_evicted(order_id: str, order: _Facts, journal: Journal) -> bool:
+def _is_evicted(order_id: str, order: _Facts, journal: SimulatedPayments) -> bool:
     """Whether the order's simulated payment is missing because a payment cluster keeps only the latest ones."""
     return order.sale is not None and order.position < journal.evicted_below and order_id not in journal.captures
 

@@ -22,7 +22,7 @@ _PROVIDER_TIMEOUT_S: Final = 16.0
 _UNREAD_MS_MAX: Final = 25 * 3_600_000
 
 
-class Capture(msgspec.Struct, frozen=True, gc=False):
+class CapturedPayment(msgspec.Struct, frozen=True, gc=False):
     """A captured payment. It takes much less memory than its protobuf message."""
 
     amount_cents: int
@@ -30,10 +30,10 @@ class Capture(msgspec.Struct, frozen=True, gc=False):
     refund_code: str
 
 
-class Journal(msgspec.Struct, frozen=True):
+class SimulatedPayments(msgspec.Struct, frozen=True):
     """The payment service's simulated payments, by order id."""
 
-    captures: dict[str, Capture]
+    captures: dict[str, CapturedPayment]
     held: set[str]
     # A cluster may have evicted the payments of the orders below this position.
     evicted_below: int = 0
@@ -47,7 +47,7 @@ class Ledger(msgspec.Struct, frozen=True):
     is_sandbox: bool
 
 
-def read_journal(shop: Shop) -> Journal | None:
+def read_journal(shop: Shop) -> SimulatedPayments | None:
     """Returns None if the service is rebuilding its journal, which may then lack any capture."""
     deadline = time.monotonic() + REBUILD_WAIT_S
 
@@ -57,13 +57,15 @@ def read_journal(shop: Shop) -> Journal | None:
     while (page := page_after("")).is_rebuilding and time.monotonic() < deadline:
         time.sleep(_REBUILD_POLL_S)
     held = set(page.held_order_ids)
-    captures: dict[str, Capture] = {}
+    captures: dict[str, CapturedPayment] = {}
     while page.captures and not page.is_rebuilding:
         for capture in page.captures:
-            captures[capture.order_id] = Capture(capture.amount_cents, capture.confirmation_code, capture.refund_code)
+            captures[capture.order_id] = CapturedPayment(
+                capture.amount_cents, capture.confirmation_code, capture.refund_code
+            )
         page = page_after(page.captures[-1].order_id)
     # The last page's mark also covers what was evicted during the reading.
-    return None if page.is_rebuilding else Journal(captures, held, page.evicted_below)
+    return None if page.is_rebuilding else SimulatedPayments(captures, held, page.evicted_below)
 
 
 def read_reservations(shop: Shop) -> set[str]:

@@ -34,7 +34,7 @@ class Minimum(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     cents: int
 
 
-class Rule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class DutyRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     check: Check
     asks: str
     source: str = ""
@@ -48,15 +48,17 @@ class Rule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 class _Table(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     regions: Mapping[str, tuple[str, ...]]
-    rules: tuple[Rule, ...]
+    rules: tuple[DutyRule, ...]
 
 
 TABLE: Final = msgspec.toml.decode(resources.files(__package__).joinpath("duties.toml").read_bytes(), type=_Table)
-_NO_COUNTRY: Final = Rule("country", "The shop checks the rules of your country, and of those to which you deliver.")
+_NO_COUNTRY: Final = DutyRule(
+    "country", "The shop checks the rules of your country, and of those to which you deliver."
+)
 
 
 class Duty(msgspec.Struct, frozen=True):
-    rule: Rule
+    rule: DutyRule
     # What the shop lacks, as sentences. It is empty if the rule is met, and None if the catalogue is unavailable.
     gap: str | None
 
@@ -104,7 +106,7 @@ def _countries(listed: Iterable[str]) -> list[str]:
     return [country for each in listed for country in TABLE.regions.get(each, (each,))]
 
 
-def _applies(rule: Rule, settings: ShopSettings, home: str) -> bool:
+def _applies(rule: DutyRule, settings: ShopSettings, home: str) -> bool:
     if rule.if_taxed and not any(map(Decimal, (settings.tax.standard_percent, *settings.tax.by_country.values()))):
         return False
     if rule.check == "tax_note" and Decimal(settings.tax.percent_for(home)):
@@ -116,7 +118,7 @@ def _applies(rule: Rule, settings: ShopSettings, home: str) -> bool:
     )
 
 
-def _gap(rule: Rule, settings: ShopSettings, home: str, books: Callable[[], BooksByPublisher]) -> str | None:
+def _gap(rule: DutyRule, settings: ShopSettings, home: str, books: Callable[[], BooksByPublisher]) -> str | None:
     match rule.check:
         case "tax_number" if not settings.tax.number:
             return "Your invoices have no tax number, and an issued invoice cannot be changed."
@@ -167,7 +169,7 @@ def _publishers_gap(settings: ShopSettings, books: BooksByPublisher) -> str:
     return " ".join(gaps)
 
 
-def _delivery_gap(rule: Rule, settings: ShopSettings) -> str:
+def _delivery_gap(rule: DutyRule, settings: ShopSettings) -> str:
     # Amounts are never converted, so in another currency only free delivery is known to be too cheap.
     minimums = rule.minimums if settings.currency == rule.currency else (Minimum(0, 1),)
     for country in _countries(rule.customers_in):

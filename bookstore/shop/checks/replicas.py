@@ -42,16 +42,16 @@ _RUNBOOK: Final = "docs/operate/runbook.md#replicas-that-differ"
 
 
 @dataclass
-class Comparison:
+class ReplicaComparison:
     # The number of replicas that were compared with at least one other.
     replicas: int = 0
     mismatches: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
 
 
-async def compare(addresses: Mapping[str, Sequence[str]]) -> Comparison:
+async def compare(addresses: Mapping[str, Sequence[str]]) -> ReplicaComparison:
     """`addresses` has the nodes of each cluster, by its name. The clusters take turns, because they may share CPUs."""
-    found = Comparison()
+    found = ReplicaComparison()
     for name, nodes in addresses.items():
         try:
             await _ClusterComparison(name, found).run(nodes)
@@ -63,7 +63,7 @@ async def compare(addresses: Mapping[str, Sequence[str]]) -> Comparison:
 class _ClusterComparison:
     """The comparison of one cluster, which adds its results to `found`."""
 
-    def __init__(self, name: str, found: Comparison) -> None:
+    def __init__(self, name: str, found: ReplicaComparison) -> None:
         self._name = name
         self._found = found
         self._size = 0

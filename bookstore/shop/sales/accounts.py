@@ -51,7 +51,7 @@ class Total(msgspec.Struct, frozen=True):
         return self.sales_cents, self.tax_cents, self.money_cents
 
 
-class Statement(msgspec.Struct, frozen=True):
+class AccountStatement(msgspec.Struct, frozen=True):
     """The real or the simulated entries in one currency. All keys are words for the owner."""
 
     currency: str
@@ -127,12 +127,12 @@ def daily_totals(shop: Shop, last_day: date, days: int, settings: ShopSettings) 
     return DailyTotals(by_day, is_simulated, len(counted) < len(sums))
 
 
-def statements(sums: Iterable[EntrySum]) -> list[Statement]:
+def statements(sums: Iterable[EntrySum]) -> list[AccountStatement]:
     """Returns a statement for each currency with real entries, followed by those of the simulated entries."""
     return [_statement(group) for group in _grouped(sums, lambda one: (one.is_simulated, one.currency)).values()]
 
 
-def _statement(sums: list[EntrySum]) -> Statement:
+def _statement(sums: list[EntrySum]) -> AccountStatement:
     sales: dict[str, Total] = {}
     money: dict[str, Total] = {}
     for kind in EntryKind:
@@ -143,7 +143,7 @@ def _statement(sums: list[EntrySum]) -> Statement:
         "country": _totals_by(sums, lambda one: country_label(one.country)),
         "payment method": _totals_by(sums, lambda one: method_label(one.method)),
     }
-    return Statement(sums[0].currency, sums[0].is_simulated, _total(sums), sales, money, breakdowns)
+    return AccountStatement(sums[0].currency, sums[0].is_simulated, _total(sums), sales, money, breakdowns)
 
 
 def _grouped(sums: Iterable[EntrySum], key: Callable[[EntrySum], _Key]) -> dict[_Key, list[EntrySum]]:

@@ -83,7 +83,7 @@ _MAILS: Final = {
 }
 
 
-class Event(NamedTuple):
+class TimelineEvent(NamedTuple):
     """`at_ms` is 0 if the record does not say when it happened."""
 
     text: str
@@ -91,7 +91,7 @@ class Event(NamedTuple):
     details: tuple[str, ...] = ()
 
 
-def timeline(record: OrderRecord) -> list[Event]:
+def timeline(record: OrderRecord) -> list[TimelineEvent]:
     """Returns the checkout's events, the later changes in their sequence, and the refunds that are still open."""
     changes = (_item_event(record, item) for item in timeline_of(record))
     return [*_checkout_events(record), *(event for event in changes if event.text), *_open_refunds(record)]
@@ -113,22 +113,24 @@ def version(record: OrderRecord) -> str:
     return hashlib.sha256(msgspec.json.encode(facts)).hexdigest()[:16]
 
 
-def _checkout_events(record: OrderRecord) -> Iterator[Event]:
+def _checkout_events(record: OrderRecord) -> Iterator[TimelineEvent]:
     order = record.order
     operator = order.terms.operator if order and order.terms else ""
     how = "entered at the counter" if is_counter_sale(record) else "taken by telephone" if operator else "placed"
     yield _event(f"The order was {how}.", record.accepted_at_ms or record.recorded_at_ms, operator)
     if record.state is OrderState.REJECTED:
-        yield Event("The order was rejected. Nothing was charged.", 0, tuple(each.message for each in record.reasons))
+        yield TimelineEvent(
+            "The order was rejected. Nothing was charged.", 0, tuple(each.message for each in record.reasons)
+        )
     if order and (reasons := order.review_reasons):
-        yield Event("The order was flagged as possible fraud.", 0, tuple(reason.message for reason in reasons))
+        yield TimelineEvent("The order was flagged as possible fraud.", 0, tuple(reason.message for reason in reasons))
     if order and record.state is OrderState.APPROVED and record.bill is None:
         at_ms = next((entry.at_ms for entry in entries_of(record) if entry.kind is EntryKind.PAYMENT), 0)
         text = f"A test payment of {money(record, order.amount_cents)} was made."
-        yield Event(text, at_ms, (f"Confirmation code {record.confirmation_code}",))
+        yield TimelineEvent(text, at_ms, (f"Confirmation code {record.confirmation_code}",))
 
 
-def _item_event(record: OrderRecord, item: TimelineItem) -> Event:
+def _item_event(record: OrderRecord, item: TimelineItem) -> TimelineEvent:
     bill = record.bill or Bill()
     details = list(item.texts)
     text = _SENTENCES.get(item.kind, f"{item.kind.replace('_', ' ').capitalize()}.")
@@ -164,7 +166,7 @@ def _item_event(record: OrderRecord, item: TimelineItem) -> Event:
     return _event(text, item.at_ms, item.author, *details)
 
 
-def _entry_event(record: OrderRecord, bill: Bill, entry: Entry) -> Event:
+def _entry_event(record: OrderRecord, bill: Bill, entry: Entry) -> TimelineEvent:
     amount = money(record, abs(entry.amount_cents))
     if entry.reverses:
         return _event(f"The {entry.kind} of {amount} was reversed.", entry.at_ms, entry.author)
@@ -179,19 +181,19 @@ def _entry_event(record: OrderRecord, bill: Bill, entry: Entry) -> Event:
     return _event(text.format(amount), entry.at_ms, entry.author, *details)
 
 
-def _open_refunds(record: OrderRecord) -> Iterator[Event]:
+def _open_refunds(record: OrderRecord) -> Iterator[TimelineEvent]:
     """These describe the present, so they have no time."""
     if (bill := record.bill) is None:
         if record.order and record.refund and not record.refund.refund_code:
-            yield Event(_OPEN_REFUNDS[RefundState.REQUESTED].format(money(record, record.order.amount_cents)))
+            yield TimelineEvent(_OPEN_REFUNDS[RefundState.REQUESTED].format(money(record, record.order.amount_cents)))
         return
     for refund in bill.refunds:
         amount = money(record, refund.amount_cents)
         if refund.state in OWED and bill.is_disputed:
-            yield Event(f"A refund of {amount} was not made. The payment is disputed.")
+            yield TimelineEvent(f"A refund of {amount} was not made. The payment is disputed.")
         elif refund.state not in RETURNED:
             yield _event(_OPEN_REFUNDS[refund.state].format(amount), 0, "", refund.detail * (refund.state in OWED))
 
 
-def _event(text: str, at_ms: int, operator: str, *details: str) -> Event:
-    return Event(text, at_ms, tuple(filter(None, (*details, operator and f"By {operator}"))))
+def _event(text: str, at_ms: int, operator: str, *details: str) -> TimelineEvent:
+    return TimelineEvent(text, at_ms, tuple(filter(None, (*details, operator and f"By {operator}"))))

@@ -64,7 +64,7 @@ class KeyUsedError(RefusedError):
         self.record = record
 
 
-class Line(NamedTuple):
+class OrderLine(NamedTuple):
     book: ShopBook
     item: PricedItem
 
@@ -78,14 +78,14 @@ class Line(NamedTuple):
         return max(0, self.item.quantity - self.book.copies)
 
 
-def price_lines(shop: Shop, copies: Mapping[str, int]) -> list[Line]:
+def price_lines(shop: Shop, copies: Mapping[str, int]) -> list[OrderLine]:
     """Returns the lines at the current prices. It leaves out unknown ids, which a restore can leave in a basket."""
     if not copies:
         return []
     with catalogue_cache.current(shop) as cache:
         books = [(book, quantity) for book_id, quantity in copies.items() if (book := cache.with_id(book_id))]
         return [
-            Line(it, priced_item(it.key, it.details, quantity, it.price_cents, partial(cache.has_namesake, it)))
+            OrderLine(it, priced_item(it.key, it.details, quantity, it.price_cents, partial(cache.has_namesake, it)))
             for it, quantity in books
         ]
 
@@ -184,7 +184,7 @@ def _items(shop: Shop, copies: Mapping[str, int], settings: ShopSettings) -> tup
     return tuple(line.item for line in lines)
 
 
-def _too_few(line: Line) -> str:
+def _too_few(line: OrderLine) -> str:
     title = line.item.display_title
     left = line.book.copies
     return f"Only {left} of {line.item.quantity} copies of “{title}” are left." if left else f"“{title}” is sold out."

@@ -9,7 +9,7 @@ from orchestrator.clients.database import BlockingDatabase, Stock
 from orchestrator.model.problems import BookAmbiguous, BookNotFound, ComponentUnavailable
 from orchestrator.model.stages import RequestedItem
 from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
-from orchestrator.shop.index.catalogue import Catalogue, Entry
+from orchestrator.shop.index.catalogue import Catalogue, CatalogueEntry
 from utils.domain import spelling
 from utils.domain.order import TITLE_LENGTH_MAX
 from utils.observe.logging import get_logger
@@ -29,7 +29,7 @@ class BookFinder:
         self._database = database
         self._follower = follower
 
-    def find(self, items: Sequence[RequestedItem]) -> list[Entry | None]:
+    def find(self, items: Sequence[RequestedItem]) -> list[CatalogueEntry | None]:
         """Returns the book for each item, or None for an unknown book. Each book has a price unless it was removed.
 
         Raises BookAmbiguous, ComponentUnavailable.
@@ -51,7 +51,7 @@ class BookFinder:
         loaded = self._follower.loaded
         return loaded.catalogue if loaded else None
 
-    def has_namesake(self, entry: Entry) -> bool:
+    def has_namesake(self, entry: CatalogueEntry) -> bool:
         """Returns whether the shop sells another book with the same title."""
         others = catalogue.with_title(entry.title, 2) if (catalogue := self.cached()) else []
         return any(other.key != entry.key and not other.removed for other in others)
@@ -97,7 +97,7 @@ class BookFinder:
             raise ComponentUnavailable("The catalogue is still loading. Please try again.")
         return loaded.catalogue
 
-    def _match_in_database(self, catalogue: Catalogue, items: Sequence[RequestedItem]) -> list[list[Entry]]:
+    def _match_in_database(self, catalogue: Catalogue, items: Sequence[RequestedItem]) -> list[list[CatalogueEntry]]:
         """Matches items against the database's current data, so that newly added books are found too.
 
         Raises ServiceError, ComponentUnavailable.
@@ -112,16 +112,16 @@ class BookFinder:
                 return cached
             raise
 
-    def _uncached_key(self, item: RequestedItem) -> list[Entry]:
+    def _uncached_key(self, item: RequestedItem) -> list[CatalogueEntry]:
         """Treats the item's name as a database key, and asks the database for the price stored under that key.
 
         The cache may not have such a book yet, because DETAILS_CHANGED is not updated when a book is added with only a
         price or stock.
         """
         price_cents = None if item.book_id else self._database.price_cents(item.name)
-        return [] if price_cents is None else [Entry(item.name, price_cents=price_cents)]
+        return [] if price_cents is None else [CatalogueEntry(item.name, price_cents=price_cents)]
 
-    def _priced(self, entry: Entry | None) -> Entry | None:
+    def _priced(self, entry: CatalogueEntry | None) -> CatalogueEntry | None:
         if entry is None or entry.removed or entry.price_cents is not None:
             return entry
         if (price_cents := self._database.price_cents(entry.key)) is not None:
@@ -132,26 +132,26 @@ class BookFinder:
         return None
 
 
-def _exact(catalogue: Catalogue, item: RequestedItem) -> list[Entry]:
+def _exact(catalogue: Catalogue, item: RequestedItem) -> list[CatalogueEntry]:
     if item.book_id:
         return catalogue.with_id(item.book_id)
     return catalogue.with_title(item.name, CANDIDATES_MAX + 1) or catalogue.with_key(item.name)
 
 
-def _is_certain(item: RequestedItem, matches: Sequence[Entry]) -> bool:
+def _is_certain(item: RequestedItem, matches: Sequence[CatalogueEntry]) -> bool:
     """A match on a book's former title cannot be trusted, because a new book may now have that title."""
     return bool(matches) and (bool(item.book_id) or matches[0].title in {item.name, ""})
 
 
-def _loose(catalogue: Catalogue, item: RequestedItem) -> list[Entry]:
+def _loose(catalogue: Catalogue, item: RequestedItem) -> list[CatalogueEntry]:
     return [] if item.book_id else catalogue.with_spelling(item.name, CANDIDATES_MAX + 1)
 
 
-def _with_id_or_title(catalogue: Catalogue, name: str) -> list[Entry]:
+def _with_id_or_title(catalogue: Catalogue, name: str) -> list[CatalogueEntry]:
     return catalogue.with_id(name) or catalogue.with_title(name, CANDIDATES_MAX + 1)
 
 
-def _only(matches: Sequence[Entry], field: str) -> Entry | None:
+def _only(matches: Sequence[CatalogueEntry], field: str) -> CatalogueEntry | None:
     """Returns the first match, or None if there is none.
 
     Raises BookAmbiguous if several books match and at least one of them is still for sale.

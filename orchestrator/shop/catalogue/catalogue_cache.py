@@ -12,7 +12,7 @@ from orchestrator.shop.catalogue import book_finder
 from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower, Loaded
 from orchestrator.shop.catalogue.part import LIMIT_MAX, Part
 from orchestrator.shop.index.book_query import BookQuery, Results, Sort
-from orchestrator.shop.index.catalogue import Entry
+from orchestrator.shop.index.catalogue import CatalogueEntry
 from shop_rules.catalogue.attributes import PUBLIC_FIELDS
 from shop_rules.settings.schema import ShopSettings
 
@@ -136,7 +136,7 @@ def _stale_ms(loaded: Loaded) -> int | None:
     return None if loaded.fresh_at is None else round((time.monotonic() - loaded.fresh_at) * 1_000)
 
 
-def _listed(entry: Entry) -> dict[str, Any]:
+def _listed(entry: CatalogueEntry) -> dict[str, Any]:
     """Follows the OpenAPI schema ShelfBook."""
     book = entry.book()
     return {

@@ -14,7 +14,7 @@ import numpy as np
 from cachetools import LRUCache
 from numpy.typing import NDArray
 
-from orchestrator.shop.index.book_query import BookQuery, Choice, Counts, Results, Sort
+from orchestrator.shop.index.book_query import BookQuery, FacetChoice, FacetCounts, Results, Sort
 from orchestrator.shop.index.facets import Facet, key_of, values_of
 from orchestrator.shop.index.postings import Mask, Postings, grown
 from orchestrator.shop.index.word_index import WordIndex
@@ -36,7 +36,7 @@ _NUMBER: Final = re.compile(r"[ ,.:(-]*([0-9]+)")
 _VOLUME_MAX: Final = 255
 
 
-class Offer(msgspec.Struct, frozen=True, gc=False):
+class IndexedOffer(msgspec.Struct, frozen=True, gc=False):
     price_cents: int
     in_stock: bool
 
@@ -47,7 +47,7 @@ class BookIndex:
     def __init__(self, samples: Sequence[CatalogueBook]) -> None:
         """The sample books occupy the first rows."""
         self._lock = threading.Lock()
-        self._backlog: deque[tuple[int, CatalogueBook | Offer | None]] = deque()
+        self._backlog: deque[tuple[int, CatalogueBook | IndexedOffer | None]] = deque()
         self._kept: LRUCache[object, Results[int]] = LRUCache(_KEPT_MAX)
         self._words = WordIndex()
         self._facets = {facet: _FacetIndex(facet) for facet in Facet}
@@ -59,7 +59,7 @@ class BookIndex:
         self._prices = np.zeros(0, np.int64)
         self._is_listed, self._in_stock, self._is_one_off = (np.zeros(0, np.bool_) for _ in range(3))
 
-    def put(self, row: int, change: CatalogueBook | Offer | None) -> None:
+    def put(self, row: int, change: CatalogueBook | IndexedOffer | None) -> None:
         """Stores the row's attributes or its offer. None takes the row off sale until its next offer."""
         self._backlog.append((row, change))
         if self._lock.acquire(blocking=False):
@@ -98,7 +98,7 @@ class BookIndex:
             self._sorted(found, query, scores, part),
             int(np.count_nonzero(found)),
             corrected,
-            self._counts(query, matches, filters) if with_counts else Counts({}, 0, {}),
+            self._counts(query, matches, filters) if with_counts else FacetCounts({}, 0, {}),
             [row for row in candidates if row < len(shown) and allowed[row] and not matches[row]],
         )
 
@@ -116,14 +116,14 @@ class BookIndex:
             filters["stock"] = self._in_stock
         return filters
 
-    def _counts(self, query: BookQuery, matches: Mask, filters: dict[str, Mask]) -> Counts:
+    def _counts(self, query: BookQuery, matches: Mask, filters: dict[str, Mask]) -> FacetCounts:
         """A facet's own filter does not apply to its counts, because choosing a second value widens the results."""
         choices = {
             facet: index.choices(_passing(matches, filters, but=facet), _chosen(query, facet))
             for facet, index in self._facets.items()
         }
         in_stock = int(np.count_nonzero(_passing(matches, filters) & self._in_stock))
-        return Counts(choices, in_stock, _price_limits(self._prices[_passing(matches, filters, but="price")]))
+        return FacetCounts(choices, in_stock, _price_limits(self._prices[_passing(matches, filters, but="price")]))
 
     def _sorted(self, found: Mask, query: BookQuery, scores: NDArray[np.uint8], part: range) -> list[int]:
         sort = query.sort
@@ -200,18 +200,18 @@ class _FacetIndex:
     def rows_with(self, values: Sequence[str]) -> NDArray[np.int32]:
         return self._postings.rows_with([term for term in map(self._term, values) if term is not None])
 
-    def choices(self, rows: Mask, chosen: Sequence[str]) -> list[Choice]:
+    def choices(self, rows: Mask, chosen: Sequence[str]) -> list[FacetChoice]:
         counts = self._postings.counts(rows, len(self._values))
         choices = []
         for value in chosen:
             if (term := self._term(value)) is None:
-                choices.append(Choice(value, 0, is_chosen=True))
+                choices.append(FacetChoice(value, 0, is_chosen=True))
             else:
-                choices.append(Choice(self._values[term], int(counts[term]), is_chosen=True))
+                choices.append(FacetChoice(self._values[term], int(counts[term]), is_chosen=True))
                 counts[term] = 0
         terms = np.flatnonzero(counts)
         common = terms[np.argsort(-counts[terms], kind="stable")[:CHOICES_MAX]]
-        others = [Choice(self._values[term], int(counts[term]), is_chosen=False) for term in common]
+        others = [FacetChoice(self._values[term], int(counts[term]), is_chosen=False) for term in common]
         return choices + sorted(others, key=lambda choice: (-choice.count, folded(choice.value)))
 
     def _term(self, value: str) -> int | None:

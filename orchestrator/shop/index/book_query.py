@@ -35,7 +35,7 @@ class BookQuery(msgspec.Struct, frozen=True, kw_only=True):
         return bool(self.chosen) or self.in_stock or self.min_cents is not None or self.max_cents is not None
 
 
-class Choice(msgspec.Struct, frozen=True):
+class FacetChoice(msgspec.Struct, frozen=True):
     """A value of a facet. `count` books have it, and match the text and the other filters."""
 
     value: str
@@ -43,9 +43,9 @@ class Choice(msgspec.Struct, frozen=True):
     is_chosen: bool
 
 
-class Counts(msgspec.Struct, frozen=True):
+class FacetCounts(msgspec.Struct, frozen=True):
     # The chosen values of each facet, and then the most common others.
-    choices: Mapping[Facet, list[Choice]]
+    choices: Mapping[Facet, list[FacetChoice]]
     in_stock: int
     # Round price limits in cents, in ascending order, each with the number of books that cost at most that much.
     up_to: Mapping[int, int]
@@ -59,7 +59,7 @@ class Results(msgspec.Struct, Generic[_Book], frozen=True):
     # The text that was searched for instead of a misspelt one, or "".
     corrected: str
     # Empty unless counts were requested.
-    counts: Counts
+    counts: FacetCounts
     # The candidates that pass the filters but do not match the text, in their given order.
     others: list[_Book]
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from sortedcontainers import SortedList
 from stdnum import isbn
 
-from orchestrator.shop.index.book_index import BookIndex, Offer
+from orchestrator.shop.index.book_index import BookIndex, IndexedOffer
 from orchestrator.shop.index.book_query import BookQuery, Results
 from orchestrator.shop.index.name_index import NameIndex
 from shop_rules.catalogue import CatalogueBook
@@ -33,7 +33,7 @@ _ISBN: Final = re.compile(r"(?:isbn(?:-?1[03])?:? *)?([0-9][0-9 -]{8,}[0-9x])")
 _DETAILS: Final = msgspec.json.Decoder(BookDetails)
 
 
-class Entry(msgspec.Struct, frozen=True, gc=False):
+class CatalogueEntry(msgspec.Struct, frozen=True, gc=False):
     """Everything that the database has under one book key."""
 
     key: str
@@ -75,7 +75,7 @@ class Catalogue:
     def __init__(self, samples: Sequence[CatalogueBook]) -> None:
         self._lock = threading.Lock()
         # The sample books occupy the first rows. Rows are never deleted, because the database never deletes a key.
-        self._entries: list[Entry] = []
+        self._entries: list[CatalogueEntry] = []
         self._rows: dict[str, int] = {}
         self._sample_count = len(samples)
         self._names = NameIndex()
@@ -86,7 +86,7 @@ class Catalogue:
         self._listed_samples = SortedList()
         for sample in samples:
             row = self._row(sample.key)
-            self._put(row, Entry(sample.key, sample, title=sample.title))
+            self._put(row, CatalogueEntry(sample.key, sample, title=sample.title))
             self._index.put(row, sample)
 
     def apply(self, change: DatabaseEntry) -> None:
@@ -109,30 +109,30 @@ class Catalogue:
         if offer != _offer(old):
             self._index.put(row, offer)
 
-    def samples(self) -> list[Entry]:
+    def samples(self) -> list[CatalogueEntry]:
         with self._lock:
             return self._entries[: self._sample_count]
 
-    def with_key(self, key: str) -> list[Entry]:
+    def with_key(self, key: str) -> list[CatalogueEntry]:
         """The entry may be a book, or only a price without details."""
         with self._lock:
             entries = [self._entries[self._rows[key]]] if key in self._rows else []
         return [entry for entry in entries if entry.title or entry.price_cents is not None]
 
-    def with_id(self, *book_ids: str) -> list[Entry]:
+    def with_id(self, *book_ids: str) -> list[CatalogueEntry]:
         """Returns the book with each id, if there is one. A book may have been removed."""
         return self._find(1, *(f"id {book_id}" for book_id in book_ids))
 
-    def with_title(self, title: str, limit: int) -> list[Entry]:
+    def with_title(self, title: str, limit: int) -> list[CatalogueEntry]:
         """Returns the books with exactly this title: up to `limit` current ones, then up to `limit` removed ones."""
         return self._find(limit, f"title {title}", f"removed title {title}")
 
-    def with_spelling(self, name: str, limit: int) -> list[Entry]:
+    def with_spelling(self, name: str, limit: int) -> list[CatalogueEntry]:
         """Works like `with_title`, but tolerates spelling variants and also finds sample books by alternative title."""
         loose = loose_title(name)
         return self._find(limit, f"spelling {loose}", f"removed spelling {loose}")
 
-    def editions(self, entry: Entry) -> list[Entry]:
+    def editions(self, entry: CatalogueEntry) -> list[CatalogueEntry]:
         """Returns other books on offer with the same ISBN, or with the same title and author.
 
         Books in stock come first, and are sorted by price.
@@ -144,7 +144,7 @@ class Catalogue:
 
     def search(
         self, query: BookQuery, part: range, *, candidates: Sequence[str] = (), with_counts: bool = False
-    ) -> Results[Entry]:
+    ) -> Results[CatalogueEntry]:
         """Returns a `part` of the results. `candidates` are the ids of books that may be offered after them."""
         with self._lock:
             exact_rows = self._rows_named(_exact_names(query.text), limit=_EXACT_MAX)
@@ -158,14 +158,14 @@ class Catalogue:
         with self._lock:
             return len(self._own) + len(self._listed_samples)
 
-    def page(self, offset: int, limit: int) -> list[Entry]:
+    def page(self, offset: int, limit: int) -> list[CatalogueEntry]:
         with self._lock:
             rows = [self._rows[key] for _, key in self._own[offset : offset + limit]]
             start = max(0, offset - len(self._own))
             rows += self._listed_samples[start : start + limit - len(rows)]
             return [self._entries[row] for row in rows]
 
-    def pages(self, limit: int) -> Iterator[list[Entry]]:
+    def pages(self, limit: int) -> Iterator[list[CatalogueEntry]]:
         """Yields the whole listing.
 
         If a book changes during the iteration, every other book is still yielded exactly once.
@@ -182,7 +182,7 @@ class Catalogue:
         if samples := [entry for entry in self.samples() if entry.is_listed]:
             yield samples
 
-    def _find(self, limit: int, *names: str) -> list[Entry]:
+    def _find(self, limit: int, *names: str) -> list[CatalogueEntry]:
         with self._lock:
             return [self._entries[row] for row in self._rows_named(names, limit)]
 
@@ -196,10 +196,10 @@ class Catalogue:
     def _row(self, key: str) -> int:
         row = self._rows.setdefault(key, len(self._entries))
         if row == len(self._entries):
-            self._entries.append(Entry(key))
+            self._entries.append(CatalogueEntry(key))
         return row
 
-    def _put(self, row: int, entry: Entry) -> None:
+    def _put(self, row: int, entry: CatalogueEntry) -> None:
         old = self._entries[row]
         self._entries[row] = entry
         if (old.title, old.details) != (entry.title, entry.details):
@@ -227,7 +227,7 @@ def _decoded(key: str, details: bytes, sample: CatalogueBook | None) -> Catalogu
     return book_of(key, _DETAILS.decode(details), sample)
 
 
-def _with_details(entry: Entry, text: str) -> Entry:
+def _with_details(entry: CatalogueEntry, text: str) -> CatalogueEntry:
     """Details that cannot be decoded are treated as missing."""
     details = decode(entry.key, text)
     if details is None:
@@ -235,7 +235,7 @@ def _with_details(entry: Entry, text: str) -> Entry:
     return replace(entry, details=text.encode(), title=details.title or entry.key, removed=details.removed)
 
 
-def _names(entry: Entry) -> set[str]:
+def _names(entry: CatalogueEntry) -> set[str]:
     """Returns the names under which the entry is indexed. Each is prefixed with its kind, such as "title"."""
     if not entry.title:
         return set()
@@ -269,5 +269,5 @@ def _sku_name(sku: str) -> str:
     return f"sku {' '.join(sku.casefold().split())}"
 
 
-def _offer(entry: Entry) -> Offer | None:
-    return Offer(entry.price_cents or 0, entry.stock > 0) if entry.is_listed else None
+def _offer(entry: CatalogueEntry) -> IndexedOffer | None:
+    return IndexedOffer(entry.price_cents or 0, entry.stock > 0) if entry.is_listed else None

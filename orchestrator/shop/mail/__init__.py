@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from orchestrator.clients.runtime_tasks import RuntimeTasks
 from orchestrator.shop.mail import no_server
-from orchestrator.shop.mail.outbox import Outbox
+from orchestrator.shop.mail.outbox import OutboxClient
 from orchestrator.shop.mail.smtp_url import is_off, parse_smtp_url
 from orchestrator.shop.order_links import OrderLinks
 from shop_rules.record.withdrawal import Statement
@@ -60,7 +60,7 @@ def start_mailer(
     """
     account = hmac.new(key.encode(), f"mail account\0{smtp_url}".encode(), "sha256").hexdigest()[:32]
     queue = runtime.open(ClusterChannel, queue_addresses, origin=Origin(ORCHESTRATOR))
-    outbox = Outbox(OutboxServiceStub(queue), account)
+    outbox = OutboxClient(OutboxServiceStub(queue), account)
 
     if not smtp_url:
         return MailTasks(runtime, [no_server.keep_reporting(outbox, settings, no_server.NO_SERVER)])

@@ -10,7 +10,7 @@ from structlog.typing import FilteringBoundLogger
 
 from orchestrator.shop.mail.message import Composer, InvalidAddressError, Message, SkippedError
 from orchestrator.shop.mail.monitor import BACKOFF, Monitor
-from orchestrator.shop.mail.outbox import Lease, Outbox
+from orchestrator.shop.mail.outbox import MailLease, OutboxClient
 from orchestrator.shop.mail.replies import Blame
 from orchestrator.shop.mail.smtp import (
     AbandonedError,
@@ -45,7 +45,7 @@ _ACKNOWLEDGEMENT_KEPT_S: Final = 86_400.0
 class Mailer:
     """Sends the shop's email. It renders each message in a thread, because the event loop also carries orders."""
 
-    def __init__(self, outbox: Outbox, composer: Composer, settings: Callable[[], ShopSettings | None]) -> None:
+    def __init__(self, outbox: OutboxClient, composer: Composer, settings: Callable[[], ShopSettings | None]) -> None:
         self._outbox = outbox
         self._composer = composer
         self._settings = settings
@@ -99,7 +99,7 @@ class Mailer:
                 if state is not MailState.WAITING or lease.is_held:
                     await self._outbox.report(mail, state, refusal)
 
-    async def _attempt(self, mail: pb.WaitingMail, lease: Lease) -> tuple[MailState, pb.MailRefusal | None]:
+    async def _attempt(self, mail: pb.WaitingMail, lease: MailLease) -> tuple[MailState, pb.MailRefusal | None]:
         def build(settings: ShopSettings) -> Message:
             return self._composer.compose(order_record_from_proto(mail.record), mail.number, settings)
 

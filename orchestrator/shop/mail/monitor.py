@@ -9,7 +9,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
-from orchestrator.shop.mail.outbox import STATUS_INTERVAL_S, Outbox
+from orchestrator.shop.mail.outbox import STATUS_INTERVAL_S, OutboxClient
 from orchestrator.shop.mail.smtp import LoginPausedError, ServerUnusableError, SmtpClient
 from utils.observe import bugs
 from utils.observe.logging import get_logger
@@ -30,7 +30,7 @@ class Monitor:
     The queue's leader decides when a check may begin, so that all orchestrators together keep to the limit on logins.
     """
 
-    def __init__(self, outbox: Outbox, smtp: SmtpClient, sender: Callable[[], str | None]) -> None:
+    def __init__(self, outbox: OutboxClient, smtp: SmtpClient, sender: Callable[[], str | None]) -> None:
         """`sender` returns the shop's address, or None while the settings are unknown."""
         self._outbox = outbox
         self._smtp = smtp

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Final
 
-from orchestrator.shop.mail.outbox import STATUS_INTERVAL_S, Outbox
+from orchestrator.shop.mail.outbox import STATUS_INTERVAL_S, OutboxClient
 from shop_rules.record.mail import MailState
 from shop_rules.settings.schema import ShopSettings
 from utils.observe.logging import get_logger
@@ -20,7 +20,7 @@ NO_SERVER: Final = (
 _SETTINGS_INTERVAL_S: Final = 0.25
 
 
-async def keep_reporting(outbox: Outbox, settings: Callable[[], ShopSettings | None], problem: str) -> None:
+async def keep_reporting(outbox: OutboxClient, settings: Callable[[], ShopSettings | None], problem: str) -> None:
     """Reports only while the shop is live, because a demonstration shop needs no email."""
 
     async def report() -> float:
@@ -31,7 +31,7 @@ async def keep_reporting(outbox: Outbox, settings: Callable[[], ShopSettings | N
     await keep_running(repeat, "reporting that no email is sent", report, every_s=STATUS_INTERVAL_S)
 
 
-async def keep_skipping(outbox: Outbox) -> None:
+async def keep_skipping(outbox: OutboxClient) -> None:
     """Empties the outbox of a shop that has switched email off, so that the owner is not warned of late messages."""
 
     async def skip_next() -> float:

@@ -19,7 +19,7 @@ _RPC_TIMEOUT_S: Final = 15.0
 _LEASE_S: Final = 45.0
 
 
-class Lease:
+class MailLease:
     """The right to send one message. Once it has expired, the queue may have handed the message to somebody else."""
 
     def __init__(self, mail: pb.WaitingMail) -> None:
@@ -35,11 +35,11 @@ class Lease:
             self._renewed_at = asyncio.get_running_loop().time()
 
 
-class Outbox:
+class OutboxClient:
     def __init__(self, stub: OutboxServiceStub, account: str) -> None:
         """`account` identifies SMTP_URL, and must not reveal it."""
         self._stub, self._account, self._mailer_id = stub, account, secrets.token_hex(8)
-        self._leases: list[Lease] = []
+        self._leases: list[MailLease] = []
 
     async def take(self) -> Sequence[pb.WaitingMail]:
         """Waits a few seconds for one message. Raises ServiceError."""
@@ -47,9 +47,9 @@ class Outbox:
         return list((await self._stub.PollMail(poll, timeout=_RPC_TIMEOUT_S)).mails)
 
     @contextmanager
-    def keeping_lease(self, mail: pb.WaitingMail) -> Iterator[Lease]:
+    def keeping_lease(self, mail: pb.WaitingMail) -> Iterator[MailLease]:
         """Meanwhile, each status report renews the message's lease, so that nobody else sends it."""
-        lease = Lease(mail)
+        lease = MailLease(mail)
         self._leases.append(lease)
         try:
             yield lease

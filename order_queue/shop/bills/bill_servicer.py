@@ -8,8 +8,8 @@ from order_queue.replica import poll_deadline
 from order_queue.shop import commands, validation
 from order_queue.shop.bills.read_pace import ReadPace
 from order_queue.shop.change_servicer import RuleFailed, ShopServicer
-from order_queue.shop.replica import RecordLost, Replica
-from order_queue.shop.schedule import Schedule
+from order_queue.shop.replica import RecordLost, ShopReplica
+from order_queue.shop.schedule import JobSchedule
 from order_queue.shop.wakeups import BILLS
 from order_queue.wakeups import loop_time
 from shop_rules.billing import bill_events
@@ -32,14 +32,14 @@ _ALERT_PAUSE_S: Final = 3_600.0
 
 
 class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
-    def __init__(self, replica: Replica, *, read_interval_s: float, is_etcd_open: bool = False) -> None:
+    def __init__(self, replica: ShopReplica, *, read_interval_s: float, is_etcd_open: bool = False) -> None:
         """`read_interval_s` is the pause between the first reads of a page."""
         super().__init__(replica)
         self._is_etcd_open = is_etcd_open
         self._pace = ReadPace(read_interval_s)
         # For each recent reason why no page was opened: the order that has alerted the owner, and when.
         self._alerted: dict[str, tuple[str, float]] = {}
-        self._schedule: Schedule[tuple[str, Step]] = Schedule(
+        self._schedule: JobSchedule[tuple[str, Step]] = JobSchedule(
             self._wakeups, BILLS, lease_s=_LEASE_S, backoff_s_max=read_interval_s
         )
         # The queue's term and the executors' epoch that the schedule belongs to.

@@ -16,7 +16,7 @@ from utils.domain.order_ids import OrderIds
 from utils.domain.order_result import OrderState
 
 
-class Sale(NamedTuple):
+class WitnessedSale(NamedTuple):
     """What the witnesses need to know of an approved order. It has no personal data, so it can outlast an erasure."""
 
     order_id: str
@@ -45,7 +45,7 @@ class RetainedOrders:
         self.evicted_changes = EvictedChanges()
         self.work = OpenWork()
         # This outlasts the order's eviction, but is not part of a snapshot.
-        self.last_sale: Sale | None = None
+        self.last_sale: WitnessedSale | None = None
 
     def is_evicted(self, order_id: str) -> bool:
         """Whether the order is completed and only PostgreSQL has its record."""
@@ -148,7 +148,7 @@ class RetainedOrders:
         self.work.track(record)
         is_latest = self.last_sale is None or record.ended_index >= self.last_sale.ended_index
         if is_latest and record.state is OrderState.APPROVED:
-            self.last_sale = Sale(record.order_id, record.position, record.ended_index, is_captured(record))
+            self.last_sale = WitnessedSale(record.order_id, record.position, record.ended_index, is_captured(record))
 
     def _drop(self, order_id: str) -> None:
         """Removes every trace of the order, so that PostgreSQL's record can take its place."""

@@ -2,7 +2,7 @@
 
 from order_queue.shop import validation
 from order_queue.shop.change_servicer import ShopServicer
-from shop_rules.orders.order_filter import OrderFilter
+from shop_rules.orders.order_filter import RecordFilter
 from shop_rules.record.order_record import OrderRecord
 from utils.domain.order_result import OrderState
 from utils.pb import customer_pb2 as pb, customer_pb2_grpc
@@ -24,7 +24,7 @@ class CustomerServicer(ShopServicer, customer_pb2_grpc.CustomerServiceServicer):
             return None
         message = "PostgreSQL cannot find the order now: try again later"
         with self._replica.postgres_errors("cannot find an order in PostgreSQL", message):
-            found = await self._replica.archive.find(OrderFilter(after=position - 1, before=position + 1), 1)
+            found = await self._replica.archive.find(RecordFilter(after=position - 1, before=position + 1), 1)
         # A queue that has lost its data uses positions again. The earlier orders are then no longer its own.
         own = next((record for record in found if self._machine.is_evicted(record.order_id)), None)
         # A change may have brought the order back into memory meanwhile.

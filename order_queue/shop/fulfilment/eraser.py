@@ -8,7 +8,7 @@ from typing import Final
 
 from order_queue.shop.change_servicer import OrderChanger, RuleFailed
 from order_queue.shop.records.record_store import STORE_ERRORS
-from order_queue.shop.replica import RecordLost, Replica
+from order_queue.shop.replica import RecordLost, ShopReplica
 from shop_rules.changes.personal_data import EraseAll
 from utils.retries import repeat
 from utils.rpc.errors import FailedPrecondition, ServiceError
@@ -21,7 +21,7 @@ _ORDERS_MAX: Final = 500
 
 
 class Eraser:
-    def __init__(self, replica: Replica) -> None:
+    def __init__(self, replica: ShopReplica) -> None:
         self._replica = replica
         self._machine = replica.machine
         self._changer = OrderChanger(replica)

@@ -17,11 +17,11 @@ from order_queue.shop import commands
 from order_queue.shop.change_servicer import ShopServicer
 from order_queue.shop.fulfilment.unarchived import UnarchivedOrders
 from order_queue.shop.records.record_store import CommittedSums, EntrySums, RecordStore
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from shop_rules.accounts.ledger import entries_of, sum_of
 from shop_rules.accounts.sales import sales_from
 from shop_rules.orders.copies import changing_copies, committed_copies
-from shop_rules.orders.order_filter import OrderFilter
+from shop_rules.orders.order_filter import RecordFilter
 from shop_rules.orders.order_lists import LISTS
 from shop_rules.record.entries import EntrySum, merged
 from shop_rules.record.order_record import OrderRecord
@@ -141,7 +141,9 @@ class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         return sums
 
 
-async def list_orders(replica: Replica, request: pb.ListOrdersRequest, context: CallContext) -> pb.ListOrdersResponse:
+async def list_orders(
+    replica: ShopReplica, request: pb.ListOrdersRequest, context: CallContext
+) -> pb.ListOrdersResponse:
     """Returns one page. Raises InvalidArgument, NotLeader or Unavailable."""
     if request.sought_position:
         await replica.confirm_leadership(context)
@@ -172,19 +174,19 @@ async def list_orders(replica: Replica, request: pb.ListOrdersRequest, context: 
     )
 
 
-async def _from_postgres(replica: Replica, query: Awaitable[_T]) -> _T:
+async def _from_postgres(replica: ShopReplica, query: Awaitable[_T]) -> _T:
     message = "PostgreSQL cannot list the orders now: try again later"
     with replica.postgres_errors("cannot list orders from PostgreSQL", message):
         return await query
 
 
-async def _unarchived(replica: Replica, context: CallContext, *, with_pending: bool) -> UnarchivedOrders:
+async def _unarchived(replica: ShopReplica, context: CallContext, *, with_pending: bool) -> UnarchivedOrders:
     await replica.confirm_leadership(context)
     return UnarchivedOrders(replica.machine, with_pending=with_pending)
 
 
 def _end_of_page(
-    wanted: OrderFilter, count: int, found: list[OrderRecord], archived: list[OrderRecord]
+    wanted: RecordFilter, count: int, found: list[OrderRecord], archived: list[OrderRecord]
 ) -> OrderRecord | None:
     """Returns the order after which the next page begins, or None on the last page."""
     ends: list[OrderRecord] = []
@@ -196,7 +198,7 @@ def _end_of_page(
     return min(ends, key=wanted.rank, default=None)
 
 
-def _filter(request: pb.ListOrdersRequest) -> OrderFilter:
+def _filter(request: pb.ListOrdersRequest) -> RecordFilter:
     if len(UnknownFieldSet(request)):
         raise InvalidArgument("the queue does not know a filter of this request: use a program of the shop's release")
     texts = (request.packing_list, request.status, request.title_part, request.id_prefix, request.customer_hash)
@@ -206,4 +208,4 @@ def _filter(request: pb.ListOrdersRequest) -> OrderFilter:
         raise InvalidArgument(f"a search can have at most {TEXT_LENGTH_MAX} characters, and no NUL")
     if unknown := sorted(set(request.lists) - LISTS.keys()):
         raise InvalidArgument(f"this version of the queue has no list {unknown[0]!r}")
-    return replace(struct_from_proto(request, OrderFilter), title_part=spelling.key(request.title_part))
+    return replace(struct_from_proto(request, RecordFilter), title_part=spelling.key(request.title_part))

@@ -11,7 +11,7 @@ from operator import attrgetter
 from typing import Final
 
 from order_queue.shop.machine import ShopMachine
-from shop_rules.orders.order_filter import OrderFilter
+from shop_rules.orders.order_filter import RecordFilter
 from shop_rules.record.order_record import OrderRecord
 from utils.rpc.errors import Unavailable
 
@@ -48,7 +48,7 @@ class UnarchivedOrders:
             if number % _COMPLETED_SLICE == 0:
                 await asyncio.sleep(0)
 
-    async def find(self, wanted: OrderFilter, count: int) -> list[OrderRecord]:
+    async def find(self, wanted: RecordFilter, count: int) -> list[OrderRecord]:
         """Returns the first `count` matching orders."""
         found = await self._find_pending(wanted, count)
         async for record in self.completed():
@@ -69,7 +69,7 @@ class UnarchivedOrders:
                 await asyncio.sleep(0)
         return copies
 
-    async def _find_pending(self, wanted: OrderFilter, count: int) -> list[OrderRecord]:
+    async def _find_pending(self, wanted: RecordFilter, count: int) -> list[OrderRecord]:
         found: list[OrderRecord] = []
         for number, pending in enumerate(self._pending_in_range(wanted), 1):
             record = self._machine.marked(pending)
@@ -82,7 +82,7 @@ class UnarchivedOrders:
                 await asyncio.sleep(0)
         return found
 
-    def _pending_in_range(self, wanted: OrderFilter) -> list[OrderRecord]:
+    def _pending_in_range(self, wanted: RecordFilter) -> list[OrderRecord]:
         """Returns the pending orders between the filter's two positions, in the sequence of its list."""
         position = attrgetter("position")
         start = bisect.bisect_right(self._pending, wanted.after, key=position)

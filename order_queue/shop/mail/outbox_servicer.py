@@ -9,8 +9,8 @@ from order_queue.shop import validation
 from order_queue.shop.change_servicer import RuleFailed, ShopServicer
 from order_queue.shop.mail.mail_expiry import MailExpiry
 from order_queue.shop.mail.mail_status import SILENCE_S_MAX, Job, MailStatus
-from order_queue.shop.replica import Replica
-from order_queue.shop.schedule import Schedule
+from order_queue.shop.replica import ShopReplica
+from order_queue.shop.schedule import JobSchedule
 from order_queue.shop.wakeups import MAIL
 from order_queue.wakeups import loop_time
 from shop_rules.changes.outbox import FinishMail
@@ -31,9 +31,11 @@ _STATUS: Final = "mail status"
 
 
 class OutboxServicer(ShopServicer, outbox_pb2_grpc.OutboxServiceServicer):
-    def __init__(self, replica: Replica) -> None:
+    def __init__(self, replica: ShopReplica) -> None:
         super().__init__(replica)
-        self._schedule: Schedule[Job] = Schedule(self._wakeups, MAIL, lease_s=_LEASE_S, backoff_s_max=_BACKOFF_S_MAX)
+        self._schedule: JobSchedule[Job] = JobSchedule(
+            self._wakeups, MAIL, lease_s=_LEASE_S, backoff_s_max=_BACKOFF_S_MAX
+        )
         self._status = MailStatus()
         self._expiry = MailExpiry(self._machine, self._replica.configured_archive)
         self._expiry_lock = asyncio.Lock()

@@ -20,7 +20,7 @@ from psycopg.types.json import Jsonb
 
 from shop_rules.accounts.ledger import entries_of, is_simulated
 from shop_rules.orders.copies import changing_copies, committed_copies
-from shop_rules.orders.order_filter import OrderFilter, titles_of
+from shop_rules.orders.order_filter import RecordFilter, titles_of
 from shop_rules.orders.order_lists import LISTS, documents_of
 from shop_rules.orders.order_status import status_of
 from shop_rules.record.order_record import OrderRecord
@@ -56,7 +56,7 @@ TO_BE_SENT: Final = (
 # The SQL form of OrderRecord.needs_personal_data. The column is NULL for an order without a bill, which can need
 # attention only because of an open withdrawal, or while it is to be shipped.
 NEEDS_PERSONAL_DATA: Final = f"coalesce(needs_personal_data, {TO_BE_SENT} OR needs_attention IS TRUE AND {_IS_NO_TEST})"
-# The condition for each field of OrderFilter that is set.
+# The condition for each field of RecordFilter that is set.
 _CONDITIONS: Final[dict[str, str]] = {
     "after": "position > %(after)s",
     "before": "position < %(before)s",
@@ -156,7 +156,7 @@ def columns(record: OrderRecord) -> _Row:
     }
 
 
-async def find(read: _Read, wanted: OrderFilter, count: int, *, is_derived: bool) -> list[_Row]:
+async def find(read: _Read, wanted: RecordFilter, count: int, *, is_derived: bool) -> list[_Row]:
     """Returns the first `count` rows and their ties. Unless `is_derived`, the conditions on `COLUMNS` are left out."""
     conditions = _sorted_conditions(wanted, is_derived=is_derived)
     end_ms = wanted.placed_before_ms or TIME_MS_MAX
@@ -214,7 +214,7 @@ async def _positions(read: _Read, first: date, end: date) -> _Row:
     return {"lowest": min(found, default=0), "highest": max(found, default=0)}
 
 
-def _sorted_conditions(wanted: OrderFilter, *, is_derived: bool) -> list[str]:
+def _sorted_conditions(wanted: RecordFilter, *, is_derived: bool) -> list[str]:
     """Returns the conditions that PostgreSQL can check while it reads by position."""
     known = _CONDITIONS | _DERIVED_CONDITIONS if is_derived else _CONDITIONS
     conditions = [condition for name, condition in known.items() if getattr(wanted, name)]
@@ -225,7 +225,7 @@ def _sorted_conditions(wanted: OrderFilter, *, is_derived: bool) -> list[str]:
     return conditions
 
 
-def _unsorted_conditions(wanted: OrderFilter, *, is_derived: bool) -> dict[str, str]:
+def _unsorted_conditions(wanted: RecordFilter, *, is_derived: bool) -> dict[str, str]:
     """Maps each condition that has no sorted index to a condition with which another index finds its candidates."""
     conditions: dict[str, str] = {}
     if wanted.title_part and is_derived:
@@ -243,7 +243,7 @@ def _unsorted_conditions(wanted: OrderFilter, *, is_derived: bool) -> dict[str, 
     return conditions
 
 
-def _tags(wanted: OrderFilter) -> list[str]:
+def _tags(wanted: RecordFilter) -> list[str]:
     return [*(name for name in wanted.lists if name in _TAGGED), *filter(None, [wanted.document])]
 
 

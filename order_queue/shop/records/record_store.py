@@ -16,7 +16,7 @@ from psycopg.types.json import Jsonb
 
 from order_queue.shop.records import record_search as search
 from order_queue.shop.records.record_schema import COMPONENT, STEPS
-from shop_rules.orders.order_filter import OrderFilter
+from shop_rules.orders.order_filter import RecordFilter
 from shop_rules.orders.order_lists import TO_ERASE_AGAIN
 from shop_rules.record.entries import EntrySum
 from shop_rules.record.order_record import OrderRecord
@@ -196,7 +196,7 @@ class RecordStore:
         query = "SELECT * FROM order_records WHERE position > %s ORDER BY position FETCH FIRST (%s) ROWS WITH TIES"
         return [_record(row) for row in await self._read(query, (after_position, count))]
 
-    async def find(self, wanted: OrderFilter, count: int) -> list[OrderRecord]:
+    async def find(self, wanted: RecordFilter, count: int) -> list[OrderRecord]:
         """Returns the first `count` matching records by position, and any that tie with the last one.
 
         While the rows of an earlier version are being derived, the result also has records that do not match.

@@ -5,7 +5,7 @@ from typing import Any, Final
 import msgspec
 
 from orchestrator.history_responses import trace_response
-from orchestrator.model.history import OrderHistory
+from orchestrator.model.history import CollectedHistory
 from order_executor.order_clock import COUNTS_PER_EPOCH
 from shop_rules.record.order_record import OrderRecord
 from utils.clocks.history import DATABASE, ORCHESTRATOR, ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT, HistoryEvent
@@ -38,7 +38,7 @@ class Scene:
         state, reasons = OrderState.PENDING, (Reason("invalid", self.reason),) if self.reason else ()
         if self._stored[-1].name in {"completed", "rejection recorded"}:
             state = OrderState.REJECTED if reasons else OrderState.APPROVED
-        history = OrderHistory(OrderRecord(ORDER_ID, state, 41, b"", reasons=reasons), tuple(self._stored))
+        history = CollectedHistory(OrderRecord(ORDER_ID, state, 41, b"", reasons=reasons), tuple(self._stored))
         body: Json = msgspec.to_builtins(trace_response(history))
         return body
 

@@ -12,7 +12,7 @@ from functools import partial
 
 import pytest
 
-from db_node.values import Entry
+from db_node.values import KeyEntry
 from lab.faults.in_process import POINTS, Point
 from order_executor.executor import Executor
 from order_executor.leader_epoch import LeaderEpoch
@@ -136,7 +136,7 @@ class System:
         assert approved in ({1, 3, 5}, {1, 4, 5})
         for title, copies in STOCK.items():
             entry = self.database.machine.keyspace.get(stock_key(title))
-            assert isinstance(entry, Entry)
+            assert isinstance(entry, KeyEntry)
             assert (entry.value, entry.reserved) == (copies if title != LOST else 0, 0)
         payments = {order_id(number): self.payment.core.payments.get(order_id(number)) for number in ORDERS}
         refunded = {key for key, one in payments.items() if one is not None and one.state is PaymentState.REFUNDED}

@@ -30,7 +30,7 @@ from order_queue.shop.change_servicer import ChangeServicer
 from order_queue.shop.fulfilment.customer_servicer import CustomerServicer
 from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.shop.machine import ShopMachine
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from order_queue.shop.wakeups import WakingMachine
 from order_queue.wakeups import Wakeups
 from payment.payment_machine import PaymentMachine
@@ -138,7 +138,7 @@ class Services:
 def _queue() -> Node:
     wakeups = Wakeups()
     node = Node(ShopMachine(), lambda machine: WakingMachine(machine, wakeups))
-    replica = Replica(node.log, node.machine, Claims(), wakeups, NO_BOUNDS, archive=None, texts=TEXTS)
+    replica = ShopReplica(node.log, node.machine, Claims(), wakeups, NO_BOUNDS, archive=None, texts=TEXTS)
     activation = log_format.activation(log_format.VERSION)
     node.log.commands.append(activation)
     node.log.apply(activation)

@@ -13,7 +13,7 @@ from order_queue.servicer import QueueServicer
 from order_queue.shop.commands import MarkRecorded
 from order_queue.shop.log_format import encode
 from order_queue.shop.records.recorder import BATCH_MAX, OrderRecorder
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from shop_rules.record.order_record import OrderRecord
 from tests.faults.simulation.mutation import mutant
 from utils.domain.order_result import OrderResult
@@ -44,10 +44,10 @@ def dequeue_deletes_early(patch: pytest.MonkeyPatch) -> None:
 def hands_out_without_leading(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a deposed queue leader dispatches orders that the new leader has already dispatched or completed."""
 
-    async def trusting(self: Replica, context: Any) -> None:
+    async def trusting(self: ShopReplica, context: Any) -> None:
         """Does not confirm that this node is still the leader."""
 
-    patch.setattr(Replica, "confirm_leadership", trusting)
+    patch.setattr(ShopReplica, "confirm_leadership", trusting)
 
 
 @mutant(killer=f"{_SERVICER}only_a_confirmed_leader_reports_pending_or_unknown_but_any_node_reports_completed")

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from bookstore.shop.checks import replicas
-from bookstore.shop.checks.replicas import Comparison
+from bookstore.shop.checks.replicas import ReplicaComparison
 from db_node.database_machine import DatabaseMachine, Write, encode
 from db_node.remembered_requests import RequestId
-from db_node.values import Stored
+from db_node.values import StoredValue
 from tests.support import etcd_cluster
 from tests.support.raft_cluster import Member, RaftCluster
 from tests.support.wording import Containing
@@ -61,10 +61,10 @@ async def write(cluster: Cluster, key: str) -> int:
 
 
 def plant(member: Member[Database], price: int) -> None:
-    member.machine.state.keyspace.stored["price"] = Stored(price, 1)
+    member.machine.state.keyspace.stored["price"] = StoredValue(price, 1)
 
 
-async def compare(cluster: Cluster) -> Comparison:
+async def compare(cluster: Cluster) -> ReplicaComparison:
     return await replicas.compare({"db_node": cluster.addresses})
 
 
@@ -80,7 +80,7 @@ async def test_equal_replicas_agree_while_the_log_grows(cluster: Cluster) -> Non
             group.create_task(keep_writing())
         found = [await compare(cluster) for _ in range(3)]
         done.set()
-    assert found == [Comparison(replicas=3)] * 3
+    assert found == [ReplicaComparison(replicas=3)] * 3
 
 
 @on_both_engines
@@ -97,7 +97,7 @@ async def test_a_leader_that_differs_is_named_and_nothing_is_logged(cluster: Clu
         await cluster.stop(leader)
         await cluster.start(name)
         await cluster.applied(index)
-        assert await compare(cluster) == Comparison(replicas=3)
+        assert await compare(cluster) == ReplicaComparison(replicas=3)
 
 
 async def test_nodes_that_are_always_ahead_of_their_status_meet_at_a_later_index(
@@ -110,7 +110,7 @@ async def test_nodes_that_are_always_ahead_of_their_status_meet_at_a_later_index
 
     status = replicas._status
     monkeypatch.setattr(replicas, "_status", outdated_status)
-    assert await compare(cluster) == Comparison(replicas=3)
+    assert await compare(cluster) == ReplicaComparison(replicas=3)
 
 
 async def test_without_a_majority_no_node_is_blamed(cluster: Cluster) -> None:
@@ -129,7 +129,7 @@ async def test_a_node_that_lags_is_not_checked(cluster: Cluster) -> None:
     cluster.partition([leader, follower], [behind])
     await write(cluster, "stock")
     note = Containing("Not checked", behind.config.node_id, "not caught up")
-    assert await compare(cluster) == Comparison(replicas=2, notes=[note])
+    assert await compare(cluster) == ReplicaComparison(replicas=2, notes=[note])
 
 
 async def test_a_node_that_hangs_while_hashing_is_not_checked(
@@ -155,4 +155,6 @@ async def test_a_node_that_hangs_while_hashing_is_not_checked(
 async def test_a_node_of_another_version_raises_no_alarm(cluster: Cluster) -> None:
     why = "no peer of the same version is available"
     plant(cluster.members["node_2"], 100)
-    assert await compare(cluster) == Comparison(replicas=2, notes=[f"Not checked: the replica of node_2 ({why})."])
+    assert await compare(cluster) == ReplicaComparison(
+        replicas=2, notes=[f"Not checked: the replica of node_2 ({why})."]
+    )

@@ -24,7 +24,7 @@ from utils.etcd.client import TRY_TIMEOUT_S, EtcdClient
 from utils.etcd.errors import EtcdDeniedError, EtcdUnavailableError
 from utils.etcd.layout import Layout
 from utils.etcd.node import EtcdNode
-from utils.etcd.replica import Replica
+from utils.etcd.replica import EtcdReplica
 from utils.pb import etcd_pb2 as pb
 from utils.raft.io.snapshots import SnapshotSchedule
 from utils.rpc.transport import CLEAR_TEXT, use_credentials
@@ -175,7 +175,7 @@ async def put(client: EtcdClient, key: bytes) -> None:
 
 
 async def read_log(client: EtcdClient) -> None:
-    await Replica(client, SHOP, Journal(), SnapshotSchedule(entries=0, log_bytes=0)).look()
+    await EtcdReplica(client, SHOP, Journal(), SnapshotSchedule(entries=0, log_bytes=0)).look()
 
 
 @contextlib.asynccontextmanager

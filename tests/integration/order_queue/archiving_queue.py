@@ -5,7 +5,7 @@ from typing import Any
 from order_queue.shop.backup.archive_servicer import ArchiveServicer
 from order_queue.shop.records.archive_keeper import ArchiveKeeper
 from order_queue.shop.records.archive_store import ArchiveStore
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Context, Harness
 from tests.support.postgres import PostgresServer
@@ -23,7 +23,7 @@ class Queue(Harness):
         super().__init__()
         self.postgres, self.store = postgres, ArchiveStore(database_url or postgres.dsn)
         self.keeper = ArchiveKeeper(self.consensus, self.machine, self.wakeups, self.store)
-        self.service = ArchiveServicer(Replica(*self.shared, archive=self.store, keeper=self.keeper))
+        self.service = ArchiveServicer(ShopReplica(*self.shared, archive=self.store, keeper=self.keeper))
 
     async def sell(self, *numbers: int) -> None:
         for number in numbers:

@@ -13,7 +13,7 @@ from order_queue.shop.commands import SetLive
 from order_queue.shop.records.archive_keeper import ArchiveKeeper
 from order_queue.shop.records.archive_store import ArchiveStore
 from order_queue.shop.records.recorder import OrderRecorder
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from tests.integration.order_queue.archiving_queue import Queue
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import started
@@ -171,7 +171,7 @@ async def test_a_failed_backup_is_no_backup_and_the_next_leader_reports_it_until
     with pytest.raises(InvalidArgument, match="no NUL"):
         await queue.fail_backup("\0")
     keeper = ArchiveKeeper(queue.consensus, queue.machine, queue.wakeups, queue.store)
-    queue.service = ArchiveServicer(Replica(*queue.shared, archive=queue.store, keeper=keeper))
+    queue.service = ArchiveServicer(ShopReplica(*queue.shared, archive=queue.store, keeper=keeper))
     status = await queue.status()
     assert (status.backup_location, status.backup_problem) == ("/mnt/shop.backup", "The folder is missing.")
 

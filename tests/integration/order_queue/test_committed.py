@@ -8,17 +8,17 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.backup import tables
-from bookstore.backup.archive import Table
+from bookstore.backup.archive import ArchivedTable
 from order_queue.shop.fulfilment import fulfilment_servicer
 from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.shop.records import record_search
 from order_queue.shop.records.archive_keeper import ArchiveKeeper
 from order_queue.shop.records.archive_store import ArchiveStore
 from order_queue.shop.records.record_store import RecordStore
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from shop_rules.billing import bill_events as events
 from shop_rules.changes.fulfilment import Ship
-from shop_rules.orders.order_filter import OrderFilter
+from shop_rules.orders.order_filter import RecordFilter
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import Context, MemoryQueue
 from tests.support.postgres import PostgresServer
@@ -39,7 +39,7 @@ class Queue(MemoryQueue):
         super().__init__()
         self.store, self.keepers_store = RecordStore(postgres.dsn), ArchiveStore(postgres.dsn)
         self.keeper = ArchiveKeeper(self.consensus, self.machine, self.wakeups, self.keepers_store)
-        self.service = FulfilmentServicer(Replica(*self.shared, archive=self.store, keeper=self.keeper))
+        self.service = FulfilmentServicer(ShopReplica(*self.shared, archive=self.store, keeper=self.keeper))
 
     def place(self, number: int, *, is_billed: bool = False, **copies: int) -> None:
         order = words.billed(number, PaymentMethod.PREPAYMENT) if is_billed else words.order(number)
@@ -71,7 +71,7 @@ class Queue(MemoryQueue):
 
     async def found(self, count: int = 99, **fields: Any) -> list[int]:
         """Returns what the SQL alone finds. The servicer would filter it again."""
-        return [words.number_of(record.order_id) for record in await self.store.find(OrderFilter(**fields), count)]
+        return [words.number_of(record.order_id) for record in await self.store.find(RecordFilter(**fields), count)]
 
     def before_the_sum(self, monkeypatch: pytest.MonkeyPatch, action: Callable[[], Awaitable[None]]) -> None:
         """Runs `action` once, after the queue has read its own orders and the keeper has checked PostgreSQL."""
@@ -195,7 +195,7 @@ async def test_rows_that_the_previous_version_wrote_are_derived_again(queue: Que
     backup = bytearray()
     async with tables.connect(postgres.dsn) as connection:
         columns = (await tables.take_snapshot(connection))["order_records"].columns
-        table = Table(7, tuple(column for column in columns if column not in NEW_COLUMNS))
+        table = ArchivedTable(7, tuple(column for column in columns if column not in NEW_COLUMNS))
         await tables.dump(connection, "order_records", table, backup.extend)
     postgres.sql("DELETE FROM order_records; INSERT INTO order_records SELECT * FROM earlier")
     async with tables.connect(postgres.dsn) as connection:

@@ -12,7 +12,7 @@ from order_queue import node as queue_node
 from order_queue.config import QueueConfig
 from order_queue.servicer import QueueServicer
 from order_queue.shop.log_format import encode
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from order_queue.wakeups import WORK
 from tests.support.fake_consensus import FakeConsensus
 from tests.support.order_queue import words
@@ -54,7 +54,9 @@ async def test_a_poll_that_arrives_before_a_new_leader_is_ready_still_gets_order
     consensus.lose_leadership()
     await node.start()
     await _all_have_run()
-    servicer = QueueServicer(Replica(consensus, node.machine, node.claims, node.wakeups, words.BOUNDS, archive=None))
+    servicer = QueueServicer(
+        ShopReplica(consensus, node.machine, node.claims, node.wakeups, words.BOUNDS, archive=None)
+    )
     # The poll arrives before the node's background task learns that the node has become the leader.
     consensus.status = replace(consensus.status, term=9, leader_id="db-node1")
     request = pb.DequeueRequest(executor_id="order_executor_1", epoch=1, max_orders=3, wait_ms=WAIT_MS)

@@ -13,7 +13,7 @@ from order_queue.shop.fulfilment.eraser import Eraser
 from order_queue.shop.records.archive_keeper import ArchiveKeeper
 from order_queue.shop.records.record_store import RecordStore
 from order_queue.shop.records.recorder import OrderRecorder
-from order_queue.shop.replica import RecordLost, Replica
+from order_queue.shop.replica import RecordLost, ShopReplica
 from shop_rules.changes.fulfilment import Ship
 from shop_rules.changes.money import FinishRefund
 from shop_rules.changes.personal_data import Erase
@@ -72,7 +72,7 @@ async def test_lost_changes_of_evicted_orders_are_reported_until_restored_or_acc
     replicated: tuple[Queue, Standby],
 ) -> None:
     queue, standby = replicated
-    changer = OrderChanger(Replica(*queue.shared, archive=queue.store))
+    changer = OrderChanger(ShopReplica(*queue.shared, archive=queue.store))
     await sell_with_address(queue, 1, 2, 3)
     queue.commit(ship(3), words.request_refund(1), words.change(order_id(1), FinishRefund("R-1")))
     await queue.record()
@@ -91,9 +91,11 @@ async def test_lost_changes_of_evicted_orders_are_reported_until_restored_or_acc
     queue.machine.evicted_changes.indexes.clear()
     next_leader = ArchiveKeeper(queue.consensus, queue.machine, queue.wakeups, queue.store)
     with pytest.raises(RecordLost):
-        await OrderChanger(Replica(*queue.shared, archive=queue.store, keeper=next_leader)).change(order_id(1), Erase())
+        await OrderChanger(ShopReplica(*queue.shared, archive=queue.store, keeper=next_leader)).change(
+            order_id(1), Erase()
+        )
     assert next_leader.missing == 3
-    await Eraser(Replica(*queue.shared, archive=queue.store)).erase_old(after_days=0)
+    await Eraser(ShopReplica(*queue.shared, archive=queue.store)).erase_old(after_days=0)
     assert queue.in_memory() == [3]
 
     await queue.store.write([in_backup])

@@ -20,7 +20,7 @@ from shop_rules.changes.customer import CloseWithdrawals, Withdraw
 from shop_rules.changes.fulfilment import Ship, Unship
 from shop_rules.changes.money import FinishRefund, RefundAll
 from shop_rules.changes.personal_data import Erase, EraseAll
-from shop_rules.orders.order_filter import OrderFilter
+from shop_rules.orders.order_filter import RecordFilter
 from shop_rules.record.order_record import OrderRecord
 from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer, distant
@@ -138,14 +138,14 @@ async def test_bills_are_stored_and_filtered_as_in_the_queue(store: RecordStore)
     for index, command in enumerate(commands, 1):
         machine.apply(index, encode(command))
         await store.write(machine.first_unrecorded(9))
-    assert await store.find(OrderFilter(), 9) == [machine.record(order.order_id) for order in orders]
+    assert await store.find(RecordFilter(), 9) == [machine.record(order.order_id) for order in orders]
 
-    async def found(wanted: OrderFilter) -> list[int]:
+    async def found(wanted: RecordFilter) -> list[int]:
         return [words.number_of(record.order_id) for record in await store.find(wanted, 9)]
 
-    assert await found(OrderFilter(lists=("to-send",))) == [1, 3]
-    assert await found(OrderFilter(lists=("to-send",), test_below=99)) == [3]
-    assert await found(OrderFilter(bill_states=["due", "lapsed"])) == [2, 4]
+    assert await found(RecordFilter(lists=("to-send",))) == [1, 3]
+    assert await found(RecordFilter(lists=("to-send",), test_below=99)) == [3]
+    assert await found(RecordFilter(bill_states=["due", "lapsed"])) == [2, 4]
     assert await store.erasable(0, 9) == [words.order_id(4)]
     assert sorted(await store.erasable(0, 9, test_below=99)) == [words.order_id(1), words.order_id(4)]
 
@@ -265,7 +265,7 @@ async def test_the_lists_and_sums_of_a_page_take_few_round_trips(postgres: Postg
         await store.write(records)
         relay.round_trip_s = 0.08
         relay.round_trips = 0
-        lists = (store.find(OrderFilter(), 9) for _ in range(7))
+        lists = (store.find(RecordFilter(), 9) for _ in range(7))
         sums, *found = await asyncio.gather(store.entry_sums([0, 2**42], []), *lists)
         await store.close()
     # They take two. On a busy machine, a pipeline's first response can arrive before its last request is sent.
@@ -282,7 +282,7 @@ async def test_a_statement_is_stored_and_becomes_erasable_once_its_withdrawal_is
             machine.apply(next(indexes), encode(command))
         await store.write(machine.first_unrecorded(9))
         assert await store.read(order_id) == machine.record(order_id)
-        return len(await store.find(OrderFilter(lists=("withdrawn",)), 9)), len(await store.erasable(0, 9))
+        return len(await store.find(RecordFilter(lists=("withdrawn",)), 9)), len(await store.erasable(0, 9))
 
     erase = words.change(order_id, Erase())
     assert await open_and_erasable_after(words.enqueue(1), words.complete(words.approved(1)), erase) == (0, 0)
@@ -304,7 +304,7 @@ async def test_orders_are_listed_until_they_are_shipped_and_become_erasable_when
         await store.write(machine.first_unrecorded(9))
 
     async def found(**wanted: Any) -> list[int]:
-        return [words.number_of(record.order_id) for record in await store.find(OrderFilter(**wanted), 9)]
+        return [words.number_of(record.order_id) for record in await store.find(RecordFilter(**wanted), 9)]
 
     assert await found() == [1, 2]
     assert await found(after=1) == await found(lists=("to-send",)) == [2]

@@ -27,7 +27,7 @@ from order_queue.shop.records import record_search, record_store
 from order_queue.shop.records.archive_keeper import ArchiveKeeper
 from order_queue.shop.records.archive_store import ArchiveStore
 from order_queue.shop.records.record_store import RecordStore
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from shop_rules.accounts.sales import Sales
 from shop_rules.billing import bill_events as events, bookings
 from shop_rules.changes.customer import Withdraw
@@ -57,7 +57,7 @@ class History:
 
     def __init__(self, queue: LocalQueue, shop: Shop, store: RecordStore) -> None:
         self.queue, self.shop, self.store = queue, shop, store
-        self.servicer = FulfilmentServicer(Replica(*queue.harness.shared, archive=store))
+        self.servicer = FulfilmentServicer(ShopReplica(*queue.harness.shared, archive=store))
         self.page_sizes: list[int] = []
         shop.fulfilment = self
         harness = queue.harness
@@ -383,7 +383,7 @@ def test_the_queue_postgres_and_rows_of_an_earlier_version_give_the_same_ledger_
 def test_lost_records_refuse_a_report(history: History, postgres: PostgresServer) -> None:
     harness, store = history.queue.harness, ArchiveStore(postgres.dsn)
     keeper = ArchiveKeeper(harness.consensus, harness.machine, harness.wakeups, store)
-    history.servicer = FulfilmentServicer(Replica(*harness.shared, archive=history.store, keeper=keeper))
+    history.servicer = FulfilmentServicer(ShopReplica(*harness.shared, archive=history.store, keeper=keeper))
     history.record()
     harness.commit(words.evict(harness.consensus.status.last_applied))
     try:

@@ -13,7 +13,7 @@ import pytest
 from bookstore.backup.cut import download
 from bookstore.cli import cluster as cluster_command
 from bookstore.launcher.ports import reserve_ports
-from bookstore.shop.checks.audit_sources import Journal, read_journal
+from bookstore.shop.checks.audit_sources import SimulatedPayments, read_journal
 from bookstore.shop.connection import Shop
 from payment.payments import PaymentState
 from payment.simulated_gateway import SimulatedGateway
@@ -76,8 +76,8 @@ class Cluster:
     async def listed(self) -> payment_pb2.ListCapturesResponse:
         return await PaymentServiceStub(self.channel).ListCaptures(payment_pb2.ListCapturesRequest(), timeout=TIMEOUT_S)
 
-    async def audited(self) -> Journal | None:
-        def read() -> Journal | None:
+    async def audited(self) -> SimulatedPayments | None:
+        def read() -> SimulatedPayments | None:
             with Shop(payment_node=",".join(self.addresses)) as shop:
                 return read_journal(shop)
 

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from orchestrator.shop.responses import order_response
 from order_executor.shop.bills import Bills
 from order_queue.shop.bills.bill_servicer import BillServicer
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from payment.shop.provider_servicer import ProviderServicer
 from payment.shop.stripe_provider import StripeProvider
 from shop_rules.billing import bill_events as events
@@ -81,7 +81,7 @@ class StripeShop:
 @pytest.fixture
 async def shop(stripe: FakeStripe, provider: StripeProvider) -> AsyncIterator[StripeShop]:
     shop = StripeShop(stripe)
-    queue = BillServicer(Replica(*shop.queue.shared, archive=shop.queue.archive), read_interval_s=0.05)
+    queue = BillServicer(ShopReplica(*shop.queue.shared, archive=shop.queue.archive), read_interval_s=0.05)
     bills = Bills(
         stub_of(queue, "PollBills", "ReportBill", "MarkEventsRead"),
         stub_of(ProviderServicer(provider), "PerformStep", "ListProviderEvents"),

@@ -109,7 +109,7 @@ async def test_the_refusals_of_the_server_and_its_methods_are_recorded() -> None
 async def test_asking_a_node_for_its_engine_is_not_logged_as_a_refusal() -> None:
     server = await serve(PaymentDouble())
     with structlog.testing.capture_logs() as logs:
-        assert await replicas.compare({"payment": [f"127.0.0.1:{server.port}"]}) == replicas.Comparison()
+        assert await replicas.compare({"payment": [f"127.0.0.1:{server.port}"]}) == replicas.ReplicaComparison()
     await server.stop(0)
     assert [line for line in logs if line["event"] == "a call was refused"] == []
 

@@ -282,7 +282,7 @@ def _nothing_is_left_undecided(case: _Case) -> Iterator[Violation]:
 
 def _each_approved_order_is_charged_once(case: _Case) -> Iterator[Violation]:
     sales = {
-        end.order_id: audit.Sale(case.history.purchases[key].amount_cents, end.confirmation_code)
+        end.order_id: audit.AuditedSale(case.history.purchases[key].amount_cents, end.confirmation_code)
         for key, end in case.approved()
     }
     captures: dict[str, list[Capture]] = defaultdict(list)

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from db_node import database_machine as database
 from db_node.remembered_requests import RequestId
-from db_node.values import Operation
+from db_node.values import LoggedOperation
 from order_queue.shop import commands as queue, old_formats as old
 from order_queue.shop.log_format import LoggedCommand
 from payment import payment_machine as payment
@@ -43,7 +43,7 @@ from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT, HistoryEv
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.amounts import AmountLine
 from utils.domain.delivery import DeliveryOption
-from utils.domain.movements import Cause, MovementKind
+from utils.domain.movements import MovementCause, MovementKind
 from utils.domain.order import (
     BillTerms,
     Book,
@@ -385,14 +385,14 @@ DATABASE_COMMANDS: Final[dict[str, database.Command]] = {
         {"book:Book C": "{}", "stock:Book C": 3, "price:Book C": 900}, RequestId("client-1", 2)
     ),
     "Transact": database.Transact(
-        (Operation("book:Book C", '{"title":"Book Sea"}', None, 1), Operation("stock:Book C", add=-1)),
+        (LoggedOperation("book:Book C", '{"title":"Book Sea"}', None, 1), LoggedOperation("stock:Book C", add=-1)),
         RequestId("client-1", 3),
     ),
     "Restock for one refund": database.Restock(_FIRST, 1, {"Book A": 1}, _DECIDED_CLOCK, _REFUND_ID),
     "Transact with a cause": database.Transact(
-        (Operation("stock:Book B", add=-3),),
+        (LoggedOperation("stock:Book B", add=-3),),
         RequestId("client-1", 4),
-        Cause(MovementKind.COUNT, 1_800_000_000_000, "Ada"),
+        MovementCause(MovementKind.COUNT, 1_800_000_000_000, "Ada"),
     ),
 }
 

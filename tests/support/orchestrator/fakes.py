@@ -16,10 +16,10 @@ from orchestrator.clients.provider import ProviderClient
 from orchestrator.clients.suggestions import FoundBooks, RecommendedBooks, SuggestionsClient
 from orchestrator.clients.verification import Finding, Service, VerificationRun
 from orchestrator.clients.verification_client import VerificationClient
-from orchestrator.model.history import OrderHistory
+from orchestrator.model.history import CollectedHistory
 from orchestrator.model.problems import OrderNotFound
 from orchestrator.model.stages import PricedCheckout, RequestedItem
-from orchestrator.shop.index.catalogue import Entry
+from orchestrator.shop.index.catalogue import CatalogueEntry
 from orchestrator.verification import Verdict
 from order_queue.shop import commands
 from shop_rules.billing import bill_events
@@ -168,9 +168,9 @@ class FakeHistories(HistoryClient):
     """Serves the event histories in `known`, by order id."""
 
     def __init__(self) -> None:
-        self.known: dict[str, OrderHistory] = {}
+        self.known: dict[str, CollectedHistory] = {}
 
-    def history(self, order_id: str) -> OrderHistory:
+    def history(self, order_id: str) -> CollectedHistory:
         if order_id not in self.known:
             raise OrderNotFound("There is no order with this id.")
         return self.known[order_id]
@@ -348,11 +348,13 @@ class FakePrices:
     def __init__(self, **prices_cents: int) -> None:
         self._prices_cents = prices_cents or {"Book A": 1000, "Book B": 250}
 
-    def find(self, items: Sequence[RequestedItem]) -> list[Entry | None]:
+    def find(self, items: Sequence[RequestedItem]) -> list[CatalogueEntry | None]:
         prices = self._prices_cents
-        return [Entry(item.name, price_cents=prices[item.name]) if item.name in prices else None for item in items]
+        return [
+            CatalogueEntry(item.name, price_cents=prices[item.name]) if item.name in prices else None for item in items
+        ]
 
-    def has_namesake(self, entry: Entry) -> bool:
+    def has_namesake(self, entry: CatalogueEntry) -> bool:
         return False
 
 

@@ -7,7 +7,7 @@ from order_queue.servicer import QueueServicer
 from order_queue.shop import commands, log_format
 from order_queue.shop.bills.bill_servicer import BillServicer
 from order_queue.shop.mail.outbox_servicer import OutboxServicer
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from shop_rules.billing import bill_events as events
 from shop_rules.changes.fulfilment import Ship
 from shop_rules.changes.money import EditBill
@@ -34,9 +34,9 @@ LONG = Context(10_000)
 class Queue(Harness):
     def __init__(self, *orders: QueuedOrder) -> None:
         super().__init__()
-        self.bills = BillServicer(Replica(*self.shared, archive=self.archive), read_interval_s=30)
-        self.servicer = QueueServicer(Replica(*self.shared, archive=self.archive), check_bill=self.bills.check_soon)
-        self.outbox = OutboxServicer(Replica(*self.shared, archive=self.archive))
+        self.bills = BillServicer(ShopReplica(*self.shared, archive=self.archive), read_interval_s=30)
+        self.servicer = QueueServicer(ShopReplica(*self.shared, archive=self.archive), check_bill=self.bills.check_soon)
+        self.outbox = OutboxServicer(ShopReplica(*self.shared, archive=self.archive))
         for order in orders:
             self.approve(order)
 

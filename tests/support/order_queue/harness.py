@@ -6,7 +6,7 @@ from typing import Any
 
 from order_queue.shop.commands import Bounds
 from order_queue.shop.records.record_store import RecordStore
-from shop_rules.orders.order_filter import OrderFilter
+from shop_rules.orders.order_filter import RecordFilter
 from shop_rules.record.order_record import OrderRecord
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import Context, MemoryQueue
@@ -31,7 +31,7 @@ class FakeArchive(RecordStore):
             raise self.failure
         return self.records.get(order_id)
 
-    async def find(self, wanted: OrderFilter, count: int) -> list[OrderRecord]:
+    async def find(self, wanted: RecordFilter, count: int) -> list[OrderRecord]:
         if self.failure is not None:
             raise self.failure
         return [record for record in self.records.values() if wanted.includes(record)][:count]

@@ -16,7 +16,7 @@ from order_queue.shop.fulfilment.customer_servicer import CustomerServicer
 from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records.record_store import RecordStore
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from order_queue.shop.texts import TextCipher
 from order_queue.shop.wakeups import WakingMachine
 from order_queue.wakeups import Wakeups
@@ -94,7 +94,7 @@ class MemoryQueue:
         self.machine, self.claims, self.wakeups = ShopMachine(), Claims(), Wakeups()
         self.consensus = FakeConsensus(WakingMachine(self.machine, self.wakeups))
         self.shared = (_Gate(self.consensus, self.machine), self.machine, self.claims, self.wakeups, bounds)
-        self.replica = Replica(*self.shared, archive=archive, texts=texts)
+        self.replica = ShopReplica(*self.shared, archive=archive, texts=texts)
         self.servicer = QueueServicer(self.replica)
         self._other_servicers = (
             ChangeServicer(self.replica),

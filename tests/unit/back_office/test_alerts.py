@@ -12,8 +12,8 @@ from unittest import mock
 import pytest
 
 from bookstore.back_office.alerts import memory
-from bookstore.back_office.alerts.memory import Memory
-from bookstore.back_office.alerts.watcher import Watcher
+from bookstore.back_office.alerts.memory import AlertMemory
+from bookstore.back_office.alerts.watcher import AlertWatcher
 from bookstore.back_office.database_store import DatabaseStore
 from bookstore.shop import storage
 from bookstore.shop.checks import health, providers
@@ -44,10 +44,12 @@ class Shop:
         self.now_s = 0.0
         self.watchers = [self.new_watcher()]
 
-    def new_watcher(self, directory: Path | None = None) -> Watcher:
+    def new_watcher(self, directory: Path | None = None) -> AlertWatcher:
         config = replace(self.office.config, smtp_url=self.mail.url)
         shared = DatabaseStore(self.office.shop, config.order_id_key) if config.state == "database" else None
-        return Watcher(config, self.office.shop, Memory(directory or config.directory, shared), lambda: self.now_s)
+        return AlertWatcher(
+            config, self.office.shop, AlertMemory(directory or config.directory, shared), lambda: self.now_s
+        )
 
     def store(self, settings: ShopSettings) -> None:
         connection = self.office.shop

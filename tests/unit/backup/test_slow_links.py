@@ -12,7 +12,7 @@ from unittest import mock
 import pytest
 
 from bookstore.backup import tables
-from bookstore.backup.archive import Table
+from bookstore.backup.archive import ArchivedTable
 from bookstore.backup.downloads import download_all, release
 from tests.support.order_queue.harness import Context
 from utils.cluster import backup_service
@@ -22,7 +22,7 @@ from utils.rpc.errors import FailedPrecondition, NotFound
 
 PIECE_BYTES = 10
 HOUR_S = 3_600
-COVERS = Table(1, ("digest",))
+COVERS = ArchivedTable(1, ("digest",))
 
 
 class DistantService:

@@ -32,7 +32,7 @@ def write(path: Path, versions: dict[str, int]) -> archive.Manifest:
         sample_books="on",
         clusters=dict.fromkeys(NODE_PREFIXES, archive.Position(1, 1)),
         journals={PAYMENT: "payment.sqlite"},
-        tables={name: archive.Table(versions[name], ()) for name in ("order_records", "covers")},
+        tables={name: archive.ArchivedTable(versions[name], ()) for name in ("order_records", "covers")},
     )
     with path.open("wb") as file, archive.writing(file, manifest, ()) as writer:
         for name in (*KEYS, *manifest.tables):

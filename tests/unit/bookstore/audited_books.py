@@ -8,7 +8,7 @@ from bookstore.shop.checks.audit import audit
 from bookstore.shop.connection import Shop
 from order_queue.shop.backup.archive_servicer import ArchiveServicer
 from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from payment.payments import Charge, Payment, PaymentState
 from payment.shop.provider import BilledOrder
 from payment.shop.provider_servicer import ProviderServicer
@@ -31,7 +31,7 @@ class Books:
             return LocalPayment()
 
         self.shop, self.queue, self.payment = shop, Harness(), shop.run(create)
-        replica = Replica(*self.queue.shared, archive=None)
+        replica = ShopReplica(*self.queue.shared, archive=None)
         shop.archive = shop.fulfilment = Stub(ArchiveServicer(replica), FulfilmentServicer(replica))
         shop.payments, shop.provider = Stub(self.payment.servicer), Stub(ProviderServicer(None))
         self.stripe: StripeProvider | None = None

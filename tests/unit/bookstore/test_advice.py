@@ -126,7 +126,7 @@ class TestOnlyASecondMissedProbeIsReported:
         assert len(await _about_cluster("db_node", (), clusters.plain_command, None)) == misses - 1
 
         monkeypatch.setattr(clusters, "describe", AsyncMock(side_effect=states))
-        found = replicas.Comparison()
+        found = replicas.ReplicaComparison()
         await replicas._ClusterComparison("db_node", found)._find_nodes(())
         assert len(found.notes) == misses - 1
 

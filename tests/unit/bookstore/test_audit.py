@@ -21,7 +21,7 @@ from order_queue.shop.backup.archive_servicer import ArchiveServicer
 from order_queue.shop.completed.ledger_state import LedgerState
 from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.shop.records.archive_store import LastBackup
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from payment.config import StripeConfig
 from payment.shop import stripe_provider
 from payment.shop.provider_servicer import ProviderServicer
@@ -221,7 +221,7 @@ def test_after_a_loss_is_accepted_only_the_payments_of_the_lost_orders_are_excus
     keeper.last_backup.return_value = LastBackup()
     keeper.accept_loss.side_effect = lambda orders: setattr(keeper, "missing", keeper.missing - orders)
     postgres = AsyncMock(**{"find.return_value": []})
-    replica = Replica(*books.queue.shared, archive=postgres, keeper=keeper)
+    replica = ShopReplica(*books.queue.shared, archive=postgres, keeper=keeper)
     books.shop.archive = books.shop.fulfilment = Stub(ArchiveServicer(replica), FulfilmentServicer(replica))
     assert command()[0] == 1
     assert command(accept_lost_orders=1) == (0, [Containing("No lost order", "backup")])

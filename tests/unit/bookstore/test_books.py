@@ -7,7 +7,7 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, UnavailableError
 from db_node.database_machine import Transact, Write
 from db_node.remembered_requests import RequestId
-from db_node.values import Operation
+from db_node.values import LoggedOperation
 from shop_rules.catalogue import load_catalogue
 from shop_rules.catalogue.details import BookDetails, own_book_id
 from tests.support.back_office.stocking import HOBBIT, add, after
@@ -152,7 +152,7 @@ def test_a_sample_keeps_its_id_and_a_new_book_never_takes_its_key(shop: Shop, da
 def test_an_sku_stays_unique_even_if_two_commands_assign_it_concurrently(shop: Shop, database: LocalDatabase) -> None:
     add(shop, "Kelp")
     add(shop, "Dulse")
-    rival = (Operation(details_key("Dulse"), '{"sku":"s1"}'), Operation("books:identities", 1))
+    rival = (LoggedOperation(details_key("Dulse"), '{"sku":"s1"}'), LoggedOperation("books:identities", 1))
     database.faults = [after(lambda: database.apply(Transact(rival, RequestId("rival", 1))))]
     with pytest.raises(RefusedError, match="that SKU belongs to “Dulse”"):
         catalogue.edit_book(shop, "Kelp", sku="S1")

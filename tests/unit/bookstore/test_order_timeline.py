@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from bookstore.shop.sales.order_timeline import Event, timeline
+from bookstore.shop.sales.order_timeline import TimelineEvent, timeline
 from order_queue.shop import commands, log_format
 from order_queue.shop.machine import ShopMachine
 from shop_rules.billing import bill_events as events, bookings
@@ -102,7 +102,7 @@ def test_any_released_order_keeps_its_timeline_when_it_is_changed() -> None:
         )
         if isinstance(result, commands.Changed):
             after = timeline(order_record_from_proto(order_record_to_proto(result.record)))
-            after.remove(Event("The note was changed.", 7))
+            after.remove(TimelineEvent("The note was changed.", 7))
             assert after == before
             compared += 1
     assert compared > 10
@@ -130,12 +130,12 @@ def test_a_new_kind_of_change_is_shown_with_its_free_text() -> None:
 
     record = Order().record
     item = timeline_item(record, WrapAsGift("red", "For Bob."), Cause(3, 7, "ada", 15))
-    assert timeline(with_item(record, record, item))[-1] == Event("Wrap as gift.", 7, ("For Bob.", "By ada"))
+    assert timeline(with_item(record, record, item))[-1] == TimelineEvent("Wrap as gift.", 7, ("For Bob.", "By ada"))
 
 
 def test_a_long_timeline_loses_its_oldest_changes_and_says_so() -> None:
     order = Order()
     order.change(PAY, *[fulfilment.Pack("monday"), fulfilment.Unpack()] * ITEMS_MAX)
     assert len(order.record.timeline) == ITEMS_MAX
-    assert timeline(order.record)[1] == Event("Earlier changes are no longer shown.")
+    assert timeline(order.record)[1] == TimelineEvent("Earlier changes are no longer shown.")
     assert order.lines[-1] == Containing(f"{order.count} ", "not ready", "By ada")

@@ -17,7 +17,7 @@ from shop_rules.settings.schema import ShopSettings
 from tests.support.bookstore.stored_logs import LIVE, settings_command, write_command, write_log
 from tests.support.command import bookstore, output_of
 from utils.db_client.keys import IDENTITY_KEY
-from utils.domain.shop_identity import Identity
+from utils.domain.shop_identity import ShopIdentity
 
 IN_TEST_MODE = settings_command(ShopSettings(name="Quay Books"))
 
@@ -34,7 +34,7 @@ def has_one_current_node(shop: Path) -> None:
 
 
 def has_only_the_database_of_test_mode(shop: Path) -> None:
-    identity = msgspec.json.encode(Identity("a shop", version=3, test_below=7)).decode()
+    identity = msgspec.json.encode(ShopIdentity("a shop", version=3, test_below=7)).decode()
     write_log(shop, "db-node1", IN_TEST_MODE, write_command({IDENTITY_KEY: identity}))
 
 

@@ -26,7 +26,7 @@ from tests.support.bookstore.local_database import LocalDatabase, lose_response,
 from tests.support.order_queue.in_memory import MemoryQueue
 from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import EXAMPLE, EXAMPLE_FILE, WORDMARK, read, store
-from utils.domain.shop_identity import Identity
+from utils.domain.shop_identity import ShopIdentity
 from utils.pb.billing_pb2_grpc import BillServiceStub
 from utils.rpc.errors import Unavailable
 
@@ -289,7 +289,7 @@ def test_a_live_shop_stays_live_when_its_damaged_settings_are_replaced(
     shop: Shop, database: LocalDatabase, queue: Queue
 ) -> None:
     store(shop, LIVE)
-    identity = msgspec.json.encode(Identity(version=1, test_below=queue.machine.test_below)).decode()
+    identity = msgspec.json.encode(ShopIdentity(version=1, test_below=queue.machine.test_below)).decode()
     overwrite(database, {stored.HEADER_KEY: "oops", "identity:1": identity})
     store(shop, POUNDS)
     assert (read_settings(shop).payment_methods, queue.machine.is_live) == ((), True)

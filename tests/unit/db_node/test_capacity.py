@@ -6,9 +6,9 @@ import pytest
 
 from db_node.database_machine import DatabaseMachine
 from db_node.servicer import DatabaseServicer
-from db_node.values import Operation
+from db_node.values import LoggedOperation
 from tests.support.db_node.primary import Context, Primary
-from utils.domain.movements import Cause
+from utils.domain.movements import MovementCause
 from utils.pb import database_pb2 as pb
 from utils.rpc.errors import ResourceExhausted
 
@@ -57,7 +57,7 @@ async def test_a_database_above_its_limit_opens_whole_and_takes_small_writes_and
 async def test_the_movements_of_many_books_need_room() -> None:
     primary = Primary()
     keys = [f"stock:{number}" for number in range(100)]
-    primary.db.keyspace.transact([Operation(key, put=1) for key in keys], Cause())
+    primary.db.keyspace.transact([LoggedOperation(key, put=1) for key in keys], MovementCause())
     primary.db.keyspace.write_all(books(200))
     deliveries = [pb.Operation(key=key, add=1) for key in keys]
     await limited(primary).Transact(pb.TransactRequest(operations=deliveries[:1]), Context())

@@ -7,10 +7,10 @@ import pytest
 from db_node import stock_history
 from db_node.database_machine import DatabaseMachine, Restock, Transact
 from db_node.remembered_requests import RequestId
-from db_node.values import Operation, RefusalReason
+from db_node.values import LoggedOperation, RefusalReason
 from tests.support.bookstore.local_database import LocalDatabase
 from utils.db_client import client as client_module
-from utils.domain.movements import Cause, Movement, MovementKind, StockHistory
+from utils.domain.movements import Movement, MovementCause, MovementKind, StockHistory
 
 KEY = "stock:Kelp"
 
@@ -25,8 +25,8 @@ class Stock(LocalDatabase):
 
     def change(self, kind: MovementKind | None, **action: int) -> Any:
         self._requests += 1
-        cause = Cause(kind, 7, "Ada") if kind else None
-        return self.apply(Transact((Operation(KEY, **action),), RequestId("owner", self._requests), cause))
+        cause = MovementCause(kind, 7, "Ada") if kind else None
+        return self.apply(Transact((LoggedOperation(KEY, **action),), RequestId("owner", self._requests), cause))
 
     def level(self) -> tuple[object, int, int]:
         entry = self.machine.keyspace.get(KEY)
@@ -115,7 +115,7 @@ async def test_the_histories_of_all_books_are_read_in_pages(monkeypatch: pytest.
     database = LocalDatabase()
     database.seed("Sample")
     client = database.client(["127.0.0.1:1"], None)
-    cause = Cause(MovementKind.DELIVERY, 7, "Ada")
+    cause = MovementCause(MovementKind.DELIVERY, 7, "Ada")
     await client.transact([client_module.Operation(f"stock:{key}", put=3) for key in "AB"], cause=cause, timeout_s=5)
     found = await client.read_stock_histories(timeout_s=5)
     history = StockHistory(0, 0, (Movement(MovementKind.DELIVERY, 3, 7, "Ada"),))

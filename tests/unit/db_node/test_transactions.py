@@ -8,7 +8,7 @@ from db_node import database_machine, keyspace, servicer
 from db_node.database_machine import DatabaseMachine, Transact
 from db_node.keyspace import COPIES_MAX
 from db_node.remembered_requests import RequestId
-from db_node.values import Operation, RefusalReason, Stored
+from db_node.values import LoggedOperation, RefusalReason, StoredValue
 from tests.support.db_node.primary import Context, Primary
 from tests.support.db_node.words import Database
 from tests.support.two_phase_commit.builders import attempt
@@ -16,13 +16,15 @@ from utils.pb import database_pb2 as pb
 from utils.rpc.errors import InvalidArgument, ResourceExhausted
 
 
-def transact(db: Database, *operations: Operation) -> Any:
+def transact(db: Database, *operations: LoggedOperation) -> Any:
     return db.run(Transact(operations, db.next_request()))
 
 
 def test_a_retried_delivery_is_added_once_and_keeps_a_sale() -> None:
     db = Database()
-    delivery = Transact((Operation("stock:Book A", add=5), Operation("note", 1, expected_version=0)), RequestId("a", 1))
+    delivery = Transact(
+        (LoggedOperation("stock:Book A", add=5), LoggedOperation("note", 1, expected_version=0)), RequestId("a", 1)
+    )
     first = db.run(delivery)
     db.decrement("Book A", 1)
     assert db.run(delivery) == first
@@ -32,21 +34,23 @@ def test_a_retried_delivery_is_added_once_and_keeps_a_sale() -> None:
 @pytest.mark.parametrize(
     ("operation", "reason"),
     [
-        (Operation("price:Book A", expected_version=7), RefusalReason.VERSION_CONFLICT),
-        (Operation("price:Book A", 5, expected_version=0), RefusalReason.VERSION_CONFLICT),
-        (Operation("price:Book A", "free"), RefusalReason.WRONG_VALUE),
-        (Operation("motto", add=1), RefusalReason.WRONG_VALUE),
-        (Operation("stock:Unknown", add=1), RefusalReason.KEY_UNKNOWN),
-        (Operation("stock:Book A", add=-7), RefusalReason.TOO_FEW_COPIES),
-        (Operation("stock:Book A", add=COPIES_MAX), RefusalReason.TOO_MANY_COPIES),
+        (LoggedOperation("price:Book A", expected_version=7), RefusalReason.VERSION_CONFLICT),
+        (LoggedOperation("price:Book A", 5, expected_version=0), RefusalReason.VERSION_CONFLICT),
+        (LoggedOperation("price:Book A", "free"), RefusalReason.WRONG_VALUE),
+        (LoggedOperation("motto", add=1), RefusalReason.WRONG_VALUE),
+        (LoggedOperation("stock:Unknown", add=1), RefusalReason.KEY_UNKNOWN),
+        (LoggedOperation("stock:Book A", add=-7), RefusalReason.TOO_FEW_COPIES),
+        (LoggedOperation("stock:Book A", add=COPIES_MAX), RefusalReason.TOO_MANY_COPIES),
     ],
 )
-def test_a_refused_transaction_names_the_key_and_changes_nothing(operation: Operation, reason: RefusalReason) -> None:
+def test_a_refused_transaction_names_the_key_and_changes_nothing(
+    operation: LoggedOperation, reason: RefusalReason
+) -> None:
     db = Database()
     db.write("motto", "sapere aude")
     db.prepare(attempt(), Book_A=4)
     before = dict(db.keyspace.stored)
-    refusal = transact(db, Operation("stock:Book B", add=1), operation)
+    refusal = transact(db, LoggedOperation("stock:Book B", add=1), operation)
     assert (refusal.reason, refusal.key) == (reason, operation.key)
     assert db.keyspace.stored == before
 
@@ -55,14 +59,14 @@ def test_a_transaction_beyond_the_limit_of_keys_changes_nothing(monkeypatch: pyt
     db = Database()
     before = dict(db.keyspace.stored)
     monkeypatch.setattr(keyspace, "KEYS_MAX", len(before))
-    assert transact(db, Operation("stock:Book B", add=1), Operation("note", 1)).reason is RefusalReason.FULL
+    assert transact(db, LoggedOperation("stock:Book B", add=1), LoggedOperation("note", 1)).reason is RefusalReason.FULL
     assert db.keyspace.stored == before
 
 
 def test_a_difference_may_take_every_unreserved_copy_and_a_check_writes_nothing() -> None:
     db = Database()
     db.prepare(attempt(), Book_A=4)
-    transact(db, Operation("stock:Book A", add=-6), Operation("stock:Book B", expected_version=1))
+    transact(db, LoggedOperation("stock:Book A", add=-6), LoggedOperation("stock:Book B", expected_version=1))
     assert (db.stock("Book A"), db.stock("Book B")) == ((4, 4, 2), (2, 0, 1))
 
 
@@ -105,9 +109,9 @@ def test_a_stored_snapshot_with_compressed_parts_is_read() -> None:
     machine = DatabaseMachine()
     machine.restore(bytes.fromhex(_COMPRESSED))
     assert machine.keyspace.stored == {
-        "stock:Book A": Stored(10, 1),
-        "stock:Book B": Stored(2, 1),
-        "price:Book A": Stored(1_250, 1),
+        "stock:Book A": StoredValue(10, 1),
+        "stock:Book B": StoredValue(2, 1),
+        "price:Book A": StoredValue(1_250, 1),
     }
 
 

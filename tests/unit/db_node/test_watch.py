@@ -8,7 +8,7 @@ import pytest
 from db_node import change_history, servicer
 from db_node.database_machine import Command, Decide, OrderedCopies, Prepare, Transact, encode
 from db_node.remembered_requests import RequestId
-from db_node.values import Operation
+from db_node.values import LoggedOperation
 from tests.support.db_node.primary import Primary
 from tests.support.two_phase_commit.builders import attempt
 from tests.unit.db_client.fake_node import serving
@@ -63,7 +63,7 @@ def run(command: Command, *nodes: Node) -> None:
 
 
 def put(values: dict[str, int | str], *nodes: Node) -> None:
-    operations = tuple(Operation(key, value) for key, value in values.items())
+    operations = tuple(LoggedOperation(key, value) for key, value in values.items())
     run(Transact(operations, RequestId(repr(values), 1)), *nodes)
 
 

@@ -12,7 +12,7 @@ from utils.etcd.errors import EtcdError, EtcdFullError, EtcdRefusedError, EtcdUn
 from utils.etcd.layout import Layout
 from utils.etcd.leader_term import LeaderTerm
 from utils.etcd.problems import LASTING_S, Problems
-from utils.etcd.replica import Replica
+from utils.etcd.replica import EtcdReplica
 from utils.observe.bugs import RECENT_MINUTES
 from utils.pb import etcd_pb2 as pb
 from utils.raft.errors import NotLeaderError, OutcomeUnknownError, ProposalRefusedError
@@ -42,7 +42,7 @@ class Leader:
         self.etcd, self.journal, self.problems = EtcdDouble(), Journal(), Problems()
         layout = Layout("test")
         schedule = SnapshotSchedule(entries=10, log_bytes=1_000_000)
-        replica = Replica(self.etcd, layout, self.journal, schedule)
+        replica = EtcdReplica(self.etcd, layout, self.journal, schedule)
         lease = Mock(keep_alive=AsyncMock(side_effect=asyncio.Event().wait))
         self.term = LeaderTerm(self.etcd, layout, replica, lease, 1, problems=self.problems)
         self.running = asyncio.create_task(self.term.run())

@@ -8,7 +8,7 @@ import pytest
 from utils.etcd.chunks import CHUNKS_IN_FLIGHT
 from utils.etcd.errors import EtcdUnavailableError
 from utils.etcd.layout import Layout, SnapshotPointer, View
-from utils.etcd.replica import Replica
+from utils.etcd.replica import EtcdReplica
 
 CHUNKS = 2 * CHUNKS_IN_FLIGHT
 
@@ -38,8 +38,8 @@ class EtcdDouble:
         return View(revision=1, term=0, leader=None, head=head, snapshot=self.snapshot, entries=())
 
 
-async def interrupted_replica(etcd: EtcdDouble) -> Replica:
-    replica = Replica(etcd, etcd.layout, Mock(), Mock())
+async def interrupted_replica(etcd: EtcdDouble) -> EtcdReplica:
+    replica = EtcdReplica(etcd, etcd.layout, Mock(), Mock())
     with pytest.raises(EtcdUnavailableError):
         await replica.look()
     etcd.unavailable_chunk, etcd.sent = None, []

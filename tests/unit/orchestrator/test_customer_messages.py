@@ -8,7 +8,7 @@ from flask import Response
 from msgspec.structs import replace
 
 from db_node.keyspace import Keyspace
-from db_node.values import Stored
+from db_node.values import StoredValue
 from orchestrator.shop.customer_messages import advice
 from orchestrator.shop.order_summary import summary_of
 from orchestrator.verification import Verdict
@@ -142,7 +142,7 @@ def test_a_stored_reason_keeps_its_book_s_title() -> None:
 
 def test_a_customer_who_loses_the_last_copy_is_not_told_to_order_fewer() -> None:
     title = "Only 1 of “Us”"
-    [reason] = Keyspace({stock_key(title): Stored(0, 1)}).hold(Attempt("order", 1, 1), {title: 1}).reasons
+    [reason] = Keyspace({stock_key(title): StoredValue(0, 1)}).hold(Attempt("order", 1, 1), {title: 1}).reasons
     assert advice(reason) == "“Only 1 of “Us”” is sold out. Please remove it from your basket."
 
 

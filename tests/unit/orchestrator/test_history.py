@@ -5,7 +5,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from orchestrator.model.history import Claim, OrderHistory
+from orchestrator.model.history import Claim, CollectedHistory
 from shop_rules.record.order_record import OrderRecord, WholeRefund
 from tests.support.orchestrator.api import check_response
 from tests.support.orchestrator.fakes import INSTRUMENT
@@ -39,7 +39,7 @@ VOTES = (
 )
 DECIDED = event("order_executor", "commit decided", 2, order_executor=EXECUTOR_COUNTS + 2, database=2, payment=1)
 COMMITTED = event("database", "committed", 2, order_executor=EXECUTOR_COUNTS + 2, database=3, payment=1)
-PENDING = OrderHistory(
+PENDING = CollectedHistory(
     OrderRecord(ORDER_ID, OrderState.PENDING, 41, b"", order=ORDER),
     (RECEIVED, A, ENQUEUED),
 )
@@ -61,7 +61,7 @@ def shop() -> AppOnFakes:
     return AppOnFakes()
 
 
-def trace(shop: AppOnFakes, history: OrderHistory) -> dict[str, Any]:
+def trace(shop: AppOnFakes, history: CollectedHistory) -> dict[str, Any]:
     shop.histories.known[ORDER_ID] = history
     response = shop.get(f"/v2/orders/{ORDER_ID}/trace", "/v2/orders/{orderId}/trace")
     assert response.status_code == 200
@@ -132,7 +132,7 @@ def test_an_order_rejected_by_verification_has_an_event_history(shop: AppOnFakes
     reason = Reason("card_expired", "The card has expired.", "/creditCard/expirationDate")
     record = OrderRecord(ORDER_ID, OrderState.REJECTED, 5, b"", reasons=(reason,))
     kept = event("order_queue", "rejection recorded", orchestrator=1, transaction_verification=1, order_queue=1)
-    payload = trace(shop, OrderHistory(record, (RECEIVED, A, kept)))
+    payload = trace(shop, CollectedHistory(record, (RECEIVED, A, kept)))
     assert (payload["status"], payload["reasons"][0]["code"]) == ("Order Rejected", "card_expired")
     assert [each["event"] for each in payload["events"]] == ["received", "A", "rejection recorded"]
     assert (payload["pending"], payload["unrecorded"], payload["attempts"], payload["decision"]) == ([], [], [], None)

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from structlog.testing import capture_logs
 
 from orchestrator.identity import Identities
-from orchestrator.model.history import OrderHistory
+from orchestrator.model.history import CollectedHistory
 from orchestrator.model.readiness import Component
 from orchestrator.shop.responses import order_response
 from shop_rules.billing import bill_events
@@ -457,7 +457,7 @@ def test_a_live_shop_shows_no_internals_even_of_its_test_orders() -> None:
     shop.components["database"] = Component(ready=True, detail="db-node2 leads 3 of 3 nodes in term 4")
     order_id = shop.post().get_json()["orderId"]
     shop.queue.commit(words.change(order_id, RefundAll("a rude customer", True), 1, "ann", bounds=NO_BOUNDS))
-    shop.histories.known[order_id] = OrderHistory(shop.queue.records[order_id], ())
+    shop.histories.known[order_id] = CollectedHistory(shop.queue.records[order_id], ())
 
     def public_text() -> str:
         paths = [(f"/v2/orders/{order_id}{part}", ORDER + part) for part in ("", "/trace", "/clock")]

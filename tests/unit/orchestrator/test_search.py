@@ -7,7 +7,7 @@ import pytest
 from orchestrator.clients.database import Stock
 from orchestrator.shop.catalogue.catalogue_cache import CatalogueCache, Listing
 from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
-from orchestrator.shop.index.book_index import BookIndex, Offer
+from orchestrator.shop.index.book_index import BookIndex, IndexedOffer
 from orchestrator.shop.index.book_query import BookQuery, Sort
 from orchestrator.shop.index.facets import Facet, language_code
 from shop_rules.catalogue import CatalogueBook, load_catalogue
@@ -353,7 +353,7 @@ def test_a_stock_change_does_not_wait_for_a_running_query() -> None:
     index = BookIndex([book])
     index.put(0, book)
     with index._lock:
-        index.put(0, Offer(100, in_stock=True))
+        index.put(0, IndexedOffer(100, in_stock=True))
     assert index.search(BookQuery(), range(1), exact=[], candidates=[], with_counts=False).books == [0]
 
 

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from order_queue.shop.commands import Bounds, SetLive
-from shop_rules.orders.order_filter import OrderFilter
+from shop_rules.orders.order_filter import RecordFilter
 from shop_rules.orders.order_lists import LISTS
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Harness
@@ -32,7 +32,7 @@ def numbers(page: ListOrdersResponse) -> list[int]:
 
 
 def counting_comparisons() -> Any:
-    return mock.patch.object(OrderFilter, "includes", autospec=True, side_effect=OrderFilter.includes)
+    return mock.patch.object(RecordFilter, "includes", autospec=True, side_effect=RecordFilter.includes)
 
 
 @pytest.mark.parametrize(
@@ -86,7 +86,7 @@ async def test_orders_that_are_completed_and_evicted_during_a_list_appear_once()
             asyncio.get_running_loop().call_soon(archive_all)
         return True
 
-    with mock.patch.object(OrderFilter, "includes", side_effect=compare) as includes:
+    with mock.patch.object(RecordFilter, "includes", side_effect=compare) as includes:
         page = await queue.call("ListOrders", ListOrdersRequest())
     assert queue.machine.remembered_count == 0
     assert numbers(page) == list(range(1, 62))

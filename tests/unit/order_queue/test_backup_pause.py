@@ -9,7 +9,7 @@ from order_queue.shop.backup.backup_servicer import PAUSE_S_MAX, QueueBackupServ
 from order_queue.shop.bills.bill_servicer import BillServicer
 from order_queue.shop.bills.refund_servicer import RefundServicer
 from order_queue.shop.commands import Enqueue
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import WAIT_MS, Context, Harness, approved, started
 from utils.pb import backup_pb2 as pb, billing_pb2, order_queue_pb2, refund_pb2
@@ -39,8 +39,8 @@ async def test_a_paused_queue_accepts_orders_and_hands_out_no_work_until_it_resu
     await queue.enqueue(3)
     await queue.complete(approved(2))
     queue.commit(words.request_refund(1))
-    refunds = RefundServicer(Replica(*queue.shared, archive=None))
-    bills = BillServicer(Replica(*queue.shared, archive=None), read_interval_s=30)
+    refunds = RefundServicer(ShopReplica(*queue.shared, archive=None))
+    bills = BillServicer(ShopReplica(*queue.shared, archive=None), read_interval_s=30)
     polls = [
         await started(queue.poll(wait_ms=WAIT_MS)),
         await started(refunds.PollRefunds(refund_pb2.PollRefundsRequest(max_refunds=1, wait_ms=WAIT_MS), Context())),

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from order_queue.shop.change_servicer import ChangeServicer
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from shop_rules.convert import order_record_from_proto
 from shop_rules.record.order_record import OrderRecord
 from tests.support.order_queue import words
@@ -43,7 +43,7 @@ class Queue(MemoryQueue):
         request = change_pb2.ChangeOrderRequest(**{"order_id": ID, "change": text, "operator": operator} | fields)
         context = Context()
         context.caller = Identity(caller, caller)
-        response = await ChangeServicer(Replica(*self.shared, archive=None)).ChangeOrder(request, context)
+        response = await ChangeServicer(ShopReplica(*self.shared, archive=None)).ChangeOrder(request, context)
         return order_record_from_proto(response.record)
 
 

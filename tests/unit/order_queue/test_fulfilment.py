@@ -12,10 +12,10 @@ from order_queue.shop import log_format
 from order_queue.shop.commands import Bounds, Enqueue
 from order_queue.shop.fulfilment import fulfilment_servicer
 from order_queue.shop.fulfilment.eraser import Eraser
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from shop_rules.changes.fulfilment import Ship, Unship
 from shop_rules.changes.personal_data import Erase, EraseAll
-from shop_rules.orders.order_filter import OrderFilter
+from shop_rules.orders.order_filter import RecordFilter
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import Transition
 from tests.support.order_queue import words
@@ -34,7 +34,7 @@ def enqueue(number: int) -> Enqueue:
 
 
 class Archive(FakeArchive):
-    async def find(self, wanted: OrderFilter, count: int) -> list[OrderRecord]:
+    async def find(self, wanted: RecordFilter, count: int) -> list[OrderRecord]:
         if self.failure is not None:
             raise self.failure
         found = sorted(filter(wanted.includes, self.records.values()), key=lambda record: record.position)
@@ -240,7 +240,7 @@ async def test_only_an_evicted_order_needs_postgresql_to_be_found_by_its_positio
 async def test_the_eraser_erases_old_shipped_orders() -> None:
     queue = Fulfilment(1)
     queue.evict(1)
-    eraser = Eraser(Replica(*queue.shared, archive=queue.archive))
+    eraser = Eraser(ShopReplica(*queue.shared, archive=queue.archive))
     await eraser.erase_old(after_days=30)
     assert queue.machine.is_evicted(words.order_id(1))
     await queue.send(1)
@@ -255,7 +255,7 @@ async def test_the_eraser_erases_a_discount_code_that_an_earlier_erasure_left() 
     queue.commit(with_code, words.complete(words.approved(1)), words.change(words.order_id(1), Erase()))
     queue.consensus.apply(log_format.activation(EraseAll.since))
     queue.evict(1)
-    await Eraser(Replica(*queue.shared, archive=queue.archive)).erase_old(after_days=30)
+    await Eraser(ShopReplica(*queue.shared, archive=queue.archive)).erase_old(after_days=30)
     assert queue.kept(1).order.discount_code == ""
 
 

@@ -16,12 +16,12 @@ from msgspec.structs import replace
 from bookstore.shop.checks.providers import mail_problems
 from orchestrator.shop.mail import mailer, no_server
 from orchestrator.shop.mail.message import Composer, Message
-from orchestrator.shop.mail.outbox import Outbox
+from orchestrator.shop.mail.outbox import OutboxClient
 from orchestrator.shop.mail.smtp import COMMAND_TIMEOUT_S
 from orchestrator.shop.mail.smtp_url import parse_smtp_url
 from order_queue.shop import commands
 from order_queue.shop.mail.outbox_servicer import OutboxServicer
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from shop_rules.record.mail import MailState
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.withdrawal import Statement
@@ -97,7 +97,7 @@ class Queue(Harness):
         self.change_leader()
 
     def change_leader(self) -> None:
-        self.outbox = OutboxServicer(Replica(*self.shared, archive=self.archive))
+        self.outbox = OutboxServicer(ShopReplica(*self.shared, archive=self.archive))
 
     async def PollMail(self, request: pb.PollMailRequest, timeout: float) -> pb.PollMailResponse:
         return await self.outbox.PollMail(request, Context(timeout))
@@ -164,7 +164,7 @@ async def running(*loops: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
 
 def orchestrators(queue: Queue, count: int = 1, password: str = "right") -> list[Coroutine[Any, Any, None]]:
     url = parse_smtp_url(f"smtp://shop:{password}@mail.example")
-    mailers = (mailer.Mailer(Outbox(queue, password), Composer(url, SEALER), lambda: SHOP) for _ in range(count))
+    mailers = (mailer.Mailer(OutboxClient(queue, password), Composer(url, SEALER), lambda: SHOP) for _ in range(count))
     return [loop for it in mailers for loop in it.loops()]
 
 
@@ -316,7 +316,9 @@ async def test_an_orchestrator_that_stops_during_its_first_check_is_reported(ser
 
 async def test_a_message_does_not_outlast_its_lease_behind_acknowledgements(server: Server) -> None:
     queue, server.greeting_s = Queue(), 20
-    sender = mailer.Mailer(Outbox(queue, ""), Composer(parse_smtp_url("smtp://mail.example"), SEALER), lambda: SHOP)
+    sender = mailer.Mailer(
+        OutboxClient(queue, ""), Composer(parse_smtp_url("smtp://mail.example"), SEALER), lambda: SHOP
+    )
     statement = Statement("Eve", "", "eve@example.org")
     async with running(*sender.loops(), *(sender.acknowledge("001-041", statement, 0) for _ in range(9))):
         await asyncio.sleep(21)
@@ -376,14 +378,14 @@ async def test_a_missing_url_is_a_problem_only_in_a_live_shop(
     settings: Callable[[], ShopSettings], problem: str
 ) -> None:
     queue = Queue()
-    async with running(no_server.keep_reporting(Outbox(queue, ""), settings, no_server.NO_SERVER)):
+    async with running(no_server.keep_reporting(OutboxClient(queue, ""), settings, no_server.NO_SERVER)):
         assert (await queue.status(wait_s=3)).problem == problem
 
 
 async def test_switching_email_off_empties_the_outbox() -> None:
     queue = Queue()
     queue.sell(1, 2)
-    async with running(no_server.keep_skipping(Outbox(queue, ""))):
+    async with running(no_server.keep_skipping(OutboxClient(queue, ""))):
         await asyncio.sleep(1)
     assert queue.states(1, 2) == {MailState.SKIPPED}
 
@@ -414,7 +416,9 @@ async def test_a_shop_that_was_stopped_for_months_sends_no_old_mail(server: Serv
 async def test_an_acknowledgement_outside_the_outbox_is_retried_for_an_hour(
     server: Server, outage_s: int, expected: list[str]
 ) -> None:
-    sender = mailer.Mailer(Outbox(Queue(), ""), Composer(parse_smtp_url("smtp://mail.example"), SEALER), lambda: SHOP)
+    sender = mailer.Mailer(
+        OutboxClient(Queue(), ""), Composer(parse_smtp_url("smtp://mail.example"), SEALER), lambda: SHOP
+    )
     server.refusals["eve@example.org"] = (450, "Greylisted")
     async with running(*sender.loops(), sender.acknowledge("001-041", Statement("Eve", "", "eve@example.org"), 0)):
         await asyncio.sleep(outage_s)
@@ -424,7 +428,9 @@ async def test_an_acknowledgement_outside_the_outbox_is_retried_for_an_hour(
 
 
 async def test_no_acknowledgement_is_lost_while_it_waits_for_its_turn_at_a_slow_server(server: Server) -> None:
-    sender = mailer.Mailer(Outbox(Queue(), ""), Composer(parse_smtp_url("smtp://mail.example"), SEALER), lambda: SHOP)
+    sender = mailer.Mailer(
+        OutboxClient(Queue(), ""), Composer(parse_smtp_url("smtp://mail.example"), SEALER), lambda: SHOP
+    )
     statement, server.rcpt_s = Statement("Eve", "", "eve@example.org"), 250
     async with running(*sender.loops(), *(sender.acknowledge("001-041", statement, 0) for _ in range(20))):
         await asyncio.sleep(20 * 260)

@@ -7,7 +7,7 @@ from utils.domain.order_result import OrderState
 
 
 class Dictionary(dict):
-    """The smallest `Shop`."""
+    """The smallest `CompletedOrders`."""
 
     completed_record = dict.get
 

@@ -10,7 +10,7 @@ from order_queue.shop.bills.refund_servicer import RefundServicer
 from order_queue.shop.commands import Bounds, Changed, ChangeOrder, ChangeRefused, Full, InArchive
 from order_queue.shop.log_format import encode
 from order_queue.shop.machine import ShopMachine
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from shop_rules.changes.money import FinishRefund, RefundAll
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import WAIT_MS, Context, Harness, started
@@ -113,7 +113,7 @@ def test_a_restored_machine_knows_its_refunds() -> None:
 class RefundHarness(Harness):
     def __init__(self, bounds: Bounds = words.BOUNDS) -> None:
         super().__init__(bounds)
-        self.refunds = RefundServicer(Replica(*self.shared, archive=self.archive))
+        self.refunds = RefundServicer(ShopReplica(*self.shared, archive=self.archive))
 
     async def request(
         self,

@@ -8,7 +8,7 @@ from order_queue.shop import log_format
 from order_queue.shop.bills.bill_servicer import BillServicer
 from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.shop.records.record_store import RecordStore
-from order_queue.shop.replica import Replica
+from order_queue.shop.replica import ShopReplica
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import Context, MemoryQueue
 from utils.pb.billing_pb2 import SetLiveRequest
@@ -16,10 +16,10 @@ from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.rpc.errors import FailedPrecondition
 
 
-def replica_of(queue: MemoryQueue) -> Replica:
+def replica_of(queue: MemoryQueue) -> ShopReplica:
     archive = RecordStore("")
     archive._query = archive._read = mock.AsyncMock(side_effect=ConnectionRefusedError)
-    return Replica(*queue.shared, archive=archive, awaits_postgres=lambda: True)
+    return ShopReplica(*queue.shared, archive=archive, awaits_postgres=lambda: True)
 
 
 async def test_it_cannot_go_live_but_accepts_other_settings() -> None:

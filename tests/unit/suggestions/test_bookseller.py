@@ -12,7 +12,7 @@ from suggestions.book_store import BookStore
 from suggestions.chooser import Chooser
 from suggestions.listings import Candidate, Listings, listing_of
 from suggestions.recommender import NEAR_COUNTS, Recommender
-from suggestions.sales import Sales, SalesWatcher
+from suggestions.sales import SalesWatcher, WorkSales
 from utils.domain.order import Book
 
 CUSTOMER = "c" * 32
@@ -219,7 +219,7 @@ async def test_a_best_seller_must_be_about_as_similar_as_the_nearest_books() -> 
     close, distant = OTHERS[:2]
     found = [*((each, 0.8) for each in nearest), (close, 0.75), (distant, 0.6)]
     store = Mock(nearest_to_taste=AsyncMock(return_value=[Candidate(listing_of(b), cosine) for b, cosine in found]))
-    sales = Sales({listing_of(close): 30, listing_of(distant): 30})
+    sales = WorkSales({listing_of(close): 30, listing_of(distant): 30})
     recommender = Recommender(store, Listings([BASKET]), frozenset, sales=lambda: sales)
     assert (await recommender.recommend([BASKET.key], 2)).books == (close.book, nearest[0].book)
 

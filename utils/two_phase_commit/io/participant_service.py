@@ -63,7 +63,7 @@ class LocalParticipant(Participant, Protocol):
         """Returns the part of the order's event history that this participant still stores."""
 
 
-class Inventory(ABC):
+class StockParticipant(ABC):
     """A participant that keeps stock. Its log lines show the stock of each order's books after the order's batch."""
 
     @abstractmethod
@@ -177,11 +177,13 @@ async def carry_out(participant: Participant, decisions: Sequence[Decision]) -> 
 
 
 def _reserved_book_keys(participant: Participant, decision: Decision) -> Sequence[str]:
-    return participant.reserved_book_keys(decision.attempt.order_id) if isinstance(participant, Inventory) else ()
+    return (
+        participant.reserved_book_keys(decision.attempt.order_id) if isinstance(participant, StockParticipant) else ()
+    )
 
 
 def _stock_field(participant: Participant, book_keys: Iterable[str]) -> dict[str, dict[str, int]]:
-    return {"stock": participant.stock_of(book_keys)} if isinstance(participant, Inventory) else {}
+    return {"stock": participant.stock_of(book_keys)} if isinstance(participant, StockParticipant) else {}
 
 
 def _check_size(orders: int) -> None:

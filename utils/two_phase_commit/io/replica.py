@@ -76,7 +76,7 @@ class ReplicatedRecords(Generic[Work]):
             return await self._node.propose(command, timeout_s=TIMEOUT_S)
 
 
-class Replica:
+class ParticipantReplica:
     """Serves consensus and two-phase commit on `server`, to which the caller may add other services."""
 
     def __init__(

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from order_queue.shop.records.archive_store import ArchiveStore, LastBackup, LostChange
 from order_queue.shop.records.record_store import TIMEOUT_S, RecordStore
 from order_queue.witnesses.marks_store import MarksStore
-from shop_rules.orders.order_filter import OrderFilter
+from shop_rules.orders.order_filter import RecordFilter
 from shop_rules.record.order_record import OrderRecord
 from tests.faults.system.world.loop import current_process
 from tests.faults.system.world.network import Network
@@ -47,7 +47,7 @@ class Tables:
     def page(self, after_position: int, count: int) -> list[OrderRecord]:
         return [record for record in self._by_position() if record.position > after_position][:count]
 
-    def find(self, wanted: OrderFilter, count: int) -> list[OrderRecord]:
+    def find(self, wanted: RecordFilter, count: int) -> list[OrderRecord]:
         return [record for record in self._by_position() if wanted.includes(record)][:count]
 
     def recorded_times(self, order_ids: Sequence[str]) -> dict[str, int]:
