@@ -47,8 +47,9 @@ class Tables:
     def page(self, after_position: int, count: int) -> list[OrderRecord]:
         return [record for record in self._by_position() if record.position > after_position][:count]
 
-    def find(self, wanted: RecordFilter, count: int) -> list[OrderRecord]:
-        return [record for record in self._by_position() if wanted.includes(record)][:count]
+    def find(self, wanted: RecordFilter, count: int, release: Release) -> list[OrderRecord]:
+        """The filter is an object of `release`, so it can only read that release's records."""
+        return [record for record in self._by_position() if wanted.includes(_converted(record, release))][:count]
 
     def recorded_times(self, order_ids: Sequence[str]) -> dict[str, int]:
         return {order_id: self._recorded_at_ms[order_id] for order_id in order_ids if order_id in self.records}
@@ -128,7 +129,8 @@ class Postgres:
             async with asyncio.timeout(TIMEOUT_S), connection:
                 await self._travel()
                 vars(store)["server"] = self.tables.incarnation()
-                result = getattr(self.tables, name)(*_converted(arguments, CURRENT))
+                options = {"release": release} if name == "find" else {}
+                result = getattr(self.tables, name)(*_converted(arguments, CURRENT), **options)
                 await self._travel()
             return _converted(result, release)
 
