@@ -99,11 +99,7 @@ def _replace_network(system: System, patch: pytest.MonkeyPatch) -> None:
 
     patch.setattr("utils.delays.this_process", current_process)
     for release in system.releases:
-        # Releases up to 1.1 have no shared connections, and leave names to gRPC.
-        with contextlib.suppress(ModuleNotFoundError):
-            # Releases 1.2 to 1.4 have the function in this module.
-            patch.setattr(release.module("utils.rpc.peer"), "this_process", current_process, raising=False)
-            patch.setattr(release.module("utils.rpc.names"), "_ip_addresses", ip_addresses)
+        patch.setattr(release.module("utils.rpc.names"), "_ip_addresses", ip_addresses)
     # An earlier run must not decide which refusals this one logs.
     patch.setattr("utils.rpc.gate._logged_at", {})
     library = Grpc(network)
@@ -127,9 +123,7 @@ def _replace_disks(patch: pytest.MonkeyPatch, release: Release) -> None:
     # The loop runs an executor's calls itself.
     patch.setattr(release.own(DiskThread), "__init__", _nothing)
     patch.setattr(release.own(DiskThread), "shutdown", _nothing)
-    # Releases up to 1.1 have no watcher.
-    with contextlib.suppress(ModuleNotFoundError):
-        patch.setattr(release.own(DiskWatcher), "until_file_is_lost", _until_file_is_lost)
+    patch.setattr(release.own(DiskWatcher), "until_file_is_lost", _until_file_is_lost)
 
 
 async def _until_file_is_lost(_watcher: DiskWatcher, check_exists: Callable[[], object]) -> OSError:
