@@ -226,9 +226,13 @@ last-copy: setup ## Lets 50 buyers order the last copy of a book, 100 times (ROU
 
 SIM_BASE = $(if $(SEED),--seed $(SEED)) $(if $(NEW_BASE),--new-base)
 
-sim: setup ## Simulates the whole system and Raft under faults, and runs Raft's mutation tests (SEEDS=n, SEED=first, or NEW_BASE=1)
-	@$(PYTHON) -m tests.faults.system --table --seeds $(or $(SEEDS),50) $(SIM_BASE); system=$$?; \
+sim: setup ## Simulates the whole system and Raft under faults, and runs Raft's mutation tests (SEEDS=n, SEED=first or NEW_BASE=1; RANGE=0-4999 runs only these seeds of Raft)
+ifdef RANGE
+	@$(PYTHON) -m tests.faults.simulation --range $(RANGE) $(SIM_BASE) $(if $(SEEDS),--seeds $(SEEDS))
+else
+	@$(PYTHON) -m tests.faults.system --table --seeds $(or $(SEEDS),58) $(SIM_BASE); system=$$?; \
 	$(PYTHON) -m tests.faults.simulation --seeds $(or $(SEEDS),20000) $(SIM_BASE) && exit $$system
+endif
 
 linearizability: setup ## Kills, pauses and partitions nodes, and checks that the responses are linearizable (ROUNDS=n, SEED=n)
 	@$(PYTHON) -m tests.faults.linearizability $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SEED),--seed $(SEED))

@@ -3,6 +3,7 @@
 from tests.faults.mutants import (
     mutants_clocks,
     mutants_commit,
+    mutants_failovers,
     mutants_lasting,
     mutants_queue,
     mutants_refunds,
@@ -20,5 +21,6 @@ MUTANTS = mutants_in(
     mutants_lasting,
     mutants_system,
     mutants_slow,
+    mutants_failovers,
     mutants_values,
 )

@@ -6,11 +6,13 @@ python -m tests.faults.simulation --mutants [NAME ...]      test all or the name
 python -m tests.faults.simulation --search [NAME ...]       count the seeds after which random runs find a mutant
 python -m tests.faults.simulation --seeds 20000             run until 20000 seeds count, then run scenarios and mutants
 python -m tests.faults.simulation --seeds 200 --new-base    the same for 200 seeds, starting from a random one
+python -m tests.faults.simulation --range 0-4999            run exactly these seeds, and nothing else
 python -m tests.faults.simulation --script lost-vote        tell a scripted run (docs/learn/exercises.md)
 """
 
 import argparse
 import json
+import re
 import secrets
 import sys
 from collections.abc import Sequence
@@ -34,6 +36,7 @@ def main() -> int:
     )
     parser.add_argument("--seed", type=int, default=0, help="the seed to run, or the first one with --seeds")
     parser.add_argument("--seeds", type=int, help="the number of seeds that must have enough activity to count")
+    parser.add_argument("--range", type=_range, metavar="FIRST-LAST", help="run only these seeds, including the last")
     parser.add_argument("--trust-disks", action="store_true", help="run one seed with RAFT_RECOVERY=off")
     parser.add_argument("--new-base", action="store_true", help="start from a random seed")
     parser.add_argument("--mutants", nargs="*", metavar="NAME", help="run only mutation tests")
@@ -50,6 +53,12 @@ def main() -> int:
     if arguments.mutants is not None:
         kills = mutation.run_mutants(MUTANTS, arguments.mutants)
         return 0 if all(kill.is_killed for kill in kills) else 1
+    if arguments.range is not None:
+        if arguments.seed or arguments.seeds or arguments.new_base or arguments.search is not None:
+            parser.error("--range cannot be combined with --seed, --seeds, --new-base or --search")
+        findings = campaign.run_range(arguments.range)
+        _print_findings(findings)
+        return 1 if findings.failures else 0
     first_seed = secrets.randbelow(2**40) if arguments.new_base else arguments.seed
     if arguments.search is not None:
         return 0 if _are_found(arguments.search or FOUND_BY_RANDOM_RUNS, first_seed, arguments.seeds or _SEEDS) else 1
@@ -66,6 +75,19 @@ def _mutant(name: str) -> mutation.Mutant:
     raise argparse.ArgumentTypeError(f"there is no mutant called {name}")
 
 
+def _range(text: str) -> range:
+    ends = re.fullmatch(r"(\d+)-(\d+)", text)
+    if ends is None or int(ends[1]) > int(ends[2]):
+        raise argparse.ArgumentTypeError(f"{text} is not a range of seeds, such as 0-4999")
+    return range(int(ends[1]), int(ends[2]) + 1)
+
+
+def _print_findings(findings: campaign.Findings) -> None:
+    for what, count in sorted(findings.totals.items()):
+        print(f"{count:10d} {what}")
+    print(f"{findings}; {findings.tried} seeds run, {findings.cpu_s / findings.tried:.3f} s of CPU each")
+
+
 def _are_found(mutants: Sequence[mutation.Mutant], first_seed: int, seeds: int) -> bool:
     counts = [campaign.seeds_to_find(mutant, first_seed, seeds) for mutant in mutants]
     return all(counts)
@@ -74,9 +96,7 @@ def _are_found(mutants: Sequence[mutation.Mutant], first_seed: int, seeds: int) 
 def _run_all(first_seed: int, seeds: int) -> int:
     print(f"base seed {first_seed}", flush=True)
     findings = campaign.run(first_seed, seeds)
-    for what, count in sorted(findings.totals.items()):
-        print(f"{count:10d} {what}")
-    print(f"{findings}; {findings.tried} seeds run, {findings.cpu_s / findings.tried:.3f} s of CPU each")
+    _print_findings(findings)
     scenarios = mutation.run_scenarios()
     kills = mutation.run_mutants(MUTANTS)
     # A short run may miss a rare condition by chance.

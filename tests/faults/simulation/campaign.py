@@ -4,6 +4,7 @@ import collections
 import dataclasses
 import gc
 import itertools
+import math
 import multiprocessing.pool
 import os
 import sys
@@ -45,7 +46,7 @@ class Findings:
         self.simulated_s += outcome.simulated_s
         self.totals.update(commands=outcome.commands_committed, elections=outcome.elections)
         self.totals.update(outcome.happened)
-        self.totals.update(outcome.slow_checks)
+        self.totals.update(outcome.checks)
         self.totals.update([f"end: {outcome.end}"])
         self.totals.update(f"voters: {before} to {after}" for before, after in itertools.pairwise(outcome.voters))
         self.totals.update({f"outcome: {name}": count for name, count in outcome.outcomes.items()})
@@ -57,18 +58,22 @@ class Findings:
 
 def run(first_seed: int, seeds: int) -> Findings:
     """Simulates consecutive seeds, starting at `first_seed`, until `seeds` runs have had enough activity to count."""
+    return run_range(range(first_seed, first_seed + seeds * _SEEDS_RUN_PER_COUNTED_MAX), counted_max=seeds)
+
+
+def run_range(seeds: range, *, counted_max: float = math.inf) -> Findings:
+    """Simulates each of the seeds, unless `counted_max` runs have had enough activity before."""
     findings = Findings()
     began = shown = time.monotonic()
     with _workers() as pool:
-        tasks = itertools.islice(itertools.count(first_seed, _SEEDS_PER_TASK), _tasks_max(seeds))
-        for outcomes, cpu_s in pool.imap_unordered(_run_task, tasks):
+        for outcomes, cpu_s in pool.imap_unordered(_run_task, _tasks(seeds)):
             findings.cpu_s += cpu_s
             for outcome in outcomes:
                 findings.add(outcome)
             if time.monotonic() - shown >= _PROGRESS_EVERY_S:
                 shown = time.monotonic()
                 print(f"{shown - began:6.0f} s: {findings}", flush=True)
-            if findings.counted >= seeds:
+            if findings.counted >= counted_max:
                 break
         pool.terminate()
     return findings
@@ -80,7 +85,7 @@ def seeds_to_find(mutant: Mutant, first_seed: int, seeds: int) -> int | None:
     Raises SimulationFailed if that seed also fails without the mutant.
     """
     with _workers(mutant) as pool:
-        tasks = range(first_seed, first_seed + seeds, _SEEDS_PER_TASK)
+        tasks = _tasks(range(first_seed, first_seed + seeds))
         outcomes = itertools.chain.from_iterable(outcomes for outcomes, _ in pool.imap(_run_task, tasks))
         for count, outcome in enumerate(outcomes, start=1):
             if isinstance(outcome, str):
@@ -110,17 +115,17 @@ def _prepare_worker(mutant_name: str | None) -> None:
             mutant.apply(pytest.MonkeyPatch())
 
 
-def _tasks_max(seeds: int) -> int:
-    return -(-seeds * _SEEDS_RUN_PER_COUNTED_MAX // _SEEDS_PER_TASK)
+def _tasks(seeds: range) -> list[range]:
+    return [seeds[start : start + _SEEDS_PER_TASK] for start in range(0, len(seeds), _SEEDS_PER_TASK)]
 
 
-def _run_task(first_seed: int) -> tuple[list[Report | str], float]:
+def _run_task(seeds: range) -> tuple[list[Report | str], float]:
     began = time.process_time()
-    return list(_outcomes(first_seed)), time.process_time() - began
+    return list(_outcomes(seeds)), time.process_time() - began
 
 
-def _outcomes(first_seed: int) -> Iterator[Report | str]:
-    for seed in range(first_seed, first_seed + _SEEDS_PER_TASK):
+def _outcomes(seeds: range) -> Iterator[Report | str]:
+    for seed in seeds:
         try:
             yield Simulation(seed).run()
         except SimulationFailed as failure:

@@ -6,6 +6,7 @@ the process has a slow CPU. Executor calls model disk I/O: each runs atomically 
 """
 
 import asyncio
+import contextlib
 import contextvars
 import heapq
 import itertools
@@ -55,6 +56,8 @@ class Process:
         self.ended = ended
         self.join = join
         self.is_alive = True
+        # The kernel's work after the process has ended.
+        self.on_exit: list[Callable[[], None]] = []
         self.is_stopped = False
         self.backlog: list[Handle] = []
         self.slow_cpu: SlowCpu | None = None
@@ -98,6 +101,7 @@ class SimulatedLoop:
 
     def __init__(self) -> None:
         self.now_us = 0
+        self._paused_us = 0
         # A task stores an invariant violation here, which aborts the simulation run.
         self.failure: BaseException | None = None
         self._ready: deque[Handle] = deque()
@@ -117,17 +121,28 @@ class SimulatedLoop:
                     self._run(self._ready.popleft())
                     if self.failure is not None:
                         raise self.failure
-                if not self._agenda or self._agenda[0][0] > end_us:
+                if not self._agenda or self._agenda[0][0] > max(self.now_us, end_us):
                     break
-                self.now_us, _, handle = heapq.heappop(self._agenda)
+                due_us, _, handle = heapq.heappop(self._agenda)
+                self.now_us = max(self.now_us, due_us)
                 self._ready.append(handle)
-            self.now_us = end_us
+            self.now_us = max(self.now_us, end_us)
         finally:
             asyncio._set_running_loop(None)
 
     def schedule(self, delay_us: int, action: Callable[..., Any], *args: Any) -> None:
         """Calls `action` outside any simulated process, after a delay in global virtual time."""
         self._put(self.now_us + delay_us, Handle(action, args, _WORLD, 0.0))
+
+    def pause(self, duration_us: int) -> None:
+        """Pauses the whole machine. Its clocks go on, so every timer and message that is due meanwhile is late."""
+        self.now_us += duration_us
+        self._paused_us += duration_us
+
+    @property
+    def running_us(self) -> int:
+        """The time so far, without the pauses of the whole machine."""
+        return self.now_us - self._paused_us
 
     def resume(self, process: Process) -> None:
         """Resumes a paused process, and schedules the callbacks that accumulated during the pause."""
@@ -137,10 +152,15 @@ class SimulatedLoop:
 
     def close_coroutines(self) -> None:
         """Ends a run. The garbage collector would close inner coroutines first, which can crash Python 3.11."""
-        while self._tasks:
-            task = self._tasks.pop()
-            if not task.done() and (coroutine := task.get_coro()) is not None:
-                coroutine.close()
+        # A clean-up may start another task.
+        asyncio._set_running_loop(self._as_loop)
+        try:
+            while self._tasks:
+                task = self._tasks.pop()
+                if not task.done() and (coroutine := task.get_coro()) is not None:
+                    _close(coroutine)
+        finally:
+            asyncio._set_running_loop(None)
 
     # The methods that asyncio and the code under test call
 
@@ -262,6 +282,13 @@ async def join_cluster(*_: Any) -> None:
     process = _PROCESS.get()
     assert process is not None
     await process.join()
+
+
+def _close(coroutine: Any) -> None:
+    """Unlike `close`, an exception lets the clean-up await something. Its errors mean nothing after a run."""
+    while coroutine.cr_frame is not None:
+        with contextlib.suppress(ProcessEnded, BaseExceptionGroup, Exception):
+            coroutine.throw(ProcessEnded())
 
 
 def _work(process: Process, future: asyncio.Future[Any], func: Callable[..., Any], args: tuple[Any, ...]) -> None:

@@ -2,6 +2,7 @@
 
 from tests.faults.simulation import (
     mutants_elections,
+    mutants_failovers,
     mutants_founding,
     mutants_lasting_faults,
     mutants_membership,
@@ -25,6 +26,7 @@ MUTANTS = mutants_in(
     mutants_lasting_faults,
     mutants_operations,
     mutants_slowness,
+    mutants_failovers,
 )
 
 # The random runs must find these mutants too, which shows that they create the conditions for them.
@@ -33,5 +35,5 @@ FOUND_BY_RANDOM_RUNS = (
     mutants_operations.joins_without_doubt,
     mutants_operations.counts_on_peers_that_have_not_responded,
     mutants_operations.checks_a_removal_before_it_waits,
-    *mutants_in(mutants_slowness),
+    *mutants_in(mutants_slowness, mutants_failovers),
 )

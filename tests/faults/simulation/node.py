@@ -113,6 +113,8 @@ class SimulatedNode:
         self.was_ready_for_promotion = False
         # True if the node has RAFT_JOIN: it is not an initial voter, or it has got a new disk.
         self._joins = self.is_spare
+        # If True, the next process sends on streams (streams.py), and not on `network`.
+        self.has_real_transport = False
         self.network: SimulatedNetwork | None = None
         # Called whenever the node's process exits or crashes.
         self.went_down: Callable[[SimulatedNode], None] = lambda _: None
@@ -176,6 +178,11 @@ class SimulatedNode:
     def address(self) -> str:
         return f"{self.node_id}:{self.settings.port}"
 
+    def true_us(self, duration_us: int) -> int:
+        """Converts a duration by this node's clock into virtual time."""
+        assert self.process is not None
+        return round(duration_us / self.process.clock_rate)
+
     def start(self) -> None:
         assert self.process is None
         world = self._world
@@ -211,11 +218,11 @@ class SimulatedNode:
             config,
             self.machine,
             storage=WitnessedStorage(self._storage(self.files), self.witness),
-            transport=SimulatedTransport(self._send),
+            transport=None if self.has_real_transport else SimulatedTransport(self._send),
             random_ticks=world.rng.randint,
             limits=settings.limits,
         )
-        self._spawn(self._start(self.raft))
+        self.spawn(self._start(self.raft))
 
     def kill(self) -> None:
         """Kills the process. Unsynced writes stay in the page cache, and a later power failure may lose them."""
@@ -251,7 +258,7 @@ class SimulatedNode:
     def shut_down(self) -> None:
         """Shuts down gracefully, as on SIGTERM."""
         assert self.raft is not None
-        self._spawn(self._stop(self.raft))
+        self.spawn(self._stop(self.raft))
 
     def stop(self) -> None:
         assert self.process is not None
@@ -291,25 +298,25 @@ class SimulatedNode:
         assert self.raft is not None
         number, command = self._world.commands.next()
         term = self.raft.status.term if self._world.rng.random() < 0.2 else None
-        self._spawn(self._propose(self.raft, number, command, term))
+        self.spawn(self._propose(self.raft, number, command, term))
 
     def propose_of_size(self, size_bytes: int) -> None:
         assert self.raft is not None
         number, command = self._world.commands.of_size(size_bytes)
-        self._spawn(self._propose(self.raft, number, command, None))
+        self.spawn(self._propose(self.raft, number, command, None))
 
     def propose_in_another_term(self) -> None:
         assert self.raft is not None
         number, command = self._world.commands.next()
-        self._spawn(self._propose(self.raft, number, command, self.raft.status.term - 1))
+        self.spawn(self._propose(self.raft, number, command, self.raft.status.term - 1))
 
     def read(self) -> None:
         assert self.raft is not None
-        self._spawn(self._read(self.raft))
+        self.spawn(self._read(self.raft))
 
     def transfer_leadership(self, to: str | None) -> None:
         assert self.raft is not None
-        self._spawn(self._transfer(self.raft, to))
+        self.spawn(self._transfer(self.raft, to))
 
     def administer(self, command: commands.Command, node_id: str) -> list[str]:
         """Starts an operator's call, which its caller may abandon. The returned list gets the outcome, if any."""
@@ -319,7 +326,7 @@ class SimulatedNode:
         if command is commands.remove:
             self._removals.append(node_id)
             world.invariants.membership.removals[node_id] += 1
-        task = self._spawn(self._administer(command, call, outcome))
+        task = self.spawn(self._administer(command, call, outcome))
         if world.rng.random() < 0.1:
             assert self.process is not None
             # The cancellation waits its turn in the process, so that a slow one first begins the call.
@@ -443,6 +450,8 @@ class SimulatedNode:
     def _drop_process(self) -> None:
         assert self.process is not None
         self.process.is_alive = False
+        for close in self.process.on_exit:
+            close()
         for node_id in list(self._removals):
             self._end_removal(node_id)
         if self._led_term > self.witness.hard_state.current_term:
@@ -451,7 +460,7 @@ class SimulatedNode:
         self.process = self.raft = self.machine = None
         self.went_down(self)
 
-    def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+    def spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         assert self.process is not None
         task = self.process.context.run(self._world.loop.create_task, work)
         # The simulator must learn of a failure, even if the process dies first.

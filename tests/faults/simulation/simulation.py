@@ -2,7 +2,7 @@
 
 The safety phase injects faults while clients propose and read. Then all faults are repaired. In the liveness phase, the
 nodes must elect a leader, commit new commands and converge to the same state. In some runs, they must first do their
-work on slow links or slow CPUs.
+work on slow links or slow CPUs. Some runs end with timed failovers, and with a connection that swallows its messages.
 """
 
 import contextlib
@@ -15,6 +15,7 @@ from collections.abc import Iterator
 from concurrent.futures import Executor
 from unittest import mock
 
+from tests.faults.simulation.failovers import Failovers
 from tests.faults.simulation.faults import Disks, Faults
 from tests.faults.simulation.invariants import Invariants
 from tests.faults.simulation.loop import SimulatedLoop, end_process, join_cluster, this_process
@@ -43,6 +44,7 @@ _JOINING_US_MAX = 20_000_000
 _LONGEST_BETWEEN_REQUESTS_US = 50_000
 # A run with slow links or slow CPUs in its liveness phase costs three times as much as another.
 _LASTING_SLOWNESS_CHANCE = 0.16
+_FAILOVERS_CHANCE = 0.125
 _OPERATOR_PAUSES_US_MAX = (300_000, 1_000_000, 5_000_000)
 # Entries and bytes. With the last pair the log stays whole, so a node that joins replays every old configuration.
 _SNAPSHOT_THRESHOLDS = ((10, 100_000), (30, 100_000), (100, 2_000), (1_000, 100_000))
@@ -79,8 +81,8 @@ class Report:
     simulated_s: float = 0.0
     # How the cluster got over its faults.
     end: str = ""
-    # What was checked on slow links or slow CPUs.
-    slow_checks: tuple[str, ...] = ()
+    # What was checked on slow links, on slow CPUs, or with the real transport.
+    checks: tuple[str, ...] = ()
 
     @property
     def counts(self) -> bool:
@@ -127,6 +129,9 @@ class Simulation:
         self.lasting: SlowLinks | SlowCpus | None = None
         if self.disks is not Disks.MAJORITY and rng.random() < _LASTING_SLOWNESS_CHANCE:
             self.lasting = SlowLinks(self.world, self._network) if rng.random() < 0.5 else SlowCpus(self.world)
+        # This choice has a generator of its own, so it changes nothing before the end of a run.
+        has_failovers = random.Random(f"failovers {seed}").random() < _FAILOVERS_CHANCE
+        self.failovers = Failovers(self.world) if has_failovers else None
 
     def run(self) -> Report:
         """Runs the simulation, and raises SimulationFailed if the run fails."""
@@ -150,6 +155,8 @@ class Simulation:
                     self._live_slowly(self.lasting)
                 if self._wait_for_recoveries() or self._accept_data_loss():
                     self._live()
+                    if self.failovers is not None:
+                        self.failovers.check()
         # Every failure must report the seed, whether an invariant was violated or the core crashed.
         except Exception as error:
             raise SimulationFailed(self._seed, self._loop.now_us, error) from error
@@ -158,7 +165,7 @@ class Simulation:
             trace=self._network.trace,
             simulated_s=self._loop.now_us / 1e6,
             end=self._end,
-            slow_checks=tuple(self.lasting.checked) if self.lasting is not None else (),
+            checks=tuple(check for phase in (self.lasting, self.failovers) if phase for check in phase.checked),
         )
 
     def _report(self) -> Report:

@@ -1,7 +1,8 @@
 """Checks a cluster whose nodes stay starved of CPU time after all other faults have ended."""
 
 from tests.faults.simulation.cpu import random_cpu
-from tests.faults.simulation.node import SimulatedNode, World
+from tests.faults.simulation.failovers import UNWELL_FACTOR, check_failover, survives_its_leader
+from tests.faults.simulation.node import World
 
 # With the smallest share, one iteration of a node's event loop takes longer than its usual election timeout.
 _SHARES = (0.002, 0.01, 0.06)
@@ -9,7 +10,8 @@ _SHARES = (0.002, 0.01, 0.06)
 _ITERATIONS_TO_RECOVER = 500
 _ITERATIONS_PER_ENTRY = 10
 _COMMANDS = 10
-# The usual timeouts must return within this time, by each node's own clock.
+# By each node's own clock, failovers must be quick after the first time, and timeouts as usual after the second.
+_QUICK_AFTER_US = 10_000_000
 _SPEED_RETURNS_US = 30_000_000
 _STEP_US = 50_000
 
@@ -38,6 +40,7 @@ class SlowCpus:
     def check(self) -> None:
         self._check_commits()
         self.end()
+        self._check_early_failover()
         self._check_failover()
 
     def _check_commits(self) -> None:
@@ -55,10 +58,16 @@ class SlowCpus:
                 elections, commands_before = world.invariants.elections, world.invariants.commands_committed
         self.checked.append("slow CPUs: a lasting leader")
 
+    def _check_early_failover(self) -> None:
+        self._run_on_every_clock(_QUICK_AFTER_US)
+        if survives_its_leader(self._world):
+            check_failover(self._world, "soon after starvation", factor=UNWELL_FACTOR)
+            self.checked.append("a silent leader soon after starvation")
+
     def _check_failover(self) -> None:
         """Checks that the followers give up on a silent leader within their configured timeouts again."""
         world = self._world
-        world.run_for(max(_true_us(node, _SPEED_RETURNS_US) for node in self._cpus if node.is_awake))
+        self._run_on_every_clock(_SPEED_RETURNS_US)
         leader, voters = world.leader, world.invariants.membership.committed.voters
         followers = [node for node in world.members if node.node_id in voters and node is not leader]
         if not followers:
@@ -67,14 +76,11 @@ class SlowCpus:
         began_us = world.loop.now_us
         while waiting := [node for node in followers if node.status.leader_id == leader.node_id]:
             for node in waiting:
-                allowed_us = _true_us(node, 2_000 * node.settings.election_timeout_ms) + _STEP_US
+                allowed_us = node.true_us(2_000 * node.settings.election_timeout_ms) + _STEP_US
                 assert world.loop.now_us - began_us <= allowed_us, f"{node.node_id} still has a long election timeout"
             world.run_for(_STEP_US)
         leader.resume()
         self.checked.append("slow CPUs: a failover afterwards")
 
-
-def _true_us(node: SimulatedNode, duration_us: int) -> int:
-    """Converts a duration by the node's clock into virtual time."""
-    assert node.process is not None
-    return round(duration_us / node.process.clock_rate)
+    def _run_on_every_clock(self, duration_us: int) -> None:
+        self._world.run_for(max(node.true_us(duration_us) for node in self._cpus if node.is_awake))

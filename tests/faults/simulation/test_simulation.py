@@ -40,7 +40,9 @@ def _missed(reports: list[Report]) -> list[str]:
     missed = [event for event in events if not any(report.happened.get(event) for report in reports)]
     missed += [f"outcome {outcome}" for outcome in outcomes if not any(r.outcomes.get(outcome) for r in reports)]
     checks = ("slow links: a snapshot", "slow links: a stalled follower", "slow CPUs: a failover afterwards")
-    missed += [check for check in checks if not any(check in report.slow_checks for report in reports)]
+    checks += ("a silent leader during brief pauses", "a silent leader soon after starvation")
+    checks += ("a killed leader on a calm machine", "a leader's connection swallows its messages")
+    missed += [check for check in checks if not any(check in report.checks for report in reports)]
     steps = {step for report in reports for step in itertools.pairwise(report.voters)}
     missed += [f"{old} to {new} voters" for old, new in ((1, 2), (4, 5), (2, 1)) if (old, new) not in steps]
     points = [point for point in CRASH_POINTS if not any(report.crash_points.get(point) for report in reports)]
@@ -61,6 +63,14 @@ def test_a_failure_reports_its_seed_and_the_command_that_replays_it(monkeypatch:
     monkeypatch.setattr("utils.raft.core.log.RaftLog.is_candidate_up_to_date", lambda *_: True)
     with pytest.raises(SimulationFailed, match=r"replay it with: python -m tests.faults.simulation --seed \d+"):
         _run_seeds(SEEDS_RUN_MAX)
+
+
+def test_a_range_runs_exactly_its_seeds() -> None:
+    command = [sys.executable, "-m", "tests.faults.simulation", "--range", "7-8"]
+    output = subprocess.run(command, capture_output=True, text=True, timeout=60, check=True).stdout
+    commands = sum(Simulation(seed).run().commands_committed for seed in (7, 8))
+    assert f" {commands} commands" in output
+    assert "2 seeds run" in output
 
 
 def _run_seeds(seeds: int) -> None:

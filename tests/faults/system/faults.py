@@ -7,10 +7,11 @@ from contextlib import AbstractContextManager
 from typing import Any, Final
 
 from tests.faults.simulation import damage
+from tests.faults.simulation.pauses import Pauses
 from tests.faults.system.world.bandwidth import LinkSpeed
 from tests.faults.system.world.cpu import Cpu, CpuQuota
 from tests.faults.system.world.host import Host
-from tests.faults.system.world.network import DNS, LinkFault
+from tests.faults.system.world.network import DNS, LinkFault, Socket
 from tests.faults.system.world.postgres import POSTGRES
 from tests.faults.system.world.system import System
 from utils.cluster import topology
@@ -29,6 +30,7 @@ _ALARMS_AFTER_LOST_JOURNAL: Final = (
 _THROTTLED_S: Final = 0.4
 _RUNNING_S: Final = 0.01
 _CRASHES_AFTER_S: Final = 0.3
+_BUSY_WITHIN_S: Final = 2.0
 _CLOCK_STEPS_S: Final = (1, 3_600, 400 * 86_400)
 
 
@@ -122,6 +124,15 @@ def starved(system: System, hosts: Sequence[Host], quota: CpuQuota) -> Iterator[
     for host in hosts:
         system.loop.remove_cpu(host.name)
     system.events.add("CPU", "END OF starved")
+
+
+@contextlib.contextmanager
+def pausing(system: System, pauses: Pauses) -> Iterator[None]:
+    """All hosts are on one machine, which keeps pausing briefly."""
+    system.events.add("machine", "FAULT pausing", longest_s=pauses.longest_us / 1e6, share_max=pauses.share_max)
+    with pauses.recurring():
+        yield
+    system.events.add("machine", "END OF pausing")
 
 
 def _held_down(host: Host) -> Iterator[None]:
@@ -231,6 +242,23 @@ def reset_connections(host: Host) -> None:
     if host.process:
         host.events.add(host.name, "FAULT reset_connections")
         host.network.reset_connections(host.process)
+
+
+def busy_sockets(system: System) -> list[Socket]:
+    """Returns the ends of the shop's connections that have just sent a message. The owner's are not among them."""
+    sockets = [it for it in system.network.sockets if it.connection.client is not system.terminal.process]
+    return [it for it in sockets if system.now_s - it.written_at_s < _BUSY_WITHIN_S]
+
+
+@contextlib.contextmanager
+def swallowing(system: System, socket: Socket) -> Iterator[None]:
+    """The writes of this end succeed, but nothing arrives. A new connection works. The fault ends with a reset."""
+    sender = "client" if socket is socket.connection.client_end else "server"
+    system.events.add("network", "FAULT swallowing", what=socket, sender=sender)
+    socket.swallows = True
+    yield
+    socket.connection.reset()
+    system.events.add("network", "END OF swallowing", what=socket)
 
 
 @contextlib.contextmanager

@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from tests.faults.system import aimed, faults, operations, resizing, starvation, thresholds, transfers
+from tests.faults.system import aimed, failovers, faults, operations, resizing, starvation, thresholds, transfers
 from tests.faults.system.guarantees import RECOVERY_S_MAX, check_guarantees, until_repaired
 from tests.faults.system.lasting import FAILOVER_S_MAX
 from tests.faults.system.run import Scenario
@@ -23,7 +23,7 @@ _CLOCK_SKEWS_S: Final = (0.0, 2.0, 86_400.0)
 
 
 def plan(seed: int) -> tuple[Scenario, Setup]:
-    """Any 52 consecutive seeds have every plot."""
+    """Any 58 consecutive seeds have every plot."""
     plot = _plot_of(seed)
     rng = random.Random(f"sizes {seed}")
     setup = usual_setup(seed)
@@ -158,12 +158,18 @@ _SLOW_PLOTS: Final[tuple[Scenario, ...]] = (
     *(transfers.catch_up, transfers.read_the_books, starvation.starve_one_host, starvation.starve_all_hosts),
     _slow_storm,
 )
-_PLOTS: Final = _FAULT_PLOTS * 3 + _SLOW_PLOTS
-_WITH_TIMED_FAILOVERS: Final = (_failovers, starvation.starve_all_hosts, starvation.starve_one_host)
+_TIMED_PLOTS: Final[tuple[Scenario, ...]] = (
+    *(failovers.during_pauses, failovers.swallowing_connections) * 2,
+    *(failovers.during_pauses, failovers.on_a_calm_machine),
+)
+_PLOTS: Final = _FAULT_PLOTS * 3 + _SLOW_PLOTS + _TIMED_PLOTS
+_WITH_TIMED_FAILOVERS: Final = (_failovers, starvation.starve_all_hosts, starvation.starve_one_host, *_TIMED_PLOTS)
 _WITH_LARGE_DATA: Final = (transfers.import_a_batch, transfers.catch_up, transfers.read_the_books, _slow_storm)
 # These plots need clusters with a follower, or with a majority that survives one node.
 _SIZES_MIN: Final[dict[Scenario, int]] = {
     _failovers: 3,
+    failovers.on_a_calm_machine: 3,
+    failovers.during_pauses: 3,
     _membership_change: 3,
     _lost_majority: 2,
     transfers.catch_up: 3,

@@ -4,7 +4,7 @@ import asyncio
 import statistics
 from typing import Final
 
-from tests.faults.system import faults
+from tests.faults.system import failovers, faults
 from tests.faults.system.guarantees import RECOVERY_S_MAX, until_repaired
 from tests.faults.system.lasting import FAILOVER_S_MAX
 from tests.faults.system.shop import SimulatedShop
@@ -17,6 +17,7 @@ _SHARES_OF_ONE_HOST: Final = (0.005, 0.01, 0.03)
 _PERIODS_S: Final = (0.01, 0.1, 0.1, 0.5)
 _SALES: Final = 4
 _SALE_S_MAX: Final = 90.0
+_QUICK_AFTER_S: Final = 10.0
 _SAMPLES: Final = 5
 _SLOWDOWN_MAX: Final = 2.0
 SELLS: Final = "A STARVED SHOP SELLS"
@@ -49,7 +50,7 @@ async def _starve(shop: SimulatedShop, fault: faults.Fault, *, restarts: bool) -
         for _ in range(_SALES):
             await _until_next_sale(shop)
         shop.events.add("simulator", SELLS, each_s=(shop.now_s - began_s) / _SALES)
-    await asyncio.sleep(RECOVERY_S_MAX)
+    await asyncio.gather(asyncio.sleep(RECOVERY_S_MAX), _check_early_failover(shop))
     await _check_usual_speed(shop, usual_s)
 
 
@@ -64,19 +65,29 @@ async def _until_next_sale(shop: SimulatedShop) -> None:
     await shop.until(lambda: sales() > before, "a starved shop sells", _SALE_S_MAX)
 
 
+async def _check_early_failover(shop: SimulatedShop) -> None:
+    await asyncio.sleep(_QUICK_AFTER_S)
+    if clusters := _clusters_with_failover(shop):
+        fault = shop.rng.choice((faults.dead, faults.silent, faults.hung))
+        await failovers.check_failover(shop, shop.rng.choice(clusters), failovers.AFTER_STARVATION, fault)
+
+
 async def _check_usual_speed(shop: SimulatedShop, usual_s: float) -> None:
     """Timeouts that have stayed long would not delay an order, but a failover."""
     now_s = statistics.median(await _order_times_s(shop))
     assert now_s <= _SLOWDOWN_MAX * usual_s, f"an order still takes {now_s:.2f} s instead of {usual_s:.2f} s"
     await until_repaired(shop)
-    clusters = [cluster for cluster, nodes in shop.clusters.items() if len(nodes) >= 3]
-    if clusters:
+    if clusters := _clusters_with_failover(shop):
         began_s = shop.now_s
         with faults.silent(shop.leader(shop.rng.choice(clusters))):
             shop.customers.add_visitor()
             await asyncio.sleep(FAILOVER_S_MAX + 1)
         stall_s = shop.customers.longest_stall_s(since_s=began_s)
         assert stall_s <= FAILOVER_S_MAX, f"a failover still takes {stall_s:.1f} s, although the CPU has returned"
+
+
+def _clusters_with_failover(shop: SimulatedShop) -> list[str]:
+    return [cluster for cluster, nodes in shop.clusters.items() if len(nodes) >= 3]
 
 
 async def _order_times_s(shop: SimulatedShop) -> list[float]:

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Final
 
-from tests.faults.system import aimed, resizing, starvation, transfers
+from tests.faults.system import aimed, failovers, resizing, starvation, transfers
 from tests.faults.system.world.events import Event
 from tests.faults.system.world.patches import FENCED
 
@@ -41,6 +41,10 @@ _OBSERVED: Final = {
     "a node catches up on a slow link": transfers.CATCH_UP,
     "a reader loads large pages on a slow link": transfers.READ,
     "a starved shop sells": starvation.SELLS,
+    "a leader fails on a calm machine": failovers.timed(failovers.CALM),
+    "a leader fails during brief pauses": failovers.timed(failovers.PAUSED),
+    "a leader fails soon after starvation": failovers.timed(failovers.AFTER_STARVATION),
+    "a connection that swallows messages is replaced": failovers.REPLACED,
 }
 OF_MEMBERSHIP: Final = {
     "a cluster grows from one node": resizing.GROWS_FROM_ONE,

@@ -2,10 +2,12 @@
 
 import asyncio
 import contextlib
+import random
 from collections.abc import Callable, Collection, Iterator
 from functools import partial
 from typing import Final
 
+from tests.faults.simulation.pauses import random_pauses
 from tests.faults.system import aimed, faults
 from tests.faults.system.faults import Fault, HostFault
 from tests.faults.system.shop import SimulatedShop
@@ -15,6 +17,8 @@ from tests.faults.system.world.system import PAYMENT
 
 _FAULT_S_MAX: Final = (0.1, 1.0, 3.0, 7.0)
 _AIMED_SHARES: Final = (0.0, 0.2, 0.5)
+_BACKGROUND_CHANCE: Final = 0.25
+_SWALLOWING_MAX: Final = 4
 CLEAN_FAULTS: Final = (faults.dead, faults.silent, faults.stopped, faults.hung)
 _LIMPING_FAULTS: Final = (faults.slow, faults.erroring, faults.disk_slow, faults.disk_hung)
 _WRITE_FAULTS: Final = (faults.disk_erroring, faults.disk_full, faults.torn_write)
@@ -38,6 +42,21 @@ class Storm:
         self._fragile = [self._rng.choice(nodes) for nodes in lasting if len(nodes) >= 3 and shop.setup.recovers]
 
     async def blow(self, duration_s: float) -> None:
+        with faults.together(self._background_faults()):
+            await self._blow(duration_s)
+
+    def _background_faults(self) -> Iterator[Fault]:
+        """These last for the whole storm. They have their own generator, so they change no other storm."""
+        shop = self._shop
+        rng = random.Random(f"background {shop.seed}")
+        if rng.random() < _BACKGROUND_CHANCE:
+            yield faults.pausing(shop, random_pauses(shop.loop, rng))
+        if rng.random() < _BACKGROUND_CHANCE:
+            sockets = faults.busy_sockets(shop)
+            for socket in rng.sample(sockets, min(len(sockets), rng.randint(1, _SWALLOWING_MAX))):
+                yield faults.swallowing(shop, socket)
+
+    async def _blow(self, duration_s: float) -> None:
         kinds = self._rng.sample(self._kinds(), self._rng.randint(2, 8))
         interval_s = self._rng.choice((0.7, 2.0))
         aimed_share = self._rng.choice(_AIMED_SHARES)

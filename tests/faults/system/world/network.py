@@ -2,6 +2,7 @@
 
 import asyncio
 import enum
+import math
 import random
 import socket
 from collections import defaultdict, deque
@@ -133,11 +134,16 @@ class Network:
             connection.close(connection.server)
         return connection
 
+    @property
+    def sockets(self) -> "list[Socket]":
+        """Both ends of each connection that its client still uses."""
+        connections = [it for process, own in self._connections.items() for it in own if it.client is process]
+        return [end for it in connections if it.is_open for end in (it.client_end, it.server_end)]
+
     def reset_connections(self, process: HostProcess) -> None:
         """The data on its way is lost. Both ends notice immediately, and can connect again."""
         for connection in self._connections.pop(process, []):
-            connection.client_end.fail("Connection reset by peer")
-            connection.server_end.fail("Connection reset by peer")
+            connection.reset()
 
     def stop_listening(self, process: HostProcess) -> None:
         if self.listeners.get(process.name) is process:
@@ -156,9 +162,19 @@ class Connection:
         self.server = server
         self.client_end = Socket(self, client, server, _CLIENT_TIMEOUT_US)
         self.server_end = Socket(self, server, client, _SERVER_TIMEOUT_US)
+        self._is_closed = False
+
+    @property
+    def is_open(self) -> bool:
+        return not (self._is_closed or self.client_end.has_failed or self.server_end.has_failed)
+
+    def reset(self) -> None:
+        self.client_end.fail("Connection reset by peer")
+        self.server_end.fail("Connection reset by peer")
 
     def close(self, process: HostProcess) -> None:
         """The other side learns of it after the data that is on its way."""
+        self._is_closed = True
         own = self.client_end if process is self.client else self.server_end
         own.send(self.other_end(own).fail, "Socket closed")
 
@@ -170,7 +186,7 @@ class Socket:
     """One end of a connection. A message is a callback, which runs in the peer's process, in the order of sending."""
 
     def __init__(self, connection: Connection, owner: HostProcess, peer: HostProcess, timeout_us: int) -> None:
-        self._connection = connection
+        self.connection = connection
         self._network = connection.network
         self._loop = connection.network.loop
         self._owner = owner
@@ -181,6 +197,13 @@ class Socket:
         self.has_failed = False
         # Each is called with the reason.
         self.on_failure: list[Callable[[str], None]] = []
+        # While this is True, a proxy acknowledges whatever this end sends, and forwards nothing.
+        self.swallows = False
+        self.swallowed_at_s: list[float] = []
+        self.written_at_s = -math.inf
+
+    def __repr__(self) -> str:
+        return f"the connection from {self.connection.client.name} to {self.connection.server.name}"
 
     def send(self, receive: Callable[..., None], *arguments: Any) -> None:
         """Sends a control message, which waits behind the data but has no size."""
@@ -188,6 +211,9 @@ class Socket:
 
     async def write(self, receive: Callable[[bytes], None], data: bytes) -> None:
         """Returns when the last byte is in the send buffer. A cancelled write never arrives."""
+        self.written_at_s = self._loop.now_s
+        if self.swallows:
+            self.swallowed_at_s.append(self.written_at_s)
         left_bytes = len(data) + _HEADER_BYTES
         while True:
             size_bytes = await self._buffer.reserve(left_bytes)
@@ -206,6 +232,8 @@ class Socket:
             self._loop.call_in(self._owner, self.on_failure.pop(), why)
 
     def _depart(self, receive: Callable[..., None], arguments: tuple[Any, ...]) -> None:
+        if self.swallows:
+            return
         delay_us = self._network.delay_us(self._owner.name, self._peer.name)
         self._in_flight.append((self._loop.now_us + delay_us, receive, arguments))
         if len(self._in_flight) == 1:
@@ -214,8 +242,8 @@ class Socket:
     def _transmit(self, waited_us: int = 0) -> None:
         if self.has_failed or self._owner.has_vanished:
             return
-        link = (self._connection.client.name, self._connection.server.name)
-        other_end = self._connection.other_end(self)
+        link = (self.connection.client.name, self.connection.server.name)
+        other_end = self.connection.other_end(self)
         if self._peer.has_vanished or LinkFault.SILENT in self._network.faults[link]:
             self._retransmit(waited_us)
         elif LinkFault.HUNG in self._network.faults[self._owner.name, self._peer.name]:

@@ -87,7 +87,7 @@ class System:
         self.postgres = Postgres(self.network)
         self.hosts: dict[str, Host] = {}
         self._root = root
-        self._seed = seed
+        self.seed = seed
         self._founders = {
             QUEUE: _names(QUEUE, setup.queue_nodes),
             EXECUTORS: _names(EXECUTORS, setup.executors),
@@ -139,7 +139,7 @@ class System:
     def add_node(self, cluster: str, name: str) -> Host:
         """Returns a host that is not started yet. Unless it is a founding member, it will ask to join."""
         node = self._add_host(name, self.setup.release.own(PROGRAMS[cluster]).main)
-        setup, rng = self.setup, random.Random(f"{name} {self._seed}")
+        setup, rng = self.setup, random.Random(f"{name} {self.seed}")
         node.environment |= self._environment(cluster, name)
         node.environment |= {variable: rng.choice(values) for variable, values in setup.uneven_environment.items()}
         node.clock.rate = 1 + rng.uniform(-setup.clock_drift, setup.clock_drift)
