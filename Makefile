@@ -96,7 +96,7 @@ check: setup ## Checks style, types, import rules, dependencies, generated code 
 # The check for macOS also finds calls that only Linux has. It skips only the Linux branches, which are in one file.
 check-types: setup
 	@$(VENV)/bin/mypy --platform darwin --cache-dir .mypy_cache/darwin
-	@$(VENV)/bin/mypy --platform linux --cache-dir .mypy_cache/linux utils/portability.py
+	@$(VENV)/bin/mypy --platform linux --cache-dir .mypy_cache/linux utils/runtime/portability.py
 
 check-interfaces: setup
 	@$(VENV)/bin/lint-imports

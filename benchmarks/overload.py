@@ -32,7 +32,7 @@ from benchmarks.shops import Shop, our_shop
 from benchmarks.turns import WARM_UP_S
 from tests.support.environment import isolate
 from utils.cluster.topology import HOST
-from utils.portability import allow_open_files
+from utils.runtime.portability import allow_open_files
 
 # A load is a multiple of the calm rate.
 PEAK_LOAD: Final = 3.0

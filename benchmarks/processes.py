@@ -15,7 +15,7 @@ import psutil
 
 from bookstore.launcher import postgres
 from bookstore.launcher.system import POSTGRES, free_ports
-from utils.portability import is_linux
+from utils.runtime.portability import is_linux
 
 _TIMEOUT_S = 120
 

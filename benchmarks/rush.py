@@ -27,7 +27,7 @@ from bookstore.testing.shop_client import set_stock
 from tests.support.environment import isolate
 from utils.api.sample_order import order_body
 from utils.cluster.topology import HOST
-from utils.portability import allow_open_files
+from utils.runtime.portability import allow_open_files
 
 BUYERS: Final = 1_000
 COPIES: Final = 100

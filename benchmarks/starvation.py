@@ -24,7 +24,7 @@ from benchmarks.stalls import Rhythm, Stalls, pin, pin_thread, usable_cores
 from bookstore.testing.running import RunningSystem
 from tests.support.environment import isolate
 from utils.cluster.topology import ORCHESTRATOR
-from utils.portability import is_linux
+from utils.runtime.portability import is_linux
 
 _SHARES: Final = (12.0, 10.0, 8.0, 7.0, 6.0, 5.0, 4.0, 3.0, 2.5, 2.0)
 # An order just after the onset could still finish before the shop has broken down.

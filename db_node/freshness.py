@@ -13,9 +13,9 @@ from collections import deque
 from utils.pb import database_pb2, database_pb2_grpc
 from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError
-from utils.retries import repeat
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
+from utils.runtime.retries import repeat
 
 INTERVAL_S = 1.0
 # Readers wait for the first sample before they report that they are ready, so it is retried sooner.

@@ -35,7 +35,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
-from utils.tasks import Service
+from utils.runtime.tasks import Service
 from utils.two_phase_commit.io.replica import ParticipantReplica
 
 log = get_logger()

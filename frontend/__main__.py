@@ -7,10 +7,10 @@ from utils.imports import no_garbage_collection
 with no_garbage_collection():
     from frontend.config import FrontendConfig
     from frontend.server import CONNECTIONS_MAX, PageServer
-    from utils import portability
     from utils.config import from_environment
     from utils.observe.logging import configure_logging
     from utils.rpc.service import run_service
+    from utils.runtime import portability
 
 
 async def main(stopping: asyncio.Event) -> None:

@@ -24,7 +24,7 @@ from starlette.routing import Route
 
 from utils.api import launcher_token
 from utils.api.asgi import disconnection
-from utils.tasks import background
+from utils.runtime.tasks import background
 
 _PATHS: Final = (
     "/",

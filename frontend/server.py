@@ -19,9 +19,9 @@ from utils.api.http_server import http_server
 from utils.api.problem_list import with_problem_list
 from utils.api.web_page import HOST, PageHeaders
 from utils.observe.logging import get_logger
-from utils.retries import retry
 from utils.rpc.transport import listen
-from utils.tasks import Service
+from utils.runtime.retries import retry
+from utils.runtime.tasks import Service
 
 log = get_logger()
 

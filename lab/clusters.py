@@ -9,10 +9,10 @@ from lab.timeline import Timeline
 from shop_rules.record.order_number import order_number
 from utils.observe.recording import NodeState
 from utils.pb import order_queue_pb2, order_queue_pb2_grpc, raft_pb2, raft_pb2_grpc
-from utils.retries import Backoff, repeat, retry
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError, Unimplemented
+from utils.runtime.retries import Backoff, repeat, retry
 
 SAMPLE_INTERVAL_S: Final = 0.5
 QUEUE_SHOWN: Final = 12

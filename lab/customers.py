@@ -15,8 +15,8 @@ from utils.api.sample_order import order_body
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import LAB_EDITION, price_key, stock_key
 from utils.domain.lab_orders import LAB_PRICE_CENTS
-from utils.retries import keep_running, repeat
-from utils.tasks import Tasks
+from utils.runtime.retries import keep_running, repeat
+from utils.runtime.tasks import Tasks
 
 # The name under which the timeline has the customers' events.
 CUSTOMERS: Final = "customers"

@@ -17,7 +17,7 @@ from lab.scenarios.run import Disturbed, NotObserved, Run, listed
 from lab.timeline import Step
 from lab.timing import now_ms
 from utils.rpc.errors import ServiceError
-from utils.tasks import Tasks
+from utils.runtime.tasks import Tasks
 
 RUNS_MAX: Final = 5
 SCENARIOS: Final[Mapping[str, Callable[[Run], Awaitable[None]]]] = {

@@ -17,9 +17,9 @@ from lab.live_shop import CLOSED, serve_unless_live, until_test_mode
 from utils.cluster.topology import ORCHESTRATOR, PARTICIPANTS, PAYMENT, VERIFICATION_SERVICES, ProcessState
 from utils.config import from_environment, variable
 from utils.observe.logging import configure_logging
-from utils.retries import keep_running, repeat
 from utils.rpc.service import run_service
-from utils.tasks import background
+from utils.runtime.retries import keep_running, repeat
+from utils.runtime.tasks import background
 
 _PROBE_INTERVAL_S: Final = 2.0
 # The lab has no access to the container engine, so it cannot stop other containers.

@@ -15,7 +15,7 @@ from typing import Any, Final
 from shop_rules.settings import stored
 from utils.db_client.client import DatabaseClient
 from utils.rpc.errors import ServiceError
-from utils.tasks import background
+from utils.runtime.tasks import background
 
 POLL_INTERVAL_S: Final = 1.0
 _TIMEOUT_S: Final = 3.0

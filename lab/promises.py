@@ -14,9 +14,9 @@ from shop_rules.accounts.audit import AuditedSale, check_captures
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import STOCK_PREFIX, stock_key
 from utils.pb import payment_pb2, payment_pb2_grpc
-from utils.retries import repeat
 from utils.rpc.channel import Channel
 from utils.rpc.errors import NotFound, ServiceError
+from utils.runtime.retries import repeat
 
 INTERVAL_S: Final = 1.0
 # An order must complete within 30 s after all faults end, and a fault lasts up to 60 s.

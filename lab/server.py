@@ -17,7 +17,7 @@ from lab.live_shop import serve_unless_live
 from lab.process import Process
 from utils.cluster.topology import HOST, ORCHESTRATOR, PAYMENT, ProcessState, cluster_of
 from utils.observe.logging import get_logger
-from utils.portability import localhost_listens
+from utils.runtime.portability import localhost_listens
 
 log = get_logger()
 

@@ -19,8 +19,8 @@ from lab.experiments import Experiments
 from lab.faults.injector import Faults
 from lab.promises import Promises
 from utils.db_client.client import DatabaseClient
-from utils.retries import keep_running
-from utils.tasks import Tasks, background
+from utils.runtime.retries import keep_running
+from utils.runtime.tasks import Tasks, background
 
 CLUSTERS: Final = ("order_queue", "order_executor", "db_node")
 # Once no lab page has been open for this long, the lab ends all faults, stops placing orders and stops recording. The
@@ -83,7 +83,7 @@ async def run(
             server.should_exit = True
             await asyncio.shield(serving)
 
-        # A slow step is cancelled again (utils.tasks), and the remaining steps must still run.
+        # A slow step is cancelled again (utils.runtime.tasks), and the remaining steps must still run.
         async with contextlib.AsyncExitStack() as stack:
             for close in (database.close, stop_serving, customers.close, experiments.close):
                 stack.push_async_callback(close)

@@ -15,17 +15,17 @@ with no_garbage_collection():
     from orchestrator.config import OrchestratorConfig
     from orchestrator.deadline import ShutdownDeadline
     from orchestrator.web.edge import Edge
-    from utils import portability
     from utils.api.http_server import http_server
     from utils.api.origins import accept_host_aliases
     from utils.api.problem_list import with_problem_list, with_timeout_growth
     from utils.config import from_environment
-    from utils.delays import Growth, timeout_growth
     from utils.observe.logging import configure_logging, get_logger
     from utils.rpc.blocking import BlockingRuntime
     from utils.rpc.service import run_service
     from utils.rpc.transport import listen
-    from utils.tasks import Service, background
+    from utils.runtime import portability
+    from utils.runtime.delays import Growth, timeout_growth
+    from utils.runtime.tasks import Service, background
 
 log = get_logger()
 

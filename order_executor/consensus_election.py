@@ -9,8 +9,8 @@ from order_executor.recorder import record_decided
 from order_executor.retry_policy import OPERATION_TIMEOUT_S
 from utils.raft.consensus import TermConsensus
 from utils.raft.io.service_errors import raft_errors
-from utils.retries import retry
 from utils.rpc.errors import InvalidArgument, ResourceExhausted, ServiceError
+from utils.runtime.retries import retry
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command, DecisionLog, encode
 

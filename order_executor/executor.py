@@ -5,7 +5,7 @@ from collections.abc import Callable
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.ports import Election
 from utils.observe.logging import get_logger
-from utils.tasks import background
+from utils.runtime.tasks import background
 from utils.two_phase_commit.decision_log import resolve
 from utils.two_phase_commit.messages import Attempt, Resolution
 

@@ -20,9 +20,9 @@ from utils.domain.order_result import OrderResult
 from utils.observe import metrics, tracing
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
-from utils.retries import is_worth_logging
 from utils.rpc.batching import ITEMS_MAX, Batcher
 from utils.rpc.errors import ServiceError, Unavailable
+from utils.runtime.retries import is_worth_logging
 from utils.two_phase_commit import actions
 from utils.two_phase_commit.actions import Action, OrderDecision
 from utils.two_phase_commit.coordinator import Coordinator

@@ -37,7 +37,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.links import Links
 from utils.rpc.replicas import ReplicaChannel
 from utils.rpc.server import RpcServer
-from utils.tasks import Service, background
+from utils.runtime.tasks import Service, background
 from utils.two_phase_commit.decision_log import COMMANDS, DecisionLog
 from utils.two_phase_commit.io.participant_service import ParticipantClient
 

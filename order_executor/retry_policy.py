@@ -11,8 +11,8 @@ from order_executor.failing_steps import FailingSteps
 from utils.observe import startup
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
-from utils.retries import Backoff, is_worth_logging, retry
 from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, ServiceError, Unavailable
+from utils.runtime.retries import Backoff, is_worth_logging, retry
 
 log = get_logger()
 

@@ -58,8 +58,8 @@ from utils.raft.consensus import ConsensusNode
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
+from utils.runtime.tasks import Service, background
 from utils.storage.postgres_stand_in import StandIn
-from utils.tasks import Service, background
 
 log = get_logger()
 

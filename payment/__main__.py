@@ -30,8 +30,8 @@ with no_garbage_collection():
     from utils.rpc.detours import Origin
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
+    from utils.runtime.tasks import Service
     from utils.storage.format_levels import FIRST_LEVEL, Stored, version_at
-    from utils.tasks import Service
     from utils.two_phase_commit.io.journal import Journal, JournalledParticipant
     from utils.two_phase_commit.io.process import start_participant
     from utils.two_phase_commit.participant import Record

@@ -6,9 +6,9 @@ from typing import Final
 
 from utils.cluster.upgrades import CHECK_TIMEOUT_S, active_level
 from utils.pb.upgrade_pb2_grpc import UpgradeRelayServiceStub
-from utils.retries import repeat
 from utils.rpc.channel import StubChannel
 from utils.rpc.errors import ServiceError
+from utils.runtime.retries import repeat
 
 POLL_S: Final = 10.0
 _RETRY_S: Final = 1.0

@@ -31,13 +31,13 @@ from payment.simulated_gateway import SimulatedGateway
 from utils.observe.logging import get_logger
 from utils.pb import two_phase_commit_pb2 as pb
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
-from utils.retries import Backoff, is_worth_logging, retry
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import instrument_from_proto
 from utils.rpc.detours import Origin
 from utils.rpc.errors import ServiceError
+from utils.runtime.retries import Backoff, is_worth_logging, retry
+from utils.runtime.tasks import background
 from utils.storage.durable_files import sync_directory
-from utils.tasks import background
 from utils.two_phase_commit.convert import attempt_from_proto
 from utils.two_phase_commit.io.journal import REBUILDING_FILE, JournalledParticipant
 from utils.two_phase_commit.messages import Attempt

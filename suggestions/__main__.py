@@ -35,8 +35,8 @@ with no_garbage_collection():
     from utils.pb.servicers import add_servicers
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
+    from utils.runtime.tasks import Service, background
     from utils.storage.postgres_stand_in import StandIn
-    from utils.tasks import Service, background
     from utils.verification.events import SUGGESTIONS
     from utils.verification.peer import VerificationPeer
 

@@ -7,7 +7,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 
 from cachetools import LRUCache
 
-from utils.tasks import Tasks
+from utils.runtime.tasks import Tasks
 
 _K = TypeVar("_K")
 _V = TypeVar("_V")

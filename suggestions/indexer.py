@@ -22,10 +22,10 @@ from suggestions.postgres import StoreUnavailableError
 from suggestions.ticks import until_next_tick_s
 from utils.observe import startup
 from utils.observe.logging import get_logger
-from utils.retries import repeat
 from utils.rpc.errors import ServiceError
+from utils.runtime.retries import repeat
+from utils.runtime.tasks import background
 from utils.storage.postgres import Outage
-from utils.tasks import background
 
 log = get_logger()
 

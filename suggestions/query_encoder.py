@@ -12,7 +12,7 @@ from suggestions.cache import ReadThroughCache
 from suggestions.encoder import ENGLISH, Encoder, EncoderError, Model
 from suggestions.subprocess_errors import report_failure
 from utils.observe.logging import get_logger
-from utils.retries import Backoff, retry
+from utils.runtime.retries import Backoff, retry
 
 log = get_logger()
 

@@ -19,7 +19,7 @@ from suggestions.listings import Listing, Listings
 from suggestions.postgres import StoreUnavailableError
 from suggestions.ticks import until_next_tick_s
 from suggestions.works import Works
-from utils.retries import Backoff, repeat
+from utils.runtime.retries import Backoff, repeat
 from utils.storage.postgres import ServerDownError
 
 REFRESH_INTERVAL_S: Final = 60.0

@@ -8,8 +8,8 @@ from suggestions.ticks import until_next_tick_s
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import STOCK_PREFIX
 from utils.db_client.watch import Changes, Watcher
-from utils.retries import repeat
 from utils.rpc.errors import ServiceError
+from utils.runtime.retries import repeat
 
 REFRESH_INTERVAL_S: Final = 2.0
 # Inventory data is ignored once it is older than this, because sold-out books may have been restocked in the meantime.

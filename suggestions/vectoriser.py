@@ -12,7 +12,7 @@ from suggestions.encoder import EncoderError
 from suggestions.postgres import StoreUnavailableError
 from suggestions.vectors import VectorWorker
 from utils.observe.logging import get_logger
-from utils.retries import Backoff, retry
+from utils.runtime.retries import Backoff, retry
 
 log = get_logger()
 

@@ -26,7 +26,7 @@ from suggestions.encoder import ENGLISH, MODELS, EncoderError, Model
 from suggestions.minilm import TEXTS_PER_PASS
 from suggestions.query_encoder import open_encoder
 from suggestions.subprocess_errors import report_failure
-from utils import portability
+from utils.runtime import portability
 
 NICENESS: Final = 19
 # The scheduling priority (niceness) of the worker's Linux session relative to other sessions. It is less than 19,

@@ -17,7 +17,7 @@ from tests.support.whole_shop.customer import Customer
 from tests.support.whole_shop.shop_http import shop_http
 from utils.imports import no_garbage_collection
 from utils.observe import bugs
-from utils.portability import allow_open_files
+from utils.runtime.portability import allow_open_files
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser

@@ -16,7 +16,7 @@ with no_garbage_collection():
     from utils.pb.servicers import add_servicers
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
-    from utils.tasks import Service
+    from utils.runtime.tasks import Service
     from utils.verification.events import TRANSACTION_VERIFICATION
     from utils.verification.peer import VerificationPeer
 

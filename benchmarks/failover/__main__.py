@@ -26,7 +26,7 @@ from benchmarks.failover.report import MISSED, RELEASE_1_4, RELEASE_1_5, Case, R
 from benchmarks.failover.shop import CLUSTERS, ENGINES, FAULTS, Shop, running_shop
 from benchmarks.stalls import usable_cores
 from tests.support.environment import isolate
-from utils.portability import is_linux
+from utils.runtime.portability import is_linux
 
 _SALES: Final = "sales"
 _ROWS: Final = (*CONDITIONS, _SALES)

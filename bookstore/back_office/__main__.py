@@ -20,7 +20,7 @@ with no_garbage_collection():
     from utils.observe.logging import configure_logging, get_logger
     from utils.rpc.service import run_service
     from utils.rpc.transport import listen
-    from utils.tasks import background
+    from utils.runtime.tasks import background
 
 if TYPE_CHECKING:
     from bookstore.back_office.database_store import DatabaseStore

@@ -24,7 +24,7 @@ import msgspec
 import pyrage
 
 from bookstore.shop.errors import InvalidInputError, RefusedError
-from utils import portability
+from utils.runtime import portability
 from utils.storage.durable_files import sync_directory
 
 VERSION: Final = 1

@@ -20,7 +20,7 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from utils.identity.permissions import ORDER_QUEUE
 from utils.pb.archive_pb2 import CheckArchiveResponse
-from utils.retries import Backoff
+from utils.runtime.retries import Backoff
 
 # Between backups, the shop's mode and the folder are checked this often.
 CHECK_INTERVAL_S: Final = 10

@@ -1,4 +1,4 @@
-"""The lines of `status` about timeouts that are longer than usual (utils/delays.py).
+"""The lines of `status` about timeouts that are longer than usual (utils/runtime/delays.py).
 
 They are no warnings, because timeouts grow so that the shop keeps working, and shrink again by themselves. So Today,
 the emails about faults and `up` do not mention them.
@@ -19,10 +19,10 @@ from utils.api import launcher_token
 from utils.api.problem_list import TIMEOUTS_PATH
 from utils.cluster.node_status import ask_each
 from utils.cluster.topology import BACK_OFFICE, HOST, ORCHESTRATOR
-from utils.delays import Growth
 from utils.pb.introspection_pb2 import GetCountersRequest
 from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
 from utils.rpc.channel import StubChannel
+from utils.runtime.delays import Growth
 
 _TIMEOUT_S: Final = 2.0
 # These take no part in a failover.

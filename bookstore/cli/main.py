@@ -92,7 +92,7 @@ class _Commands(argparse._SubParsersAction):  # type: ignore[type-arg]  # noqa: 
 
 class _Version(argparse.Action):
     def __call__(self, parser: argparse.ArgumentParser, *_: Any, **__: Any) -> None:
-        from utils.version import VERSION  # noqa: PLC0415 - it reads a file, which --help does not need
+        from utils.runtime.version import VERSION  # noqa: PLC0415 - it reads a file, which --help does not need
 
         print(f"bookstore {VERSION}")
         parser.exit()

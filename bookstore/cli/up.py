@@ -31,10 +31,10 @@ from bookstore.launcher.supervisor import Supervised
 from bookstore.launcher.system import POSTGRES, ProcessSpec, recording_file
 from lab.live_shop import CLOSED
 from lab.server import Lab
-from utils import portability
 from utils.config import ConfigError
-from utils.retries import keep_running
-from utils.tasks import Tasks, background
+from utils.runtime import portability
+from utils.runtime.retries import keep_running
+from utils.runtime.tasks import Tasks, background
 
 console = Console(soft_wrap=True, emoji=False)
 

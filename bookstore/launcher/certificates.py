@@ -20,8 +20,8 @@ from utils.config import from_environment, variable
 from utils.etcd.config import EtcdAccess
 from utils.identity.config import TlsConfig
 from utils.identity.permissions import OPERATOR
-from utils.retries import Backoff, is_worth_logging, repeat, retry
 from utils.rpc.transport import Credentials, DeferredTls, credentials_from
+from utils.runtime.retries import Backoff, is_worth_logging, repeat, retry
 
 if TYPE_CHECKING:
     from utils.identity.authority import Authorities

@@ -12,8 +12,8 @@ from typing import Final
 
 import msgspec
 
+from utils.runtime.version import VERSION
 from utils.source import PACKAGES, ROOT
-from utils.version import VERSION
 
 _NEVER_LOADED: Final = (".md", ".proto", ".pyi", "~")
 

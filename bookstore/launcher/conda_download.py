@@ -19,7 +19,7 @@ import rattler
 from platformdirs import user_cache_path
 from rattler.install import InstallerReporter
 
-from utils.tasks import background
+from utils.runtime.tasks import background
 
 _log = logging.getLogger(__name__)
 

@@ -21,7 +21,7 @@ import msgspec
 
 from bookstore.launcher.supervisor import Supervisor
 from bookstore.launcher.system import POSTGRES, environment_now
-from utils.tasks import Tasks
+from utils.runtime.tasks import Tasks
 
 
 class HandoverError(Exception):

@@ -8,9 +8,9 @@ import psycopg
 from bookstore.launcher.system import ProcessSpec
 from utils.cluster.node_status import is_serving
 from utils.cluster.topology import HOST, ORCHESTRATOR
-from utils.delays import process_delay
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
+from utils.runtime.delays import process_delay
 
 PROBE_TIMEOUT_S = 2.0
 

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from utils.portability import localhost_listens
+from utils.runtime.portability import localhost_listens
 
 # The ephemeral ports of outgoing connections begin at 32768 on Linux, and at 49152 on macOS.
 RESERVABLE: Final = range(20_000, 32_000)

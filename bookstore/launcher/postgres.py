@@ -12,8 +12,8 @@ from psycopg.sql import SQL, Identifier
 
 from bookstore.launcher.postgres_programs import PostgresError, programs
 from bookstore.launcher.system import POSTGRES, ProcessSpec, secret
-from utils import portability
 from utils.cluster.topology import HOST
+from utils.runtime import portability
 from utils.storage.durable_files import sync_directory, write_durably
 from utils.storage.postgres_stand_in import StandIn
 

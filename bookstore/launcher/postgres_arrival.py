@@ -23,8 +23,8 @@ from typing import Final
 from bookstore.launcher import postgres, postgres_programs
 from bookstore.launcher.postgres_programs import NoProgramsError, PostgresError, programs
 from bookstore.launcher.system import PORTS, POSTGRES, ProcessSpec
-from utils.portability import die_with_parent
-from utils.retries import Backoff, retry
+from utils.runtime.portability import die_with_parent
+from utils.runtime.retries import Backoff, retry
 from utils.storage.postgres_stand_in import StandIn
 
 RETRY_S_FIRST: Final = 5.0

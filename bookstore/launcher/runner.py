@@ -27,9 +27,9 @@ from bookstore.launcher.postgres_arrival import arrival
 from bookstore.launcher.supervisor import Supervisor, tail
 from bookstore.launcher.system import PAGE, POSTGRES, ProcessSpec, launcher_token_file, processes
 from utils.cluster.topology import BACK_OFFICE, ORCHESTRATOR, ProcessState
-from utils.retries import keep_running
 from utils.rpc.transport import use_credentials
-from utils.tasks import Tasks
+from utils.runtime.retries import keep_running
+from utils.runtime.tasks import Tasks
 
 READY_TIMEOUT_S = 120.0
 WRITE_RETRY_S = 2.0

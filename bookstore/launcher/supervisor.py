@@ -15,10 +15,10 @@ from bookstore.launcher.exit_reason import FormatCommand, plain_command, problem
 from bookstore.launcher.health import Prober
 from bookstore.launcher.log_files import older_part
 from bookstore.launcher.system import ProcessSpec, environment_now
-from utils.delays import process_delay
-from utils.portability import cut_beginning, die_with_parent, killed_if_orphaned
-from utils.retries import Backoff, keep_running, repeat
-from utils.tasks import Tasks
+from utils.runtime.delays import process_delay
+from utils.runtime.portability import cut_beginning, die_with_parent, killed_if_orphaned
+from utils.runtime.retries import Backoff, keep_running, repeat
+from utils.runtime.tasks import Tasks
 
 RESTART_DELAY_S_FIRST = 0.2
 RESTART_DELAY_S_MAX = 10.0

@@ -47,7 +47,7 @@ def _wrap_http_server(link: Link) -> None:
 
 
 def _lossy_app(app: _Handler, link: Link) -> _Handler:
-    from utils.tasks import background  # noqa: PLC0415
+    from utils.runtime.tasks import background  # noqa: PLC0415
 
     async def serve(scope: Any, receive: Any, send: Callable[[Any], Awaitable[None]]) -> None:
         outgoing = link.outgoing()

@@ -18,7 +18,7 @@ from lab.faults.restarts import KeptHooks, kill, restart, restarted_with_hooks
 from lab.process import Process
 from lab.timeline import Timeline
 from lab.timing import until
-from utils.tasks import Tasks
+from utils.runtime.tasks import Tasks
 
 # The limit for an order to reach a crash point. A fault's own duration begins after it.
 ARMED_S_MAX: Final = 60.0

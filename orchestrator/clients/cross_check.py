@@ -10,11 +10,11 @@ from orchestrator.model.readiness import Component
 from utils.cluster.witnesses import ABSTAINS, VERDICT_TIMEOUT_S, fingerprint
 from utils.identity.permissions import ORCHESTRATOR
 from utils.pb import witness_pb2 as pb, witness_pb2_grpc
-from utils.retries import keep_running, repeat
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.detours import Origin
 from utils.rpc.errors import ServiceError
+from utils.runtime.retries import keep_running, repeat
 
 _INTERVAL_S: Final = 5.0
 _STOPPED_INTERVAL_S: Final = 0.5

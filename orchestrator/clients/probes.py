@@ -16,7 +16,7 @@ from utils.rpc.channel import Channel, close_all
 from utils.rpc.detours import Origin
 from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import ReplicaChannel
-from utils.tasks import background
+from utils.runtime.tasks import background
 
 _TIMEOUT_S: Final = 1.0
 # How long the checkout probe keeps asking a queue that has no leader.

@@ -4,7 +4,7 @@ from collections.abc import Coroutine
 from typing import Any
 
 from utils.rpc.blocking import BlockingRuntime
-from utils.tasks import Tasks
+from utils.runtime.tasks import Tasks
 
 
 class RuntimeTasks:

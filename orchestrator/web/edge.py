@@ -42,7 +42,7 @@ from utils.api.wsgi import (
 )
 from utils.observe import metrics
 from utils.observe.logging import get_logger
-from utils.tasks import background
+from utils.runtime.tasks import background
 
 log = get_logger()
 

@@ -7,7 +7,7 @@ from typing import Final
 from orchestrator.model.problems import Overloaded
 from utils.api.asgi import disconnection
 from utils.api.wsgi import Receive
-from utils.tasks import background
+from utils.runtime.tasks import background
 
 BUSY: Final = "The shop is too busy to process this request. Please try again."
 

@@ -18,16 +18,16 @@ from order_executor.config import ExecutorConfig
 from order_executor.ports import LeaderStatus
 from order_executor.recorder import record_decided
 from order_executor.retry_policy import DRAIN_TIMEOUT_S, EPOCH_CHECK_S, until_answered
-from utils.delays import Delay
 from utils.observe import metrics, recording
 from utils.observe.logging import get_logger
 from utils.pb.servicers import add_servicers
 from utils.raft.io.failure import INVARIANT_BROKEN, end_process
 from utils.raft.io.ticker import Ticker
-from utils.retries import repeat
 from utils.rpc.errors import FailedPrecondition, ServiceError, Unavailable
 from utils.rpc.server import RpcServer
-from utils.tasks import Tasks
+from utils.runtime.delays import Delay
+from utils.runtime.retries import repeat
+from utils.runtime.tasks import Tasks
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command, DecisionLog, RecordDecision
 from utils.two_phase_commit.fenced_log import Epoch

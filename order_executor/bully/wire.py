@@ -4,7 +4,6 @@ import contextlib
 from collections.abc import Callable, Mapping
 
 from order_executor.bully.core import Kind, Message
-from utils.delays import GROWTH_S_MAX
 from utils.observe import recording
 from utils.observe.logging import get_logger
 from utils.pb import bully_pb2 as pb, bully_pb2_grpc
@@ -13,7 +12,8 @@ from utils.rpc.detours import Origin
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument, ServiceError
 from utils.rpc.gate import check_sender
-from utils.tasks import Tasks
+from utils.runtime.delays import GROWTH_S_MAX
+from utils.runtime.tasks import Tasks
 
 log = get_logger()
 

@@ -36,10 +36,10 @@ from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb
 from utils.pb.billing_pb2_grpc import BillServiceStub, ProviderServiceStub
-from utils.retries import Backoff, repeat, retry
 from utils.rpc.convert import packed_clock_from_proto
 from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound, ServiceError, Unavailable
 from utils.rpc.mirror import struct_from_proto
+from utils.runtime.retries import Backoff, repeat, retry
 from utils.two_phase_commit.io.participant_service import Participant
 from utils.two_phase_commit.messages import Compensated, Compensation
 

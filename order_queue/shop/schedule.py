@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Final, Generic, TypeVar
 
 from order_queue.wakeups import Wakeups, loop_time
-from utils.retries import Backoff
+from utils.runtime.retries import Backoff
 
 _Job = TypeVar("_Job", bound=Hashable)
 

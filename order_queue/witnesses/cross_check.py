@@ -40,8 +40,8 @@ from utils.pb.witness_pb2_grpc import WitnessServiceStub
 from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError
 from utils.rpc.errors import ServiceError
+from utils.runtime.tasks import Tasks
 from utils.storage.format_levels import FLOOR_LEVEL, NEWEST_LEVEL
-from utils.tasks import Tasks
 
 log = get_logger()
 

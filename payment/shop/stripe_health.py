@@ -14,8 +14,8 @@ from time import monotonic
 from typing import Final
 
 from payment.shop.provider import FailureCause, Unusable
-from utils.retries import Backoff
-from utils.tasks import Tasks
+from utils.runtime.retries import Backoff
+from utils.runtime.tasks import Tasks
 
 # The minimum time between a failed probe and the next one. A response counts as fresh for as long.
 PROBE_PAUSE_S: Final = 2.0

@@ -17,9 +17,9 @@ from deploy.kubernetes.secret_store import ApiError, ConflictError, Secret
 from deploy.kubernetes.secrets import secrets
 from deploy.secret_files import SecretFiles
 from tests.deploy.certificate_secrets import Secrets, assert_all_trust_each_other, certificates, issuers
-from utils import portability
 from utils.config import ConfigError
 from utils.identity.authority import Authorities
+from utils.runtime import portability
 
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
 

@@ -15,7 +15,7 @@ from tests.support.waiting import eventually
 from utils.db_client.keys import PRICE_PREFIX
 from utils.raft.io.files import OsFiles
 from utils.raft.io.snapshot_file import read_snapshot, write_snapshot
-from utils.version import VERSION
+from utils.runtime.version import VERSION
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
 

@@ -19,9 +19,9 @@ from tests.support.inside import macos
 from tests.support.shop import WITHOUT_MODEL
 from tests.support.waiting import eventually
 from tests.support.whole_shop.shop_http import shop_http
-from utils import portability
 from utils.api.sample_order import order_body
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT
+from utils.runtime import portability
 
 pytestmark = [pytest.mark.system, pytest.mark.skipif(not portability.is_linux(), reason="macOS needs no imitation")]
 

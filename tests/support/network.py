@@ -16,8 +16,8 @@ from collections.abc import Callable, Collection, Coroutine, Mapping
 from typing import Any
 
 from tests.support import inside
-from utils import portability
 from utils.rpc.blocking import BlockingRuntime
+from utils.runtime import portability
 
 _CHUNK_BYTES = 64 * 1024
 _FIRST_RETRANSMISSION_S = 0.2

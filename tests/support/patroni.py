@@ -16,8 +16,8 @@ from bookstore.launcher.ports import reserve_ports
 from tests.support.needs import needs
 from tests.support.postgres import programs_or_skip
 from tests.support.waiting import eventually
-from utils import portability
 from utils.cluster.topology import HOST
+from utils.runtime import portability
 
 needs_patroni = needs(
     "patroni",

@@ -5,7 +5,7 @@ import socket
 import pytest
 
 from tests.support.needs import needs
-from utils.portability import is_linux
+from utils.runtime.portability import is_linux
 
 
 def needs_linux(what: str) -> pytest.MarkDecorator:

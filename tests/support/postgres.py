@@ -19,8 +19,8 @@ from bookstore.launcher.postgres_programs import NoProgramsError, programs
 from tests.support.needs import skip_without
 from tests.support.relay import Relay
 from tests.support.waiting import eventually
-from utils import portability
 from utils.rpc.blocking import BlockingRuntime
+from utils.runtime import portability
 
 START_TIMEOUT_S = 20.0
 # macOS limits a socket path to 103 bytes, and PostgreSQL's socket name takes 14 of those bytes.

@@ -9,7 +9,7 @@ from typing import Self
 
 import pytest
 
-from utils.tasks import Tasks
+from utils.runtime.tasks import Tasks
 
 _BLOCK_BYTES_MAX = 65_536
 # A slow link carries a block in this time. Connections that share the link take turns, block by block.

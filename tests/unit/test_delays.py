@@ -5,9 +5,9 @@ import asyncio
 import pytest
 
 from tests.support.virtual_time import VirtualTimeLoop
-from utils.delays import GROWTH_S_MAX, Delay, ProcessDelay, process_delay, timeout_growth
-from utils.retries import repeat
-from utils.tasks import background
+from utils.runtime.delays import GROWTH_S_MAX, Delay, ProcessDelay, process_delay, timeout_growth
+from utils.runtime.retries import repeat
+from utils.runtime.tasks import background
 
 
 def in_virtual_time(scenario):

@@ -6,8 +6,8 @@ import threading
 
 import pytest
 
+from utils.runtime.tasks import background
 from utils.storage.disk_watcher import DiskWatcher
-from utils.tasks import background
 
 
 async def test_the_checks_need_no_event_loop_and_end_with_their_task(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,8 +8,8 @@ import pytest
 import structlog
 
 from tests.support.virtual_time import VirtualTimeLoop
-from utils.retries import Backoff, repeat, retry
-from utils.tasks import Service, Tasks, background
+from utils.runtime.retries import Backoff, repeat, retry
+from utils.runtime.tasks import Service, Tasks, background
 
 EXACT = Backoff(first_s=1, longest_s=4, jitter=0)
 

@@ -14,8 +14,8 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
 from utils.api import launcher_token
-from utils.delays import Growth
 from utils.observe import bugs
+from utils.runtime.delays import Growth
 
 PATH: Final = "/internal/problems"
 TIMEOUTS_PATH: Final = "/internal/timeouts"

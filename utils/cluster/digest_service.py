@@ -17,7 +17,7 @@ from utils.raft.consensus import Consensus
 from utils.raft.state_machine import StateMachine, capture
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import ResourceExhausted
-from utils.version import VERSION
+from utils.runtime.version import VERSION
 
 # Hashing works and pauses for this long in turn. A thread would instead compete for the GIL at each of the loop's I/Os.
 _SLICE_S: Final = 0.002

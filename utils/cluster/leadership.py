@@ -4,7 +4,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, NoReturn
 
 from utils.raft.consensus import Consensus
-from utils.tasks import background
+from utils.runtime.tasks import background
 
 
 async def whenever_leading(node: Consensus, work: Callable[[], Coroutine[Any, Any, None]]) -> NoReturn:

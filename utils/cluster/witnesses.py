@@ -11,7 +11,7 @@ from utils.raft.consensus import Consensus, ConsensusStatus
 from utils.raft.errors import NotLeaderError, ProposalDroppedError
 from utils.rpc.channel import StubChannel
 from utils.rpc.errors import PermissionDenied, ServiceError, Unimplemented
-from utils.tasks import Tasks
+from utils.runtime.tasks import Tasks
 
 POSTGRES: Final = "postgres"
 KEY: Final = "order_id_key"

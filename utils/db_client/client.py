@@ -16,16 +16,16 @@ from typing import Protocol, TypeVar
 import msgspec
 
 from utils.db_client.round_robin import RoundRobinChannel
-from utils.delays import Delay
 from utils.domain.movements import Movement, MovementCause, MovementKind, StockHistory
 from utils.pb import database_pb2 as pb, database_pb2_grpc
 from utils.rpc.channel import Channel, UnaryMethod
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ServiceError, Unavailable
 from utils.rpc.transport import Credentials
+from utils.runtime.delays import Delay
 
 # A stale read tries the next node if the current node takes longer than this to return a response or a page. The limit
-# grows while the nodes respond late (utils/delays.py), up to the caller's timeout.
+# grows while the nodes respond late (utils/runtime/delays.py), up to the caller's timeout.
 STALE_TRY_TIMEOUT_S = 1.0
 # A stale read also tries the next node if the data is older than this, because the current node may be partitioned.
 STALE_MS_ACCEPTED = 5_000

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Final
 
-from utils.tasks import background
+from utils.runtime.tasks import background
 
 # Three chunks of 512 KiB fill a link of 100 Mbit/s with a round trip of 100 ms.
 CHUNKS_IN_FLIGHT: Final = 3

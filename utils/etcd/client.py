@@ -26,13 +26,13 @@ from typing import Any, TypeVar
 
 import grpc
 
-from utils.delays import Delay, process_delay
 from utils.etcd.errors import EtcdDeniedError, EtcdFullError, EtcdRefusedError, EtcdUnavailableError
 from utils.etcd.member import EtcdMember
 from utils.observe import metrics
 from utils.pb import etcd_pb2 as pb
-from utils.retries import QUICK
-from utils.tasks import background
+from utils.runtime.delays import Delay, process_delay
+from utils.runtime.retries import QUICK
+from utils.runtime.tasks import background
 
 # Long enough for a healthy member with a slow disk, but short enough to retry before a lease expires.
 TRY_TIMEOUT_S = 1.0

@@ -27,8 +27,8 @@ from utils.pb.etcd_pb2 import TxnRequest, TxnResponse
 from utils.raft.errors import NotLeaderError, OutcomeUnknownError, ProposalRefusedError
 from utils.raft.io.proposals import Proposal, Proposals
 from utils.raft.state_machine import capture
-from utils.retries import is_worth_logging, retry
-from utils.tasks import Tasks, background
+from utils.runtime.retries import is_worth_logging, retry
+from utils.runtime.tasks import Tasks, background
 
 log = get_logger()
 

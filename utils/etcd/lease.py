@@ -3,12 +3,12 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 
-from utils.delays import process_delay
 from utils.etcd.client import EtcdClient
 from utils.etcd.errors import EtcdError, EtcdUnavailableError
 from utils.observe import metrics
 from utils.observe.logging import get_logger
-from utils.retries import QUICK
+from utils.runtime.delays import process_delay
+from utils.runtime.retries import QUICK
 
 log = get_logger()
 
@@ -20,7 +20,7 @@ _REVOKE_TIMEOUT_S = 1.0
 
 
 def wanted_ttl_s(client: EtcdClient, usual_ttl_s: int) -> int:
-    """Returns the TTL that suits the recent delay (utils/delays.py)."""
+    """Returns the TTL that suits the recent delay (utils/runtime/delays.py)."""
     growth_s = max(client.delay.growth_s, process_delay().growth_s)
     # A slow response also delays the next request, so its delay uses up the TTL twice.
     return usual_ttl_s + int(2 * growth_s)

@@ -5,7 +5,7 @@ import grpc
 from utils.etcd.errors import EtcdUnavailableError
 from utils.pb import etcd_pb2_grpc
 from utils.rpc.transport import CHANNEL_OPTIONS, CLEAR_TEXT, DeferredTls, open_channel, own_credentials
-from utils.tasks import Tasks
+from utils.runtime.tasks import Tasks
 
 
 class EtcdMember:

@@ -34,11 +34,11 @@ from utils.raft.io.servicer import status_to_proto
 from utils.raft.io.snapshots import SnapshotSchedule
 from utils.raft.io.status import RaftStatus, StatusWatch
 from utils.raft.state_machine import StateMachine
-from utils.retries import QUICK, keep_running, repeat, retry
 from utils.rpc.dispatch import CallContext, GrpcContext
 from utils.rpc.server import RpcServer
+from utils.runtime.retries import QUICK, keep_running, repeat, retry
+from utils.runtime.tasks import Tasks, background
 from utils.storage.formats import FormatTooNewError
-from utils.tasks import Tasks, background
 
 log = get_logger()
 

@@ -23,7 +23,7 @@ from utils.generative_ai.prompt import Prompt, ResponseT, document, parse
 from utils.observe import metrics
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
-from utils.tasks import Tasks
+from utils.runtime.tasks import Tasks
 
 if TYPE_CHECKING:
     from utils.generative_ai.google_model import GoogleModel

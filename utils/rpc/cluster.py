@@ -8,11 +8,11 @@ from functools import partial
 from typing import Final
 
 from utils.observe import metrics
-from utils.retries import QUICK
 from utils.rpc.channel import Channel, StubChannel, close_all
 from utils.rpc.detours import Origin
 from utils.rpc.errors import DeadlineExceeded, NotLeader, ResourceExhausted, ServiceError, Unauthenticated, Unavailable
 from utils.rpc.transport import Credentials
+from utils.runtime.retries import QUICK
 
 # Another node might succeed after these errors. A node with a wrong clock rejects every certificate.
 NODE_FAILURES: Final = (Unavailable, DeadlineExceeded, Unauthenticated)

@@ -26,11 +26,11 @@ from utils.observe import startup, tracing
 from utils.observe.logging import get_logger
 from utils.pb import links_pb2 as pb
 from utils.pb.multiplex_pb2 import Outcome
-from utils.retries import keep_running
 from utils.rpc.errors import DeadlineExceeded, ServiceError, Unavailable, Unreachable, from_status
 from utils.rpc.peer import Peer
 from utils.rpc.stream import LATE_S, Calls, unreachable
-from utils.tasks import background
+from utils.runtime.retries import keep_running
+from utils.runtime.tasks import background
 
 log = get_logger()
 

@@ -4,7 +4,7 @@ import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from utils.delays import Delay
+from utils.runtime.delays import Delay
 
 
 @dataclass

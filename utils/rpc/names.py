@@ -23,8 +23,8 @@ from concurrent.futures import Future
 from typing import Final
 
 from utils.observe.logging import get_logger
-from utils.retries import keep_running, repeat
-from utils.tasks import Tasks
+from utils.runtime.retries import keep_running, repeat
+from utils.runtime.tasks import Tasks
 
 log = get_logger()
 

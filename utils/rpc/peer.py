@@ -11,7 +11,7 @@
 | has a new address, or this process has a new certificate | finish on the old connection | use a new connection |
 | is switching to TLS (`DeferredTls`) | finish on the old connection | wait until it has switched |
 
-These limits grow while the peer or this process is late (utils/delays.py). A call's own timeout does not.
+These limits grow while the peer or this process is late (utils/runtime/delays.py). A call's own timeout does not.
 """
 
 import asyncio
@@ -22,15 +22,15 @@ from typing import NamedTuple
 
 import grpc
 
-from utils import delays
 from utils.observe.counters import count
-from utils.retries import QUICK, keep_running, repeat
 from utils.rpc.errors import Unavailable, Unreachable
 from utils.rpc.health import Health
 from utils.rpc.names import Name
 from utils.rpc.stream import CLOSED, Calls, Stream, unreachable
 from utils.rpc.transport import CONNECT_TIMEOUT_S, Credentials, open_channel
-from utils.tasks import Tasks
+from utils.runtime import delays
+from utils.runtime.retries import QUICK, keep_running, repeat
+from utils.runtime.tasks import Tasks
 
 # gRPC backs off for up to 2 minutes while a name does not resolve, and no option limits that. So a connection that
 # keeps failing starts afresh at this interval. A shorter one would interrupt handshakes.

@@ -22,7 +22,7 @@ from utils.rpc.errors import DeadlineExceeded, ServiceError, Unavailable, Unreac
 from utils.rpc.names import Name
 from utils.rpc.stream import unreachable
 from utils.rpc.transport import Credentials
-from utils.tasks import Tasks
+from utils.runtime.tasks import Tasks
 
 log = get_logger()
 

@@ -12,7 +12,6 @@ from grpc_health.v1 import health, health_pb2
 from grpc_reflection.v1alpha import reflection
 
 from utils.config import ConfigError, from_environment
-from utils.delays import timeout_growth
 from utils.identity.certificate import Certificate
 from utils.identity.spiffe import Identity
 from utils.observe import bugs, tracing
@@ -20,7 +19,6 @@ from utils.observe.counters import count, counters
 from utils.observe.logging import get_logger
 from utils.pb import introspection_pb2, introspection_pb2_grpc, multiplex_pb2, multiplex_pb2_grpc
 from utils.pb.servicers import add_servicers
-from utils.retries import keep_running, retry
 from utils.rpc import errors
 from utils.rpc.dispatch import CallContext, GrpcContext, run_unary
 from utils.rpc.fragments import CALL_FRAGMENT_BYTES, Reassembly, fragments_of, needs_fragments
@@ -28,8 +26,10 @@ from utils.rpc.gate import authenticate, authorise, cannot_serve, certificate_of
 from utils.rpc.outbox import Outbox
 from utils.rpc.probes import ProbeConfig, ProbeServer
 from utils.rpc.transport import SERVER_OPTIONS, Credentials, DeferredTls, bind, listen, own_credentials
-from utils.tasks import Tasks
-from utils.version import VERSION
+from utils.runtime.delays import timeout_growth
+from utils.runtime.retries import keep_running, retry
+from utils.runtime.tasks import Tasks
+from utils.runtime.version import VERSION
 
 log = get_logger()
 

@@ -16,7 +16,6 @@ from collections.abc import Collection
 import grpc
 from google.rpc import status_pb2
 
-from utils.delays import process_delay
 from utils.observe import metrics, tracing
 from utils.observe.counters import count
 from utils.pb.multiplex_pb2 import CallBatch, Outcome, OutcomeBatch
@@ -25,7 +24,8 @@ from utils.rpc.errors import STOPPING, DeadlineExceeded, Unavailable, Unreachabl
 from utils.rpc.fragments import CALL_FRAGMENT_BYTES, Reassembly, fragments_of, needs_fragments
 from utils.rpc.health import Health
 from utils.rpc.outbox import Outbox
-from utils.tasks import Tasks, background
+from utils.runtime.delays import process_delay
+from utils.runtime.tasks import Tasks, background
 
 # Small writes to a paused (SIGSTOP) or partitioned peer keep succeeding, so only unanswered pings reveal the failure.
 PING_INTERVAL_S = 0.5

@@ -4,7 +4,7 @@ import os
 from collections.abc import Iterable
 from pathlib import Path
 
-from utils import portability
+from utils.runtime import portability
 
 
 def create_file(path: Path, pieces: Iterable[bytes], *, mode: int = 0o600, overwrite: bool = False) -> None:

@@ -31,9 +31,9 @@ from psycopg.abc import Params, QueryNoTemplate
 
 from utils.observe import metrics
 from utils.observe.logging import get_logger
+from utils.runtime.tasks import Tasks
 from utils.storage.postgres import SILENCE_S, Connection, Outage
 from utils.storage.postgres_pipeline import NotRunError, Outcome, Read, outcomes_of
-from utils.tasks import Tasks
 
 log = get_logger()
 

@@ -11,15 +11,15 @@ from collections import OrderedDict
 from collections.abc import Sequence
 from functools import partial
 
-from utils.delays import process_delay
 from utils.observe import tracing
 from utils.observe.logging import get_logger
 from utils.pb import verification_pb2, verification_pb2_grpc
-from utils.retries import retry
 from utils.rpc.batching import Batcher
 from utils.rpc.channel import Channel
 from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, ServiceError, Unavailable
-from utils.tasks import Tasks
+from utils.runtime.delays import process_delay
+from utils.runtime.retries import retry
+from utils.runtime.tasks import Tasks
 from utils.verification import wire
 from utils.verification.events import OWNER, PREREQUISITE, SUGGESTIONS, Event
 from utils.verification.runs import LocalRun

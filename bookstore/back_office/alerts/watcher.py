@@ -28,7 +28,7 @@ from orchestrator.shop.mail.smtp import (
 from orchestrator.shop.mail.smtp_url import parse_smtp_url
 from shop_rules.settings.schema import ShopSettings
 from utils.observe.logging import get_logger
-from utils.retries import Backoff
+from utils.runtime.retries import Backoff
 from utils.storage.sealing import Sealer
 
 log = get_logger()

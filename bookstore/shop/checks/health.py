@@ -26,7 +26,7 @@ from utils.rpc.errors import ServiceError
 from utils.rpc.names import resolve
 from utils.rpc.replicas import DNS_PREFIX
 from utils.rpc.transport import own_credentials
-from utils.tasks import background
+from utils.runtime.tasks import background
 
 # A daily backup may be late by a day before the owner is told.
 BACKUP_DAYS_MAX: Final = 2

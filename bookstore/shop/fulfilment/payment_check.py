@@ -32,8 +32,8 @@ from shop_rules.record.dispute_keys import marked
 from shop_rules.record.disputes import Disputed, DisputeState
 from shop_rules.record.order_record import OrderRecord
 from utils.pb.billing_pb2 import ReadPaymentRequest
-from utils.retries import Backoff, retry
 from utils.rpc.errors import DeadlineExceeded, ServiceError, Unreachable
+from utils.runtime.retries import Backoff, retry
 
 _TIMEOUT_S: Final = 5.0
 _RETRY_S: Final = 4.0

@@ -27,8 +27,8 @@ from shop_rules.settings.schema import ShopSettings
 from utils.observe import bugs
 from utils.observe.logging import get_logger
 from utils.pb import outbox_pb2 as pb
-from utils.retries import keep_running, repeat
 from utils.rpc.errors import ServiceError
+from utils.runtime.retries import keep_running, repeat
 from utils.storage.sealing import CannotOpenError
 
 log = get_logger()

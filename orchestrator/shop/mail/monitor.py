@@ -14,7 +14,7 @@ from orchestrator.shop.mail.smtp import LoginPausedError, ServerUnusableError, S
 from utils.observe import bugs
 from utils.observe.logging import get_logger
 from utils.pb.outbox_pb2 import ReportMailerRequest, ReportMailerResponse
-from utils.retries import Backoff, repeat
+from utils.runtime.retries import Backoff, repeat
 
 log = get_logger()
 

@@ -8,8 +8,8 @@ from shop_rules.record.mail import MailState
 from shop_rules.settings.schema import ShopSettings
 from utils.observe.logging import get_logger
 from utils.pb.outbox_pb2 import ReportMailerRequest
-from utils.retries import keep_running, repeat
 from utils.rpc.errors import ServiceError
+from utils.runtime.retries import keep_running, repeat
 
 log = get_logger()
 

@@ -10,8 +10,8 @@ from order_queue.shop.change_servicer import OrderChanger, RuleFailed
 from order_queue.shop.records.record_store import STORE_ERRORS
 from order_queue.shop.replica import RecordLost, ShopReplica
 from shop_rules.changes.personal_data import EraseAll
-from utils.retries import repeat
 from utils.rpc.errors import FailedPrecondition, ServiceError
+from utils.runtime.retries import repeat
 
 _DAY_S: Final = 86_400.0
 _INTERVAL_S: Final = 60.0

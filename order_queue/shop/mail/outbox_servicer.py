@@ -17,9 +17,9 @@ from shop_rules.changes.outbox import FinishMail
 from shop_rules.record.mail import Mail, MailState
 from utils.observe.logging import get_logger
 from utils.pb import outbox_pb2 as pb, outbox_pb2_grpc
-from utils.retries import repeat
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, ServiceError
+from utils.runtime.retries import repeat
 
 log = get_logger()
 

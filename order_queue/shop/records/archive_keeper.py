@@ -23,8 +23,8 @@ from order_queue.wakeups import Wakeups
 from shop_rules.record.order_record import OrderRecord
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
-from utils.retries import repeat
 from utils.rpc.errors import FailedPrecondition
+from utils.runtime.retries import repeat
 
 log = get_logger()
 

@@ -23,10 +23,10 @@ from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import Transition
 from utils.domain.order import QueuedOrder
 from utils.observe.logging import get_logger
+from utils.runtime.tasks import Tasks
 from utils.storage import postgres
 from utils.storage.postgres_pool import Pool
 from utils.storage.schema import migrate
-from utils.tasks import Tasks
 
 log = get_logger()
 

@@ -28,7 +28,7 @@ from order_queue.wakeups import Wakeups, loop_time
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError
-from utils.retries import Backoff, repeat
+from utils.runtime.retries import Backoff, repeat
 from utils.storage.postgres import Outage
 
 log = get_logger()

@@ -18,7 +18,7 @@ from order_queue.shop.wakeups import WakingMachine
 from order_queue.wakeups import Wakeups
 from shop_rules.record.order_record import OrderRecord
 from utils.raft.consensus import Consensus
-from utils.retries import Backoff, repeat
+from utils.runtime.retries import Backoff, repeat
 
 # An order's state, and the code of its first reason or "".
 Outcome = tuple[str, str]

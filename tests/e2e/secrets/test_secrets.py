@@ -29,9 +29,9 @@ from tests.support.secrets.shopper import ADDRESS, CVV, EXPIRY, TIMEOUT_S, USER,
 from tests.support.secrets.tables import tables_of
 from tests.support.shop import SLOW_HEARTBEATS
 from tests.support.waiting import eventually
-from utils import portability
 from utils.cluster.topology import ORCHESTRATOR, VERIFICATION_SERVICES
 from utils.rpc.blocking import BlockingRuntime
+from utils.runtime import portability
 
 pytestmark = pytest.mark.system
 

@@ -24,7 +24,7 @@ from tests.support.chaos.schedule import DEPENDENCIES, PROVIDERS
 from tests.support.compose import Compose
 from tests.support.environment import isolate
 from tests.support.shop import FIXED_PAYMENT_OUTCOMES
-from utils import portability
+from utils.runtime import portability
 
 OUTAGE_S = 300.0
 

@@ -23,8 +23,8 @@ from tests.support.chaos.schedule import (
     Kind,
     schedule,
 )
-from utils import portability
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT, VERIFICATION_SERVICES
+from utils.runtime import portability
 
 # The faults that local processes support.
 LOCALLY = (Kind.KILL, Kind.CRASH, Kind.PAUSE, Kind.KEEP_DOWN, Kind.KILL_ALL, Kind.RESTART, *CUTS)

@@ -22,7 +22,7 @@ from utils.db_client.keys import stock_key
 from utils.identity.permissions import DB_NODE
 from utils.pb import database_pb2, order_queue_pb2, story_pb2, witness_pb2
 from utils.rpc.errors import InvalidArgument, NotFound, ServiceError
-from utils.tasks import background
+from utils.runtime.tasks import background
 from utils.two_phase_commit.decision_log import RecordDecision
 
 # Each service's methods. A method that is listed repeatedly is called more often.

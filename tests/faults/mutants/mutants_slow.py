@@ -5,9 +5,9 @@ import math
 import pytest
 
 from tests.faults.simulation.mutation import mutant
-from utils.delays import Delay, ProcessDelay
 from utils.raft.core.progress import Progress
 from utils.rpc.stream import Stream
+from utils.runtime.delays import Delay, ProcessDelay
 
 _SLOW = "tests/faults/system/test_slow_conditions.py::test_"
 

@@ -19,12 +19,12 @@ from order_queue.shop.snapshot_format import CapturedState
 from payment.rebuild import CommitReader
 from tests.faults.simulation.mutation import mutant
 from utils.pb import order_queue_pb2 as pb
-from utils.retries import Backoff
 from utils.rpc.cluster import ClusterChannel, _is_worth_retrying
 from utils.rpc.detours import Route
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import ResourceExhausted, ServiceError, Unreachable
 from utils.rpc.stream import Stream
+from utils.runtime.retries import Backoff
 from utils.storage.disk_watcher import DiskWatcher
 from utils.storage.format_levels import NEWEST_LEVEL
 from utils.two_phase_commit.fenced_log import FencedLog

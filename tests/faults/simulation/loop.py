@@ -265,7 +265,7 @@ class SimulatedLoop:
 
 
 def this_process() -> Process | None:
-    """Replaces `utils.delays.this_process` in the simulation."""
+    """Replaces `utils.runtime.delays.this_process` in the simulation."""
     return _PROCESS.get()
 
 

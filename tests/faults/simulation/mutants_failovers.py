@@ -5,9 +5,9 @@ import asyncio
 import pytest
 
 from tests.faults.simulation.mutation import mutant
-from utils import delays
 from utils.raft.core.messages import RaftMessage
 from utils.raft.io.transport import _PeerLink
+from utils.runtime import delays
 
 _FAILOVERS = "tests/faults/simulation/test_failovers.py::test_"
 

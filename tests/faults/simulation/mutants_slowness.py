@@ -3,11 +3,11 @@
 import pytest
 
 from tests.faults.simulation.mutation import mutant
-from utils import delays
 from utils.raft.core.progress import Progress, ProgressState
 from utils.raft.core.replication import Replication
 from utils.raft.io import heartbeats, transport
 from utils.raft.io.majority import MajorityDelay
+from utils.runtime import delays
 
 _SENDER = "tests/unit/raft/core/test_snapshot_sender.py::test_"
 _LINK = "tests/faults/simulation/test_link.py::test_"

@@ -355,7 +355,7 @@ def processes_that_can_end() -> Iterator[None]:
         for module in (applier_module, node_module, owner_module, writer_module):
             stack.enter_context(mock.patch.object(module, "end_process", end_process))
         stack.enter_context(mock.patch.object(node_module, "join_cluster", join_cluster))
-        stack.enter_context(mock.patch("utils.delays.this_process", this_process))
+        stack.enter_context(mock.patch("utils.runtime.delays.this_process", this_process))
         # The loop simulates the disk's thread, and nobody would end the real one of a killed process.
         stack.enter_context(mock.patch.object(writer_module, "DiskThread", return_value=Executor()))
         yield

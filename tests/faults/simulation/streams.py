@@ -30,7 +30,7 @@ class Streams:
             mock.patch("utils.raft.io.transport.open_channel", self._open),
             mock.patch("utils.rpc.names._ip_addresses", _ip_addresses),
             mock.patch("asyncio.open_connection", self._probe),
-            mock.patch("utils.retries.random", self._world.rng),
+            mock.patch("utils.runtime.retries.random", self._world.rng),
         ):
             yield
 

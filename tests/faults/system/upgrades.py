@@ -20,8 +20,8 @@ from tests.faults.system.world.releases import CURRENT, Release
 from tests.faults.system.world.system import QUEUE, Setup
 from utils.pb.change_pb2 import ChangeOrderRequest
 from utils.pb.change_pb2_grpc import ChangeServiceStub
-from utils.retries import retry
 from utils.rpc.errors import ResourceExhausted, ServiceError
+from utils.runtime.retries import retry
 
 _STEPS: Final = 5
 _IMPORT_BYTES: Final = 200_000

@@ -25,8 +25,8 @@ from tests.support.bookstore.runners import unstarted
 from tests.support.command import bookstore
 from tests.support.wording import Containing
 from utils.observe import tracebacks
+from utils.runtime.tasks import background
 from utils.source import ROOT
-from utils.tasks import background
 
 ORDER = "f1059860" + "a" * 24
 FORMATS = pytest.mark.parametrize(("log_format", "order"), [("json", ORDER), ("text", ORDER[:8])], ids=["json", "text"])

@@ -18,8 +18,8 @@ from tests.support.waiting import eventually_async
 from tests.support.wording import Containing
 from utils.pb import outbox_pb2
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
-from utils.retries import Backoff
 from utils.rpc.cluster import ClusterChannel
+from utils.runtime.retries import Backoff
 
 
 async def test_a_dead_mail_server_delays_no_order_and_loses_no_message(

@@ -37,9 +37,9 @@ from tests.integration.payment.stripe_account import (
 )
 from tests.support.fake_stripe import FakeStripe, Fault
 from utils.pb.billing_pb2 import ListProviderEventsRequest
-from utils.retries import retry
 from utils.rpc.dispatch import run_unary
 from utils.rpc.errors import ServiceError, Unavailable
+from utils.runtime.retries import retry
 
 __all__ = ["provider"]
 

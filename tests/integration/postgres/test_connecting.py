@@ -20,8 +20,8 @@ from suggestions.postgres import StoreUnavailableError
 from tests.support.identities import Identities
 from tests.support.postgres import PostgresServer, running_postgres, running_standby
 from tests.support.startup import Startup
-from utils import portability
 from utils.observe import startup
+from utils.runtime import portability
 from utils.storage.postgres import connect
 
 PASSWORD = "hunter2"

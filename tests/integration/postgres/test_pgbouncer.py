@@ -17,7 +17,7 @@ from tests.support.needs import needs
 from tests.support.order_queue import words
 from tests.support.postgres import running_postgres
 from tests.support.waiting import eventually
-from utils import portability
+from utils.runtime import portability
 from utils.storage.postgres import Connection, connect
 from utils.storage.postgres_pool import Pool
 

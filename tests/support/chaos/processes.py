@@ -25,8 +25,8 @@ from tests.support.chaos.machines import Harm
 from tests.support.chaos.schedule import Kind
 from tests.support.network import NetworkThread
 from tests.support.waiting import eventually
-from utils import portability
 from utils.cluster.topology import BACK_OFFICE, HOST, ORCHESTRATOR
+from utils.runtime import portability
 
 _END_TIMEOUT_S = 60.0
 # It can take a long time to reach a crash point, because orders may have to wait for a cluster to elect a leader.

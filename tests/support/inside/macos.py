@@ -1,6 +1,6 @@
 """Makes the product believe that it is running on macOS when it is really running on Linux.
 
-`sys.platform` is patched only for utils/portability.py, because the installed libraries were built for Linux.
+`sys.platform` is patched only for utils/runtime/portability.py, because the installed libraries were built for Linux.
 """
 
 import errno
@@ -16,7 +16,7 @@ from pathlib import Path
 
 import psutil  # noqa: F401 its build for Linux reads Linux-only names when it is imported
 
-from utils import portability
+from utils.runtime import portability
 
 # This environment variable holds the path of an event log. Processes append one line per event: NODE_ID, then the
 # event.

@@ -25,7 +25,7 @@ def _without_postgres_and_syncs() -> Iterator[None]:
         (directory / "postgres.partial").mkdir(exist_ok=True)
         return contextlib.nullcontext("")
 
-    with mock.patch("bookstore.backup.target._local_postgres", initdb), mock.patch("utils.portability.sync"):
+    with mock.patch("bookstore.backup.target._local_postgres", initdb), mock.patch("utils.runtime.portability.sync"):
         yield
 
 

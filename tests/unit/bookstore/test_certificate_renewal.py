@@ -9,7 +9,7 @@ import pytest
 
 from bookstore.launcher.certificates import Certificates
 from tests.support.waiting import eventually_async
-from utils.tasks import background
+from utils.runtime.tasks import background
 
 
 @pytest.mark.parametrize("can_print", [True, False])

@@ -17,8 +17,8 @@ from tests.support.command import output_of
 from utils.cluster.topology import ProcessState
 from utils.identity.permissions import PARTICIPANTS
 from utils.rpc import server as rpc_server
+from utils.runtime.version import VERSION
 from utils.source import PACKAGES
-from utils.version import VERSION
 
 WARNING = "Warning: The code has changed since the shop started"
 

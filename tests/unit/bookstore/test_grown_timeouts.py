@@ -11,8 +11,8 @@ from bookstore.cli import grown_timeouts, main, warnings
 from bookstore.launcher import environment, state
 from bookstore.launcher.ports import reserve_ports
 from utils.cluster.topology import HOST, ORCHESTRATOR, ProcessState
-from utils.delays import Growth
 from utils.rpc import server
+from utils.runtime.delays import Growth
 
 
 def system_of(**ports: int) -> state.SystemState:

@@ -5,7 +5,7 @@ from unittest import mock
 
 from tests.support.fake_consensus import FakeConsensus
 from utils.cluster.leadership import whenever_leading
-from utils.tasks import background
+from utils.runtime.tasks import background
 
 
 async def test_the_work_begins_and_ends_with_each_term_as_the_leader() -> None:

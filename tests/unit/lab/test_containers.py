@@ -12,7 +12,7 @@ from lab.timeline import Timeline
 from tests.support.waiting import eventually_async
 from utils.config import from_environment
 from utils.rpc.server import RpcServer
-from utils.tasks import background
+from utils.runtime.tasks import background
 
 SERVICES = yaml.safe_load(with_defaults((ROOT / "docker-compose.yaml").read_text()))["services"]
 BULLY = dict(line.split("=", 1) for line in (ROOT / "docker/bully.env").read_text().splitlines() if line[0] != "#")

@@ -53,7 +53,7 @@ async def test_the_next_page_is_served_although_a_watch_has_lost_its_cancellatio
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(session, "RELOAD_GRACE_S", 0.01)
-    monkeypatch.setattr("utils.tasks._CANCEL_AGAIN_S", 0.01)
+    monkeypatch.setattr("utils.runtime.tasks._CANCEL_AGAIN_S", 0.01)
     board, starts, left = Board(), asyncio.Semaphore(0), asyncio.Event()
 
     async def watch() -> None:

@@ -10,7 +10,7 @@ from orchestrator.shop.mail.message import Message
 from orchestrator.shop.mail.smtp import SendError, SmtpClient
 from orchestrator.shop.mail.smtp_url import parse_smtp_url
 from tests.support.virtual_time import VirtualTimeLoop
-from utils.tasks import background
+from utils.runtime.tasks import background
 
 LIMITS_S = {"greeting": 300, "EHLO": 300, "AUTH": 300, "MAIL": 300, "RCPT": 300, "DATA": 120, "content": 180 + 600}
 REPLIES = {

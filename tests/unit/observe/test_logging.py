@@ -163,7 +163,7 @@ except ValueError:
 def test_an_exception_that_is_logged_as_an_error_is_a_problem_without_its_message_while_it_is_recent() -> None:
     *_, recent, later = logged("""
 from utils.observe import bugs, counters
-from utils.retries import is_worth_logging
+from utils.runtime.retries import is_worth_logging
 try: counters.count([])
 except TypeError: log.warning("expected", exc_info=True)
 for _ in range(2):
@@ -174,7 +174,7 @@ bugs.RECENT_MINUTES = 0
 log.info("later", problems=bugs.problems())
 """)
     (problem,) = recent["problems"]
-    assert re.search(r"AttributeError at utils/retries.py:\d+ .*5 minutes", problem)
+    assert re.search(r"AttributeError at utils/runtime/retries.py:\d+ .*5 minutes", problem)
     assert "Ada" not in problem
     assert "has no attribute" not in problem
     assert later["problems"] == []

@@ -7,8 +7,8 @@ import pytest
 from starlette.responses import Response
 
 from utils.api.problem_list import PATH, TIMEOUTS_PATH, with_problem_list, with_timeout_growth
-from utils.delays import Growth
 from utils.observe import bugs
+from utils.runtime.delays import Growth
 
 
 @pytest.mark.parametrize(

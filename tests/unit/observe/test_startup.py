@@ -15,11 +15,11 @@ from tests.support.startup import WAITING, Startup, messages
 from utils.observe import startup
 from utils.raft.core.ready import RaftRole, RoleChanged
 from utils.raft.io.role_log import RoleLog
-from utils.retries import Backoff, repeat
 from utils.rpc.channel import Channel
 from utils.rpc.errors import Internal, PermissionDenied, ServiceError, Unavailable
 from utils.rpc.server import RpcServer
 from utils.rpc.transport import CLEAR_TEXT
+from utils.runtime.retries import Backoff, repeat
 
 DOWN = Unavailable("no leader")
 PRE_VOTE = RoleChanged(RaftRole.PRE_CANDIDATE, 1, None, "the election timeout elapsed")

@@ -13,8 +13,8 @@ from order_executor.queue_client import OrderQueueClient
 from tests.support.order_executor.setup import Setup
 from tests.support.order_executor.world import Message, World, order_id, queued_order
 from tests.support.waiting import eventually_async
-from utils.retries import Backoff
 from utils.rpc.errors import DeadlineExceeded
+from utils.runtime.retries import Backoff
 from utils.two_phase_commit.messages import Transaction
 
 

@@ -33,7 +33,7 @@ from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.pb.payment_pb2 import ListCapturesRequest
 from utils.pb.witness_pb2 import GetMarksRequest
 from utils.rpc.errors import Unavailable
-from utils.tasks import background
+from utils.runtime.tasks import background
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command, DecisionLog, PublishFinished, RecordDecision, RecordFinished
 from utils.two_phase_commit.messages import Attempt, Compensation, Decision, Transaction, VoteKind

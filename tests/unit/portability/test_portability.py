@@ -15,7 +15,7 @@ import pytest
 from bookstore.launcher import postgres
 from bookstore.launcher.postgres_programs import PostgresError
 from tests.support.inside.macos import DARWIN, F_FULLFSYNC
-from utils import portability
+from utils.runtime import portability
 from utils.two_phase_commit.io.journal import Journal
 
 DESCRIPTOR = 1_000_000

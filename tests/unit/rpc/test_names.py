@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.waiting import eventually_async
 from utils.rpc import names
-from utils.tasks import Tasks
+from utils.runtime.tasks import Tasks
 
 
 class Resolver:

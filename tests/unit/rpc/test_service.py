@@ -5,7 +5,7 @@ from unittest import mock
 
 import pytest
 
-from utils import portability
+from utils.runtime import portability
 
 pytestmark = pytest.mark.skipif(not hasattr(os, "SCHED_BATCH"), reason="only Linux has this scheduling policy")
 

@@ -8,7 +8,6 @@ import pytest
 
 from tests.support.rpc.serving import Get, stub_of
 from tests.unit.rpc.memory_network import SILENT, Host, MemoryNetwork, _Pipe
-from utils.delays import ProcessDelay
 from utils.pb.fragment_pb2 import Fragment
 from utils.pb.multiplex_pb2 import CallBatch, Outcome, OutcomeBatch
 from utils.rpc import errors
@@ -16,6 +15,7 @@ from utils.rpc.channel import Channel
 from utils.rpc.fragments import Reassembly
 from utils.rpc.stream import PING_INTERVAL_S, SILENCE_S_MAX
 from utils.rpc.transport import MESSAGE_BYTES_MAX
+from utils.runtime.delays import ProcessDelay
 
 TWO_MBIT_PER_S = 250_000
 # The payment double returns the order id, so this takes 4 s in each direction.

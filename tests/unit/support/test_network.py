@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import pytest
 
 from tests.support.network import Network
-from utils import portability
+from utils.runtime import portability
 
 # A test waits this long to confirm that nothing arrives. Normal delivery is much faster.
 SILENCE_S = 0.5

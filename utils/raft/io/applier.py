@@ -18,7 +18,7 @@ from utils.raft.io.proposals import Proposals
 from utils.raft.io.snapshots import SnapshotSchedule
 from utils.raft.io.storage import Storage
 from utils.raft.state_machine import StateMachine, capture
-from utils.tasks import Tasks
+from utils.runtime.tasks import Tasks
 
 log = get_logger()
 

@@ -5,8 +5,8 @@ import os
 from pathlib import Path
 from typing import Protocol
 
-from utils import portability
 from utils.observe.counters import count
+from utils.runtime import portability
 from utils.storage import durable_files
 
 

@@ -16,10 +16,10 @@ from utils.observe.logging import get_logger
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.config import RaftConfig
 from utils.raft.io.storage import StoredState
-from utils.retries import Backoff, retry
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.rpc.transport import Credentials
+from utils.runtime.retries import Backoff, retry
 from utils.storage.durable_files import sync_directory
 
 log = get_logger()

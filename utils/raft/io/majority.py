@@ -1,4 +1,4 @@
-"""Measures how long a majority takes to respond to this node (utils/delays.py).
+"""Measures how long a majority takes to respond to this node (utils/runtime/delays.py).
 
 A leader waits that much longer before it steps down, and a candidate before it tries again. A slow minority changes
 nothing. Neither does a slow leader, because its followers should replace it.
@@ -7,8 +7,8 @@ nothing. Neither does a slow leader, because its followers should replace it.
 import asyncio
 from collections.abc import Collection, Sequence
 
-from utils.delays import GROWTH_S_MAX, Delay
 from utils.raft.core.messages import NEEDS_RESPONSE, RaftMessage, Response
+from utils.runtime.delays import GROWTH_S_MAX, Delay
 
 
 class MajorityDelay(Delay):

@@ -27,10 +27,10 @@ from utils.raft.io.storage import FileStorage, Storage
 from utils.raft.io.suspicion import Suspicion
 from utils.raft.io.transport import GrpcTransport, Transport
 from utils.raft.state_machine import StateMachine
-from utils.retries import keep_running
 from utils.rpc.server import RpcServer
 from utils.rpc.transport import Credentials
-from utils.tasks import Tasks
+from utils.runtime.retries import keep_running
+from utils.runtime.tasks import Tasks
 
 log = get_logger()
 

@@ -19,7 +19,7 @@ from utils.rpc.dispatch import CallContext, GrpcContext
 from utils.rpc.errors import PermissionDenied
 from utils.rpc.fragments import Reassembly
 from utils.rpc.gate import certificate_of, check_sender, record_denial
-from utils.tasks import background
+from utils.runtime.tasks import background
 
 log = get_logger()
 

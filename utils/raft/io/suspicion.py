@@ -9,7 +9,7 @@ A wrong hint is harmless, because nodes in contact with the leader reject pre-vo
 import asyncio
 from collections.abc import Callable
 
-from utils.tasks import Tasks
+from utils.runtime.tasks import Tasks
 
 # A peer counts as alive if the probe times out, because a TLS server waits for the client to speak first. The timeout
 # is long, because a busy machine may be slow to refuse a connection.

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable
 from functools import cached_property
 
-from utils.delays import ProcessDelay, process_delay
+from utils.runtime.delays import ProcessDelay, process_delay
 
 
 class Ticker:

@@ -29,7 +29,6 @@ from typing import Protocol
 
 import grpc
 
-from utils.delays import Delay, process_delay
 from utils.observe import metrics, startup
 from utils.observe.logging import get_logger
 from utils.pb import raft_pb2, raft_pb2_grpc
@@ -38,12 +37,13 @@ from utils.raft.io.addresses import Addresses
 from utils.raft.io.codec import add_message, approximate_bytes, message_to_proto
 from utils.raft.io.heartbeats import FRAGMENT_BYTES, WHOLE_BYTES_MAX, heartbeat_of
 from utils.raft.io.role_log import ELECTION_STEP
-from utils.retries import QUICK, keep_running
 from utils.rpc.fragments import fragments_of, needs_fragments
 from utils.rpc.names import Name
 from utils.rpc.outbox import Outbox
 from utils.rpc.transport import CONNECT_TIMEOUT_S, Credentials, open_channel, own_credentials
-from utils.tasks import Tasks, background
+from utils.runtime.delays import Delay, process_delay
+from utils.runtime.retries import QUICK, keep_running
+from utils.runtime.tasks import Tasks, background
 
 log = get_logger()
 
@@ -51,7 +51,7 @@ log = get_logger()
 # control bounds those, and on a slow link, dropping one would make it repeat all the later ones.
 MESSAGES_WAITING_MAX = 128
 # Reconnect if a peer is silent for this long. Waiting for a write error would take much longer, because writes to a
-# paused or partitioned peer keep succeeding. The limit grows with the delay (utils/delays.py).
+# paused or partitioned peer keep succeeding. The limit grows with the delay (utils/runtime/delays.py).
 _SILENCE_S_MAX = 1.5
 # How long a new connection waits for DNS before it uses the peer's last known address.
 _LOOKUP_S_MAX = 0.1

@@ -16,9 +16,9 @@ from utils.raft.io.disk_thread import DiskThread
 from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
 from utils.raft.io.log_file import StorageFullError
 from utils.raft.io.storage import Storage
-from utils.retries import Backoff, retry
 from utils.rpc.outbox import Outbox
-from utils.tasks import Tasks
+from utils.runtime.retries import Backoff, retry
+from utils.runtime.tasks import Tasks
 
 log = get_logger()
 

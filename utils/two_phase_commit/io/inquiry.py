@@ -7,9 +7,9 @@ from utils.observe import metrics
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import two_phase_commit_pb2, two_phase_commit_pb2_grpc
-from utils.retries import repeat
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
+from utils.runtime.retries import repeat
 from utils.two_phase_commit.convert import attempt_to_proto, resolution_from_proto
 from utils.two_phase_commit.io.participant_service import LocalParticipant, carry_out
 from utils.two_phase_commit.io.recorder import record_received, record_resolved, record_sent

@@ -11,7 +11,7 @@ from typing import IO, Any, Final
 
 from utils.cluster.backup_service import Capture
 from utils.rpc.errors import FailedPrecondition, Unavailable
-from utils.tasks import Tasks
+from utils.runtime.tasks import Tasks
 from utils.two_phase_commit.io.journal import REBUILDING_FILE, JournalledParticipant
 
 STILL_REBUILDING: Final = "its journal is new or was lost, and is still being rebuilt: try again afterwards"

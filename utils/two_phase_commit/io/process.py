@@ -12,7 +12,7 @@ from utils.config import variable
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
-from utils.tasks import background
+from utils.runtime.tasks import background
 from utils.two_phase_commit.io.inquiry import InDoubtInquiry
 from utils.two_phase_commit.io.journal import JournalledParticipant
 from utils.two_phase_commit.io.journal_capture import JournalCaptures

@@ -21,7 +21,7 @@ from utils.raft.io.service_errors import raft_errors
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.detours import Origin
 from utils.rpc.server import RpcServer
-from utils.tasks import background
+from utils.runtime.tasks import background
 from utils.two_phase_commit.io.inquiry import InDoubtInquiry
 from utils.two_phase_commit.io.participant_service import LocalParticipant, ParticipantServicer
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decide, Decision

@@ -27,12 +27,13 @@ from tests.faults.system.world.grpc_aio import Grpc
 from tests.faults.system.world.loop import current_process
 from tests.faults.system.world.releases import CURRENT, Release
 from tests.faults.system.world.system import PROGRAMS, Setup, System
-from utils import config, portability
+from utils import config
 from utils.observe import logging, metrics
 from utils.raft.io import failure, storage
 from utils.raft.io.disk_thread import DiskThread
 from utils.raft.io.node import RaftNode
 from utils.rpc.batching import Batcher
+from utils.runtime import portability
 from utils.storage.disk_watcher import CHECK_PAUSE_S, DiskWatcher
 from utils.two_phase_commit.decision_log import DecisionLog, RecordDecision
 from utils.two_phase_commit.fenced_log import Epoch, FencedLog
@@ -97,7 +98,7 @@ def _replace_network(system: System, patch: pytest.MonkeyPatch) -> None:
     async def ip_addresses(host: str, _port: int) -> list[str]:
         return [await network.resolve(host)]
 
-    patch.setattr("utils.delays.this_process", current_process)
+    patch.setattr("utils.runtime.delays.this_process", current_process)
     for release in system.releases:
         patch.setattr(release.module("utils.rpc.names"), "_ip_addresses", ip_addresses)
     # An earlier run must not decide which refusals this one logs.
@@ -202,7 +203,7 @@ def _observe_unlogged_states(system: System, patch: pytest.MonkeyPatch) -> None:
 
     patch.setattr(DecisionLog, "record", observed_record)
     # Only a process that has configured its log says that its timeouts grow.
-    patch.setattr("utils.delays.uptime_s", lambda: 0.0)
+    patch.setattr("utils.runtime.delays.uptime_s", lambda: 0.0)
     patch.setattr(FencedLog, "record", observed_record_fenced)
     patch.setattr(snapshot_format.CapturedState, "encode_paged", observed_encode)
     patch.setattr(snapshot_format, "decode", observed_decode)

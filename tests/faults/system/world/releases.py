@@ -23,6 +23,8 @@ from utils.storage.format_levels import NEWEST_LEVEL
 
 _PACKAGES: Final = ("utils", "order_queue", "order_executor", "db_node", "payment", "shop_rules")
 _PREFIX: Final = "release_"
+# The modules of this checkout that have another name in the previous release.
+_PREVIOUS_NAMES: Final = {"utils.runtime.portability": "utils.portability"}
 
 
 @dataclass(frozen=True, eq=False)
@@ -34,7 +36,9 @@ class Release:
     level: int = field(kw_only=True, repr=False)
 
     def module(self, name: str) -> Any:
-        return importlib.import_module(f"{_extracted(self)}.{name}" if self.commit else name)
+        if not self.commit:
+            return importlib.import_module(name)
+        return importlib.import_module(f"{_extracted(self)}.{_PREVIOUS_NAMES.get(name, name)}")
 
     def own(self, current: Any) -> Any:
         """Returns the release's counterpart of a module or class of this checkout."""

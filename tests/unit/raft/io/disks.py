@@ -12,10 +12,10 @@ from unittest import mock
 import pytest
 
 from tests.unit.raft.io.memory import MemoryStorage
-from utils import portability
 from utils.raft.core.messages import EntryKind, LogEntry, RaftSnapshot
 from utils.raft.core.ready import HardState
 from utils.raft.io.storage import FileStorage, StoredState
+from utils.runtime import portability
 
 
 def storage_in(

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.platforms import needs_linux
-from utils import portability
 from utils.raft.io.files import OsFiles
+from utils.runtime import portability
 
 _SIZE = 64 * 1024
 

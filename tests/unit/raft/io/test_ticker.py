@@ -61,7 +61,7 @@ class Node:
 def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
     clock = Clock()
     monkeypatch.setattr(asyncio, "get_running_loop", lambda: clock)
-    monkeypatch.setattr("utils.delays.this_process", lambda: clock)
+    monkeypatch.setattr("utils.runtime.delays.this_process", lambda: clock)
     return clock
 
 
@@ -84,7 +84,7 @@ def test_a_busy_node_is_not_woken(clock: Clock) -> None:
 
 
 def test_only_the_planned_sleep_counts_if_the_process_was_paused(clock: Clock, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("utils.delays.ProcessDelay.slowdown", 1)
+    monkeypatch.setattr("utils.runtime.delays.ProcessDelay.slowdown", 1)
     node = Node()
     for now in (1.0, 2.25, 7.5, 8.5):
         clock.go_to(now)

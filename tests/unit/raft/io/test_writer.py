@@ -13,7 +13,7 @@ from tests.unit.raft.io.memory import MemoryStorage
 from utils.raft.core.messages import LogBase, PreVoteResponse, RaftMessage, RaftSnapshot
 from utils.raft.core.ready import Compaction, HardState, Ready
 from utils.raft.io.writer import LogWriter
-from utils.retries import Backoff
+from utils.runtime.retries import Backoff
 
 _MESSAGE = RaftMessage("node_1", "node_2", PreVoteResponse(1, granted=True))
 

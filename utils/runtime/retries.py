@@ -15,9 +15,9 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Final, NoReturn, ParamSpec, TypeVar
 
-from utils.delays import process_delay
 from utils.observe import bugs, metrics, startup
 from utils.observe.logging import get_logger
+from utils.runtime.delays import process_delay
 
 log = get_logger()
 

@@ -19,7 +19,7 @@ STOP_TIMEOUT_S: Final = 9.0
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="python -m utils.reloading")
+    parser = argparse.ArgumentParser(prog="python -m utils.runtime.reloading")
     parser.add_argument("command", type=shlex.split)
     parser.add_argument("folders", nargs="+")
     parser.add_argument("--non-recursive", action="store_true")

@@ -8,7 +8,7 @@ from typing import Final
 def _read_version() -> str:
     try:
         # In a git clone or a Docker image, the package is not installed.
-        project = tomllib.loads((Path(__file__).parents[1] / "pyproject.toml").read_text(encoding="utf-8"))["project"]
+        project = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text(encoding="utf-8"))["project"]
         if project["name"] == "bookstore":
             return str(project["version"])
     except (OSError, ValueError, KeyError):
