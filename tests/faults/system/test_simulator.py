@@ -24,7 +24,7 @@ from tests.faults.system.lasting import Cell, Injection
 from tests.faults.system.run import Scenario, simulate
 from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.table import CELLS
-from tests.faults.system.world.releases import CURRENT
+from tests.faults.system.world.releases import PACKAGES
 from tests.faults.system.world.system import Setup
 from utils.domain.order import BRAND_TEST_DECLINED, Reason
 
@@ -71,7 +71,7 @@ def test_each_node_has_its_own_clocks_and_settings() -> None:
 
 def test_the_services_still_log_the_events_that_the_simulator_waits_for() -> None:
     root = Path(__file__).parents[3]
-    source = "".join(file.read_text() for package in CURRENT.packages for file in (root / package).rglob("*.py"))
+    source = "".join(file.read_text() for package in PACKAGES for file in (root / package).rglob("*.py"))
     texts = (*aimed.STEPS, *aimed.RARE_STEPS, aimed.REBUILD_WAITS, resizing.JOINED, *states.LOGGED.values())
     missing = [text for text in texts if not re.search(rf'log\.\w+\(\s*"{text}"', source)]
     assert not missing

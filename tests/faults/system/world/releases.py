@@ -21,7 +21,7 @@ from tests.faults.system.world.loop import current_process
 from tests.support.released import PREVIOUS_RELEASE, released_code
 from utils.storage.format_levels import NEWEST_LEVEL
 
-_PACKAGES: Final = ("utils", "order_queue", "order_executor", "db_node", "payment", "shop_rules")
+PACKAGES: Final = ("utils", "order_queue", "order_executor", "db_node", "payment", "shop_rules")
 _PREFIX: Final = "release_"
 # The modules of this checkout that have another name in the previous release.
 _PREVIOUS_NAMES: Final = {"utils.runtime.portability": "utils.portability"}
@@ -64,8 +64,8 @@ def _extracted(release: Release) -> str:
     name = f"{_PREFIX}{release.commit}_{release.level}"
     root = Path(tempfile.mkdtemp(prefix=f"{name}-"))
     atexit.register(shutil.rmtree, root, ignore_errors=True)
-    released_code(root, *_PACKAGES, commit=release.commit)
-    imports = re.compile(rf"^( *(?:from|import)) ({'|'.join(_PACKAGES)})\b", re.MULTILINE)
+    released_code(root, *PACKAGES, commit=release.commit)
+    imports = re.compile(rf"^( *(?:from|import)) ({'|'.join(PACKAGES)})\b", re.MULTILINE)
     for file in root.rglob("*.py"):
         text = imports.sub(rf"\1 {name}.\2", file.read_text())
         file.write_text(text.replace("_descriptor_pool.Default()", f"__import__('{name}').POOL"))
