@@ -19,6 +19,7 @@ import msgspec
 from psycopg.types.json import Jsonb
 
 from shop_rules.accounts.ledger import entries_of, is_simulated
+from shop_rules.accounts.sales import sale_of_record
 from shop_rules.orders.copies import changing_copies, committed_copies
 from shop_rules.orders.order_filter import RecordFilter, titles_of
 from shop_rules.orders.order_lists import LISTS, documents_of
@@ -32,9 +33,9 @@ _Read = Callable[[str, _Row], Awaitable[list[_Row]]]
 
 # A new rule for one of these columns needs a migration that sets `derived_index` to NULL.
 COLUMNS: Final = (
-    "status", "needs_attention", "needs_review", "has_waiting_mail", "titles", "title_trigrams",
-    "committed_copies", "changing_copies", "implied_entries", "entry_times", "is_simulated",
-    "is_to_be_packed", "is_ready", "tags",
+    "status", "needs_attention", "needs_review", "has_waiting_mail", "titles", "title_trigrams", "paid_cents",
+    "refunded_cents", "tax_refunded_cents", "committed_copies", "changing_copies", "implied_entries", "entry_times",
+    "is_simulated", "is_to_be_packed", "is_ready", "tags",
 )  # fmt: skip
 # The year 9000, which Python and PostgreSQL can both represent.
 TIME_MS_MAX: Final = 222 * 10**12
@@ -135,6 +136,7 @@ WHERE key COLLATE "C" > %(after)s AND {is_wanted} GROUP BY 1 ORDER BY 1 LIMIT %(
 
 def columns(record: OrderRecord) -> _Row:
     titles = titles_of(record)
+    sale = sale_of_record(record)
     committed = committed_copies(record)
     changing = changing_copies(record)
     entries = entries_of(record)
@@ -145,6 +147,10 @@ def columns(record: OrderRecord) -> _Row:
         "has_waiting_mail": LISTS["mail-waiting"](record),
         "titles": titles,
         "title_trigrams": " ".join(_trigrams(titles)),
+        # The shop does not read these three, but they belong to the table's format, and to its users' queries.
+        "paid_cents": sale.paid_cents,
+        "refunded_cents": sale.refunded_cents,
+        "tax_refunded_cents": sale.tax_refunded_cents,
         "committed_copies": Jsonb(committed) if committed else None,
         "changing_copies": Jsonb(changing) if changing else None,
         "implied_entries": Jsonb(msgspec.to_builtins(entries)) if entries and not record.entries else None,
