@@ -22,7 +22,7 @@ from utils.db_client.client import DatabaseEntry, Operation
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.movements import MovementCause, MovementKind
 from utils.domain.shop_identity import ShopIdentity
-from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unimplemented
+from utils.rpc.errors import FailedPrecondition, PermissionDenied
 from utils.storage.formats import FormatTooNewError
 
 BOOK_PREFIXES: Final = (keys.DETAILS_PREFIX, keys.PRICE_PREFIX, keys.STOCK_PREFIX, keys.CURRENCY_PREFIX)
@@ -287,10 +287,9 @@ def transact(
     async def send() -> None:
         try:
             await shop.database.transact(operations, timeout_s=_WRITE_TIMEOUT_S, cause=cause)
-        except (Unimplemented, PermissionDenied) as error:
+        except PermissionDenied as error:
             raise RefusedError(
-                f"the database does not accept transactions ({error.message}): "
-                "finish upgrading its nodes, and use the operator's certificate if the shop requires one"
+                f"the database does not accept transactions ({error.message}): use the operator's certificate"
             ) from error
         except FailedPrecondition as error:
             reason, key = error.metadata.get("reason"), error.metadata.get("key", "")

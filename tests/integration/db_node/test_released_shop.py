@@ -1,15 +1,18 @@
-"""After an upgrade from the previous release, a shop still has all its books and the current commands work on it."""
+"""After an upgrade from release 0.2, a shop still has all its books and the current commands work on it."""
 
 import asyncio
 import json
 import os
 import sys
+from functools import partial
 from pathlib import Path
 
 from shop_rules.catalogue.details import own_book_id
 from tests.integration.db_node.database_cluster import NODE_IDS, DatabaseProcesses, database_processes
 from tests.support.command import bookstore
 from tests.support.released import NEW_CODE, released_code
+from tests.support.waiting import eventually_async
+from utils.cluster.node_status import ask_each, is_serving
 
 BOOKS = """Title,Author,ISBN,Price,Copies,Year,Subjects,Description
 The Slat Ledger,Mara Quill,9781999900113,12.50,3,2019,harbours; debt,A harbour story.
@@ -33,23 +36,27 @@ def new_books(processes: DatabaseProcesses, *arguments: object) -> str:
     return done.stdout + done.stderr
 
 
+async def are_serving(processes: DatabaseProcesses) -> bool:
+    """That release has no GetStatus, but it has the health check."""
+    return await ask_each(processes.addresses, partial(is_serving, timeout_s=2)) == [True] * len(NODE_IDS)
+
+
 async def test_a_released_shop_opens_whole_and_a_title_in_it_can_be_corrected(tmp_path: Path) -> None:
     (tmp_path / "old").mkdir()
     old = released_code(tmp_path / "old", ".", ":!tests", ":!docs")
     file, old_export, new_export = (tmp_path / name for name in ("books.csv", "old.json", "new.json"))
     file.write_text(BOOKS)
     async with database_processes(tmp_path, settings={"SAMPLE_BOOKS": "off"}, code=old) as processes:
-        await processes.primary()
+        await eventually_async(partial(are_serving, processes), "the old nodes have a primary", 30)
         assert "4 new" in await books(old, processes, "import", file, "--yes")
         await books(old, processes, "remove", "Kelp")
         await books(old, processes, "export", old_export)
-        correction = ("edit", "The Slat Ledger", "--title", "The Salt Ledger")
-        assert "finish upgrading its nodes" in new_books(processes, *correction)
 
+        await processes.close()
         for node_id in NODE_IDS:
-            await processes.kill(node_id)
             await processes.start(node_id, NEW_CODE)
         await processes.primary()
+        correction = ("edit", "The Slat Ledger", "--title", "The Salt Ledger")
         assert "title The Slat Ledger → The Salt Ledger" in new_books(processes, *correction)
         assert "0 new, 0 changed, 4 unchanged" in new_books(processes, "import", file, "--yes")
         new_books(processes, "export", new_export)

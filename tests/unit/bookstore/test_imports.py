@@ -28,7 +28,7 @@ from tests.support.bookstore.local_database import (
 from tests.support.wording import Containing
 from utils.db_client.client import Operation
 from utils.db_client.keys import DETAILS_CHANGED, details_key, stock_key
-from utils.rpc.errors import PermissionDenied, ServiceError, Unimplemented
+from utils.rpc.errors import PermissionDenied
 
 pytestmark = pytest.mark.usefixtures("shop")
 Output = pytest.CaptureFixture[str]
@@ -128,15 +128,12 @@ def test_an_outdated_preview_is_not_applied(shop: Shop, text: str) -> None:
     assert stock(shop) == {"Eden": 1, "Fiasco": 5}
 
 
-@pytest.mark.parametrize("error", [Unimplemented("Transact"), PermissionDenied("Transact")])
-def test_a_primary_that_is_not_upgraded_yet_is_named_as_the_cause(
-    shop: Shop, database: LocalDatabase, error: ServiceError
-) -> None:
+def test_a_wrong_certificate_is_named_as_the_cause(shop: Shop, database: LocalDatabase) -> None:
     async def refuse(_: Callable[[], Awaitable[Any]]) -> None:
-        raise error
+        raise PermissionDenied("Transact")
 
     database.faults = [refuse]
-    with pytest.raises(RefusedError, match="finish upgrading its nodes"):
+    with pytest.raises(RefusedError, match="the operator's certificate"):
         import_text(shop, FIASCO)
 
 
