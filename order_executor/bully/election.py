@@ -34,6 +34,9 @@ from utils.two_phase_commit.fenced_log import Epoch
 
 log = get_logger()
 
+# Each follower calls the leader on every tick, which costs far more CPU time than Raft's heartbeats do.
+_SLOWDOWN_MAX = 64
+
 
 class BullyElection:
     """Implements order_executor.ports.Election."""
@@ -47,7 +50,7 @@ class BullyElection:
         self._servicer = BullyServicer(config.node_id, config.peers, self._receive)
         self._messenger = Messenger(config.node_id, config.peers, config.election_timeout_ms / 1_000)
         self._tick_ms = config.heartbeat_interval_ms
-        self._ticker = Ticker(self._tick_ms / 1_000, self._tick)
+        self._ticker = Ticker(self._tick_ms / 1_000, self._tick, _SLOWDOWN_MAX)
         self._leader_delay = Delay("the leader of the executors responds late")
         # The leader that owes a response to a ping, and since when.
         self._pinged: tuple[str, float] | None = None

@@ -34,7 +34,6 @@ _STEP_S: Final = 0.05
 _NOTABLE_GROWTH_S: Final = 0.25
 # For each this much growth, periodic work pauses for one more of its usual intervals.
 _GROWTH_S_PER_INTERVAL: Final = 0.05
-_SLOWDOWN_MAX: Final = 64
 _SAMPLE_INTERVAL_S: Final = 0.5
 
 # A real process has one event loop for its calls. A simulator runs many processes on one, and replaces this function.
@@ -106,7 +105,7 @@ class ProcessDelay(Delay):
     @property
     def slowdown(self) -> float:
         """The factor by which ticks and other intervals are longer. Heartbeats would otherwise take all CPU time."""
-        return min(1 + self.growth_s / _GROWTH_S_PER_INTERVAL, _SLOWDOWN_MAX)
+        return 1 + self.growth_s / _GROWTH_S_PER_INTERVAL
 
     def slowed_s(self, interval_s: float) -> float:
         """Returns the interval of periodic work. It grows by at most GROWTH_S_MAX, so the usual speed returns soon."""

@@ -6,6 +6,9 @@ from functools import cached_property
 
 from utils.runtime.delays import ProcessDelay, process_delay
 
+# Longer ticks would save little CPU time, and would leave a starved cluster without a leader for half a minute.
+_SLOWDOWN_MAX = 16
+
 
 class Ticker:
     """Counts time in ticks, and calls `wake` when the node has something to do.
@@ -14,8 +17,9 @@ class Ticker:
     While the process wakes up late, its ticks are longer. So it waits longer for its peers, and sends them less.
     """
 
-    def __init__(self, interval_s: float, wake: Callable[[], None]) -> None:
+    def __init__(self, interval_s: float, wake: Callable[[], None], slowdown_max: int = _SLOWDOWN_MAX) -> None:
         self._usual_interval_s = self.interval_s = interval_s
+        self._slowdown_max = slowdown_max
         self._wake = wake
         self._counted_until = 0.0
         self._due_at = 0.0
@@ -49,7 +53,8 @@ class Ticker:
 
     def wait(self, ticks: int, tick_growth_s: float = 0.0) -> None:
         """Schedules the next call to `wake`, `ticks` after the last counted tick. Each lasts `tick_growth_s` more."""
-        self.interval_s = self._usual_interval_s * self._own_delay.slowdown + tick_growth_s
+        slowdown = min(self._own_delay.slowdown, self._slowdown_max)
+        self.interval_s = self._usual_interval_s * slowdown + tick_growth_s
         due_at = self._counted_until + ticks * self.interval_s
         # Deadlines are whole ticks, so a busy node resets its timer at most once per tick.
         if self._is_stopped or (self._timer is not None and due_at == self._due_at):

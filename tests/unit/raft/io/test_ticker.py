@@ -102,6 +102,14 @@ def test_a_busy_node_that_keeps_being_late_gets_longer_ticks_although_its_timer_
     assert clock.timers[0].when() - clock.now > 2
 
 
+def test_a_starved_node_still_ticks_often_enough_to_hold_an_election(clock: Clock) -> None:
+    node = Node()
+    for now in range(100, 1_000, 100):
+        clock.now = float(now)
+        node.work()
+    assert clock.timers[0].when() - clock.now == 16
+
+
 def test_a_node_that_has_stopped_is_not_woken(clock: Clock) -> None:
     node = Node()
     node.ticker.stop()
