@@ -66,7 +66,7 @@ def test_the_hinted_primary_has_a_shorter_election_timeout() -> None:
 
 async def test_the_node_gives_the_shorter_timeout_to_raft(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     # A gRPC server that is never run keeps its port, and prints an error when Python exits.
-    for part in ("RpcServer", "Links", "Replica"):
+    for part in ("RpcServer", "Links", "ParticipantReplica"):
         monkeypatch.setattr(f"db_node.node.{part}", mock.Mock())
     settings = {"DB_ROLE": "primary", "ELECTION_TIMEOUT_MS": "3500", "DATA_DIR": str(tmp_path)}
     node = DatabaseNode(from_environment(DatabaseConfig, ENVIRONMENT | settings), books=())
