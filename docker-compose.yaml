@@ -79,8 +79,6 @@ x-addresses: &addresses
   HEALTH_PORT: 8090
   # "off" starts a new shop without the sample books (docs/operate/containers.md).
   SAMPLE_BOOKS: ${SAMPLE_BOOKS:-on}
-  # This file exists only while the lab is open, and only for the containers that mount x-recording.
-  RECORDING_FILE: /run/recording/events.jsonl
   # Telemetry is exported if either of the next two variables is set (docs/operate/observability.md).
   OTEL_EXPORTER_OTLP_ENDPOINT: ${OTEL_EXPORTER_OTLP_ENDPOINT:-}
   OTEL_METRICS_EXPORTER: ${OTEL_METRICS_EXPORTER:-}
@@ -100,8 +98,17 @@ x-generative-ai: &generative-ai
   AI_TIMEOUT_S: ${AI_TIMEOUT_S:-}
   AI_CALLS_MAX: ${AI_CALLS_MAX:-}
 
-# The volume on which services record their events for the lab (docs/learn/lab.md).
+# For the lab (docs/learn/lab.md). The images' entry point runs each service under a supervisor (lab/supervisor.py), whose
+# socket is on a volume that only this service and the lab mount.
+x-lab-settings: &lab-settings
+  SUPERVISOR_DIR: /run/supervisor
+  # The queue creates this file when the shop goes live. From then on, no supervisor and no service obeys the lab.
+  LIVE_MARKER_PATH: /run/live/has_been_live
+  # The services record their events in this file. It exists only while the lab is open.
+  RECORDING_FILE: /run/recording/events.jsonl
 x-recording: &recording recording:/run/recording
+x-live-marker: &live-marker live_marker:/run/live:ro
+x-live-marker-writable: &live-marker-writable live_marker:/run/live
 
 x-raft: &raft
   # This is the default, but not in the images of 1.x, to which Swarm rolls back by their tag alone.
@@ -150,7 +157,7 @@ services:
     pids_limit: 1280
     mem_limit: 768m
     environment:
-      <<: *addresses
+      <<: [*addresses, *lab-settings]
       NODE_ID: orchestrator
       PORT: 5000
       ORDER_ID_KEY_FILE: /run/secrets/order_id_key
@@ -162,7 +169,11 @@ services:
       WEB_SERVER: frontend
       VERIFICATION_TIMEOUT_S: ${VERIFICATION_TIMEOUT_S:-}
       GOOGLE_IN_LIVE_SHOP: ${GOOGLE_IN_LIVE_SHOP:-}
-    volumes: [orchestrator_secrets:/run/secrets:ro, orchestrator_identity:/run/identity:ro]
+    volumes:
+      - orchestrator_secrets:/run/secrets:ro
+      - orchestrator_identity:/run/identity:ro
+      - orchestrator_supervisor:/run/supervisor
+      - *live-marker
     # The orchestrator calls the payment service only for /readyz, an order's event history and Stripe's status.
     networks: [page, verification, core, payments]
     ports: ["${API_ADDRESS:-127.0.0.1:8081}:5000"]
@@ -177,8 +188,12 @@ services:
   transaction_verification:
     <<: *grpc-service
     command: python -m transaction_verification
-    environment: {<<: *addresses, NODE_ID: transaction_verification, PORT: 50052}
-    volumes: [transaction_verification_identity:/run/identity:ro, *recording]
+    environment: {<<: [*addresses, *lab-settings], NODE_ID: transaction_verification, PORT: 50052}
+    volumes:
+      - transaction_verification_identity:/run/identity:ro
+      - transaction_verification_supervisor:/run/supervisor
+      - *recording
+      - *live-marker
     networks: [verification]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}52:50052"]
 
@@ -187,11 +202,16 @@ services:
     <<: *grpc-service
     command: python -m fraud_detection
     environment:
-      <<: [*addresses, *generative-ai]
+      <<: [*addresses, *lab-settings, *generative-ai]
       NODE_ID: fraud_detection
       PORT: 50051
       FRAUD_KEY_FILE: /run/secrets/fraud_key
-    volumes: [fraud_detection_secrets:/run/secrets:ro, fraud_detection_identity:/run/identity:ro, *recording]
+    volumes:
+      - fraud_detection_secrets:/run/secrets:ro
+      - fraud_detection_identity:/run/identity:ro
+      - fraud_detection_supervisor:/run/supervisor
+      - *recording
+      - *live-marker
     networks: [verification]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}51:50051"]
 
@@ -214,12 +234,18 @@ services:
     command: python -m suggestions
     mem_limit: 1536m
     environment:
-      <<: [*addresses, *generative-ai, *model]
+      <<: [*addresses, *lab-settings, *generative-ai, *model]
       NODE_ID: suggestions
       PORT: 50053
       EMBEDDER: sentence-transformers
       DATABASE_URL_FILE: /run/secrets/database_url
-    volumes: [model:/data, suggestions_secrets:/run/secrets:ro, suggestions_identity:/run/identity:ro, *recording]
+    volumes:
+      - model:/data
+      - suggestions_secrets:/run/secrets:ro
+      - suggestions_identity:/run/identity:ro
+      - suggestions_supervisor:/run/supervisor
+      - *recording
+      - *live-marker
     networks: [verification, book_vectors, stock]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}53:50053"]
 
@@ -231,7 +257,7 @@ services:
     mem_limit: 1024m
     networks: [core, order_records]
     environment: &order-queue-environment
-      <<: [*addresses, *raft]
+      <<: [*addresses, *lab-settings, *raft]
       NODE_ID: order_queue_1
       PORT: 50054
       QUEUE_MEMORY_MIB: 1024
@@ -245,7 +271,9 @@ services:
       - order_queue_1:/data
       - order_queue_secrets:/run/secrets:ro
       - order_queue_1_identity:/run/identity:ro
+      - order_queue_1_supervisor:/run/supervisor
       - *recording
+      - *live-marker-writable
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}71:50054"]
   order_queue_2:
     <<: *order-queue
@@ -254,7 +282,9 @@ services:
       - order_queue_2:/data
       - order_queue_secrets:/run/secrets:ro
       - order_queue_2_identity:/run/identity:ro
+      - order_queue_2_supervisor:/run/supervisor
       - *recording
+      - *live-marker-writable
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}72:50054"]
   order_queue_3:
     <<: *order-queue
@@ -263,7 +293,9 @@ services:
       - order_queue_3:/data
       - order_queue_secrets:/run/secrets:ro
       - order_queue_3_identity:/run/identity:ro
+      - order_queue_3_supervisor:/run/supervisor
       - *recording
+      - *live-marker-writable
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}73:50054"]
 
   # 7. The executors. Their leader coordinates the two-phase commit of the next two services.
@@ -273,31 +305,51 @@ services:
     mem_limit: 512m
     networks: [core, payments]
     environment: &order-executor-environment
-      <<: [*addresses, *raft]
+      <<: [*addresses, *lab-settings, *raft]
       NODE_ID: order_executor_1
       PORT: 50051
       EXECUTOR_ELECTION: ${EXECUTOR_ELECTION:-raft}
       LEADERSHIP_ROTATION: ${LEADERSHIP_ROTATION:-never}
       PROVIDER_EVENTS_INTERVAL_S: ${PROVIDER_EVENTS_INTERVAL_S:-}
       RAFT_PEERS: ${EXECUTOR_PEERS:-order_executor_1=order_executor_1:50051,order_executor_2=order_executor_2:50051,order_executor_3=order_executor_3:50051}
-    volumes: [order_executor_1:/data, order_executor_1_identity:/run/identity:ro, *recording]
+    volumes:
+      - order_executor_1:/data
+      - order_executor_1_identity:/run/identity:ro
+      - order_executor_1_supervisor:/run/supervisor
+      - *recording
+      - *live-marker
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}61:50051"]
   order_executor_2:
     <<: *order-executor
     environment: {<<: *order-executor-environment, NODE_ID: order_executor_2}
-    volumes: [order_executor_2:/data, order_executor_2_identity:/run/identity:ro, *recording]
+    volumes:
+      - order_executor_2:/data
+      - order_executor_2_identity:/run/identity:ro
+      - order_executor_2_supervisor:/run/supervisor
+      - *recording
+      - *live-marker
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}62:50051"]
   order_executor_3:
     <<: *order-executor
     environment: {<<: *order-executor-environment, NODE_ID: order_executor_3}
-    volumes: [order_executor_3:/data, order_executor_3_identity:/run/identity:ro, *recording]
+    volumes:
+      - order_executor_3:/data
+      - order_executor_3_identity:/run/identity:ro
+      - order_executor_3_supervisor:/run/supervisor
+      - *recording
+      - *live-marker
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}63:50051"]
   # Only for `--env-file docker/bully.env`.
   order_executor_4:
     <<: *order-executor
     profiles: [bully]
     environment: {<<: *order-executor-environment, NODE_ID: order_executor_4}
-    volumes: [order_executor_4:/data, order_executor_4_identity:/run/identity:ro, *recording]
+    volumes:
+      - order_executor_4:/data
+      - order_executor_4_identity:/run/identity:ro
+      - order_executor_4_supervisor:/run/supervisor
+      - *recording
+      - *live-marker
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}64:50051"]
 
   # 8. The database, which reserves the stock.
@@ -308,7 +360,7 @@ services:
     mem_limit: 1024m
     networks: [core, stock]
     environment: &db-node-environment
-      <<: [*addresses, *raft]
+      <<: [*addresses, *lab-settings, *raft]
       NODE_ID: db-node1
       DB_NODE_ID: db-node1
       DB_ROLE: primary
@@ -316,17 +368,32 @@ services:
       DB_PEERS: db-node1=db-node1:50052,db-node2=db-node2:50052,db-node3=db-node3:50052
       DB_NODE_COUNT: 3
       DB_MEMORY_MIB: 1024
-    volumes: [db-node1:/data, db-node1_identity:/run/identity:ro, *recording]
+    volumes:
+      - db-node1:/data
+      - db-node1_identity:/run/identity:ro
+      - db-node1_supervisor:/run/supervisor
+      - *recording
+      - *live-marker
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}66:50052"]
   db-node2:
     <<: *db-node
     environment: {<<: *db-node-environment, NODE_ID: db-node2, DB_NODE_ID: db-node2, DB_ROLE: replica}
-    volumes: [db-node2:/data, db-node2_identity:/run/identity:ro, *recording]
+    volumes:
+      - db-node2:/data
+      - db-node2_identity:/run/identity:ro
+      - db-node2_supervisor:/run/supervisor
+      - *recording
+      - *live-marker
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}67:50052"]
   db-node3:
     <<: *db-node
     environment: {<<: *db-node-environment, NODE_ID: db-node3, DB_NODE_ID: db-node3, DB_ROLE: replica}
-    volumes: [db-node3:/data, db-node3_identity:/run/identity:ro, *recording]
+    volumes:
+      - db-node3:/data
+      - db-node3_identity:/run/identity:ro
+      - db-node3_supervisor:/run/supervisor
+      - *recording
+      - *live-marker
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}68:50052"]
 
   # 9. Charges the card.
@@ -334,7 +401,7 @@ services:
     <<: *grpc-service
     command: python -m payment
     environment:
-      <<: *addresses
+      <<: [*addresses, *lab-settings]
       NODE_ID: payment-service
       PORT: 50053
       PAYMENT_CARD_SUCCESS_RATE: ${PAYMENT_CARD_SUCCESS_RATE:-}
@@ -346,7 +413,9 @@ services:
       - payment-service:/data
       - payment_secrets:/run/secrets:ro
       - payment-service_identity:/run/identity:ro
+      - payment-service_supervisor:/run/supervisor
       - *recording
+      - *live-marker
     networks: [payments, payment_provider]
 
   # Stores completed orders, and the books with their vectors.
@@ -369,27 +438,44 @@ services:
       interval: 5s
       test: ["CMD", "timeout", "--signal=KILL", "8", "pg_isready", "--quiet", "--host=localhost"]
 
-  # The lab page, a live view of the system. In a live shop, it stays idle and does not listen.
+  # The lab page, a live view of the system. In a shop that has been live, it stays idle and does not listen.
   lab:
     <<: *service
     command: python -m lab.in_containers
     environment:
-      <<: *addresses
+      <<: [*addresses, *lab-settings]
+      # The lab itself has no supervisor.
+      SUPERVISOR_DIR: ""
+      SUPERVISORS_DIR: /run/supervisors
       # The lab's link has this port, so it is the same inside and outside.
       PORT: ${LAB_PORT:-8082}
       ORCHESTRATOR: orchestrator:5000
       LAB_LINK_PATH: /data/link
-    volumes: [lab:/data, lab_identity:/run/identity:ro, *recording]
-    networks: [page, core, payments]
+    volumes:
+      - lab:/data
+      - lab_identity:/run/identity:ro
+      - *recording
+      - *live-marker
+      - orchestrator_supervisor:/run/supervisors/orchestrator
+      - transaction_verification_supervisor:/run/supervisors/transaction_verification
+      - fraud_detection_supervisor:/run/supervisors/fraud_detection
+      - suggestions_supervisor:/run/supervisors/suggestions
+      - order_queue_1_supervisor:/run/supervisors/order_queue_1
+      - order_queue_2_supervisor:/run/supervisors/order_queue_2
+      - order_queue_3_supervisor:/run/supervisors/order_queue_3
+      - order_executor_1_supervisor:/run/supervisors/order_executor_1
+      - order_executor_2_supervisor:/run/supervisors/order_executor_2
+      - order_executor_3_supervisor:/run/supervisors/order_executor_3
+      - order_executor_4_supervisor:/run/supervisors/order_executor_4
+      - db-node1_supervisor:/run/supervisors/db-node1
+      - db-node2_supervisor:/run/supervisors/db-node2
+      - db-node3_supervisor:/run/supervisors/db-node3
+      - payment-service_supervisor:/run/supervisors/payment-service
+    networks: [page, verification, core, payments]
     ports: ["127.0.0.1:${LAB_PORT:-8082}:${LAB_PORT:-8082}"]
-    # Compose starts nothing more once a port is taken, and has no optional ports. So the lab starts last.
-    depends_on: [
-      frontend, back_office, backups, authority, postgres, payment-service,
-      transaction_verification, fraud_detection, suggestions,
-      order_queue_1, order_queue_2, order_queue_3,
-      order_executor_1, order_executor_2, order_executor_3,
-      db-node1, db-node2, db-node3,
-    ]
+    # Compose starts nothing more once a port is taken, and has no optional ports. So the lab starts last, after `backups`,
+    # which waits until the shop is ready. It names no node, because starting the lab would then revive a killed one.
+    depends_on: [frontend, backups]
     healthcheck:
       <<: *healthcheck
       test: ["CMD", "timeout", "--signal=KILL", "8", "test", "-s", "/data/link"]
@@ -687,6 +773,22 @@ volumes:
   lab_identity:
   back_office_identity:
   recording:
+  live_marker:
+  orchestrator_supervisor:
+  transaction_verification_supervisor:
+  fraud_detection_supervisor:
+  suggestions_supervisor:
+  order_queue_1_supervisor:
+  order_queue_2_supervisor:
+  order_queue_3_supervisor:
+  order_executor_1_supervisor:
+  order_executor_2_supervisor:
+  order_executor_3_supervisor:
+  order_executor_4_supervisor:
+  db-node1_supervisor:
+  db-node2_supervisor:
+  db-node3_supervisor:
+  payment-service_supervisor:
   # The lab's link, for docker/announce.sh.
   lab:
   # The embedding model, if the image lacks it.

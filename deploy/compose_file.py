@@ -1,6 +1,7 @@
 """Reads docker-compose.yaml, so that Swarm and Kubernetes need not repeat it."""
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -32,9 +33,7 @@ def read_compose(*, on_etcd: bool = False) -> dict[str, Any]:
     del services["suggestions"]["entrypoint"]
     services["suggestions"]["volumes"].remove("model:/data")
     for service in services.values():
-        service.get("environment", {}).pop("RECORDING_FILE", None)
-        if compose["x-recording"] in service.get("volumes", ()):
-            service["volumes"].remove(compose["x-recording"])
+        _remove_lab(service, compose["x-lab-settings"])
     added = yaml.safe_load((ROOT / "docker/etcd.yaml").read_text()) if on_etcd else {"services": {}}
     for name, service in added["services"].items():
         usual = services.get(name, {"environment": {}, "networks": []})
@@ -48,6 +47,15 @@ def read_compose(*, on_etcd: bool = False) -> dict[str, Any]:
         service["image"] = with_defaults(service["image"])
     networks = {**compose["networks"], **added.get("networks", {})}
     return {**compose, "services": services, "networks": networks}
+
+
+def _remove_lab(service: dict[str, Any], settings: Mapping[str, str]) -> None:
+    """Removes the lab's variables, and the volumes of the paths that they name."""
+    for variable in settings:
+        service.get("environment", {}).pop(variable, None)
+    if "volumes" in service:
+        folders = {folder for path in map(Path, settings.values()) for folder in (str(path), str(path.parent))}
+        service["volumes"] = [volume for volume in service["volumes"] if folders.isdisjoint(volume.split(":"))]
 
 
 def with_defaults(text: str) -> str:

@@ -5,6 +5,10 @@
 x-trusted: &trusted
   TRUSTED_PROXIES: ${PROXY_SUBNET:-10.254.80.0/28}
 
+# A shop on the internet has no lab. Without this file's name, no service has a supervisor or accepts the lab's calls.
+x-obeys-no-lab: &obeys-no-lab
+  LIVE_MARKER_PATH: ""
+
 services:
   caddy:
     image: ${IMAGE_PREFIX:-bookstore}-caddy
@@ -46,7 +50,7 @@ services:
 
   orchestrator:
     environment:
-      <<: *trusted
+      <<: [*trusted, *obeys-no-lab]
       BACK_OFFICE_URL: https://${SHOP_DOMAIN}
       CORS_ORIGINS: https://${SHOP_DOMAIN}
       SHOP_URL: https://${SHOP_DOMAIN}
@@ -68,7 +72,22 @@ services:
       TLS_PROXY: caddy:443
     networks: [proxy]
 
-  # A shop on the internet has no lab. Unlike a profile, this also removes a lab that is already running.
+  transaction_verification: {environment: *obeys-no-lab}
+  fraud_detection: {environment: *obeys-no-lab}
+  suggestions: {environment: *obeys-no-lab}
+  order_queue_1: {environment: *obeys-no-lab}
+  order_queue_2: {environment: *obeys-no-lab}
+  order_queue_3: {environment: *obeys-no-lab}
+  order_executor_1: {environment: *obeys-no-lab}
+  order_executor_2: {environment: *obeys-no-lab}
+  order_executor_3: {environment: *obeys-no-lab}
+  order_executor_4: {environment: *obeys-no-lab}
+  db-node1: {environment: *obeys-no-lab}
+  db-node2: {environment: *obeys-no-lab}
+  db-node3: {environment: *obeys-no-lab}
+  payment-service: {environment: *obeys-no-lab}
+
+  # Unlike a profile, this also removes a lab that is already running.
   lab:
     deploy: {replicas: 0}
 

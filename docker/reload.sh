@@ -28,4 +28,4 @@ esac
 if [ -n "$(find $watched -type d ! -perm -o=rx -print -quit 2>/dev/null)" ]; then
     watched="$(find $watched -name __pycache__ -prune -o -name '.*' -prune -o -type d -print) --non-recursive"
 fi
-exec python -m utils.runtime.reloading "$*" $watched
+exec python -m utils.runtime.reloading "python -m lab.supervisor $*" $watched

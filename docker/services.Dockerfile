@@ -42,7 +42,7 @@ RUN chmod -R a+rX /app && python3 -m compileall -q /app
 
 # Both images share these layers.
 FROM base AS common
-RUN useradd --system --uid 10001 bookstore && install --directory --owner=bookstore /data /run/recording
+RUN useradd --system --uid 10001 bookstore && install --directory --owner=bookstore /data /run/live /run/recording /run/supervisor
 WORKDIR /app
 ENV PATH=/opt/venv/bin:$PATH PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 OPENBLAS_NUM_THREADS=1 \
     GRPC_VERBOSITY=ERROR GRPC_EXPERIMENTS=-event_engine_client,-event_engine_listener BIND_HOST=0.0.0.0
@@ -54,6 +54,8 @@ COPY --from=source /app/docker/bookstore /usr/local/bin/
 # Tells `bookstore secrets` that it must not store a secret in the container.
 ENV BOOKSTORE_IMAGE=on
 USER bookstore
+# Unless the project has a lab, this only runs the command.
+ENTRYPOINT ["python", "-m", "lab.supervisor"]
 
 FROM uv AS packages-torch
 COPY --from=requirements /app/suggestions.txt ./
@@ -92,3 +94,4 @@ COPY --from=source /app/docker/bookstore /usr/local/bin/
 # The progress bar of a loading model would break the JSON log.
 ENV OMP_NUM_THREADS=1 RAYON_NUM_THREADS=1 HF_HUB_DISABLE_PROGRESS_BARS=1 BOOKSTORE_IMAGE=on
 USER bookstore
+ENTRYPOINT ["python", "-m", "lab.supervisor"]

@@ -1,5 +1,6 @@
 #!/bin/sh
-# Runs the given command. If the build could not download the embedding model, the command may download it into /data.
+# Runs the given command, as the image's entry point would.
+# If the build could not download the embedding model, the command may download it into /data.
 # Until a start finds the model there, the file /data/missing makes docker/announce.sh say so.
 set -eu
 rm -f /data/missing
@@ -8,4 +9,4 @@ if [ -z "$(ls "$HF_HOME")" ]; then
     HF_HUB_OFFLINE=1 python -m suggestions.model "$EMBEDDER_MODEL" >/dev/null 2>&1 || touch /data/missing
     export HF_HUB_OFFLINE=0
 fi
-exec "$@"
+exec python -m lab.supervisor "$@"

@@ -7,4 +7,5 @@ Read the modules in this order:
 3. `faults` injects faults, `customers` places orders, and `promises` checks the guarantees meanwhile.
 4. `experiments` runs the guided `scenarios`, which narrate only what the timeline shows.
 5. `session` connects all of these, and `server` starts it for the first visitor.
+6. Under Compose, `in_containers` starts it, and `container_process` controls each service through its `supervisor`.
 """

@@ -75,16 +75,11 @@ class Views:
 
     async def fault(self, request: Request) -> Response:
         fault = msgspec.json.decode(await _body(request), type=Fault)
-        self._check_limits()
         if fault.process not in self.faults.processes:
             raise ValueError(f"there is no process {fault.process!r}")
         check(fault)
         self.faults.begin(fault)
         return Response(status_code=202)
-
-    def _check_limits(self) -> None:
-        if self.faults.limits:
-            raise ValueError(self.faults.limits)
 
     async def heal(self, request: Request) -> Response:
         self.experiments.stop()
@@ -110,7 +105,6 @@ class Views:
         name = request.path_params["name"]
         if name not in self.experiments.actions:
             raise ValueError(f"there is no experiment {name!r}")
-        self._check_limits()
         self.experiments.start(name)
         return Response(status_code=202)
 

@@ -41,7 +41,10 @@ NEEDS: Final = {
     "bully": (commit.EXECUTORS, "bully"),
 }
 _ENGINES: Final = {"raft": "Raft", "bully": "Bully", "etcd": "etcd"}
-_COMMANDS: Final = {"raft": "make up", "bully": "make up-bully"}
+_COMMANDS: Final = {
+    "raft": '"make up" or "docker compose up"',
+    "bully": '"make up-bully" or "docker compose --env-file docker/bully.env up"',
+}
 
 
 class ExperimentProgress(msgspec.Struct, frozen=True):
@@ -111,7 +114,7 @@ class Experiments:
             if (engine := await self._new_run().engine(cluster)) != needed:
                 raise NotObserved(
                     f"This experiment needs {_ENGINES[needed]}, but the {cluster} nodes use {_ENGINES[engine]}. "
-                    f'Run "{_COMMANDS[needed]}", and open the lab that it prints.'
+                    f"Run {_COMMANDS[needed]}, and open the lab that it prints."
                 )
 
     async def _run_once(self, name: str) -> None:

@@ -1,4 +1,4 @@
-"""Keeps the lab away from a live shop, whose orders and payments are real.
+"""Keeps the lab away from a shop that is or has been live, whose orders and payments are real.
 
 | what happens | what the lab does |
 |---|---|
@@ -10,6 +10,7 @@
 import asyncio
 import contextlib
 from collections.abc import Callable, Coroutine, Sequence
+from pathlib import Path
 from typing import Any, Final
 
 from shop_rules.settings import stored
@@ -19,34 +20,36 @@ from utils.runtime.tasks import background
 
 POLL_INTERVAL_S: Final = 1.0
 _TIMEOUT_S: Final = 3.0
-CLOSED: Final = "The shop is live: it takes real payments, so the lab is off."
+CLOSED: Final = "The shop has gone live, so the lab is off."
 
 
-async def serve_unless_live(database_nodes: Sequence[str], serve: Callable[[], Coroutine[Any, Any, None]]) -> bool:
-    """Runs `serve` if the shop is not live, and cancels it when the shop goes live.
+async def serve_unless_live(
+    database_nodes: Sequence[str], marker: Path | None, serve: Callable[[], Coroutine[Any, Any, None]]
+) -> bool:
+    """Runs `serve` if the shop has never been live, and cancels it when the shop goes live.
 
-    Returns True if the shop is live, and False if `serve` ended by itself.
+    The file `marker` exists once the shop has been live. Returns True if it has, and False if `serve` ended by itself.
     """
     async with contextlib.aclosing(DatabaseClient(database_nodes)) as database:
-        if await _wait_for_mode(database, (True, False)):
+        if await _wait_for_mode(database, marker, (True, False)):
             return True
-        async with background(serve(), _wait_for_mode(database, (True,))) as tasks:
+        async with background(serve(), _wait_for_mode(database, marker, (True,))) as tasks:
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         return bool(done.pop().result())
 
 
-async def until_test_mode(database_nodes: Sequence[str]) -> None:
-    async with contextlib.aclosing(DatabaseClient(database_nodes)) as database:
-        await _wait_for_mode(database, (False,))
-
-
-async def _wait_for_mode(database: DatabaseClient, awaited: Sequence[bool]) -> bool:
-    """Polls whether the shop is live, until the result is one of `awaited`."""
-    while True:
+async def _wait_for_mode(database: DatabaseClient, marker: Path | None, awaited: Sequence[bool]) -> bool:
+    """Polls whether the shop has been live, until the result is one of `awaited`."""
+    while not _exists(marker):
         with contextlib.suppress(ServiceError):
             if (is_live := await _is_live(database)) in awaited:
                 return is_live
         await asyncio.sleep(POLL_INTERVAL_S)
+    return True
+
+
+def _exists(marker: Path | None) -> bool:
+    return marker is not None and marker.exists()
 
 
 async def _is_live(database: DatabaseClient) -> bool:

@@ -4,6 +4,7 @@ import asyncio
 import signal
 from collections.abc import Mapping
 from contextlib import AbstractContextManager
+from pathlib import Path
 from typing import Protocol
 
 
@@ -23,8 +24,16 @@ class Process(Protocol):
     def port(self) -> int: ...
 
     @property
-    def protocol(self) -> str:
-        """What the process serves: "grpc", "http" or "postgres"."""
+    def address(self) -> str:
+        """Where the lab reaches the process, as host:port."""
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether the kernel has stopped the process, after SIGSTOP."""
+
+    @property
+    def shared_folder(self) -> Path | None:
+        """A folder that both the lab and the process can write, or None if they share the folder of temporary files."""
 
     def send_signal(self, number: signal.Signals) -> None:
         """Does nothing if the process is not running."""
@@ -34,3 +43,18 @@ class Process(Protocol):
 
         The command becomes `python -m <module> <service module>`, and `environment` adds environment variables.
         """
+
+
+class LocalProcess(Process, Protocol):
+    """A process of `make up`, to which the lab itself adds the hooks for network faults."""
+
+    @property
+    def protocol(self) -> str:
+        """What the process serves: "grpc", "http" or "postgres"."""
+
+
+def pid_of(process: Process) -> int:
+    """Raises ProcessLookupError if the process is not running."""
+    if process.pid is None:
+        raise ProcessLookupError(f"{process.name} is not running")
+    return process.pid

@@ -8,14 +8,13 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Final
 
-import msgspec
-
 from lab.board import Board
 from lab.faults.injector import Faults
-from lab.faults.links import Links
+from lab.faults.links import LocalLinks
 from lab.live_shop import serve_unless_live
-from lab.process import Process
-from utils.cluster.topology import HOST, ORCHESTRATOR, PAYMENT, ProcessState, cluster_of
+from lab.process import LocalProcess
+from lab.process_view import show_processes
+from utils.cluster.topology import HOST, cluster_of
 from utils.observe.logging import get_logger
 from utils.runtime.portability import localhost_listens
 
@@ -32,11 +31,18 @@ class Lab:
     """
 
     def __init__(
-        self, processes: Mapping[str, Process], *, on_free_port: bool, recording_file: Path | None = None
+        self,
+        processes: Mapping[str, LocalProcess],
+        *,
+        on_free_port: bool,
+        recording_file: Path | None = None,
+        live_marker: Path | None = None,
     ) -> None:
+        """`live_marker` is a file that exists once the shop has been live."""
+        self._live_marker = live_marker
         self._processes = processes
         self._board = Board(recording_file)
-        links = Links(recording_file.parent) if recording_file else None
+        links = LocalLinks(recording_file.parent) if recording_file else None
         self._hooks = contextlib.ExitStack()
         if links:
             self._hooks.enter_context(links.hooked(processes.values()))
@@ -48,17 +54,11 @@ class Lab:
         self.is_shop_live: bool | None = None
 
     def changed(self) -> None:
-        """Publishes the current processes and faults.
-
-        Call this method when a process starts, exits or changes health.
-        """
-        self._faults.note_restarts()
-        views = msgspec.convert(tuple(self._processes.values()), tuple[ProcessState, ...], from_attributes=True)
-        self._board.put("processes", views)
-        self._board.put("faults", tuple(self._faults.active.values()))
+        """Call this when a process starts, exits or changes health."""
+        show_processes(self._board, self._faults)
 
     async def run_unless_live(self, on_change: Callable[[str], None]) -> None:
-        """Serves until cancelled, or until the shop is live. The lab then gives up its port and its link for good.
+        """Serves until cancelled, or the shop has been live. The lab then gives up its port and its link for good.
 
         Calls `on_change` with the link when `is_shop_live` changes.
         """
@@ -68,10 +68,10 @@ class Lab:
             on_change(self.link)
             await self.run()
 
-        nodes = [f"{HOST}:{each.port}" for name, each in self._processes.items() if cluster_of(name) == "db_node"]
+        nodes = [each.address for name, each in self._processes.items() if cluster_of(name) == "db_node"]
         # After an error, the socket stays open, because the launcher calls this method again.
         try:
-            self.is_shop_live = await serve_unless_live(nodes, serve)
+            self.is_shop_live = await serve_unless_live(nodes, self._live_marker, serve)
         except asyncio.CancelledError:
             self._listening.close()
             raise
@@ -94,16 +94,11 @@ class Lab:
         # The module is imported lazily, so that the web libraries use no memory until somebody opens the lab.
         from lab import session  # noqa: PLC0415
 
-        addresses = {name: f"{HOST}:{process.port}" for name, process in self._processes.items()}
-        nodes = {}
-        for cluster in session.CLUSTERS:
-            nodes[cluster] = {name: address for name, address in addresses.items() if cluster_of(name) == cluster}
-        services = session.Addresses(nodes, addresses[ORCHESTRATOR], addresses[PAYMENT])
         try:
             # Give uvicorn a duplicate socket, because uvicorn closes its socket on exit. The original socket keeps the
             # port.
             with self._listening.dup() as listening:
-                await session.run(self._board, services, self._faults, listening, self._token)
+                await session.run(self._board, self._faults, listening, self._token)
         finally:
             await self._faults.end()
 

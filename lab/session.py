@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import socket
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
@@ -18,11 +17,12 @@ from lab.customers import Customers
 from lab.experiments import Experiments
 from lab.faults.injector import Faults
 from lab.promises import Promises
+from utils.cluster.topology import ORCHESTRATOR, PAYMENT, cluster_of
 from utils.db_client.client import DatabaseClient
 from utils.runtime.retries import keep_running
 from utils.runtime.tasks import Tasks, background
 
-CLUSTERS: Final = ("order_queue", "order_executor", "db_node")
+_CLUSTERS: Final = ("order_queue", "order_executor", "db_node")
 # Once no lab page has been open for this long, the lab ends all faults, stops placing orders and stops recording. The
 # delay allows for a page reload.
 RELOAD_GRACE_S: Final = 3.0
@@ -30,41 +30,30 @@ RELOAD_GRACE_S: Final = 3.0
 Watch = Callable[[], Coroutine[Any, Any, None]]
 
 
-@dataclass(frozen=True)
-class Addresses:
-    """The services' addresses, as host:port. `nodes` is keyed by cluster and then by node name."""
-
-    nodes: Mapping[str, Mapping[str, str]]
-    orchestrator: str
-    payment: str
-
-
 async def run(
-    board: Board,
-    addresses: Addresses,
-    faults: Faults,
-    listening: socket.socket,
-    token: str,
-    *,
-    watches: Sequence[Watch] = (),
+    board: Board, faults: Faults, listening: socket.socket, token: str, *, watches: Sequence[Watch] = ()
 ) -> None:
     """Serves the page until SIGTERM. `watches` are extra tasks that run only while a page is open."""
-    board.put("limits", faults.limits)
-    board.put("clusters", {cluster: list(nodes) for cluster, nodes in addresses.nodes.items()})
-    database = DatabaseClient(list(addresses.nodes["db_node"].values()))
-    shop_url = f"http://{addresses.orchestrator}"
+    addresses = {name: process.address for name, process in faults.processes.items()}
+    clusters = {
+        cluster: {name: address for name, address in addresses.items() if cluster_of(name) == cluster}
+        for cluster in _CLUSTERS
+    }
+    board.put("clusters", {cluster: list(nodes) for cluster, nodes in clusters.items()})
+    database = DatabaseClient(list(clusters["db_node"].values()))
+    shop_url = f"http://{addresses[ORCHESTRATOR]}"
     customers = Customers(shop_url, database, lambda: board.put("customers", customers.summary()), board.timeline)
     board.put("customers", customers.summary())
-    promises = Promises(board, customers, database, addresses.payment)
+    promises = Promises(board, customers, database, addresses[PAYMENT])
     watches = [
         board.timeline.run,
-        *_etcd_watches(board, addresses),
-        lambda: watch_queue(board, addresses.nodes["order_queue"].values()),
+        *_etcd_watches(board, clusters),
+        lambda: watch_queue(board, clusters["order_queue"].values()),
         promises.run,
         *watches,
     ]
     async with httpx2.AsyncClient(base_url=shop_url, trust_env=False) as shop:
-        experiments = Experiments(board, faults, customers, addresses.nodes, promises)
+        experiments = Experiments(board, faults, customers, clusters, promises)
 
         def leave() -> None:
             experiments.stop()
@@ -91,8 +80,8 @@ async def run(
                 await tasks.wait()
 
 
-def _etcd_watches(board: Board, addresses: Addresses) -> Iterator[Watch]:
-    for nodes in addresses.nodes.values():
+def _etcd_watches(board: Board, clusters: Mapping[str, Mapping[str, str]]) -> Iterator[Watch]:
+    for nodes in clusters.values():
         for name, address in nodes.items():
             yield partial(watch_if_etcd, board.timeline, name, address)
 

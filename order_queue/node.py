@@ -11,6 +11,7 @@ A servicer's command passes these parts in turn:
     ShopMachine      changes the state, with queue_machine.py for the pending orders
 """
 
+import asyncio
 import contextlib
 from collections.abc import Coroutine, Iterator
 from pathlib import Path
@@ -39,6 +40,7 @@ from order_queue.shop.records.totals import CountingMachine
 from order_queue.shop.replica import ShopReplica
 from order_queue.shop.snapshot_format import SNAPSHOT
 from order_queue.shop.texts import TextCipher
+from order_queue.shop.wakeups import LIVE
 from order_queue.upgrade_gate import UpgradeGate, activate
 from order_queue.wakeups import Wakeups
 from order_queue.witnesses.cross_check import CrossCheck
@@ -49,6 +51,7 @@ from utils.cluster.digest_service import DigestServicer, ObservedMachine
 from utils.cluster.engines import claim, consensus_node
 from utils.cluster.upgrades import MemberServicer
 from utils.cluster.witnesses import GatedNode
+from utils.identity.live_marker import live_marker
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR
 from utils.observe import metrics
 from utils.observe.logging import get_logger
@@ -58,6 +61,7 @@ from utils.raft.consensus import ConsensusNode
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
+from utils.runtime.retries import keep_running
 from utils.runtime.tasks import Service, background
 from utils.storage.postgres_stand_in import StandIn
 
@@ -165,6 +169,8 @@ class QueueNode(Service):
     def _background_work(self) -> Iterator[Coroutine[None, None, None]]:
         config = self._config
         yield self._follow_leadership()
+        if marker := live_marker():
+            yield keep_running(self._mark_when_live, marker)
         if self._check is not None:
             yield self._check.run()
         yield self._outbox.keep_expiring()
@@ -190,6 +196,13 @@ class QueueNode(Service):
         yield recorder.run()
         if config.personal_data_days:
             yield self._eraser.run(config.personal_data_days)
+
+    async def _mark_when_live(self, marker: Path) -> None:
+        """The queue goes live before the settings do, so the marker precedes the first real order."""
+        while not self.machine.test_below:
+            await self.wakeups.wait(LIVE)
+        # Each start creates it again, so it need not be synced.
+        await asyncio.to_thread(marker.touch)
 
     def _redirect_long_polls(self) -> None:
         """Sends waiting callers to another node, so that the stopping server does not have to wait for them."""

@@ -26,7 +26,7 @@ from bookstore.launcher.postgres_arrival import prepare_or_postpone
 from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.reloading import reload_on_save
 from bookstore.launcher.runner import Runner
-from bookstore.launcher.state import SystemState, mark_as_live
+from bookstore.launcher.state import LIVE_MARKER, SystemState, mark_as_live
 from bookstore.launcher.supervisor import Supervised
 from bookstore.launcher.system import POSTGRES, ProcessSpec, recording_file
 from lab.live_shop import CLOSED
@@ -121,7 +121,10 @@ async def _run(plan: Plan, postgres_spec: ProcessSpec, *, on_free_ports: bool, i
         mark_as_live(plan.data_directory)
     runner = Runner(plan, postgres_spec, hints.command)
     lab = Lab(
-        runner.supervisor.processes, on_free_port=on_free_ports, recording_file=recording_file(plan.data_directory)
+        runner.supervisor.processes,
+        on_free_port=on_free_ports,
+        recording_file=recording_file(plan.data_directory),
+        live_marker=plan.data_directory / LIVE_MARKER,
     )
     supervisor = runner.supervisor
     errors = LoggedErrors(map(supervisor.log_of, supervisor.processes.values()))

@@ -10,11 +10,14 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
+import psutil
+
 from bookstore.launcher.environment import with_own
 from bookstore.launcher.exit_reason import FormatCommand, plain_command, problem_of
 from bookstore.launcher.health import Prober
 from bookstore.launcher.log_files import older_part
 from bookstore.launcher.system import ProcessSpec, environment_now
+from utils.cluster.topology import HOST
 from utils.runtime.delays import process_delay
 from utils.runtime.portability import cut_beginning, die_with_parent, killed_if_orphaned
 from utils.runtime.retries import Backoff, keep_running, repeat
@@ -69,6 +72,22 @@ class Supervised:
     @property
     def port(self) -> int:
         return self.spec.port
+
+    @property
+    def address(self) -> str:
+        return f"{HOST}:{self.port}"
+
+    @property
+    def is_stopped(self) -> bool:
+        try:
+            return self.pid is not None and psutil.Process(self.pid).status() == psutil.STATUS_STOPPED
+        except psutil.NoSuchProcess:
+            return False
+
+    @property
+    def shared_folder(self) -> None:
+        """See lab/process.py."""
+        return
 
     @property
     def protocol(self) -> str:

@@ -15,12 +15,10 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
 from typing import Any, Final
 
+from lab.faults.hook_settings import LINK_FILE, PROTOCOL
 from lab.faults.packet_loss import Direction, Link
 from utils.imports import no_garbage_collection
 
-# The variables that name the link's file, and the protocol of the process's server: "grpc" or "http".
-LINK_FILE: Final = "LAB_NETWORK_FILE"
-PROTOCOL: Final = "LAB_NETWORK_PROTOCOL"
 # Reading a held HTTP request stops after this many parts, so that an upload cannot fill the memory.
 _PARTS_HELD_MAX: Final = 16
 

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from lab.faults import in_protocols
+from lab.faults import hook_settings, in_protocols
 from utils.cluster.topology import PAYMENT, cluster_of
 from utils.observe import recording
 from utils.observe.logging import flush_logs
@@ -103,7 +103,7 @@ def has_sprung(directory: Path) -> bool:
 
 def install() -> None:
     """Installs the fault hooks if INNER_FAULTS is set and this process has crash points."""
-    directory = os.environ.get("INNER_FAULTS")
+    directory = os.environ.get(hook_settings.FOLDER)
     node_id = os.environ.get("NODE_ID", "")
     cluster = cluster_of(node_id)
     if directory is None or not points_of(cluster):

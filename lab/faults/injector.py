@@ -9,13 +9,11 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-import psutil
-
 from lab.faults import in_process, momentary, packet_loss
 from lab.faults.fault import Fault, FaultKind, FaultRun
 from lab.faults.links import Links
 from lab.faults.restarts import KeptHooks, kill, restart, restarted_with_hooks
-from lab.process import Process
+from lab.process import Process, pid_of
 from lab.timeline import Timeline
 from lab.timing import until
 from utils.runtime.tasks import Tasks
@@ -39,12 +37,10 @@ class Faults:
         on_change: Callable[[], None],
         timeline: Timeline | None = None,
         *,
-        limits: str = "",
         links: Links | None = None,
     ) -> None:
-        """A non-empty `limits` says why fault injection is disabled. Network faults need `links`."""
+        """Network faults need `links`."""
         self.processes = processes
-        self.limits = limits
         self._on_change = on_change
         self._tasks = Tasks()
         # The task of each process's latest fault.
@@ -79,6 +75,7 @@ class Faults:
             previous = self._pids.get(name, process.pid)
             self._pids[name] = process.pid
             if previous not in (None, process.pid):
+                self._hooks.forget(name, previous)
                 is_preparing = name in self._runs and self._runs[name].is_preparing
                 self._timeline.note(name, "exited", **({"preparing": True} if is_preparing else {}))
             if process.pid not in (None, previous):
@@ -128,7 +125,7 @@ async def _inject(injection: _Injection, process: Process, others: list[Process]
             async with run.timer:
                 run.show("", for_s=run.fault.duration_s)
                 await injection(process, others, run)
-    except (OSError, psutil.Error) as error:
+    except OSError as error:
         run.why_not = str(error)
     finally:
         if not run.has_begun:
@@ -140,31 +137,29 @@ async def _inject(injection: _Injection, process: Process, others: list[Process]
 async def _kill(process: Process, others: list[Process], run: FaultRun) -> None:
     """Kills the process, and returns when its replacement is healthy."""
     with run.in_effect():
-        run.show(f"process {await kill(process)} was killed")
+        run.show(_killed(await kill(process)))
         await restart(process)
 
 
 async def _keep_down(process: Process, others: list[Process], run: FaultRun) -> None:
     with run.in_effect():
-        run.show(f"process {await kill(process)} was killed")
+        run.show(_killed(await kill(process)))
         await asyncio.Event().wait()
+
+
+def _killed(pid: int | None) -> str:
+    return "it was not running" if pid is None else f"process {pid} was killed"
 
 
 async def _pause(process: Process, others: list[Process], run: FaultRun) -> None:
     try:
         process.send_signal(signal.SIGSTOP)
-        await until(lambda: psutil.Process(_pid(process)).status() == psutil.STATUS_STOPPED)
+        await until(lambda: pid_of(process) and process.is_stopped)
         with run.in_effect():
             run.show(f"the kernel says that process {process.pid} is stopped")
             await asyncio.Event().wait()
     finally:
         process.send_signal(signal.SIGCONT)
-
-
-def _pid(process: Process) -> int:
-    if process.pid is None:
-        raise ProcessLookupError(f"{process.name} is not running")
-    return process.pid
 
 
 async def _lose(
@@ -174,11 +169,12 @@ async def _lose(
         raise OSError("this lab has no network hooks")
     await until(lambda: not links.is_starting(process))
     is_at_point = bool(run.fault.point)
-    with links.losing(process, percent, both_ways=both_ways), run.in_effect(is_noted=is_at_point):
+    pid = pid_of(process)
+    with links.losing(process, percent, percent if both_ways else 0), run.in_effect(is_noted=is_at_point):
         if is_at_point:
             process.send_signal(signal.SIGCONT)
         packets = "packets" if both_ways else "incoming packets"
-        run.show(f"process {process.pid} loses {percent}% of its {packets}", for_s=run.fault.duration_s)
+        run.show(f"process {pid} loses {percent}% of its {packets}", for_s=run.fault.duration_s)
         await asyncio.Event().wait()
 
 
@@ -233,7 +229,4 @@ async def _reach_point(process: Process, folder: Path, end: signal.Signals, run:
 
 def _has_halted(process: Process) -> bool:
     """A process that has reached its crash point may not have signalled itself yet, and an early SIGCONT is lost."""
-    try:
-        return process.pid is None or psutil.Process(process.pid).status() == psutil.STATUS_STOPPED
-    except psutil.NoSuchProcess:
-        return True
+    return process.pid is None or process.is_stopped

@@ -9,7 +9,6 @@ from lab.faults.fault import DURATION_S_MAX, FaultRun
 from lab.faults.restarts import KeptHooks, is_leader, transfer_leadership
 from lab.process import Process
 from lab.timing import until
-from utils.cluster.topology import HOST
 from utils.rpc.channel import Channel
 
 
@@ -40,7 +39,7 @@ async def drop(hooks: KeptHooks, process: Process, others: list[Process], run: F
 
 async def _is_raft_follower(process: Process, run: FaultRun) -> bool:
     run.why_not = "the process did not respond"
-    async with contextlib.aclosing(Channel(f"{HOST}:{process.port}")) as channel:
+    async with contextlib.aclosing(Channel(process.address)) as channel:
         if not await runs_raft(channel):
             run.why_not = "its cluster does not run Raft"
             return False

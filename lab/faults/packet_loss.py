@@ -27,6 +27,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+from lab.faults.hook_settings import set_loss
+
 # The file has a percentage for each direction, and then the id of the process that obeys them.
 _INCOMING: Final = 0
 _OUTGOING: Final = 1
@@ -51,11 +53,11 @@ def losing(file: Path, pid: int, *, incoming_percent: int, outgoing_percent: int
     if not obeys(file, pid):
         raise OSError(f"process {pid} runs without the lab's network hooks")
     with file.open("r+b", buffering=0) as link:
-        os.pwrite(link.fileno(), bytes((incoming_percent, outgoing_percent)), 0)
+        set_loss(link.fileno(), incoming_percent, outgoing_percent)
         try:
             yield
         finally:
-            os.pwrite(link.fileno(), bytes(_PID_OFFSET), 0)
+            set_loss(link.fileno(), 0, 0)
 
 
 class Direction:

@@ -8,12 +8,12 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Final
 
-from lab.faults import in_process
+from lab.faults import hook_settings
 from lab.faults.fault import FaultRun
 from lab.process import Process
 from lab.timing import until
 from utils.cluster.node_status import status_or_none
-from utils.cluster.topology import HOST, cluster_of
+from utils.cluster.topology import cluster_of
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
@@ -48,11 +48,11 @@ async def restarted_with_hooks(
     """
     run.show("", for_s=PREPARING_S_MAX)
     must_lead = must_lead or await is_leader(process)
-    with tempfile.TemporaryDirectory(prefix="bookstore-fault-") as folder:
+    with tempfile.TemporaryDirectory(prefix="bookstore-fault-", dir=process.shared_folder) as folder:
         try:
             run.is_preparing = True
             run.why_not = "the process had not yet restarted with its hooks"
-            with process.wrapped(in_process.__name__, {"INNER_FAULTS": folder}):
+            with process.wrapped(hook_settings.PROCESS_MODULE, {hook_settings.FOLDER: folder}):
                 await kill(process)
                 await restart(process)
             run.is_preparing = False
@@ -65,7 +65,7 @@ async def restarted_with_hooks(
 
 
 async def is_leader(process: Process) -> bool:
-    async with contextlib.aclosing(Channel(f"{HOST}:{process.port}")) as channel:
+    async with contextlib.aclosing(Channel(process.address)) as channel:
         status = await status_or_none(channel, timeout_s=1)
     return status is not None and status.role == "leader"
 
@@ -76,7 +76,7 @@ async def transfer_leadership(process: Process, others: list[Process]) -> None:
     Does nothing with etcd or Bully, which do not support such a transfer.
     """
     cluster = cluster_of(process.name)
-    peers = [f"{HOST}:{other.port}" for other in others if cluster_of(other.name) == cluster]
+    peers = [other.address for other in others if cluster_of(other.name) == cluster]
     if not peers:
         return
     async with contextlib.aclosing(ClusterChannel(peers)) as channel:
@@ -105,6 +105,10 @@ class KeptHooks:
             folder = await self._stack.enter_async_context(restarted_with_hooks(process, others, run, must_lead=False))
             self._folders[process.name, process.pid] = folder
         return self._folders[process.name, process.pid]
+
+    def forget(self, name: str, pid: int | None) -> None:
+        """Call this when a process has exited. In a restarted container, the next one has the same id."""
+        self._folders.pop((name, pid), None)
 
     async def discard(self) -> None:
         self._folders.clear()

@@ -15,6 +15,8 @@ REFUNDS: Final = "refunds"
 # These wake a waiting PollBills or PollMail call.
 BILLS: Final = "bills"
 MAIL: Final = "mail"
+# Wakes the task that creates the live marker.
+LIVE: Final = "live"
 
 
 class WakingMachine:
@@ -37,6 +39,8 @@ class WakingMachine:
                 self._wake_for(record)
                 self._wakeups.wake(REFUNDS)
                 self._wakeups.wake(UNRECORDED)
+            case None if self._machine.test_below:
+                self._wakeups.wake(LIVE)
         return result
 
     def _wake_for(self, record: OrderRecord) -> None:

@@ -3,6 +3,7 @@
 import dataclasses
 import fcntl
 import os
+import re
 import subprocess
 import sys
 from collections import Counter
@@ -12,7 +13,7 @@ from typing import Any
 import pytest
 import yaml
 
-from deploy.compose_file import ROOT, with_defaults
+from deploy.compose_file import ROOT, read_compose, with_defaults
 from utils.config import from_environment
 from utils.generative_ai.config import GenerativeAiConfig
 
@@ -26,6 +27,7 @@ def read(file: str) -> dict[str, Any]:
 SERVICES = read("docker/etcd.yaml") | read("docker/https.yaml") | read("docker-compose.yaml")
 OURS = {name: service for name, service in SERVICES.items() if with_defaults(service["image"]).startswith("bookstore-")}
 NODES = [name for name, service in read("docker-compose.yaml").items() if "NODE_ID" in service.get("environment", {})]
+SUPERVISED = [name for name in NODES if SERVICES[name]["environment"].get("SUPERVISOR_DIR")]
 
 
 def images_built_for(name: str) -> set[str]:
@@ -42,9 +44,30 @@ def started_before(name: str) -> set[str]:
     return dependencies.union(*map(started_before, dependencies))
 
 
-def test_the_lab_starts_last_so_that_its_port_cannot_keep_the_shop_from_starting() -> None:
-    started = {name for name, service in read("docker-compose.yaml").items() if "profiles" not in service}
-    assert started - started_before("lab") == {"lab"}
+def test_the_lab_waits_for_a_ready_shop_so_that_its_port_cannot_keep_the_shop_from_starting() -> None:
+    assert "backups" in started_before("lab")
+    assert SERVICES["backups"]["depends_on"]["orchestrator"] == {"condition": "service_healthy"}
+    # Starting the lab also starts these, so it must not revive a node that the user has killed.
+    assert started_before("lab") & {*NODES} == {"orchestrator"}
+
+
+def test_each_supervisors_volume_is_shared_with_only_the_lab() -> None:
+    assert set(NODES) - set(SUPERVISED) == {"back_office"}
+    for name in SUPERVISED:
+        mounts = {
+            (service, volume.split(":")[1])
+            for service, settings in SERVICES.items()
+            for volume in settings.get("volumes", ())
+            if volume.startswith(f"{name}_supervisor:")
+        }
+        assert mounts == {(name, "/run/supervisor"), ("lab", f"/run/supervisors/{name}")}
+        assert any(volume.startswith("live_marker:/run/live") for volume in SERVICES[name]["volumes"])
+
+
+def test_no_service_obeys_a_lab_on_the_internet_or_in_swarm() -> None:
+    override = read("docker/https.yaml")
+    assert {override[name]["environment"]["LIVE_MARKER_PATH"] for name in SUPERVISED} == {""}
+    assert not re.search("supervisor|live_marker", str(read_compose()["services"]), re.IGNORECASE)
 
 
 def test_each_image_is_built_by_one_service() -> None:

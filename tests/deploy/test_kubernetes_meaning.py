@@ -124,7 +124,7 @@ def test_the_command_finds_the_shop_and_its_keys_without_options(
     directory: Path, workload: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (pod,) = (pod for pod in pods(directory) if pod.workload == workload)
-    own = {"TLS_DIR", "MUTUAL_TLS", "RECORDING_FILE", "HEALTH_PORT", "BACKUP_DIR_ON_HOST"}
+    own = {"TLS_DIR", "MUTUAL_TLS", "HEALTH_PORT", "BACKUP_DIR_ON_HOST"}
     expected = {name: value for name, value in compose_environment(pod).items() if "OTEL" not in name}
     assert {name for name in expected if pod.environment.get(name) != expected[name]} <= own
     monkeypatch.setenv("XDG_DATA_HOME", pod.environment["XDG_DATA_HOME"])

@@ -21,7 +21,7 @@ PAYMENT: Final = "payment"
 PARTICIPANTS: Final = (PAYMENT,)
 # The identity of people who run `python -m bookstore`.
 OPERATOR: Final = "operator"
-# The identity of the lab page when it runs in a container.
+# The identity of the lab's container. It may call nothing in a shop that has been live (live_marker.py).
 LAB: Final = "lab"
 # The back office may do what the owner does in a browser. It cannot change a cluster or take a backup.
 BACK_OFFICE: Final = "back_office"
@@ -154,7 +154,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "DescribeCluster": _OWNER,
         "AddNode": (OPERATOR,),
         "RemoveNode": (OPERATOR,),
-        "TransferLeadership": (OPERATOR,),
+        "TransferLeadership": (OPERATOR, LAB),
         "TakeSnapshot": (OPERATOR,),
         "AcceptDataLoss": (OPERATOR,),
         "WatchNode": (OPERATOR, LAB),
@@ -179,7 +179,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "bookstore.v1.IntrospectionService": {"GetCounters": _OWNER},
     "grpc.reflection.v1alpha.ServerReflection": {"ServerReflectionInfo": (OPERATOR,)},
     "grpc.health.v1.Health": {
-        "Check": (SAME, ORCHESTRATOR, OPERATOR, BACK_OFFICE),
+        "Check": (SAME, ORCHESTRATOR, OPERATOR, LAB, BACK_OFFICE),
         "Watch": (OPERATOR,),
         "List": (OPERATOR,),
     },

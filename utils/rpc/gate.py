@@ -9,7 +9,8 @@ from datetime import UTC, datetime
 from typing import Final, NoReturn
 
 from utils.identity.certificate import Certificate, read_certificate
-from utils.identity.permissions import may_call, may_relay
+from utils.identity.live_marker import obeys_lab
+from utils.identity.permissions import LAB, may_call, may_relay
 from utils.identity.spiffe import Identity
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
@@ -74,6 +75,8 @@ def authorise(own: Identity | None, caller: Identity | None, method: str, relay:
         return
     if caller is None:
         refuse(PermissionDenied(f"the caller of {method} has no valid identity"), method, relay)
+    if caller.service == LAB and not obeys_lab():
+        refuse(PermissionDenied(f"{own.uri} obeys no lab: the shop has none, or has been live"), method, caller)
     if relay is None and not may_call(caller, own, method):
         refuse(PermissionDenied(f"{caller.uri} may not call {method} of {own.uri}"), method, caller)
     if relay is not None and not may_relay(relay, caller, own, method):

@@ -53,7 +53,6 @@ const view = {
   heading: make("h2", {}, saved ? "A saved recording" : "Experiments"),
   list: make("ol", { id: "experiment-list", class: "live-only" }, ...Object.entries(EXPERIMENTS).map(([name, [title]]) =>
     make("li", {}, button(`experiment-${name}`, title, () => choose(name), "link")))),
-  limits: make("p", { class: "limits" }),
   close: button("experiment-close", "‹ All experiments", () => choose(""), "link live-only"),
   title: make("h3", { tabindex: "-1" }),
   question: make("p", { class: "question" }),
@@ -71,8 +70,8 @@ const view = {
 view.steps = make("div", {}, make("div", { class: "controls" }, view.back, view.count, view.next), view.step, view.unrecorded);
 view.ending = make("div", { id: "experiment-theory" }, make("h4", {}, "In general"), view.theory);
 view.chosen = make("div", { class: "chosen" }, view.close, view.title, view.question,
-  make("div", { class: "controls breaks live-only" }, view.start, view.state), view.failure, view.steps, view.order, view.ending);
-byId("experiments").append(view.heading, view.limits, view.list, view.chosen);
+  make("div", { class: "controls live-only" }, view.start, view.state), view.failure, view.steps, view.order, view.ending);
+byId("experiments").append(view.heading, view.list, view.chosen);
 if (saved && !saved.experiment) view.heading.after(make("p", { class: "hint" }, "Step through it with ← and →, or select one of the events or orders."));
 render();
 recording.onFrame(() => {

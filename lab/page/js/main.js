@@ -1,14 +1,13 @@
 // Dispatches each part of the lab's state to its view, from the event stream or a saved file, and draws the frames.
 
 import { drawClusters, showClusters } from "./clusters.js";
-import { setCommands } from "./commands.js";
 import { drawOrders, showCompleted, showCustomers } from "./customers.js";
 import { drawEvents } from "./event_list.js";
 import { showExperiment } from "./experiments.js";
 import { drawMessages } from "./messages.js";
 import { byId, post, setText } from "./page.js";
 import { drawPlayback } from "./playback.js";
-import { drawServices, showFaults, showLimits, showProcesses } from "./processes.js";
+import { drawServices, showFaults, showProcesses } from "./processes.js";
 import { drawProgress } from "./progress.js";
 import { setProjector } from "./projector.js";
 import { showPromise, showQueue } from "./promises.js";
@@ -18,8 +17,6 @@ import { showSavedDiagram } from "./saved_diagram.js";
 import { save } from "./saving.js";
 
 const VIEWS = {
-  limits: showLimits,
-  commands: setCommands,
   processes: showProcesses,
   faults: showFaults,
   customers: showCustomers,

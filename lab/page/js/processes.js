@@ -1,6 +1,5 @@
 // Shows each process as a button with its condition. The button opens a dialog for injecting faults.
 
-import { showCommandsOf } from "./commands.js";
 import { clusterOf, emptyFrame, engineOf } from "./frames.js";
 import { byId, clockTime, count, make, post, setData, setText } from "./page.js";
 import { isOpen, phaseOf, standingsOf } from "./participants.js";
@@ -36,8 +35,6 @@ const WORDS = {
 const processes = {};
 let faults = {};
 let chosen = null;
-// Why fault injection is disabled, or "" if it is enabled.
-let limits = "";
 
 /** `disc` are the contents of the circle, and `labels` go below the name. */
 export const processButton = (name, disc, ...labels) =>
@@ -51,13 +48,6 @@ export function faultText(node, frame) {
   const words = node.condition === "slow" ? WORDS[node.fault] : node.condition.replace("one-way", "one-way partition");
   if (!frame.at_ms) return words;
   return `${words} for ${Math.floor((frame.at_ms - node.since_ms) / 1000)} s`;
-}
-
-export function showLimits(value) {
-  limits = value;
-  document.documentElement.toggleAttribute("data-limited", Boolean(limits));
-  for (const part of document.querySelectorAll(".breaks")) part.hidden = Boolean(limits);
-  for (const part of document.querySelectorAll(".limits")) setText(part, limits);
 }
 
 export function showProcesses(value) {
@@ -106,13 +96,12 @@ function choose(name) {
   for (const kind of ["cut", "deafen", "slow"]) byId(`faults-${kind}`).parentElement.hidden = name === "postgres";
   byId("faults-of-elections").hidden = engine !== "raft";
   byId("faults-of-messages").hidden = byId("message").parentElement.hidden = !messages.length;
-  showCommandsOf(name);
   showChosen();
   byId("process").showModal();
 }
 
 function showChosen() {
-  if (!processes[chosen] || limits) return;
+  if (!processes[chosen]) return;
   const { pid, restarts, problem } = processes[chosen];
   const fault = faults[chosen];
   const life = pid === null ? "It is not running." : `Process ${pid}, restarted ${count(restarts, "time")}.`;

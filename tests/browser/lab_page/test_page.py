@@ -3,7 +3,6 @@
 import pytest
 from playwright.sync_api import Page, expect
 
-from lab import containers, in_containers
 from lab.faults.fault import Fault, FaultKind, check
 from lab.faults.in_protocols import messages_of
 from tests.browser.lab_page.conftest import SCREENS, go_to, show_last
@@ -78,45 +77,6 @@ def test_postgresql_is_offered_no_network_fault(page: Page, lab: FakeLab) -> Non
     expect(page.get_by_role("dialog").get_by_role("button")).to_have_text(
         ["Kill it", "Keep it down", "Pause it", "Close"]
     )
-
-
-@pytest.mark.parametrize("page", ["phone"], indirect=True)
-def test_in_containers_a_fault_gives_its_command_and_the_one_that_undoes_it(page: Page, lab: FakeLab) -> None:
-    lab.put({"limits": "No experiments.", "commands": containers.commands(["db-node1", "db-node2"])})
-    expect(page.locator("#experiments .limits")).to_have_text("No experiments.")
-    dialog = page.get_by_role("dialog")
-    page.locator("#db-node2").click()
-    expect(dialog.get_by_role("button")).to_have_text(["Keep it down", "Pause it", "Close"])
-    dialog.get_by_role("button", name="Pause it").click()
-    expect(dialog.get_by_role("code")).to_have_text(
-        ["docker compose pause db-node2", "docker compose unpause db-node2"]
-    )
-    dialog.get_by_role("button", name="Keep it down").click()
-    assert violations(page, "#process") == []
-    page.context.grant_permissions(["clipboard-read", "clipboard-write"])
-    commands = ["docker compose kill db-node2", "docker compose up -d --no-deps --no-recreate db-node2"]
-    for place, command in enumerate(commands):
-        dialog.get_by_role("button", name="Copy").nth(place).click()
-        expect(dialog).to_have_count(0)
-        assert page.evaluate("navigator.clipboard.readText()") == command
-        page.locator("#db-node2").click()
-    page.keyboard.press("Escape")
-    page.locator("#db-node1").click()
-    expect(dialog.get_by_role("code")).to_have_count(0)
-    assert lab.requests == []
-
-
-@pytest.mark.parametrize("is_projected", [False, True])
-def test_in_containers_the_events_get_the_room_of_the_experiments(page: Page, lab: FakeLab, is_projected: bool) -> None:
-    lab.put({"limits": in_containers.LIMITS})
-    if is_projected:
-        page.get_by_role("button", name="Projector").click()
-    expect(page.locator("#experiments .limits")).to_be_visible()
-    save_screenshot(page, f"lab-in-containers-{is_projected}")
-    expect(page.locator("#experiment-list")).to_be_hidden()
-    heights = page.locator(".side > *").evaluate_all("(panels) => panels.map((panel) => panel.offsetHeight)")
-    experiments, events, details = heights
-    assert events > experiments + details
 
 
 def test_everything_works_by_keyboard_and_only_changes_are_drawn(page: Page, lab: FakeLab) -> None:
@@ -394,9 +354,9 @@ def test_the_recording_is_bounded_but_keeps_what_is_shown_and_held(page: Page) -
     assert kept == {"shown": [5_000, 5_000, 20_000, 58_000, 60_000, 140_000], "isBounded": True}
 
 
-def test_other_sizes_and_engines_are_drawn_without_faults(page: Page, lab: FakeLab) -> None:
+def test_other_sizes_and_engines_are_drawn(page: Page, lab: FakeLab) -> None:
     five = [f"db-node{number}" for number in range(1, 6)]
-    lab.put({"clusters": CLUSTERS | {"order_queue": [NEW], "db_node": five}, "limits": "No faults in containers."})
+    lab.put({"clusters": CLUSTERS | {"order_queue": [NEW], "db_node": five}})
     lab.record([NodeState("follower", 9, node=name) for name in CLUSTERS["order_executor"]])
     lab.record([scenes.state(5_000, name, "follower") for name in five[3:]])
     lab.record([scenes.happened(5_000, "db-node4", "silent")])
@@ -404,7 +364,6 @@ def test_other_sizes_and_engines_are_drawn_without_faults(page: Page, lab: FakeL
     expect(page.locator("#db-node4 .note")).to_contain_text("silent for")
     expect(page.locator("#order_executor_1 .role")).to_have_text("follower, term 9")
     expect(page.locator("#order_executor-logs")).to_be_hidden()
-    expect(page.get_by_role("button", name="End all faults")).to_be_hidden()
     overlaps = page.locator(".ring .node").evaluate_all("""(nodes) => {
         const boxes = nodes.map((node) => node.getBoundingClientRect());
         const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;

@@ -23,14 +23,18 @@ def _may_write(container: dict[str, Any], path: str) -> bool:
     service = container["Config"]["Labels"]["com.docker.compose.service"]
     if path == "/run/recording":
         return cluster_of(service) in RECORDING
-    return path == "/data" or (service == AUTHORITY and path.startswith("/granted/"))
+    if path == "/run/live":
+        return cluster_of(service) == "order_queue"
+    if path.startswith("/run/supervisors/"):
+        return service == "lab"
+    return path in {"/data", "/run/supervisor"} or (service == AUTHORITY and path.startswith("/granted/"))
 
 
 # Each rule is a function that checks the `docker inspect` output of one container.
 RULES: dict[str, Callable[[dict[str, Any]], bool]] = {
     "the root file system is read-only": lambda it: it["HostConfig"]["ReadonlyRootfs"] is True,
     "temporary files are few and in memory": lambda it: it["HostConfig"]["Tmpfs"] == {"/tmp": "size=32m"},
-    "only its own data and the lab's recording are written": lambda it: all(
+    "only its own data and the lab's volumes are written": lambda it: all(
         _may_write(it, path) for path in _writable(it)
     ),
     "no capability is left": lambda it: it["HostConfig"]["CapDrop"] == ["ALL"] and not it["HostConfig"]["CapAdd"],

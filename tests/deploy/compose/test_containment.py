@@ -38,7 +38,7 @@ def test_the_backups_break_only_the_rules_that_the_hosts_folder_needs(compose: C
     container = compose.inspect()[BACKUPS]
     assert container["Config"].get("Healthcheck") is None
     assert [rule for rule, holds in RULES.items() if "health check" not in rule and not holds(container)] == [
-        "only its own data and the lab's recording are written",
+        "only its own data and the lab's volumes are written",
         "no capability is left",
         "it is not root",
     ]

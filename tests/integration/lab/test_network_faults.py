@@ -19,7 +19,7 @@ from bookstore.launcher.supervisor import Supervisor
 from bookstore.launcher.system import ProcessSpec, free_ports
 from lab.faults.fault import Fault, FaultKind
 from lab.faults.injector import Faults
-from lab.faults.links import Links
+from lab.faults.links import LocalLinks
 from lab.faults.packet_loss import Link
 from tests.integration.bookstore.fake_prober import WAIT_S, FakeProber
 from tests.support.waiting import eventually_async
@@ -66,7 +66,7 @@ class Victim:
         spec = ProcessSpec(NAME, (sys.executable, "-m", module), environment, self.port, protocol)
         self.supervisor = Supervisor([spec], directory, FakeProber(), lambda: None)
         self.process = self.supervisor.processes[NAME]
-        self.links = Links(directory / "links")
+        self.links = LocalLinks(directory / "links")
         self.faults = Faults(self.supervisor.processes, lambda: None, links=self.links)
 
     @contextlib.asynccontextmanager

@@ -31,7 +31,6 @@ class FakeLab:
         self.requests: list[Fault | str] = []
         self.board = Board()
         self.actions = ("majority",)
-        self.limits = ""
         self.processes = {"order_queue_1": ProcessState("order_queue_1", 15071, 4711, healthy=True, restarts=0)}
         self._runtime = BlockingRuntime()
         self._listening = socket.create_server(("127.0.0.1", 0))

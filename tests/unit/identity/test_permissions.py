@@ -9,8 +9,10 @@ from grpc_health.v1 import health_pb2
 from grpc_reflection.v1alpha import reflection_pb2
 
 import utils.pb
-from utils.identity.permissions import OPERATOR, SAME, SERVICES, TABLE, may_call
+from utils.identity.permissions import LAB, OPERATOR, SAME, SERVICES, TABLE, may_call
 from utils.identity.spiffe import Identity
+from utils.rpc.errors import PermissionDenied
+from utils.rpc.gate import authorise
 
 # The proto packages that we serve. Other packages, such as etcd's, are served by external programs.
 OURS = ("bookstore.", "grpc.health.", "grpc.reflection.")
@@ -53,3 +55,18 @@ def test_same_stands_for_the_called_service() -> None:
     assert may_call(queue, other, deliver)
     assert not may_call(database, other, deliver)
     assert not may_call(Identity(OPERATOR, "operator"), other, deliver)
+
+
+def test_the_lab_may_call_only_a_shop_that_has_a_lab_and_has_never_been_live(tmp_path, monkeypatch) -> None:
+    def transfer_leadership() -> None:
+        queue = Identity("order_queue", "order_queue_1")
+        authorise(queue, Identity(LAB, LAB), "/bookstore.v1.raft.RaftAdminService/TransferLeadership")
+
+    with pytest.raises(PermissionDenied, match="obeys no lab"):
+        transfer_leadership()
+    marker = tmp_path / "has_been_live"
+    monkeypatch.setenv("LIVE_MARKER_PATH", str(marker))
+    transfer_leadership()
+    marker.touch()
+    with pytest.raises(PermissionDenied, match="obeys no lab"):
+        transfer_leadership()

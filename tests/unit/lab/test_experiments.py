@@ -113,9 +113,9 @@ async def test_an_election_is_told_with_its_probe_and_every_term(rival: str, tol
 @pytest.mark.parametrize(
     ("name", "engine", "failure"),
     [
-        ("before-decision", "bully", 'needs Raft, but the order_executor nodes use Bully. Run "make up",'),
+        ("before-decision", "bully", 'needs Raft, but the order_executor nodes use Bully. Run "make up" or'),
         ("late-leader", "etcd", "needs Raft, but the order_executor nodes use etcd."),
-        ("bully", "raft", 'needs Bully, but the order_executor nodes use Raft. Run "make up-bully",'),
+        ("bully", "raft", 'needs Bully, but the order_executor nodes use Raft. Run "make up-bully" or'),
     ],
 )
 async def test_an_experiment_that_needs_another_engine_says_so_without_a_run(

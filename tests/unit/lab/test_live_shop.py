@@ -1,4 +1,4 @@
-"""A live shop has no lab."""
+"""A shop that is or has been live has no lab."""
 
 import asyncio
 from collections.abc import Mapping
@@ -54,14 +54,14 @@ async def test_the_lab_never_serves_a_shop_that_may_be_live(database: Database, 
     async def serve() -> None:
         raise AssertionError("the lab has started")
 
-    running = asyncio.create_task(live_shop.serve_unless_live([], serve))
+    running = asyncio.create_task(live_shop.serve_unless_live([], None, serve))
     await database.respond(None)
     database.entries = entries
     assert await running
 
 
 async def test_the_lab_survives_a_database_outage_and_closes_when_the_shop_goes_live(database: Database) -> None:
-    processes: Any = {"db-node1": SimpleNamespace(port=1)}
+    processes: Any = {"db-node1": SimpleNamespace(address="")}
     lab, links = Lab(processes, on_free_port=True), list[str]()
     link, listening = lab.link, lab._listening
     running = asyncio.create_task(lab.run_unless_live(links.append))
@@ -73,21 +73,21 @@ async def test_the_lab_survives_a_database_outage_and_closes_when_the_shop_goes_
     assert (links, lab.is_shop_live, listening.fileno()) == ([link, ""], True, -1)
 
 
-async def test_in_containers_the_banners_line_follows_the_shops_mode(
+async def test_in_containers_the_banner_says_that_the_lab_is_off_once_the_shop_has_been_live(
     database: Database, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     line, stopping = tmp_path / "link", asyncio.Event()
-    config = in_containers.Config(0, "127.0.0.1", "shop:1", "payment:1", {}, {}, {}, "", str(line))
+    marker = tmp_path / "has_been_live"
+    monkeypatch.setenv("LIVE_MARKER_PATH", str(marker))
+    config = in_containers.Config(0, "127.0.0.1", *["service:1"] * 5, {}, {}, {}, "", "", str(line))
     monkeypatch.setattr(in_containers, "from_environment", lambda _: config)
     monkeypatch.setattr(in_containers, "configure_logging", mock.Mock())
     monkeypatch.setattr(in_containers.session, "run", lambda *_, **__: asyncio.Event().wait())
     monkeypatch.setattr(database, "aclose", mock.AsyncMock())
     running = asyncio.create_task(in_containers.main(stopping))
-    await database.respond(LIVE)
-    assert line.read_text() == live_shop.CLOSED
     await database.respond({})
     await eventually_async(lambda: line.read_text().startswith("http://"), "the lab has a link")
-    await database.respond(LIVE)
+    marker.touch()
     await eventually_async(lambda: line.read_text() == live_shop.CLOSED, "the lab is off")
     stopping.set()
     await running

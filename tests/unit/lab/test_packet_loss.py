@@ -13,7 +13,7 @@ import pytest
 
 from lab.faults import packet_loss
 from lab.faults.in_network import _lossy_app
-from lab.faults.links import Links
+from lab.faults.links import LocalLinks
 from lab.faults.packet_loss import Link
 
 
@@ -83,11 +83,11 @@ async def test_a_held_request_arrives_only_if_its_client_still_waits(tmp_path: P
 
 
 def test_a_fault_survives_a_restart_of_its_process_but_not_of_the_launcher(tmp_path: Path) -> None:
-    links = Links(tmp_path)
+    links = LocalLinks(tmp_path)
     process = SimpleNamespace(name="db-node1", protocol="grpc", pid=os.getpid(), wrapped=lambda *_: nullcontext())
     file = tmp_path / "db-node1.link"
     Link(file)
-    with links.losing(process, 100, both_ways=True):
+    with links.losing(process, 100, 100):
         assert Link(file).outgoing().loss_percent == 100
         with links.hooked([process]):
             assert Link(file).outgoing().loss_percent == 0

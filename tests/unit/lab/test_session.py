@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import socket
+from types import SimpleNamespace
 
 import httpx
 import pytest
@@ -10,6 +11,7 @@ import pytest
 from lab import session
 from lab.board import Board
 from lab.faults.injector import Faults
+from utils.cluster.topology import ORCHESTRATOR, PAYMENT
 
 
 async def test_the_lab_polls_only_while_a_page_is_open(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -85,8 +87,8 @@ async def test_the_server_stops_although_a_second_cancellation_interrupts_the_cl
     monkeypatch.setattr(session.Experiments, "close", close_slowly)
     with socket.create_server(("127.0.0.1", 0)) as listening:
         address = f"127.0.0.1:{listening.getsockname()[1]}"
-        addresses = session.Addresses({name: {name: address} for name in session.CLUSTERS}, address, address)
-        running = asyncio.create_task(session.run(Board(), addresses, Faults({}, lambda: None), listening, "token"))
+        processes = dict.fromkeys(("db-node1", ORCHESTRATOR, PAYMENT), SimpleNamespace(address=address))
+        running = asyncio.create_task(session.run(Board(), Faults(processes, lambda: None), listening, "token"))
         async with httpx.AsyncClient(base_url=f"http://{address}", trust_env=False, timeout=30) as page:
             assert (await page.get("/token/")).status_code == 200
             running.cancel()
