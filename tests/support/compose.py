@@ -3,6 +3,7 @@
 import functools
 import json
 import os
+import shlex
 import shutil
 import subprocess
 import tempfile
@@ -97,6 +98,17 @@ class Compose:
         )
         # Compose 2.26 starts each log line with a terminal code, even in a pipe.
         return outcome.stdout.replace("\x1b[2K", "")
+
+    def run_script(self, script: str, *, in_place_of: str) -> str:
+        """Returns the output of a script from the manual, in which `in_place_of` is the Compose command."""
+        command = shlex.join([*self._command, "--project-name", self.project])
+        return subprocess.check_output(
+            ["bash", "-ec", script.replace(in_place_of, command)],
+            cwd=ROOT,
+            env={**self._settings, **os.environ, **SETTINGS},
+            text=True,
+            timeout=READY_TIMEOUT_S,
+        )
 
     def build(self) -> None:
         subprocess.run(["bash", "docker/base-image.sh"], cwd=ROOT, check=True, timeout=BUILD_TIMEOUT_S)
