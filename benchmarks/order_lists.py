@@ -41,9 +41,9 @@ from bookstore.shop.sales import accounts, ledger_export
 from bookstore.shop.sales.orders import OrderFilter, find_orders, list_orders
 from order_queue.shop.records.record_store import RecordStore
 from shop_rules.accounts.ledger import entries_of
-from shop_rules.record.bill import REVIEW, Bill, Closing, Notice
+from shop_rules.record.bill import REVIEW, Bill, BillNotice, Closing
 from shop_rules.record.mail import Mail, MailKind
-from shop_rules.record.order_record import OrderRecord, Sent
+from shop_rules.record.order_record import OrderRecord, SentMark
 from shop_rules.settings.schema import ShopSettings
 from tests.support.environment import isolate
 from utils.cluster.topology import HOST
@@ -126,7 +126,7 @@ def sample(number: int) -> OrderRecord:
     record = OrderRecord(order_id, OrderState.APPROVED, number, bytes(32), order=order, ended_index=number, bill=paid)
     record = replace(record, history=history, delivery=address)
     if number <= RARE:
-        held = replace(paid, notices=(Notice(REVIEW, "Review this order."),))
+        held = replace(paid, notices=(BillNotice(REVIEW, "Review this order."),))
         return (
             record,
             replace(record, bill=Bill(1_250, due_at_ms=START_MS)),
@@ -137,7 +137,7 @@ def sample(number: int) -> OrderRecord:
         return replace(record, bill=Bill(1_250, closing=Closing.EXPIRED, restocked=True))
     if number % 20 == 2:
         return replace(record, state=OrderState.REJECTED, bill=None, delivery=b"")
-    return replace(record, sent=Sent("ada", f"list-{number // ORDERS_PER_DAY}", order.accepted_at_ms))
+    return replace(record, sent=SentMark("ada", f"list-{number // ORDERS_PER_DAY}", order.accepted_at_ms))
 
 
 def filters(orders: int) -> dict[str, OrderFilter]:

@@ -13,7 +13,7 @@ from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.clients.probes import ReadinessProber
 from orchestrator.clients.provider import ProviderClient
 from orchestrator.clients.suggestions import SuggestionsClient
-from orchestrator.clients.verification import Service
+from orchestrator.clients.verification import VerificationService
 from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.config import OrchestratorConfig
 from orchestrator.deadline import ShutdownDeadline
@@ -49,9 +49,9 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     stack = ExitStack()
     runtime = stack.enter_context(closing(BlockingRuntime()))
     verifiers = {
-        Service.TRANSACTION_VERIFICATION: config.transaction_verification,
-        Service.FRAUD_DETECTION: config.fraud_detection,
-        Service.SUGGESTIONS: config.suggestions,
+        VerificationService.TRANSACTION_VERIFICATION: config.transaction_verification,
+        VerificationService.FRAUD_DETECTION: config.fraud_detection,
+        VerificationService.SUGGESTIONS: config.suggestions,
     }
     groups = OrderGroups()
     verification_client = stack.enter_context(closing(VerificationClient(runtime, verifiers, groups)))

@@ -14,7 +14,7 @@ from contextvars import copy_context
 from dataclasses import dataclass, field
 from typing import Final
 
-from orchestrator.clients.verification import REQUIRED, Finding, Service, VerificationRun
+from orchestrator.clients.verification import REQUIRED, Finding, VerificationRun, VerificationService
 from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.model.stages import PricedCheckout
@@ -72,7 +72,7 @@ class Verification:
         self._node_id = node_id
         self._timeout_s = timeout_s
         self._live_shop_uses_model = live_shop_uses_model
-        self._pool = ThreadPoolExecutor(ORDERS_MAX * len(Service), thread_name_prefix="verification")
+        self._pool = ThreadPoolExecutor(ORDERS_MAX * len(VerificationService), thread_name_prefix="verification")
         self._reservations = threading.BoundedSemaphore(ORDERS_MAX)
 
     def close(self) -> None:
@@ -96,20 +96,20 @@ class Verification:
             _require_approval(calls)
         return verdict
 
-    def _call_services(self, order: PricedCheckout, run: VerificationRun) -> dict[Service, Future[Finding]]:
+    def _call_services(self, order: PricedCheckout, run: VerificationRun) -> dict[VerificationService, Future[Finding]]:
         """Gives each service's call to a worker, and waits for as long as the order needs their findings."""
         deadline = time.monotonic() + run.timeout_s
         try:
             # Each worker gets a copy of the request's context, which holds its trace.
             calls = {
                 service: self._pool.submit(copy_context().run, self._client.call, service, order, run)
-                for service in Service
+                for service in VerificationService
             }
-            log.info("work handed to threads", order_id=order.order_id, run=run.run, services=list(Service))
+            log.info("work handed to threads", order_id=order.order_id, run=run.run, services=list(VerificationService))
             if cause := _first_failure([calls[service] for service in REQUIRED], run.timeout_s):
                 self._client.stop(run, cause)
                 wait(calls.values(), timeout=COLLECT_S)
-            elif calls[Service.FRAUD_DETECTION].result().outcome.uses_model:
+            elif calls[VerificationService.FRAUD_DETECTION].result().outcome.uses_model:
                 wait(calls.values(), timeout=deadline - time.monotonic())
             else:
                 wait(calls.values(), timeout=run.suggestions_wait_s)
@@ -170,7 +170,9 @@ def _failure(call: Future[Finding]) -> str | None:
     return "stopped" if outcome.stopped else None
 
 
-def _findings(order_id: str, calls: Mapping[Service, Future[Finding]]) -> dict[Service, Finding]:
+def _findings(
+    order_id: str, calls: Mapping[VerificationService, Future[Finding]]
+) -> dict[VerificationService, Finding]:
     """Waits for the workers to return, and leaves out the services that did not respond."""
     findings = {}
     for service, call in calls.items():
@@ -182,7 +184,9 @@ def _findings(order_id: str, calls: Mapping[Service, Future[Finding]]) -> dict[S
     return findings
 
 
-def _verdict(received: HistoryEvent, findings: Mapping[Service, Finding], retract: Callable[[], None]) -> Verdict:
+def _verdict(
+    received: HistoryEvent, findings: Mapping[VerificationService, Finding], retract: Callable[[], None]
+) -> Verdict:
     """Merges the services' clocks, reasons and events."""
     clock = received.clock
     reasons: list[Reason] = []
@@ -195,9 +199,9 @@ def _verdict(received: HistoryEvent, findings: Mapping[Service, Finding], retrac
     # If one event happened before another, its clock has the smaller sum.
     events.sort(key=lambda event: sum(event.clock.entries.values()))
 
-    transaction = findings.get(Service.TRANSACTION_VERIFICATION)
-    fraud = findings.get(Service.FRAUD_DETECTION)
-    suggestions = findings.get(Service.SUGGESTIONS)
+    transaction = findings.get(VerificationService.TRANSACTION_VERIFICATION)
+    fraud = findings.get(VerificationService.FRAUD_DETECTION)
+    suggestions = findings.get(VerificationService.SUGGESTIONS)
     return Verdict(
         reasons=distinct_reasons[:REASONS_MAX],
         risk_score=fraud.risk_score if fraud else 0,
@@ -210,7 +214,7 @@ def _verdict(received: HistoryEvent, findings: Mapping[Service, Finding], retrac
     )
 
 
-def _require_approval(calls: Mapping[Service, Future[Finding]]) -> None:
+def _require_approval(calls: Mapping[VerificationService, Future[Finding]]) -> None:
     """Raises unless every required service has approved the order."""
     if not any(_failure(calls[service]) for service in REQUIRED):
         return

@@ -67,7 +67,7 @@ class Full(msgspec.Struct, frozen=True):
     bound: int
 
 
-class TooManyUnpaid(msgspec.Struct, frozen=True):
+class UnpaidLimitExceeded(msgspec.Struct, frozen=True):
     """The order was refused. `limit` names the field of UnpaidLimits that it would exceed."""
 
     limit: str
@@ -89,4 +89,4 @@ class Completed(msgspec.Struct, frozen=True):
 
 
 QueueCommand = Enqueue | RecordRejection | CompleteOrders
-Registration = Registered | InArchive | Full | TooManyUnpaid
+Registration = Registered | InArchive | Full | UnpaidLimitExceeded

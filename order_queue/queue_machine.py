@@ -29,7 +29,7 @@ from order_queue.queue_commands import (
     Registered,
     Registration,
     ResultAlarm,
-    TooManyUnpaid,
+    UnpaidLimitExceeded,
 )
 from shop_rules.record.order_record import OrderRecord
 from utils.clocks.history import ORDER_QUEUE, append_event, last_clock, unpack_clock
@@ -46,7 +46,7 @@ class CompletedOrders(Protocol):
     def is_evicted(self, order_id: str) -> bool:
         """Whether the order is completed and only its id is still in memory."""
 
-    def refusal(self, command: Enqueue | RecordRejection) -> Full | TooManyUnpaid | None:
+    def refusal(self, command: Enqueue | RecordRejection) -> Full | UnpaidLimitExceeded | None:
         """Returns the shop's reason to refuse a new order, or None."""
 
     def on_pending(self, record: OrderRecord) -> None:

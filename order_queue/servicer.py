@@ -204,7 +204,7 @@ class QueueServicer(StatusServicer):
                 return record
             case commands.InArchive():
                 return await self._replica.read_archived(order_id)
-            case commands.TooManyUnpaid(limit):
+            case commands.UnpaidLimitExceeded(limit):
                 raise _too_many_unpaid(limit)
         raise queue_full(result)
 

@@ -3,7 +3,7 @@
 import msgspec
 from msgspec.structs import replace
 
-from payment.payments import Charge, Payment, Payments, PaymentState
+from payment.payments import CardPayment, CardPaymentState, Charge, Payments
 from payment.simulated_gateway import SimulatedGateway
 from utils.two_phase_commit.io.journal import StoredRecords
 from utils.two_phase_commit.messages import Attempt
@@ -73,9 +73,9 @@ def _restore_payment(order: Commit, confirmation_code: str, payments: Payments) 
         return False
     payment = before = payments.get(order_id)
     if payment is None or not payment.was_captured:
-        payment = Payment(order.attempt, PaymentState.CAPTURED, order.charge, confirmation_code)
+        payment = CardPayment(order.attempt, CardPaymentState.CAPTURED, order.charge, confirmation_code)
     if order.refund_code:
-        payment = replace(payment, state=PaymentState.REFUNDED, refund_code=order.refund_code)
+        payment = replace(payment, state=CardPaymentState.REFUNDED, refund_code=order.refund_code)
     if payment != before:
         payments.put(payment)
     return payment != before

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import msgspec
 
-from payment.payments import Charge, Payment
+from payment.payments import CardPayment, Charge
 from utils.storage.format_levels import NEWEST_LEVEL, Stored, version_at
 from utils.two_phase_commit.io.journal import RECORDS, Function, Journal
 from utils.two_phase_commit.participant import Phase, Record
@@ -59,7 +59,7 @@ class _Entry(msgspec.Struct):
     """The row that versions 1 to 3 of the journal format stored for each order."""
 
     record: Record[Charge]
-    payment: Payment | None
+    payment: CardPayment | None
 
 
 _entry = msgspec.msgpack.Decoder(_Entry).decode

@@ -15,7 +15,7 @@ import msgspec
 
 from payment.commits import Commits, restore
 from payment.journal_format import open_journal
-from payment.payments import Charge, Payment, Payments
+from payment.payments import CardPayment, Charge, Payments
 from payment.retention import RETENTION_SINCE, Retention
 from payment.simulated_gateway import SimulatedGateway
 from utils.clocks.history import PAYMENT, PackedClock
@@ -36,7 +36,7 @@ class ChargedOrder(msgspec.Struct, frozen=True):
     clock: PackedClock = b""
 
 
-class Prepare(msgspec.Struct, frozen=True, tag="Prepare"):
+class PreparePayment(msgspec.Struct, frozen=True, tag="Prepare"):
     orders: tuple[ChargedOrder, ...]
     finished_below: int
 
@@ -49,7 +49,7 @@ class RefundPayment(msgspec.Struct, frozen=True, tag="Refund"):
     position: int = 0
 
 
-class Restore(msgspec.Struct, frozen=True, tag="Restore"):
+class RestorePayments(msgspec.Struct, frozen=True, tag="Restore"):
     commits: Commits
 
 
@@ -63,7 +63,7 @@ class LimitPayments(msgspec.Struct, frozen=True, tag="LimitPayments"):
     payments_max: int
 
 
-Change = Prepare | Decide | RefundPayment | Restore | FinishRebuild | LimitPayments
+Change = PreparePayment | Decide | RefundPayment | RestorePayments | FinishRebuild | LimitPayments
 Result = tuple[Vote, ...] | tuple[Acknowledgement, ...] | Compensated | FailedPrecondition | int | None
 
 
@@ -132,14 +132,14 @@ class PaymentMachine:
         payments = Payments(self.journal.database, gateway)
         core = ParticipantCore(payments, self.records, host=PAYMENT)
         match change:
-            case Prepare(orders, finished_below):
+            case PreparePayment(orders, finished_below):
                 self.records.finish_below(finished_below)
                 return tuple(core.prepare(one.attempt, one.position, one.charge, one.clock) for one in orders)
             case Decide(decisions):
                 return tuple(core.decide(decision) for decision in decisions)
             case RefundPayment():
                 return self._refund(change, payments)
-            case Restore(commits):
+            case RestorePayments(commits):
                 restored = restore(commits, self.records, payments, gateway)
                 self._make_room({order.attempt.order_id: order.position for order in commits.orders})
                 return restored
@@ -176,4 +176,4 @@ def _rows(journal: bytes) -> Iterator[object]:
             yield order_id, msgspec.msgpack.decode(record, type=Record[Charge]).without_wording(), prepared
         # Before version 6, a journal lacks the column `below`, which then counts as 0.
         for order_id, payment, captured, *below in database.execute("SELECT * FROM payments"):
-            yield order_id, msgspec.msgpack.decode(payment, type=Payment), captured, below or [0]
+            yield order_id, msgspec.msgpack.decode(payment, type=CardPayment), captured, below or [0]

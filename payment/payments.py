@@ -32,7 +32,7 @@ class Charge(msgspec.Struct, frozen=True):
     instrument: PaymentInstrument
 
 
-class PaymentState(enum.StrEnum):
+class CardPaymentState(enum.StrEnum):
     AUTHORISED = "authorised"
     DECLINED = "declined"
     CAPTURED = "captured"
@@ -41,14 +41,14 @@ class PaymentState(enum.StrEnum):
     REFUNDED = "refunded"
 
 
-class Payment(msgspec.Struct, frozen=True):
+class CardPayment(msgspec.Struct, frozen=True):
     """An order's payment. `attempt` is the attempt that produced the current state.
 
     Its epoch and number are 0 if the payment was rebuilt after the decision log had evicted the order.
     """
 
     attempt: Attempt
-    state: PaymentState
+    state: CardPaymentState
     charge: Charge
     # The confirmation code is empty until the payment is captured.
     confirmation_code: str = ""
@@ -62,7 +62,7 @@ class Payment(msgspec.Struct, frozen=True):
 
     @property
     def was_captured(self) -> bool:
-        return self.state in (PaymentState.CAPTURED, PaymentState.REFUNDED)
+        return self.state in (CardPaymentState.CAPTURED, CardPaymentState.REFUNDED)
 
 
 class Payments:
@@ -81,22 +81,22 @@ class Payments:
         if not work.instrument.method.is_simulated:
             return HoldResult(VoteKind.COMMIT)
         if (reason := self._gateway.why_declined(attempt.order_id, work.instrument)) is not None:
-            self.put(Payment(attempt, PaymentState.DECLINED, work))
+            self.put(CardPayment(attempt, CardPaymentState.DECLINED, work))
             return HoldResult(VoteKind.ABORT, (reason,))
-        self.put(Payment(attempt, PaymentState.AUTHORISED, work))
+        self.put(CardPayment(attempt, CardPaymentState.AUTHORISED, work))
         return HoldResult(VoteKind.COMMIT)
 
     def commit(self, attempt: Attempt, work: Charge) -> str:
         """Captures the payment."""
         code = self._gateway.confirmation_code(attempt)
         if work.instrument.method.is_simulated:
-            self.put(Payment(attempt, PaymentState.CAPTURED, work, code))
+            self.put(CardPayment(attempt, CardPaymentState.CAPTURED, work, code))
         return code
 
     def release(self, attempt: Attempt, work: Charge) -> None:
         """Voids the authorisation."""
         if work.instrument.method.is_simulated:
-            self.put(Payment(attempt, PaymentState.VOIDED, work))
+            self.put(CardPayment(attempt, CardPaymentState.VOIDED, work))
 
     def compensate(self, compensation: Compensation) -> Compensated:
         """Refunds a captured payment in full, with no time limit."""
@@ -114,9 +114,9 @@ class Payments:
         if payment.charge.amount_cents != amount_cents:
             amounts = f"{payment.charge.amount_cents} cents were captured, not {amount_cents}"
             raise FailedPrecondition(f"for order {order_id} {amounts}")
-        if payment.state is not PaymentState.REFUNDED:
+        if payment.state is not CardPaymentState.REFUNDED:
             code = self._gateway.refund_code(payment.attempt)
-            payment = msgspec.structs.replace(payment, state=PaymentState.REFUNDED, refund_code=code)
+            payment = msgspec.structs.replace(payment, state=CardPaymentState.REFUNDED, refund_code=code)
             self.put(payment)
         return payment.refund_code
 
@@ -124,24 +124,24 @@ class Payments:
         """Whether eviction explains that the order has no payment. `position` is in the queue's log."""
         return 0 < position < self.retention.evicted_below and self.get(order_id) is None
 
-    def get(self, order_id: str) -> Payment | None:
+    def get(self, order_id: str) -> CardPayment | None:
         """Returns None for an order that was never prepared, or whose payment was evicted."""
         row = self._database.execute("SELECT payment FROM payments WHERE order_id = ?", (order_id,)).fetchone()
         return None if row is None else _decode(row[0])
 
-    def captures(self, after_order_id: str, captures_max: int) -> list[Payment]:
+    def captures(self, after_order_id: str, captures_max: int) -> list[CardPayment]:
         """Returns a page of captured payments, including refunded ones, sorted by order id."""
         query = "SELECT payment FROM payments WHERE captured AND order_id > ? ORDER BY order_id LIMIT ?"
         return [_decode(data) for (data,) in self._database.execute(query, (after_order_id, captures_max))]
 
-    def put(self, payment: Payment) -> None:
+    def put(self, payment: CardPayment) -> None:
         row = (payment.attempt.order_id, _encode(payment), payment.was_captured)
         self._database.execute(_PUT, row)
 
 
-def _decode(data: bytes) -> Payment:
-    return msgspec.msgpack.decode(data, type=Payment)
+def _decode(data: bytes) -> CardPayment:
+    return msgspec.msgpack.decode(data, type=CardPayment)
 
 
-def _encode(payment: Payment) -> bytes:
+def _encode(payment: CardPayment) -> bytes:
     return msgspec.msgpack.encode(payment)

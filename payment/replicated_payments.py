@@ -50,7 +50,7 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
     async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
         work = self.payments.work
         orders = tuple(ChargedOrder(one.attempt, one.position, work(one), one.clock) for one in transactions)
-        votes: Sequence[Vote] = await self._propose(payment_machine.Prepare(orders, finished_below))
+        votes: Sequence[Vote] = await self._propose(payment_machine.PreparePayment(orders, finished_below))
         return votes
 
     async def compensate(self, compensation: Compensation) -> Compensated:
@@ -98,7 +98,7 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
         # Only a journal with a limit notes the positions, by which it keeps the latest of the restored payments.
         if self._levels is not None and not self._machine.retention.payments_max:
             await self._levels.poll()
-        restored: int = await self._propose(payment_machine.Restore(commits))
+        restored: int = await self._propose(payment_machine.RestorePayments(commits))
         return restored
 
     def _prepared(self) -> Sequence[Attempt]:

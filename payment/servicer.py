@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable
 
-from payment.payments import Charge, Payments, PaymentState
+from payment.payments import CardPaymentState, Charge, Payments
 from payment.replicated_payments import ReplicatedPayments
 from utils.pb import payment_pb2 as pb, payment_pb2_grpc, witness_pb2_grpc
 from utils.pb.witness_pb2 import GetMarksRequest, Marks
@@ -15,7 +15,7 @@ from utils.two_phase_commit.known_orders import known_order
 
 CAPTURES_MAX = 1_000
 
-_STATES = {state: pb.GetPaymentResponse.State.Value(f"STATE_{state.name}") for state in PaymentState}
+_STATES = {state: pb.GetPaymentResponse.State.Value(f"STATE_{state.name}") for state in CardPaymentState}
 
 
 class PaymentServicer(payment_pb2_grpc.PaymentServiceServicer, witness_pb2_grpc.PaymentWitnessServiceServicer):

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from tests.support.handout import Handout
-from utils.observe.recording import Fields, Happened, NodeState, Received, Sent
+from utils.observe.recording import Fields, Happened, MessageReceived, MessageSent, NodeState
 
 
 class Node(NamedTuple):
@@ -70,9 +70,9 @@ class Drawing(Audience):
         self.handout.add(Happened(what, fields, node=name))
 
     def send(self, sender: str, recipient: str, message: str, fields: Fields, *, is_lost: bool = False) -> None:
-        sent = self.handout.add(Sent(message, fields, recipient, node=sender))
+        sent = self.handout.add(MessageSent(message, fields, recipient, node=sender))
         if is_lost:
             self.handout.retire(sent, is_lost=True)
 
     def receive(self, sender: str, recipient: str, message: str, fields: Fields) -> None:
-        self.handout.add(Received(message, fields, sender, node=recipient))
+        self.handout.add(MessageReceived(message, fields, sender, node=recipient))

@@ -38,7 +38,7 @@ _hashing = threading.Lock()
 
 
 @dataclass
-class Person(UserMixin):  # type: ignore[misc]
+class SignedInUser(UserMixin):  # type: ignore[misc]
     """`id` is the token of the session, so a cookie is worthless once the store has ended that session."""
 
     id: str
@@ -48,7 +48,9 @@ class Person(UserMixin):  # type: ignore[misc]
 def install(app: Flask) -> None:
     manager = LoginManager(app, add_context_processor=False)
     manager.session_protection = None
-    manager.user_loader(lambda token: Person(token, name) if (name := office().store.session_name(token)) else None)
+    manager.user_loader(
+        lambda token: SignedInUser(token, name) if (name := office().store.session_name(token)) else None
+    )
     app.extensions["login_attempts"] = MovingWindowRateLimiter(MemoryStorage())
     app.register_blueprint(blueprint, url_prefix=PREFIX)
 
@@ -145,7 +147,7 @@ def _start_session(password_hash: str) -> None:
     # This also discards the CSRF token, which someone else may have known before the login.
     session.clear()
     session.permanent = True
-    login_user(Person(office().store.start_session(name, password_hash), name))
+    login_user(SignedInUser(office().store.start_session(name, password_hash), name))
 
 
 def _next_page() -> str:

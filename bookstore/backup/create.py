@@ -16,7 +16,7 @@ from bookstore.backup.concurrency import concurrently
 from bookstore.backup.connections import Connections
 from bookstore.backup.cut import find_leader, take_cut
 from bookstore.backup.downloads import download_all, release
-from bookstore.backup.ownership import ORDER_ID_KEY, Owner
+from bookstore.backup.ownership import ORDER_ID_KEY, Ownership
 from bookstore.backup.report import FileInTheWayError
 from bookstore.backup.series import dated
 from bookstore.backup.turn import keep_turn, take_turn
@@ -129,13 +129,13 @@ def _check_replaceable(path: Path, shop_id: str) -> Path | None:
     if not path.exists() or not path.stat().st_size:
         return None
     match ownership.owner_of(path, shop_id):
-        case Owner.THIS_SHOP:
+        case Ownership.THIS_SHOP:
             return None
-        case Owner.OTHER_SHOP:
+        case Ownership.OTHER_SHOP:
             raise FileInTheWayError(f"{path} is a backup of another shop: {_REMEDY}")
-        case Owner.NOT_A_BACKUP:
+        case Ownership.NOT_A_BACKUP:
             raise FileInTheWayError(f"{path} exists, and is not a backup: {_REMEDY}")
-        case Owner.UNKNOWN:
+        case Ownership.UNKNOWN:
             # A refusal would stop the nightly backup of a shop that has just been upgraded.
             moment = datetime.fromtimestamp(path.stat().st_mtime, UTC)
             while dated(path, moment).exists():

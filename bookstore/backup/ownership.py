@@ -29,7 +29,7 @@ _HEADER_END: Final = b"\n---"
 _HEADER_BYTES_MAX: Final = 64 * 1024
 
 
-class Owner(enum.Enum):
+class Ownership(enum.Enum):
     THIS_SHOP = enum.auto()
     OTHER_SHOP = enum.auto()
     # The file is encrypted and has no label, like those of release 1.5 and earlier.
@@ -47,7 +47,7 @@ def label(shop: str) -> Any:
     return _recipient(_ssh_key(shop))
 
 
-def owner_of(path: Path, shop: str) -> Owner:
+def owner_of(path: Path, shop: str) -> Ownership:
     """Reads only the start of the file. `shop` is this shop's id. Raises OSError."""
     if archive.is_encrypted(path):
         return _owner_by_label(path, shop)
@@ -55,17 +55,17 @@ def owner_of(path: Path, shop: str) -> Owner:
         for name, pieces in parts:
             if name == ORDER_ID_KEY:
                 key = next(pieces).decode(errors="replace")
-                return Owner.THIS_SHOP if fingerprint(key) == shop else Owner.OTHER_SHOP
-    return Owner.NOT_A_BACKUP
+                return Ownership.THIS_SHOP if fingerprint(key) == shop else Ownership.OTHER_SHOP
+    return Ownership.NOT_A_BACKUP
 
 
-def _owner_by_label(path: Path, shop: str) -> Owner:
+def _owner_by_label(path: Path, shop: str) -> Ownership:
     with path.open("rb") as file:
         header = file.read(_HEADER_BYTES_MAX).partition(_HEADER_END)[0]
     if _SSH_STANZA not in header:
-        return Owner.UNKNOWN
+        return Ownership.UNKNOWN
     tag = base64.b64encode(hashlib.sha256(_ssh_key(shop)).digest()[:4]).rstrip(b"=")
-    return Owner.THIS_SHOP if _SSH_STANZA + tag in header else Owner.OTHER_SHOP
+    return Ownership.THIS_SHOP if _SSH_STANZA + tag in header else Ownership.OTHER_SHOP
 
 
 def _ssh_key(shop: str) -> bytes:

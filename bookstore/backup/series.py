@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Final
 
 from bookstore.backup import archive, ownership
-from bookstore.backup.ownership import Owner
+from bookstore.backup.ownership import Ownership
 from bookstore.launcher import backups
 from bookstore.shop.checks.dates import SKEW
 
@@ -41,16 +41,16 @@ class Series:
 
     def own(self) -> list[Path]:
         """Returns this shop's files, oldest first, without those of `future`."""
-        return self._owned_by(_before(self._files(), _latest_stamp()), Owner.THIS_SHOP)
+        return self._owned_by(_before(self._files(), _latest_stamp()), Ownership.THIS_SHOP)
 
     def future(self) -> list[Path]:
         """Returns the files of unknown age: the clock was ahead when they were written, or is behind now."""
         later = [file for file in self._files() if _stamp_of(file) >= _latest_stamp()]
-        return self._owned_by(later, Owner.THIS_SHOP, Owner.UNKNOWN)
+        return self._owned_by(later, Ownership.THIS_SHOP, Ownership.UNKNOWN)
 
     def is_newest_encrypted(self) -> bool:
         """Returns whether the last file that may be this shop's is encrypted."""
-        past = self._owned_by(_before(self._files(), _latest_stamp()), Owner.THIS_SHOP, Owner.UNKNOWN)
+        past = self._owned_by(_before(self._files(), _latest_stamp()), Ownership.THIS_SHOP, Ownership.UNKNOWN)
         # Either of these two may be the last one.
         return any(archive.is_encrypted(file) for file in past[-1:] + self.future()[-1:])
 
@@ -62,7 +62,7 @@ class Series:
         others = [file for file in self.own() if file != newest]
         surplus = others[: max(0, len(others) + 1 - keep)]
         before_upgrades = self._long_expired(self._files_like(BEFORE_UPGRADE.stem, BEFORE_UPGRADE.suffix), keep)
-        old = sorted({*self._owned_by(before_upgrades, Owner.THIS_SHOP), *surplus}, key=_stamp_of)[:at_most]
+        old = sorted({*self._owned_by(before_upgrades, Ownership.THIS_SHOP), *surplus}, key=_stamp_of)[:at_most]
         for file in old:
             file.unlink()
         return old
@@ -71,12 +71,12 @@ class Series:
         """Returns the expired files that may be this shop's, and that `remove_old` leaves to the owner."""
         before_upgrades = self._long_expired(self._files_like(BEFORE_UPGRADE.stem, BEFORE_UPGRADE.suffix), keep)
         expired = before_upgrades + self._expired(self._files(), keep)
-        left = self._owned_by(expired, Owner.UNKNOWN, Owner.NOT_A_BACKUP)
+        left = self._owned_by(expired, Ownership.UNKNOWN, Ownership.NOT_A_BACKUP)
         if self._is_named_after_shop():
             # A copy of the data directory has the same id, and may still need these.
             of_any_directory = self._files_like(backups.STEM_PATTERN, self.path.suffix)
             of_others = [file for file in of_any_directory if not file.name.startswith(self.path.stem)]
-            left += self._owned_by(self._long_expired(of_others, keep), Owner.THIS_SHOP)
+            left += self._owned_by(self._long_expired(of_others, keep), Ownership.THIS_SHOP)
         return left
 
     def _expired(self, files: list[Path], keep: int) -> list[Path]:
@@ -92,18 +92,18 @@ class Series:
     def _files_like(self, stem_pattern: str, suffix: str) -> list[Path]:
         return sorted(self.path.parent.glob(f"{stem_pattern}-{_STAMP_PATTERN}{glob.escape(suffix)}"))
 
-    def _owned_by(self, files: list[Path], *owners: Owner) -> list[Path]:
+    def _owned_by(self, files: list[Path], *owners: Ownership) -> list[Path]:
         shop = ownership.shop_id(self.data_directory)
         return [file for file in files if self._owner_of(file, shop) in owners]
 
-    def _owner_of(self, file: Path, shop: str) -> Owner:
+    def _owner_of(self, file: Path, shop: str) -> Ownership:
         try:
             owner = ownership.owner_of(file, shop)
         except OSError:
             # One unreadable file must not stop the backups. `left_over` reports it.
-            return Owner.NOT_A_BACKUP
-        if owner is Owner.UNKNOWN and file.name.startswith(self.path.stem) and self._is_named_after_shop():
-            return Owner.THIS_SHOP
+            return Ownership.NOT_A_BACKUP
+        if owner is Ownership.UNKNOWN and file.name.startswith(self.path.stem) and self._is_named_after_shop():
+            return Ownership.THIS_SHOP
         return owner
 
     def _is_named_after_shop(self) -> bool:

@@ -29,7 +29,7 @@ from bookstore.book_lists.layouts import (
     FIELDS,
     IDENTIFIERS,
     TITLE_PARTS,
-    Layout,
+    ExportLayout,
     field_of,
     find_layout,
     is_listed,
@@ -107,7 +107,7 @@ def _resolve(choices: Choices, headings: Sequence[str], body: Sequence[Row], ask
 
 
 def _detect_columns(
-    layout: Layout,
+    layout: ExportLayout,
     headings: Sequence[str],
     body: Sequence[Row],
     decided: _Decided,
@@ -174,7 +174,7 @@ def _ask_about_foreign_prices(header: Header, ask: Ask) -> None:
 
 
 def _candidates(
-    headings: Sequence[str], body: Sequence[Row], layout: Layout, taken: Collection[Column]
+    headings: Sequence[str], body: Sequence[Row], layout: ExportLayout, taken: Collection[Column]
 ) -> dict[str, list[tuple[Meaning, Column]]]:
     """Groups the unassigned columns by the role that each column could have."""
     candidates: dict[str, list[tuple[Meaning, Column]]] = {}
@@ -203,7 +203,7 @@ def _chosen_columns(
     return columns
 
 
-def _place(layout: Layout, headings: Sequence[str], decided: _Decided, body: Sequence[Row], ask: Ask) -> str:
+def _place(layout: ExportLayout, headings: Sequence[str], decided: _Decided, body: Sequence[Row], ask: Ask) -> str:
     """Returns which of the layout's stock locations to import, or "" if there is none."""
     if not layout.places:
         return ""

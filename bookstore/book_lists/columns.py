@@ -10,7 +10,7 @@ from bookstore.book_lists import texts
 from bookstore.book_lists.cells import Row
 from bookstore.book_lists.headings import Fit, Meaning, has_phrase, is_certain, meaning_of, words_of
 from bookstore.book_lists.identifiers import ISBN_PREFIXES, is_isbn, read_barcode
-from bookstore.book_lists.layouts import DATA, Layout, has_name, is_listed, listed, name_key, status_of
+from bookstore.book_lists.layouts import DATA, ExportLayout, has_name, is_listed, listed, name_key, status_of
 from bookstore.book_lists.remarks import is_withdrawing
 from bookstore.book_lists.titles import is_volume
 from bookstore.errors import InvalidInputError
@@ -46,7 +46,7 @@ class Header(msgspec.Struct, frozen=True):
     row: int
     headings: Sequence[str]
     columns: Mapping[str, Sequence[Column]]
-    layout: Layout = Layout()
+    layout: ExportLayout = ExportLayout()
     # These columns may say that a book is not for sale, but the user's choice of the status leaves them out.
     overruled: Sequence[Column] = ()
     ignored: Collection[Column] = ()
@@ -90,7 +90,7 @@ def selector(headings: Sequence[str], index: int) -> str:
     return heading if is_unique else f"#{index + 1}"
 
 
-def layout_columns(layout: Layout, headings: Sequence[str], place: str = "") -> dict[str, list[Column]]:
+def layout_columns(layout: ExportLayout, headings: Sequence[str], place: str = "") -> dict[str, list[Column]]:
     columns: dict[str, list[Column]] = {}
     for role, names in layout.columns.items():
         for name in listed(layout.translated(names)):

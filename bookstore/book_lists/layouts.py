@@ -32,7 +32,7 @@ _FIELD_OF_ROLE: Final = {
 }  # fmt: skip
 
 
-class Layout(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class ExportLayout(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The export format of one shop system. A header that the layout does not mention keeps its usual role."""
 
     name: str = ""
@@ -107,7 +107,7 @@ class _Data(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     unclear_names: Mapping[str, str]
     qualifiers: Mapping[str, Qualifiers]
     statuses: Mapping[str, str]
-    layouts: tuple[Layout, ...]
+    layouts: tuple[ExportLayout, ...]
 
 
 DATA: Final = msgspec.toml.decode(resources.files(__package__).joinpath("layouts.toml").read_bytes(), type=_Data)
@@ -137,14 +137,14 @@ def _keys(names: str) -> frozenset[str]:
     return frozenset(map(name_key, listed(names)))
 
 
-def find_layout(headings: Collection[str]) -> Layout:
+def find_layout(headings: Collection[str]) -> ExportLayout:
     """Returns the layout that matches these headings, or an unnamed layout if none matches."""
     keys = set(map(name_key, headings))
     for layout in DATA.layouts:
         for signature in layout.signatures:
             if all(keys & _keys(layout.translated(name)) for name in listed(signature)):
                 return layout
-    return Layout()
+    return ExportLayout()
 
 
 def has_name(heading: str, name: str) -> bool:

@@ -12,7 +12,7 @@ from bookstore.book_lists.problems import Notes, RowProblem
 from utils.domain.order import QUANTITY_MAX
 
 
-class Part(msgspec.Struct, frozen=True, gc=False):
+class RepeatedRow(msgspec.Struct, frozen=True, gc=False):
     """One of the rows that differ only in their quantity and their place."""
 
     book: BookRow
@@ -20,7 +20,9 @@ class Part(msgspec.Struct, frozen=True, gc=False):
     is_valid: bool
 
 
-def added_up(parts: Sequence[Part], is_delivery: bool, notes: Notes, problems: list[RowProblem]) -> list[BookRow]:
+def added_up(
+    parts: Sequence[RepeatedRow], is_delivery: bool, notes: Notes, problems: list[RowProblem]
+) -> list[BookRow]:
     """Merges the rows of one item, such as two scans of an ISBN, or its stock on two shelves. Adds to `problems`."""
     books = [part.book for part in parts if part.is_valid]
     if len(parts) == 1 or not books:
@@ -52,7 +54,7 @@ def added_up(parts: Sequence[Part], is_delivery: bool, notes: Notes, problems: l
     return [total]
 
 
-def _may_count_twice(parts: Sequence[Part], books: Sequence[BookRow]) -> bool:
+def _may_count_twice(parts: Sequence[RepeatedRow], books: Sequence[BookRow]) -> bool:
     """Whether two totals are for the same place, so that they may be about the same copies."""
     has_row_per_copy = all(book.copies == 1 and "copies" in book.defaulted for book in books)
     places = {part.place for part in parts}

@@ -27,7 +27,7 @@ from bookstore.book_lists.problems import FieldsError, Notes, RowProblem
 from bookstore.book_lists.questions import Question, encoding_question, merged, still_open
 from bookstore.book_lists.records import RecordMaker, RowRecord
 from bookstore.book_lists.remarks import may_withdraw
-from bookstore.book_lists.repeated_rows import Part, added_up
+from bookstore.book_lists.repeated_rows import RepeatedRow, added_up
 from bookstore.book_lists.statuses import ask_about_attributes
 from bookstore.book_lists.surroundings import check_surroundings, context_of
 from bookstore.book_lists.variants import Variants
@@ -178,7 +178,7 @@ def _rows(
     offers = OfferReader(header, mark, ignores_copies=choices.columns.get("copies") == "")
     variants = Variants(header, RecordMaker(header, notes), choices.columns.keys())
 
-    parts_by_item: dict[tuple[str, BookRow], list[Part]] = {}
+    parts_by_item: dict[tuple[str, BookRow], list[RepeatedRow]] = {}
     problems: list[RowProblem] = []
     for record in variants.records(body):
         book = _book(record, header, offers)
@@ -188,7 +188,7 @@ def _rows(
         if not is_identified and not record.problems:
             record.problems.append(RowProblem(book.row, "", "has no title, ISBN or SKU: add one, or delete the row"))
         problems += record.problems
-        part = Part(book, place=record.text("place") or book.location, is_valid=not record.problems)
+        part = RepeatedRow(book, place=record.text("place") or book.location, is_valid=not record.problems)
         item = (record.text("key"), _without_stock(book))
         parts_by_item.setdefault(item, []).append(part)
 

@@ -8,7 +8,7 @@ from typing import Final
 from bookstore.launcher import log_files
 from bookstore.launcher.exit_reason import is_fatal
 from utils.observe import bugs, log_text
-from utils.observe.tracebacks import Failure, summarize
+from utils.observe.tracebacks import TracebackSummary, summarize
 
 QUIET_S: Final = 60.0
 _EXCEPTION_CHARACTERS_MAX: Final = 300
@@ -40,7 +40,7 @@ class LoggedErrors:
                     yield f"{process}: {shortened}"
 
 
-def _failures(output: str) -> Iterator[Failure]:
+def _failures(output: str) -> Iterator[TracebackSummary]:
     # A healthy shop's lines are never parsed.
     if not _has_frame(output):
         return

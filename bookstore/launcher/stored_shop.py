@@ -35,7 +35,7 @@ from utils.etcd.config import EtcdAccess
 from utils.etcd.layout import Layout
 from utils.etcd.replica import EtcdReplica
 from utils.identity.permissions import DB_NODE, ORDER_QUEUE
-from utils.raft.core.messages import EntryKind
+from utils.raft.core.messages import LogEntryKind
 from utils.raft.io.snapshots import SnapshotSchedule
 from utils.raft.io.storage import FileStorage, StoredState
 from utils.raft.state_machine import StateMachine
@@ -123,7 +123,7 @@ def _replay_raft(data_directory: Path, cluster: str, machine: StateMachine) -> N
     if snapshot_index := newest.snapshot.last_included_index:
         machine.restore(newest.snapshot.data)
     for entry in newest.entries:
-        if entry.index > snapshot_index and entry.kind is EntryKind.COMMAND:
+        if entry.index > snapshot_index and entry.kind is LogEntryKind.COMMAND:
             machine.apply(entry.index, entry.data)
 
 

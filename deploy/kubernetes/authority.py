@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from deploy.kubernetes.renewal import Renewer
-from deploy.kubernetes.secret_store import ApiError, ConflictError, SecretStore
+from deploy.kubernetes.secret_store import ApiError, SecretChangedError, SecretStore
 from utils.config import ConfigError, from_environment, variable
 from utils.observe.logging import configure_logging, get_logger
 
@@ -74,7 +74,7 @@ def _keep(renewer: Renewer, health: _Health, interval_s: float, stopping: thread
         except (ApiError, ConfigError, OSError, ValueError) as error:
             failures += 1
             wait_s = min(interval_s, 2.0 ** min(failures - 1, 10))
-            if isinstance(error, ConflictError) and failures == 1:
+            if isinstance(error, SecretChangedError) and failures == 1:
                 log.info("another instance changed a Secret first", why=str(error))
             else:
                 health.is_ready = False

@@ -16,7 +16,7 @@ class ApiError(Exception):
     """The API server is unavailable, or refused a request. The message has no secret."""
 
 
-class ConflictError(ApiError):
+class SecretChangedError(ApiError):
     """Someone else changed the Secret after it was read."""
 
 
@@ -47,7 +47,7 @@ class SecretStore:
         return Secret(name, {key: base64.b64decode(text) for key, text in stored.get("data", {}).items()}, stored)
 
     def replace(self, secret: Secret, data: dict[str, bytes]) -> None:
-        """Replaces all keys atomically. Raises ConflictError if the Secret has changed since it was read."""
+        """Replaces all keys atomically. Raises SecretChangedError if the Secret has changed since it was read."""
         encoded = {key: base64.b64encode(value).decode() for key, value in data.items()}
         _body(self._request("PUT", secret.name, secret.stored | {"data": encoded}), secret.name)
 
@@ -75,7 +75,7 @@ class SecretStore:
 def _body(response: httpx2.Response, name: str) -> dict[str, Any]:
     if not response.is_success:
         # The response's message is left out, because it may quote the request.
-        error = ConflictError if response.status_code == HTTPStatus.CONFLICT else ApiError
+        error = SecretChangedError if response.status_code == HTTPStatus.CONFLICT else ApiError
         raise error(f"{response.request.method} of the Secret {name}: {response.status_code} {response.reason_phrase}")
     stored: dict[str, Any] = response.json()
     return stored

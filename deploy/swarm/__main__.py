@@ -18,7 +18,7 @@ from typing import Any
 
 from deploy.compose_file import etcd_members, processes
 from deploy.secret_files import SHOP_KEYS, SecretFiles
-from deploy.swarm.choices import Choices
+from deploy.swarm.choices import StackChoices
 from deploy.swarm.stack import Spec, stack, waves
 from utils.identity.distribution import CertificateOwner
 
@@ -42,7 +42,7 @@ def main() -> None:
     arguments = parser.parse_args()
     directory = arguments.directory.resolve()
     choices_file = directory / f"stack-{arguments.name}.json"
-    choices = Choices.read(choices_file).with_options(vars(arguments))
+    choices = StackChoices.read(choices_file).with_options(vars(arguments))
     files = SecretFiles(directory)
     identities = [f"{process.module}/{process.node_id}" for process in processes()]
     if choices.etcd:

@@ -14,7 +14,7 @@ import msgspec
 from utils.storage.durable_files import write_durably
 
 
-class Choices(msgspec.Struct, frozen=True):
+class StackChoices(msgspec.Struct, frozen=True):
     registry: str = ""
     tag: str = "latest"
     etcd: bool = False

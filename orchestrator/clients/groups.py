@@ -20,7 +20,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Final, Literal
 
-from orchestrator.clients.verification import Service
+from orchestrator.clients.verification import VerificationService
 
 # Each group costs as much CPU time as several orders. With only one, the services would take turns.
 GROUPS: Final = 2
@@ -122,7 +122,7 @@ class OrderGroups:
         if len(self._orders) <= GROUPS:
             order.may_verify.set()
         # An order joins with its last call, because a call that missed the group would delay all its members.
-        if order.verification_calls == len(Service) and not order.may_verify.is_set():
+        if order.verification_calls == len(VerificationService) and not order.may_verify.is_set():
             if self._newest is None or not self._newest.is_forming:
                 self._newest = _Group()
             order.group = self._newest

@@ -25,7 +25,7 @@ from utils.verification.wire import outcome_from_proto
 SUGGESTIONS_MAX: Final = 5
 
 
-class Service(enum.StrEnum):
+class VerificationService(enum.StrEnum):
     """The verification services. The values are their names in vector clocks and logs."""
 
     TRANSACTION_VERIFICATION = "transaction_verification"
@@ -34,7 +34,7 @@ class Service(enum.StrEnum):
 
 
 # An order cannot be accepted without these services.
-REQUIRED: Final = (Service.TRANSACTION_VERIFICATION, Service.FRAUD_DETECTION)
+REQUIRED: Final = (VerificationService.TRANSACTION_VERIFICATION, VerificationService.FRAUD_DETECTION)
 
 
 class VerificationRun(msgspec.Struct, frozen=True):
@@ -46,7 +46,7 @@ class VerificationRun(msgspec.Struct, frozen=True):
     clock: VectorClock
     timeout_s: float
     # The client fills this in when the run's first call starts. A service that has no address maps to None.
-    replicas: dict[Service, Channel | None] = msgspec.field(default_factory=dict)
+    replicas: dict[VerificationService, Channel | None] = msgspec.field(default_factory=dict)
     # Done once the order needs no further response.
     ended: Future[None] = msgspec.field(default_factory=Future)
     # See `SuggestBooksRequest.wait_ms`.
@@ -115,9 +115,9 @@ async def suggest_books(channel: Channel, start: RunStart, order: PricedCheckout
 
 
 RPC_OF: Final = {
-    Service.TRANSACTION_VERIFICATION: verify_transaction,
-    Service.FRAUD_DETECTION: detect_fraud,
-    Service.SUGGESTIONS: suggest_books,
+    VerificationService.TRANSACTION_VERIFICATION: verify_transaction,
+    VerificationService.FRAUD_DETECTION: detect_fraud,
+    VerificationService.SUGGESTIONS: suggest_books,
 }
 
 

@@ -8,7 +8,7 @@ from collections.abc import Collection, Sequence
 from typing import Final, NamedTuple
 
 from orchestrator.clients.runtime_tasks import RuntimeTasks
-from orchestrator.clients.verification import Service, VerificationRun
+from orchestrator.clients.verification import VerificationRun, VerificationService
 from utils.clocks.vector_clock import VectorClock
 from utils.observe import tracing
 from utils.observe.logging import get_logger
@@ -43,7 +43,7 @@ class RunCleanup:
         self._runtime = runtime
         self._tasks = RuntimeTasks(runtime)
         # The Forget requests that have not been sent yet, by service. Any thread appends, and only the loop pops.
-        self._unsent: dict[Service, deque[_Unsent]] = {service: deque() for service in Service}
+        self._unsent: dict[VerificationService, deque[_Unsent]] = {service: deque() for service in VerificationService}
         self._is_flush_scheduled = False
 
     def stop(self, run: VerificationRun, cause: str) -> None:
@@ -53,9 +53,11 @@ class RunCleanup:
         if fraud_detection is not None:
             self._tasks.start(_retract(fraud_detection, order_id))
 
-    def forget(self, run: VerificationRun, final_clock: VectorClock, responded: Collection[Service]) -> None:
+    def forget(
+        self, run: VerificationRun, final_clock: VectorClock, responded: Collection[VerificationService]
+    ) -> None:
         clock = convert.clock_to_proto(final_clock.entries)
-        for service in Service:
+        for service in VerificationService:
             if (channel := run.replicas.get(service)) is not None:
                 # The final clock may lack the events of a service that has not responded.
                 request = ForgetRequest(run_id=run.run_id, final_clock=clock if service in responded else None)
@@ -68,7 +70,7 @@ class RunCleanup:
         self._runtime.run(self._flush())
         self._tasks.close()
 
-    def take_unsent(self, service: Service, channel: Channel) -> list[ForgetRequest]:
+    def take_unsent(self, service: VerificationService, channel: Channel) -> list[ForgetRequest]:
         """Removes and returns the oldest requests for piggybacking, as long as they are for this replica."""
         unsent = self._unsent[service]
         taken: list[ForgetRequest] = []
@@ -77,7 +79,11 @@ class RunCleanup:
         return taken
 
     def settle(
-        self, service: Service, channel: Channel, taken: Sequence[ForgetRequest], within_final: Sequence[bool]
+        self,
+        service: VerificationService,
+        channel: Channel,
+        taken: Sequence[ForgetRequest],
+        within_final: Sequence[bool],
     ) -> None:
         """Logs the responses to piggybacked requests, and sends the requests without a response again."""
         for request, is_within in zip(taken, within_final, strict=False):
@@ -103,7 +109,7 @@ class RunCleanup:
 
 
 async def _stop_all(run: VerificationRun, cause: str) -> None:
-    async def stop(service: Service, channel: Channel) -> None:
+    async def stop(service: VerificationService, channel: Channel) -> None:
         try:
             await VerificationPeerStub(channel).Stop(StopRequest(run_id=run.run_id, cause=cause), timeout=_TIMEOUT_S)
         except ServiceError as error:
@@ -121,7 +127,7 @@ async def _retract(channel: Channel, order_id: str) -> None:
         log.warning("fraud detection still counts a refused order", order_id=order_id, error=error.message)
 
 
-async def _forget(service: Service, channel: Channel, request: ForgetRequest) -> None:
+async def _forget(service: VerificationService, channel: Channel, request: ForgetRequest) -> None:
     try:
         response = await VerificationPeerStub(channel).Forget(request, timeout=_TIMEOUT_S)
     except ServiceError as error:
@@ -130,11 +136,11 @@ async def _forget(service: Service, channel: Channel, request: ForgetRequest) ->
         _log_comparison(service, request, within_final=response.within_final)
 
 
-def _log_failure(service: Service, run_id: RunId, error: ServiceError) -> None:
+def _log_failure(service: VerificationService, run_id: RunId, error: ServiceError) -> None:
     log.warning("a Stop or Forget call failed", order_id=run_id.order_id, peer=service, error=error.message)
 
 
-def _log_comparison(service: Service, request: ForgetRequest, *, within_final: bool) -> None:
+def _log_comparison(service: VerificationService, request: ForgetRequest, *, within_final: bool) -> None:
     """Logs how a service's clock compares with the final clock, if the request had one."""
     if not request.HasField("final_clock"):
         return

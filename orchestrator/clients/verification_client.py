@@ -7,7 +7,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from orchestrator.clients.groups import OrderGroups
-from orchestrator.clients.verification import RPC_OF, Finding, Service, VerificationRun
+from orchestrator.clients.verification import RPC_OF, Finding, VerificationRun, VerificationService
 from orchestrator.clients.verification_cleanup import RunCleanup
 from orchestrator.clients.verification_replicas import VerificationReplicas
 from orchestrator.model.stages import PricedCheckout
@@ -21,14 +21,14 @@ from utils.verification.wire import DEADLINE_SHARE
 
 class VerificationClient:
     def __init__(
-        self, runtime: BlockingRuntime, addresses: Mapping[Service, str], groups: OrderGroups | None = None
+        self, runtime: BlockingRuntime, addresses: Mapping[VerificationService, str], groups: OrderGroups | None = None
     ) -> None:
         self._runtime = runtime
         self._groups = groups or OrderGroups()
         self._replicas = VerificationReplicas(runtime, addresses)
         self._cleanup = RunCleanup(runtime)
 
-    def call(self, service: Service, order: PricedCheckout, run: VerificationRun) -> Finding:
+    def call(self, service: VerificationService, order: PricedCheckout, run: VerificationRun) -> Finding:
         """Blocks until the service responds, or the run times out or is cancelled. Raises ServiceError.
 
         The three calls of a run must be concurrent, because the services wait for each other's events.
@@ -46,9 +46,9 @@ class VerificationClient:
 
     def retraction(self, run: VerificationRun) -> Callable[[], None]:
         """Returns a function that tells fraud detection of a later refusal. It does not keep the run's data alive."""
-        return partial(self._cleanup.retract, run.order_id, run.replicas.get(Service.FRAUD_DETECTION))
+        return partial(self._cleanup.retract, run.order_id, run.replicas.get(VerificationService.FRAUD_DETECTION))
 
-    def forget(self, run: VerificationRun, final_clock: VectorClock, services: Collection[Service]) -> None:
+    def forget(self, run: VerificationRun, final_clock: VectorClock, services: Collection[VerificationService]) -> None:
         """Tells all three services to discard the run. `services` have responded. Returns immediately, like `stop`."""
         self._cleanup.forget(run, final_clock, services)
         self._replicas.leave_failed(run, services)
@@ -56,10 +56,10 @@ class VerificationClient:
     def close(self) -> None:
         self._cleanup.close()
 
-    def _send(self, service: Service, order: PricedCheckout, run: VerificationRun) -> Future[Finding]:
+    def _send(self, service: VerificationService, order: PricedCheckout, run: VerificationRun) -> Future[Finding]:
         return self._runtime.submit(self._call(service, order, run))
 
-    async def _call(self, service: Service, order: PricedCheckout, run: VerificationRun) -> Finding:
+    async def _call(self, service: VerificationService, order: PricedCheckout, run: VerificationRun) -> Finding:
         run = replace(run, timeout_s=run.timeout_s - await self._groups.wait(run.order_id, "verification"))
         channel = await self._replicas.channel(service, run)
         piggybacked = self._cleanup.take_unsent(service, channel)

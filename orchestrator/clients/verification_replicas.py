@@ -12,7 +12,7 @@
 from collections.abc import Collection, Mapping
 from typing import Final
 
-from orchestrator.clients.verification import REQUIRED, Service, VerificationRun
+from orchestrator.clients.verification import REQUIRED, VerificationRun, VerificationService
 from utils.cluster.topology import split_addresses
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
@@ -24,7 +24,7 @@ _FIRST_LOOKUP_S: Final = 0.5
 
 
 class VerificationReplicas:
-    def __init__(self, runtime: BlockingRuntime, addresses: Mapping[Service, str]) -> None:
+    def __init__(self, runtime: BlockingRuntime, addresses: Mapping[VerificationService, str]) -> None:
         """Each value of `addresses` is a comma-separated list of `ReplicaChannel` entries."""
         self._runtime = runtime
         self._addresses = {service: split_addresses(setting) for service, setting in addresses.items()}
@@ -32,10 +32,10 @@ class VerificationReplicas:
         # How many pairs of the required services' replicas have been left since a run last had both results.
         self._pairs_left = 0
 
-    async def channel(self, service: Service, run: VerificationRun) -> Channel:
+    async def channel(self, service: VerificationService, run: VerificationRun) -> Channel:
         """The run's first call chooses all three replicas. Raises Unavailable."""
         if not run.replicas:
-            chosen = {each: await self._choose(each) for each in Service}
+            chosen = {each: await self._choose(each) for each in VerificationService}
             # Another call of this run may have chosen while this one waited for DNS.
             if not run.replicas:
                 run.replicas.update(chosen)
@@ -50,24 +50,24 @@ class VerificationReplicas:
             for service, channel in run.replicas.items()
         }
 
-    def leave_failed(self, run: VerificationRun, responded: Collection[Service]) -> None:
+    def leave_failed(self, run: VerificationRun, responded: Collection[VerificationService]) -> None:
         """Moves later runs to other replicas if a service has not responded. Any thread may call this method."""
         # Leaving never waits, so it needs no owner, and takes effect before the next run chooses its replicas.
         if any(service not in responded for service in REQUIRED):
             self._runtime.submit(self._leave_pair(run))
             return
         self._pairs_left = 0
-        if Service.SUGGESTIONS not in responded:
+        if VerificationService.SUGGESTIONS not in responded:
             self._runtime.submit(self._leave_suggestions(run))
 
-    async def _choose(self, service: Service) -> Channel | None:
+    async def _choose(self, service: VerificationService) -> Channel | None:
         try:
             return await self._services[service].choose(timeout_s=_FIRST_LOOKUP_S)
         except ServiceError:
             return None
 
     async def _leave_suggestions(self, run: VerificationRun) -> None:
-        self._services[Service.SUGGESTIONS].leave(run.replicas.get(Service.SUGGESTIONS))
+        self._services[VerificationService.SUGGESTIONS].leave(run.replicas.get(VerificationService.SUGGESTIONS))
 
     async def _leave_pair(self, run: VerificationRun) -> None:
         """Moves on after a failed run, unless a replica has failed visibly or a concurrent run has already moved on.

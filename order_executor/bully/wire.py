@@ -43,7 +43,7 @@ class BullyServicer(bully_pb2_grpc.BullyServiceServicer):
         message = Message(request.sender, self._node_id, kind, request.leads)
         if kind not in (Kind.PING, Kind.PONG):
             log.debug("an election message arrived", kind=kind.name, sender=message.sender)
-        _record(recording.Received, message, request.epoch, message.sender)
+        _record(recording.MessageReceived, message, request.epoch, message.sender)
         self._receive(message, request.epoch)
         return pb.BullyMessageTaken()
 
@@ -75,13 +75,15 @@ class Messenger:
         request = pb.BullyMessage(
             sender=message.sender, kind=_KINDS_TO_PROTO[message.kind], leads=message.leads, epoch=epoch
         )
-        _record(recording.Sent, message, epoch, message.recipient)
+        _record(recording.MessageSent, message, epoch, message.recipient)
         with contextlib.suppress(ServiceError):
             # A timeout cancels the message, so it must outlast the longest timeout of the election.
             await stub.Tell(request, timeout=self._timeout_s + GROWTH_S_MAX)
 
 
-def _record(event: type[recording.Sent | recording.Received], message: Message, epoch: int, peer: str) -> None:
+def _record(
+    event: type[recording.MessageSent | recording.MessageReceived], message: Message, epoch: int, peer: str
+) -> None:
     if recording.is_on():
         fields = {"epoch": epoch} | ({"leads": message.leads} if message.kind is Kind.PONG else {})
         recording.record(event(message.kind.name.title(), fields, peer))

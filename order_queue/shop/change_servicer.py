@@ -14,7 +14,7 @@ from order_queue.shop import commands, log_format, validation
 from order_queue.shop.replica import RecordLost, ShopReplica
 from order_queue.wakeups import completion_of
 from shop_rules.billing.bill_steps import StepKind, next_step
-from shop_rules.changes.change import Cause, Change, Role, changed
+from shop_rules.changes.change import CallerRole, Cause, Change, changed
 from shop_rules.changes.personal_data import Erase, EraseAll
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import ChangeRefusedError
@@ -27,7 +27,7 @@ from utils.rpc.errors import FailedPrecondition, Internal, PermissionDenied
 
 log = get_logger()
 
-_CALLERS: Final = {Role.OWNER: (OPERATOR, BACK_OFFICE), Role.CUSTOMER: (ORCHESTRATOR,)}
+_CALLERS: Final = {CallerRole.OWNER: (OPERATOR, BACK_OFFICE), CallerRole.CUSTOMER: (ORCHESTRATOR,)}
 
 
 class RuleFailed(Internal):
@@ -138,7 +138,7 @@ class ChangeServicer(ShopServicer, change_pb2_grpc.ChangeServiceServicer):
         callers = _CALLERS.get(change.by, ())
         if not callers or (context.caller is not None and context.caller.service not in callers):
             raise PermissionDenied(f"only the {change.by.name.lower()} may make the change {change.name}")
-        operator = validation.required_text("operator", request.operator) if change.by is Role.OWNER else ""
+        operator = validation.required_text("operator", request.operator) if change.by is CallerRole.OWNER else ""
         result = await self._changer.change(order_id, change, operator, context)
         record = await self._changer.until_settled(result.record, deadline)
         return pb.ChangeOrderResponse(record=self._replica.message_of(record, with_delivery=True), is_new=result.is_new)

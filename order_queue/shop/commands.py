@@ -22,7 +22,7 @@ from order_queue.queue_commands import (
     Registered as Registered,
     Registration as Registration,
     ResultAlarm as ResultAlarm,
-    TooManyUnpaid as TooManyUnpaid,
+    UnpaidLimitExceeded as UnpaidLimitExceeded,
 )
 from shop_rules.record.order_record import OrderRecord
 

@@ -24,7 +24,7 @@ from shop_rules.billing.bill_rules import new_bill
 from shop_rules.changes.change import Cause, changed, timeline_item
 from shop_rules.old_formats.versions import LAST_FORMAT
 from shop_rules.orders.timeline import timeline_of, with_item
-from shop_rules.record.order_record import OrderRecord, Sent
+from shop_rules.record.order_record import OrderRecord, SentMark
 from shop_rules.record.order_states import ChangeRefusedError
 from utils.domain.order_result import OrderState
 from utils.domain.shop_identity import ALL_POSITIONS
@@ -194,13 +194,13 @@ class ShopMachine(RetainedOrders):
 
     def refusal(
         self, command: commands.Enqueue | commands.RecordRejection
-    ) -> commands.Full | commands.TooManyUnpaid | None:
+    ) -> commands.Full | commands.UnpaidLimitExceeded | None:
         if (full := self.full(command.bounds)) is not None:
             return full
         if isinstance(command, commands.RecordRejection) or command.unpaid_limits is None:
             return None
         limit = self.work.exceeded(command.order, command.unpaid_limits)
-        return commands.TooManyUnpaid(limit) if limit else None
+        return commands.UnpaidLimitExceeded(limit) if limit else None
 
     def on_pending(self, record: OrderRecord) -> None:
         self.work.track(record)
@@ -218,7 +218,7 @@ class ShopMachine(RetainedOrders):
         elif order and (terms := order.terms):
             record = replace(record, bill=new_bill(order))
             if terms.tender:
-                sent = Sent(terms.operator, "counter", order.accepted_at_ms, record.ended_index, is_collected=True)
+                sent = SentMark(terms.operator, "counter", order.accepted_at_ms, record.ended_index, is_collected=True)
                 record = replace(record, sent=sent)
         operator = order.terms.operator if order and order.terms else ""
         record = self._with_consequences(self.marked(pending), record, Posting(command.at_ms, operator or "Checkout"))

@@ -15,7 +15,7 @@ from shop_rules.billing.bookings import Booking
 from shop_rules.changes import customer, fulfilment, money, outbox, personal_data
 from shop_rules.changes.change import Cause, Change as TypedChange
 from shop_rules.record.mail import MailState
-from shop_rules.record.order_record import OrderRecord, Ready, Sent
+from shop_rules.record.order_record import OrderRecord, ReadyMark, SentMark
 from shop_rules.record.withdrawal import Withdrawal
 from utils.clocks.history import EventHistory
 
@@ -42,7 +42,7 @@ class CompleteRefund(_OfOrder, frozen=True, tag="CompleteRefund", omit_defaults=
 
 
 class MarkSent(_OfOrder, frozen=True, tag="MarkSent"):
-    sent: Sent
+    sent: SentMark
     bounds: Bounds
     archived: OrderRecord | None = None
 
@@ -90,7 +90,7 @@ class AddBooking(_OfOrder, frozen=True, tag="AddBooking"):
 
 
 class MarkReady(_OfOrder, frozen=True, tag="MarkReady"):
-    ready: Ready | None
+    ready: ReadyMark | None
     bounds: Bounds
     archived: OrderRecord | None = None
 

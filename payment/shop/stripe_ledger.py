@@ -8,7 +8,7 @@ from stripe.params.checkout import SessionListParams
 from payment.shop.provider import LedgerLine
 from payment.shop.stripe_amounts import from_units
 from payment.shop.stripe_api import StripeApi
-from payment.shop.stripe_objects import Page, StripeRefund, Tagged
+from payment.shop.stripe_objects import StripeList, StripeRefund, Tagged
 from shop_rules.record.bill import RefundState
 
 # A cursor is the id of the last session, or this prefix and the id of the last refund.
@@ -31,7 +31,7 @@ async def ledger_page(api: StripeApi, after: str, size: int) -> tuple[tuple[Ledg
     parameters = SessionListParams(status="complete", limit=size)
     if after:
         parameters["starting_after"] = after
-    page = await api.call(api.v1.checkout.sessions.list_async(parameters), Page[_ListedSession])
+    page = await api.call(api.v1.checkout.sessions.list_async(parameters), StripeList[_ListedSession])
     lines = tuple(
         LedgerLine(
             session.payment_intent or session.id,
@@ -51,7 +51,7 @@ async def _refunds(api: StripeApi, after: str, size: int) -> tuple[tuple[LedgerL
     parameters = RefundListParams(limit=size)
     if after:
         parameters["starting_after"] = after
-    page = await api.call(api.v1.refunds.list_async(parameters), Page[StripeRefund])
+    page = await api.call(api.v1.refunds.list_async(parameters), StripeList[StripeRefund])
     lines = tuple(
         LedgerLine(
             refund.payment_intent,

@@ -38,7 +38,7 @@ _DISPUTE_STATES: Final = {
 DISPUTE_CODES: Final = ("charge_disputed", "charge_for_pending_refund_disputed", "refund_disputed_payment")
 
 
-class Page(msgspec.Struct, Generic[_T]):
+class StripeList(msgspec.Struct, Generic[_T]):
     """Stripe lists the newest object first."""
 
     data: list[_T]

@@ -28,11 +28,11 @@ from payment.shop.stripe_ledger import ledger_page
 from payment.shop.stripe_objects import (
     DISPUTE_CODES,
     EVENT_SUBJECTS,
-    Page,
     PaymentIntent,
     Session,
     StripeDispute,
     StripeEvent,
+    StripeList,
     StripeRefund,
 )
 from payment.shop.stripe_pages import is_about_the_amount, open_page, pages_refused, try_page
@@ -181,14 +181,14 @@ class StripeProvider(Provider):
         # The oldest event comes first, so that a payment precedes its refund.
         return EventPage(tuple(reversed(entries)), last_read if has_more else "")
 
-    async def _list_events(self, since_ms: int, after: str) -> Page[StripeEvent]:
+    async def _list_events(self, since_ms: int, after: str) -> StripeList[StripeEvent]:
         # If Stripe's clock is behind ours, its events look older than they are.
         since_s = max(0, int(since_ms / 1_000 + min(0, self._api.clock_offset_s)))
         parameters = EventListParams(types=list(EVENT_SUBJECTS), created={"gte": since_s}, limit=PAGE_SIZE)
         if after:
             parameters["starting_after"] = after
         try:
-            return await self._api.call(self._events.list_async(parameters), Page[StripeEvent])
+            return await self._api.call(self._events.list_async(parameters), StripeList[StripeEvent])
         except (UnknownId, Refused):
             if not after:
                 raise
@@ -197,13 +197,16 @@ class StripeProvider(Provider):
 
     async def refunds(self, payment_id: str) -> list[Report]:
         request = self._refunds.list_async({"payment_intent": payment_id, "limit": PAGE_SIZE})
-        return [refund.report(refund.our_id("refund_id")) for refund in await self._newest(request, Page[StripeRefund])]
+        return [
+            refund.report(refund.our_id("refund_id"))
+            for refund in await self._newest(request, StripeList[StripeRefund])
+        ]
 
     async def disputes(self, payment_id: str) -> list[Report]:
         request = self._disputes.list_async({"payment_intent": payment_id, "limit": PAGE_SIZE})
-        return [dispute.event() for dispute in await self._newest(request, Page[StripeDispute])]
+        return [dispute.event() for dispute in await self._newest(request, StripeList[StripeDispute])]
 
-    async def _newest(self, request: Awaitable[StripeObject], kind: type[Page[_T]]) -> list[_T]:
+    async def _newest(self, request: Awaitable[StripeObject], kind: type[StripeList[_T]]) -> list[_T]:
         """The newest come first, so one page has any that the shop has not read yet."""
         try:
             return (await self._api.call(request, kind)).data
@@ -223,7 +226,7 @@ class StripeProvider(Provider):
             # A key can stay revoked for months. Stripe rations only reads, so this tries a write without effect first.
             with suppress(UnknownId, Refused):
                 await self._api.call(self._sessions.expire_async("cs_probe"), Session)
-        await self._api.call(self._events.list_async({"limit": 1}), Page[StripeEvent])
+        await self._api.call(self._events.list_async({"limit": 1}), StripeList[StripeEvent])
 
     async def _try_page(self, currency: str) -> None:
         health = self._api.health
@@ -279,7 +282,7 @@ class StripeProvider(Provider):
         parameters = RefundListParams(payment_intent=billed.bill.payment_id, limit=PAGE_SIZE)
         refunds: list[StripeRefund] = []
         while True:
-            page = await self._get(billed, self._refunds.list_async(parameters), Page[StripeRefund])
+            page = await self._get(billed, self._refunds.list_async(parameters), StripeList[StripeRefund])
             refunds += page.data
             if not (page.has_more and page.data):
                 return refunds

@@ -28,7 +28,7 @@ from shop_rules.billing.bill_events import (
     Withdraw,
     refund_id_of,
 )
-from shop_rules.record.bill import DASHBOARD, OWED, REVIEW, Bill, BillRefund, Closing, Notice, RefundState
+from shop_rules.record.bill import DASHBOARD, OWED, REVIEW, Bill, BillNotice, BillRefund, Closing, RefundState
 from utils.domain.money import format_cents
 from utils.domain.order import PaymentMethod, QueuedOrder, Tender
 from utils.domain.personal import erased
@@ -38,7 +38,7 @@ REFUNDS_MAX: Final = 50
 NOTICES_MAX: Final = 50
 _NO_PAGE: Final = "no page"
 _PROGRESS: Final = list(RefundState)
-_REVIEW_NOTICE: Final = Notice(REVIEW, "This order has a high risk of fraud. Review it before you ship it.")
+_REVIEW_NOTICE: Final = BillNotice(REVIEW, "This order has a high risk of fraud. Review it before you ship it.")
 
 
 def new_bill(order: QueuedOrder) -> Bill:
@@ -62,7 +62,7 @@ def without_texts(bill: Bill) -> Bill:
     """
     failures = {f"{refund.refund_id} failed" for refund in bill.refunds}
 
-    def text_of(notice: Notice) -> str:
+    def text_of(notice: BillNotice) -> str:
         if notice.key in failures:
             return "A refund failed."
         return "This notice was erased with the customer's data." if notice.released else notice.text
@@ -359,7 +359,7 @@ def _repaid(bill: Bill, refund_ids: tuple[str, ...], tender: Tender | None) -> B
 def _noticed(bill: Bill, key: str, text: str) -> Bill:
     if len(bill.notices) >= NOTICES_MAX or any(notice.key == key for notice in bill.notices):
         return bill
-    return replace(bill, notices=(*bill.notices, Notice(key, text)))
+    return replace(bill, notices=(*bill.notices, BillNotice(key, text)))
 
 
 def amount_text(order: QueuedOrder, amount_cents: int) -> str:

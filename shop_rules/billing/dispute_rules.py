@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from shop_rules.old_formats import disputes as old_disputes
 from shop_rules.old_formats.versions import LAST_FORMAT
-from shop_rules.record.bill import OWED, Bill, BillRefund, Notice, RefundState
+from shop_rules.record.bill import OWED, Bill, BillNotice, BillRefund, RefundState
 from shop_rules.record.dispute_keys import key_of, marked
 from shop_rules.record.disputes import NO_DETAILS, UNREPORTED_DISPUTE, Dispute, Disputed, DisputeState, DisputeStatus
 from utils.domain.money import format_cents
@@ -125,7 +125,7 @@ def _advanced(currency: str, bill: Bill, dispute: Dispute, known: Dispute | None
     if dispute.status in _WINS:
         bill = replace(bill, refunds_before_win=len(bill.refunds))
     # A payment has few disputes, so these notices need no limit.
-    notice = Notice(key_of(dispute), _notice_text(currency, bill, dispute))
+    notice = BillNotice(key_of(dispute), _notice_text(currency, bill, dispute))
     return with_inquiries_settled(replace(bill, notices=(*bill.notices, notice)))
 
 

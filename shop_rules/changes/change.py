@@ -11,7 +11,7 @@ from shop_rules.record.order_record import OrderRecord, TimelineItem
 from utils.domain.personal import is_sealed, personal_fields
 
 
-class Role(enum.Enum):
+class CallerRole(enum.Enum):
     OWNER = enum.auto()
     # The orchestrator, after it has checked who the customer is.
     CUSTOMER = enum.auto()
@@ -34,7 +34,7 @@ class Cause(msgspec.Struct, frozen=True):
 class Change(msgspec.Struct, frozen=True, omit_defaults=True):
     """A subclass's tag and field names are part of the stored format. Repeating a change must have no effect."""
 
-    by: ClassVar[Role]
+    by: ClassVar[CallerRole]
     # The format version of the queue's log that introduced the change, or last added a field to it.
     since: ClassVar[int]
     # True if the change records something that has happened, so that even a full queue must accept it.
@@ -86,7 +86,7 @@ def item_of(tagged: msgspec.Struct, **fields: Any) -> TimelineItem:
 
 
 def timeline_item(before: OrderRecord, change: Change, cause: Cause) -> TimelineItem:
-    item, sender = change.item(before), "Storefront" if change.by is Role.CUSTOMER else cause.operator
+    item, sender = change.item(before), "Storefront" if change.by is CallerRole.CUSTOMER else cause.operator
     values = (getattr(change, name) for name in personal_fields(type(change)))
     texts = tuple(value for value in values if value and isinstance(value, str))
     return replace(item, at_ms=cause.at_ms, author=item.author or sender, texts=texts)

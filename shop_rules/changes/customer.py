@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from shop_rules.billing import bill_events
-from shop_rules.changes.change import Cause, Change, Role
+from shop_rules.changes.change import CallerRole, Cause, Change
 from shop_rules.changes.money import with_event
 from shop_rules.record.bill import WITHDRAWAL
 from shop_rules.record.mail import Mail, MailKind, MailState
@@ -33,7 +33,7 @@ class SendLink(Change, frozen=True, tag="send_link"):
     Only a shop with a mail server asks for this, so it does not matter whether the order was placed without one.
     """
 
-    by, since, is_always_accepted = Role.CUSTOMER, 14, True
+    by, since, is_always_accepted = CallerRole.CUSTOMER, 14, True
 
     def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
         if record.state is not OrderState.APPROVED or not (record.order and record.delivery) or record.order.from_lab:
@@ -49,7 +49,7 @@ class SendLink(Change, frozen=True, tag="send_link"):
 class GiveUp(Change, frozen=True, tag="give_up"):
     """Cancels an unpaid order. A paid order stays paid."""
 
-    by, since, is_always_accepted = Role.CUSTOMER, 14, True
+    by, since, is_always_accepted = CallerRole.CUSTOMER, 14, True
 
     # Also closes a bill that is not Stripe's. Set it only for a customer who has shown more than the order's id.
     any_method: bool = False
@@ -61,7 +61,7 @@ class GiveUp(Change, frozen=True, tag="give_up"):
 class Withdraw(Change, frozen=True, tag="withdraw"):
     """A verified withdrawal cancels an unpaid order, and holds any other. `Withdrawal` explains the fields."""
 
-    by, since, is_always_accepted = Role.CUSTOMER, 14, True
+    by, since, is_always_accepted = CallerRole.CUSTOMER, 14, True
 
     is_verified: bool
     key: str
@@ -106,7 +106,7 @@ class Withdraw(Change, frozen=True, tag="withdraw"):
 class CloseWithdrawals(Change, frozen=True, tag="close_withdrawals"):
     """Marks the first `count` withdrawals as dealt with. One that the operator has not seen stays open."""
 
-    by, since = Role.OWNER, 14
+    by, since = CallerRole.OWNER, 14
 
     count: int
 

@@ -3,10 +3,10 @@
 from msgspec.structs import replace
 
 from shop_rules.billing import bill_events
-from shop_rules.changes.change import Cause, Change, Role, require_text
+from shop_rules.changes.change import CallerRole, Cause, Change, require_text
 from shop_rules.changes.money import with_event
 from shop_rules.old_formats.disputes import for_handover
-from shop_rules.record.order_record import OrderRecord, Ready, Sent, TimelineItem
+from shop_rules.record.order_record import OrderRecord, ReadyMark, SentMark, TimelineItem
 from shop_rules.record.order_states import UNSENT, ChangeRefusedError, FulfilmentState, Transition
 from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking
 from utils.domain.lab_orders import is_lab_order
@@ -16,7 +16,7 @@ from utils.domain.personal import Personal, is_sealed
 class Ship(Change, frozen=True, tag="ship"):
     """Marks a sold order as shipped or collected. For an order that is marked already, it only replaces the link."""
 
-    by, since = Role.OWNER, 14
+    by, since = CallerRole.OWNER, 14
 
     packing_list: str
     tracking_url: Personal[str] = ""
@@ -38,7 +38,7 @@ class Ship(Change, frozen=True, tag="ship"):
         if record.sent is None or not record.is_sent:
             if not for_handover(record, cause.format).allows(Transition.HAND_OVER):
                 raise _refused("it need not be sent", record)
-            sent = Sent(cause.operator, self.packing_list, cause.at_ms, cause.index)
+            sent = SentMark(cause.operator, self.packing_list, cause.at_ms, cause.index)
             return replace(record, sent=replace(sent, tracking_url=self.tracking_url, is_collected=self.is_collected))
         if self.tracking_url in ("", record.sent.tracking_url):
             return record
@@ -52,7 +52,7 @@ class Ship(Change, frozen=True, tag="ship"):
 
 
 class Unship(Change, frozen=True, tag="unship"):
-    by, since = Role.OWNER, 14
+    by, since = CallerRole.OWNER, 14
 
     # If set, the mark is removed only if the order was shipped with this packing list.
     packing_list: str = ""
@@ -76,7 +76,7 @@ class Unship(Change, frozen=True, tag="unship"):
 class Pack(Change, frozen=True, tag="pack"):
     """Marks an order as ready for collection, even if it is paid only when it is collected."""
 
-    by, since = Role.OWNER, 14
+    by, since = CallerRole.OWNER, 14
 
     packing_list: str
 
@@ -92,14 +92,14 @@ class Pack(Change, frozen=True, tag="pack"):
             return record
         if not for_handover(record, cause.format).allows(Transition.MARK_READY):
             raise _refused("it need not be packed", record)
-        return replace(record, ready=Ready(cause.operator, self.packing_list, cause.at_ms))
+        return replace(record, ready=ReadyMark(cause.operator, self.packing_list, cause.at_ms))
 
     def item(self, before: OrderRecord) -> TimelineItem:
         return TimelineItem("pack", subject=self.packing_list)
 
 
 class Unpack(Change, frozen=True, tag="unpack"):
-    by, since = Role.OWNER, 14
+    by, since = CallerRole.OWNER, 14
 
     def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
         if record.ready and record.is_sent:
@@ -110,7 +110,7 @@ class Unpack(Change, frozen=True, tag="unpack"):
 class ReturnUnpaid(Change, frozen=True, tag="return_unpaid"):
     """Cancels an order whose payment was reversed and whose books have come back. The shipment stays on record."""
 
-    by, since, is_always_accepted = Role.OWNER, 14, True
+    by, since, is_always_accepted = CallerRole.OWNER, 14, True
 
     def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
         if record.fulfilment is FulfilmentState.RETURNED:

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from shop_rules.accounts.ledger import Posting, entries_of
 from shop_rules.billing import bill_events, bill_rules, bookings
 from shop_rules.billing.bill_events import BillEvent
-from shop_rules.changes.change import Cause, Change, Role, item_of, require_text
+from shop_rules.changes.change import CallerRole, Cause, Change, item_of, require_text
 from shop_rules.old_formats.disputes import newly_lost
 from shop_rules.old_formats.versions import LAST_FORMAT
 from shop_rules.record.bill import REVIEW, Bill
@@ -30,7 +30,7 @@ _UNPACK: Final = bill_events.Noticed(
 class RefundAll(Change, frozen=True, tag="refund_all"):
     """Refunds all that is left of an approved order, or cancels an unpaid one. The first request wins."""
 
-    by, since = Role.OWNER, 14
+    by, since = CallerRole.OWNER, 14
 
     reason: Personal[str]
     restock: bool
@@ -59,7 +59,7 @@ class RefundAll(Change, frozen=True, tag="refund_all"):
 class FinishRefund(Change, frozen=True, tag="finish_refund"):
     """An executor has refunded a simulated payment, and has restocked the books if that was requested."""
 
-    by, since, is_always_accepted = Role.QUEUE, 15, True
+    by, since, is_always_accepted = CallerRole.QUEUE, 15, True
 
     refund_code: str
     # The events of the refund, to append to the order's event history.
@@ -81,7 +81,7 @@ class FinishRefund(Change, frozen=True, tag="finish_refund"):
 class EditBill(Change, frozen=True, tag="edit_bill"):
     """The owner records money, cancels, refunds, confirms a refund or releases a notice."""
 
-    by, since, is_always_accepted = Role.OWNER, 14, True
+    by, since, is_always_accepted = CallerRole.OWNER, 14, True
 
     event: bill_events.OwnerRequest
 
@@ -105,7 +105,7 @@ class EditBill(Change, frozen=True, tag="edit_bill"):
 class KeepRest(Change, frozen=True, tag="keep_rest"):
     """The owner keeps the money that the refunds of all copies have left. The ledger already counts it as a sale."""
 
-    by, since = Role.OWNER, 15
+    by, since = CallerRole.OWNER, 15
 
     amount_cents: int
 
@@ -122,7 +122,7 @@ class KeepRest(Change, frozen=True, tag="keep_rest"):
 class ReportOnBill(Change, frozen=True, tag="report_on_bill"):
     """An executor reports what the provider or the database has done."""
 
-    by, since, is_always_accepted = Role.QUEUE, 14, True
+    by, since, is_always_accepted = CallerRole.QUEUE, 14, True
 
     event: bill_events.Report
 
@@ -148,7 +148,7 @@ class ReportOnBill(Change, frozen=True, tag="report_on_bill"):
 class RecordBooking(Change, frozen=True, tag="book"):
     """The owner records one payment, reverses an entry, or settles a difference."""
 
-    by, since, is_always_accepted = Role.OWNER, 14, True
+    by, since, is_always_accepted = CallerRole.OWNER, 14, True
 
     booking: bookings.Booking
 

@@ -4,7 +4,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from shop_rules.changes.change import Cause, Change, Role, item_of
+from shop_rules.changes.change import CallerRole, Cause, Change, item_of
 from shop_rules.mail.outbox import why_not_again
 from shop_rules.record.mail import Mail, MailState
 from shop_rules.record.order_record import OrderRecord, TimelineItem
@@ -17,7 +17,7 @@ _MAILS_WITH_COPIES_MAX: Final = 250
 class FinishMail(Change, frozen=True, tag="finish_mail"):
     """Gives a waiting message its final state."""
 
-    by, since, is_always_accepted = Role.QUEUE, 14, True
+    by, since, is_always_accepted = CallerRole.QUEUE, 14, True
 
     number: int
     state: MailState
@@ -34,7 +34,7 @@ class FinishMail(Change, frozen=True, tag="finish_mail"):
 class ResendMail(Change, frozen=True, tag="resend_mail"):
     """Adds a copy of a message that no longer waits. A message gets one copy at most, and so does its copy."""
 
-    by, since = Role.OWNER, 14
+    by, since = CallerRole.OWNER, 14
 
     number: int
 

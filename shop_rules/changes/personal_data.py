@@ -9,7 +9,7 @@ import re
 from msgspec.structs import replace
 
 from shop_rules.billing import bill_rules
-from shop_rules.changes.change import Cause, Change, Role
+from shop_rules.changes.change import CallerRole, Cause, Change
 from shop_rules.record.mail import MailKind, MailState
 from shop_rules.record.order_record import OrderRecord, TimelineItem
 from shop_rules.record.order_states import ChangeRefusedError
@@ -20,7 +20,7 @@ from utils.domain.personal import erased
 class CorrectAddress(Change, frozen=True, tag="correct_address"):
     """Replaces the delivery details of an order that is not shipped yet."""
 
-    by, since = Role.OWNER, 14
+    by, since = CallerRole.OWNER, 14
 
     before_digest: bytes
     after: bytes
@@ -42,7 +42,7 @@ class CorrectAddress(Change, frozen=True, tag="correct_address"):
 class CorrectContact(Change, frozen=True, tag="correct_contact"):
     """Corrects the customer's email address or phone number and its hash, even if the order is shipped."""
 
-    by, since = Role.OWNER, 14
+    by, since = CallerRole.OWNER, 14
 
     before_digest: bytes
     after: bytes
@@ -66,7 +66,7 @@ class CorrectContact(Change, frozen=True, tag="correct_contact"):
 class SetNote(Change, frozen=True, tag="set_note"):
     """Replaces the owner's note, or deletes it if `after` is empty."""
 
-    by, since = Role.OWNER, 14
+    by, since = CallerRole.OWNER, 14
 
     before_digest: bytes
     after: bytes
@@ -83,7 +83,7 @@ class SetNote(Change, frozen=True, tag="set_note"):
 class Erase(Change, frozen=True, tag="erase"):
     """Erases all that may be about the customer, once the shop no longer needs it. The accounts keep their data."""
 
-    by, since = Role.OWNER, 14
+    by, since = CallerRole.OWNER, 14
 
     def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
         if record.is_erased and not has_texts(record):

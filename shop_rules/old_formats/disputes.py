@@ -7,7 +7,7 @@ import msgspec
 from msgspec.structs import replace
 
 from shop_rules.old_formats.versions import LAST_FORMAT, LAST_FORMAT_OF_LOSSES
-from shop_rules.record.bill import Bill, Notice
+from shop_rules.record.bill import Bill, BillNotice
 from shop_rules.record.dispute_keys import marked
 from shop_rules.record.disputes import UNREPORTED_DISPUTE, Disputed, DisputeState
 from shop_rules.record.entries import Entry, EntryKind
@@ -33,7 +33,7 @@ def disputed(currency: str, bill: Bill, event: Disputed) -> Bill:
     if dispute_id in bill.disputes and states.index(state) <= states.index(bill.disputes[dispute_id]):
         return bill
     key = dispute_id if state is DisputeState.OPEN else f"{dispute_id} {state}"
-    notice = Notice(key, _text(currency, bill, event))
+    notice = BillNotice(key, _text(currency, bill, event))
     unreported = (known for known in bill.disputes if known.startswith(UNREPORTED_DISPUTE))
     bill = bill.with_released(*unreported, dispute_id, f"{dispute_id} {DisputeState.LOST}")
     if state is DisputeState.WON:

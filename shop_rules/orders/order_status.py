@@ -39,7 +39,7 @@ class OrderProblem(enum.Enum):
     NO_ADDRESS = enum.auto()
 
 
-class Finding(NamedTuple):
+class FoundProblem(NamedTuple):
     problem: OrderProblem
     amount_cents: int = 0
     # A notice's text, or the kinds of the undeliverable messages.
@@ -56,55 +56,57 @@ def is_due_before(record: OrderRecord, unix_ms: int) -> bool:
     return record.bill is not None and record.payment is PaymentState.DUE and record.bill.due_at_ms < unix_ms
 
 
-def findings(record: OrderRecord) -> Iterator[Finding]:
+def findings(record: OrderRecord) -> Iterator[FoundProblem]:
     """Yields what the owner has to deal with."""
     yield from _hold_findings(record)
     if record.bill is not None:
         yield from _money_findings(record, record.bill)
         yield from _leftover_findings(record, record.bill)
     if failed := undelivered(record):
-        yield Finding(OrderProblem.MAIL_UNDELIVERABLE, detail=", ".join(mail.kind for mail in failed))
+        yield FoundProblem(OrderProblem.MAIL_UNDELIVERABLE, detail=", ".join(mail.kind for mail in failed))
 
 
-def _hold_findings(record: OrderRecord) -> Iterator[Finding]:
+def _hold_findings(record: OrderRecord) -> Iterator[FoundProblem]:
     if record.open_withdrawals and not record.is_withdrawn:
-        yield Finding(OrderProblem.WITHDRAWAL_UNVERIFIED)
+        yield FoundProblem(OrderProblem.WITHDRAWAL_UNVERIFIED)
     for hold in record.holds:
         is_held = record.fulfilment is FulfilmentState.HELD
         if hold.reason is HoldReason.WITHDRAWAL:
-            yield Finding(OrderProblem.RETURN_AWAITED if record.fulfilment in WITH_CUSTOMER else OrderProblem.WITHDRAWN)
+            yield FoundProblem(
+                OrderProblem.RETURN_AWAITED if record.fulfilment in WITH_CUSTOMER else OrderProblem.WITHDRAWN
+            )
         elif hold.reason is not HoldReason.REVIEW or needs_review(record):
-            yield Finding(OrderProblem.HELD if is_held else OrderProblem.NOTICE, detail=hold.text)
+            yield FoundProblem(OrderProblem.HELD if is_held else OrderProblem.NOTICE, detail=hold.text)
 
 
-def _money_findings(record: OrderRecord, bill: Bill) -> Iterator[Finding]:
+def _money_findings(record: OrderRecord, bill: Bill) -> Iterator[FoundProblem]:
     if bill.owed_cents:
-        yield Finding(OrderProblem.REFUND_OWED, bill.owed_cents)
+        yield FoundProblem(OrderProblem.REFUND_OWED, bill.owed_cents)
     if bill.suspended_cents:
-        yield Finding(OrderProblem.REFUND_SUSPENDED, bill.suspended_cents)
+        yield FoundProblem(OrderProblem.REFUND_SUSPENDED, bill.suspended_cents)
     if record.payment is PaymentState.DUE:
         if bill.received_cents:
-            yield Finding(OrderProblem.WRONG_AMOUNT, bill.received_cents)
+            yield FoundProblem(OrderProblem.WRONG_AMOUNT, bill.received_cents)
         if record.fulfilment in WITH_CUSTOMER and bill.difference_cents < 0:
-            yield Finding(OrderProblem.SENT_UNPAID, -bill.difference_cents)
+            yield FoundProblem(OrderProblem.SENT_UNPAID, -bill.difference_cents)
     elif bill.difference_cents > 0:
-        yield Finding(OrderProblem.SURPLUS, bill.difference_cents)
+        yield FoundProblem(OrderProblem.SURPLUS, bill.difference_cents)
 
 
-def _leftover_findings(record: OrderRecord, bill: Bill) -> Iterator[Finding]:
+def _leftover_findings(record: OrderRecord, bill: Bill) -> Iterator[FoundProblem]:
     payment, fulfilment, _ = record.states
     if payment is PaymentState.PAID and fulfilment is FulfilmentState.NONE:
-        yield Finding(OrderProblem.NO_ADDRESS)
+        yield FoundProblem(OrderProblem.NO_ADDRESS)
     if payment is not PaymentState.REFUNDED or bill.difference_cents > 0:
         return
     rest_cents = bill.rest_cents
     if fulfilment in WITH_CUSTOMER:
         if rest_cents and any(one.is_verified and not one.closed_at_ms for one in record.withdrawals):
-            yield Finding(OrderProblem.WITHDRAWAL_UNREFUNDED, rest_cents)
+            yield FoundProblem(OrderProblem.WITHDRAWAL_UNREFUNDED, rest_cents)
     elif rest_cents > bill.kept_cents:
-        yield Finding(OrderProblem.MONEY_LEFT, rest_cents)
+        yield FoundProblem(OrderProblem.MONEY_LEFT, rest_cents)
     elif record.items_left:
-        yield Finding(OrderProblem.COPIES_LEFT)
+        yield FoundProblem(OrderProblem.COPIES_LEFT)
 
 
 def has_problem(record: OrderRecord, *problems: OrderProblem) -> bool:

@@ -96,7 +96,7 @@ REVIEW: Final = "review"
 WITHDRAWAL: Final = "withdrawal "
 
 
-class Notice(msgspec.Struct, frozen=True, omit_defaults=True):
+class BillNotice(msgspec.Struct, frozen=True, omit_defaults=True):
     """Something that the owner must see, such as a dispute. The order is not packed until the owner releases it."""
 
     key: str
@@ -127,7 +127,7 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
     # True once the copies of a closed bill are back in the inventory, or cannot return (billing/lost_sales.py).
     restocked: bool = False
     refunds: tuple[BillRefund, ...] = ()
-    notices: tuple[Notice, ...] = ()
+    notices: tuple[BillNotice, ...] = ()
     # How many refunds the bill had when a dispute was last won. That dispute cannot have stopped a later refund.
     refunds_before_win: int = 0
     # The part of the amount that the owner does without. It is negative if the owner keeps a surplus.
@@ -278,7 +278,7 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
         return not self.is_paid and not self.restocked
 
     @property
-    def open_notices(self) -> tuple[Notice, ...]:
+    def open_notices(self) -> tuple[BillNotice, ...]:
         return tuple(notice for notice in self.notices if not notice.released)
 
     def with_released(self, *keys: str) -> "Bill":

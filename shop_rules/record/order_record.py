@@ -45,7 +45,7 @@ class WholeRefund(msgspec.Struct, frozen=True, omit_defaults=True):
     done_index: int = 0
 
 
-class Sent(msgspec.Struct, frozen=True, omit_defaults=True):
+class SentMark(msgspec.Struct, frozen=True, omit_defaults=True):
     """Records that an operator has marked the order as shipped. A second mark can only replace the tracking link."""
 
     operator: str
@@ -64,7 +64,7 @@ class Sent(msgspec.Struct, frozen=True, omit_defaults=True):
     is_collected: bool = False
 
 
-class Ready(msgspec.Struct, frozen=True):
+class ReadyMark(msgspec.Struct, frozen=True):
     """Records that an operator has packed the order for collection."""
 
     operator: str
@@ -114,7 +114,7 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     # A `utils.domain.delivery.Delivery`, encrypted and bound to the order id. Empty if the order was rejected, if its
     # personal data was erased, or if it was accepted by an older orchestrator that did not store addresses.
     delivery: Personal[bytes] = b""
-    sent: Sent | None = None
+    sent: SentMark | None = None
     # The log index at which the customer's data was erased, or 0. Outside the queue, it is 1 for any erased order.
     erased_index: int = 0
     # For a pending order, the number of orders that will run before it. This is set only in responses, and never
@@ -133,7 +133,7 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     # Read them with `ledger.entries_of`, because an order from before the ledger stores none.
     entries: tuple[Entry, ...] = ()
     # Stays set after the collection.
-    ready: Ready | None = None
+    ready: ReadyMark | None = None
     # The owner's private note, encrypted.
     note: Personal[bytes] = b""
     withdrawals: tuple[Withdrawal, ...] = ()

@@ -17,7 +17,7 @@ from bookstore.launcher.ports import reserve_ports
 from deploy.compose_file import ROOT
 from deploy.kubernetes.certificates import TLS_SECRETS
 from deploy.kubernetes.renewal import CA_SECRET, Renewer
-from deploy.kubernetes.secret_store import ApiError, ConflictError, SecretStore
+from deploy.kubernetes.secret_store import ApiError, SecretChangedError, SecretStore
 from tests.deploy.api_server import Kubectl, api_server, needs_kubernetes
 from tests.deploy.certificate_secrets import Secrets, assert_all_trust_each_other, certificates, issuers
 from tests.deploy.manifests import BASE
@@ -82,7 +82,7 @@ def test_a_year_of_renewals_survives_the_install_commands(cluster: Cluster) -> N
 
     stale = store.read(CA_SECRET)
     store.replace(stale, {**stale.data, "note": b""})
-    with pytest.raises(ConflictError):
+    with pytest.raises(SecretChangedError):
         store.replace(stale, {})
     for name in ("payment-secrets", "another-tls"):
         with pytest.raises(ApiError, match="403"):

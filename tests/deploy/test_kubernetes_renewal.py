@@ -13,7 +13,7 @@ from cryptography import x509
 from deploy.compose_file import ROOT, processes
 from deploy.kubernetes.certificates import TLS_SECRETS, owner
 from deploy.kubernetes.renewal import CA_SECRET, Renewer
-from deploy.kubernetes.secret_store import ApiError, ConflictError, Secret
+from deploy.kubernetes.secret_store import ApiError, Secret, SecretChangedError
 from deploy.kubernetes.secrets import secrets
 from deploy.secret_files import SecretFiles
 from tests.deploy.certificate_secrets import Secrets, assert_all_trust_each_other, certificates, issuers
@@ -42,7 +42,7 @@ class Cluster:
     def replace(self, secret: Secret, data: dict[str, bytes]) -> None:
         self.before_request("replace", secret.name)
         if self.secrets[secret.name] is not secret.data:
-            raise ConflictError
+            raise SecretChangedError
         self.secrets[secret.name] = data
 
     def renewer(self, lifetime: timedelta = 30 * DAY) -> Renewer:
@@ -125,7 +125,7 @@ def test_an_instance_that_was_paused_does_not_undo_a_rotation(cluster: Cluster, 
             rotated.update(cluster.secrets)
 
     cluster.before_request = rotate
-    with pytest.raises(ConflictError):
+    with pytest.raises(SecretChangedError):
         paused.renew()
     assert cluster.secrets == rotated
 

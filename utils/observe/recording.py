@@ -55,7 +55,7 @@ class NodeState(_Event, tag="state"):
     engine: str = "raft"
 
 
-class Sent(_Event, tag="sent"):
+class MessageSent(_Event, tag="sent"):
     """`message` is a name from the papers, such as RequestVote. `peer` is empty if the sender cannot know the node."""
 
     message: str
@@ -63,8 +63,8 @@ class Sent(_Event, tag="sent"):
     peer: str = ""
 
 
-class Received(_Event, tag="received"):
-    """Has the same `message` and `fields` as the Sent event, which is how the lab pairs the two."""
+class MessageReceived(_Event, tag="received"):
+    """Has the same `message` and `fields` as its MessageSent, which is how the lab pairs the two."""
 
     message: str
     fields: Fields
@@ -78,7 +78,7 @@ class Happened(_Event, tag="happened"):
     fields: Fields = {}
 
 
-Event = NodeState | Sent | Received | Happened
+Event = NodeState | MessageSent | MessageReceived | Happened
 
 
 class Recorder:

@@ -18,7 +18,7 @@ _STACK: Final = re.compile(r"^(?:Traceback |  File ).*\n(?:  .*\n)*", re.MULTILI
 _MODULE_PATH: Final = re.compile(r"^[\w.]+\.(?=\w+(: |$))")
 
 
-class Failure(NamedTuple):
+class TracebackSummary(NamedTuple):
     # The exception's class and message.
     exception: str
     # "file:line", or "" if the traceback has no frame.
@@ -37,10 +37,10 @@ class Failure(NamedTuple):
         return log_text.printable(line)
 
 
-def summarize(traceback: str, order_id: str = "") -> Failure:
+def summarize(traceback: str, order_id: str = "") -> TracebackSummary:
     text = _innermost(traceback)
     exception = _STACK.split(text)[-1].strip().replace("\n", " ")
-    return Failure(_MODULE_PATH.sub("", exception), _place(text), order_id)
+    return TracebackSummary(_MODULE_PATH.sub("", exception), _place(text), order_id)
 
 
 def _innermost(traceback: str) -> str:

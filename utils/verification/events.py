@@ -26,7 +26,7 @@ class Event(enum.StrEnum):
 
 
 @dataclass(frozen=True)
-class Step:
+class VerificationStep:
     """The service that performs an event, and the event's words in ShiViz, in the lab and in an order's history."""
 
     service: str
@@ -38,37 +38,37 @@ class Step:
 CAUSAL_ORDER: Final = (Event.A, Event.B, Event.D, Event.C, Event.E, Event.F)
 
 STEPS: Final = {
-    Event.A: Step(
+    Event.A: VerificationStep(
         TRANSACTION_VERIFICATION,
         label="items checked",
         in_lab="the items are checked",
         in_history="the items were checked",
     ),
-    Event.B: Step(
+    Event.B: VerificationStep(
         TRANSACTION_VERIFICATION,
         label="user data checked",
         in_lab="the user data is checked",
         in_history="the customer's details were checked",
     ),
-    Event.C: Step(
+    Event.C: VerificationStep(
         TRANSACTION_VERIFICATION,
         label="means of payment checked",
         in_lab="the means of payment is checked",
         in_history="the payment method was checked",
     ),
-    Event.D: Step(
+    Event.D: VerificationStep(
         FRAUD_DETECTION,
         label="user checked for fraud",
         in_lab="the user is checked for fraud",
         in_history="the customer was checked for fraud",
     ),
-    Event.E: Step(
+    Event.E: VerificationStep(
         FRAUD_DETECTION,
         label="means of payment checked for fraud",
         in_lab="the means of payment is checked for fraud",
         in_history="the payment method was checked for fraud",
     ),
-    Event.F: Step(
+    Event.F: VerificationStep(
         SUGGESTIONS,
         label="books suggested",
         in_lab="books are suggested",

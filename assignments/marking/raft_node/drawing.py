@@ -6,7 +6,7 @@ from typing import Any
 from assignments.marking.raft_node.cluster import Call, Envelope
 from assignments.marking.raft_node.narration import Scene
 from tests.support.handout import Handout
-from utils.observe.recording import Happened, NodeState, Received, Sent
+from utils.observe.recording import Happened, MessageReceived, MessageSent, NodeState
 
 
 def draw(scenes: Sequence[Scene]) -> Handout:
@@ -38,7 +38,9 @@ class _Drawing:
             if envelope.serial not in self._under_way:
                 self._add_sent(envelope)
             self._under_way.discard(envelope.serial)
-            self.handout.add(Received(envelope.id.kind, _fields(envelope.message), envelope.id.sender, node=call.node))
+            self.handout.add(
+                MessageReceived(envelope.id.kind, _fields(envelope.message), envelope.id.sender, node=call.node)
+            )
         if call.is_restart:
             self.handout.add(Happened("exited", node=call.node))
             self.handout.add(Happened("started", node=call.node))
@@ -51,7 +53,7 @@ class _Drawing:
     def _add_sent(self, envelope: Envelope) -> dict[str, Any]:
         self._under_way.add(envelope.serial)
         _, sender, recipient, kind, _ = envelope.id
-        return self.handout.add(Sent(kind, _fields(envelope.message), recipient, node=sender))
+        return self.handout.add(MessageSent(kind, _fields(envelope.message), recipient, node=sender))
 
     def _add_state(self, call: Call) -> None:
         state, log = call.after, call.after.log

@@ -6,7 +6,7 @@ from utils.clocks.vector_clock import VectorClock
 from utils.raft.core import election
 from utils.raft.core.configuration import Configuration
 from utils.raft.core.log import RaftLog
-from utils.raft.core.messages import EntryKind, LogBase, LogEntry, RaftSnapshot, RequestVoteRequest
+from utils.raft.core.messages import LogBase, LogEntry, LogEntryKind, RaftSnapshot, RequestVoteRequest
 from utils.raft.core.ready import HardState
 from utils.raft.core.replication import CoreLimits, Replication
 from utils.two_phase_commit.messages import Attempt, Decision, VoteKind
@@ -41,7 +41,7 @@ def new_commit_index(term, log, stored, commit_index):
 
 
 def _log(terms, voters):
-    entries = [LogEntry(index, term, EntryKind.NO_OP, b"") for index, term in enumerate(terms, start=1)]
+    entries = [LogEntry(index, term, LogEntryKind.NO_OP, b"") for index, term in enumerate(terms, start=1)]
     return RaftLog(RaftSnapshot(), LogBase(), entries, Configuration(dict.fromkeys(voters, "")))
 
 

@@ -65,7 +65,7 @@ def index() -> str:
     code = request.args.get("code", "")[:_CODE_LENGTH_MAX].strip()
     found = _identify(code, mode) if code and mode != "return" else None
     if added := request.args.get("added"):
-        found = browsing.Scan("", None, [browsing.book_with_id(shop(), added)])
+        found = browsing.ScannedCode("", None, [browsing.book_with_id(shop(), added)])
     choices = found.candidates if found else ()
     if found and not choices and not found.isbn:
         choices = browsing.find_books(shop(), code, count=_MATCHES_MAX).books
@@ -241,7 +241,7 @@ def _mode() -> str:
     return mode if mode in _MODES else "sell"
 
 
-def _identify(code: str, mode: str) -> browsing.Scan:
+def _identify(code: str, mode: str) -> browsing.ScannedCode:
     """A delivery or a count may be of an item that has no stock."""
     return browsing.identify(shop(), code, is_sale=mode in ("sell", "write-off"))
 

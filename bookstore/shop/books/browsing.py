@@ -30,7 +30,7 @@ class BookPage(msgspec.Struct, frozen=True):
     other_copies: Mapping[str, int] = {}
 
 
-class Scan(msgspec.Struct, frozen=True):
+class ScannedCode(msgspec.Struct, frozen=True):
     """What a scanned code stands for. `isbn` is empty unless the code is one.
 
     `book` is None if the code is unknown, or if a person must choose among the `candidates`.
@@ -106,7 +106,7 @@ def book_with_id(shop: Shop, book_id: str) -> ShopBook:
     raise NotFoundError("the shop has no such book")
 
 
-def identify(shop: Shop, code: str, *, is_sale: bool) -> Scan:
+def identify(shop: Shop, code: str, *, is_sale: bool) -> ScannedCode:
     """Finds the item that an ISBN or SKU stands for at the counter.
 
     Several items can share an ISBN, such as a new and a used copy. Then the scan is ambiguous, unless it is a sale and
@@ -119,4 +119,4 @@ def identify(shop: Shop, code: str, *, is_sale: bool) -> Scan:
     items.sort(key=lambda book: (not book.copies, -book.price_cents, book.key))
     on_sale = [book for book in items if not book.details.removed]
     likely = ([book for book in on_sale if book.copies] if is_sale else []) or on_sale
-    return Scan(isbn or "", likely[0] if len(likely) == 1 else None, likely or items, items)
+    return ScannedCode(isbn or "", likely[0] if len(likely) == 1 else None, likely or items, items)

@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 
 from bookstore.shop import owner_money
 from shop_rules.accounts.ledger import country_of
-from shop_rules.orders.order_status import Finding, OrderProblem, findings, is_due_before
+from shop_rules.orders.order_status import FoundProblem, OrderProblem, findings, is_due_before
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.settings.schema import ShopSettings
 from utils.domain.order import IN_SHOP
@@ -89,7 +89,7 @@ def unshipped_leftovers(record: OrderRecord, *, with_commands: bool = True) -> s
     return next((_sentence(record, finding, with_commands) for finding in left), "")
 
 
-def _sentence(record: OrderRecord, finding: Finding, with_commands: bool) -> str:
+def _sentence(record: OrderRecord, finding: FoundProblem, with_commands: bool) -> str:
     return (_SENTENCES[finding.problem] + _COMMANDS.get(finding.problem, "") * with_commands).format(
         detail=owner_money.with_amounts(finding.detail),
         amount=money(record, finding.amount_cents),

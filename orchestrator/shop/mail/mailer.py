@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from structlog.typing import FilteringBoundLogger
 
-from orchestrator.shop.mail.message import Composer, InvalidAddressError, Message, SkippedError
+from orchestrator.shop.mail.message import Composer, InvalidAddressError, OutgoingMail, SkippedError
 from orchestrator.shop.mail.monitor import BACKOFF, Monitor
 from orchestrator.shop.mail.outbox import MailLease, OutboxClient
 from orchestrator.shop.mail.replies import Blame
@@ -100,7 +100,7 @@ class Mailer:
                     await self._outbox.report(mail, state, refusal)
 
     async def _attempt(self, mail: pb.WaitingMail, lease: MailLease) -> tuple[MailState, pb.MailRefusal | None]:
-        def build(settings: ShopSettings) -> Message:
+        def build(settings: ShopSettings) -> OutgoingMail:
             return self._composer.compose(order_record_from_proto(mail.record), mail.number, settings)
 
         async def is_still_ours() -> bool:
@@ -111,7 +111,7 @@ class Mailer:
 
     async def _send(
         self,
-        build: Callable[[ShopSettings], Message],
+        build: Callable[[ShopSettings], OutgoingMail],
         about: FilteringBoundLogger,
         is_still_ours: Callable[[], Awaitable[bool]] | None = None,
     ) -> tuple[MailState, pb.MailRefusal | None]:

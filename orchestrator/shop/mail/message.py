@@ -37,7 +37,7 @@ _POLICY: Final = email.policy.SMTPUTF8.clone(cte_type="7bit", refold_source="non
 _Parties = tuple[str, str | None]
 
 
-class Message(Confidential, frozen=True):
+class OutgoingMail(Confidential, frozen=True):
     sender: str
     recipient: str
     content: bytes
@@ -66,7 +66,7 @@ class Composer:
     def sender(self, settings: ShopSettings) -> str:
         return self.server.sender or mailbox(settings.email) or mailbox(self.server.username) or _LAST_RESORT_SENDER
 
-    def compose(self, record: OrderRecord, number: int, settings: ShopSettings) -> Message:
+    def compose(self, record: OrderRecord, number: int, settings: ShopSettings) -> OutgoingMail:
         """Builds the message `record.mails[number]`. Raises SkippedError or CannotOpenError."""
         mail = record.mails[number]
         if not is_current(record, number):
@@ -87,7 +87,7 @@ class Composer:
 
     def acknowledgement(
         self, number: str, statement: Statement, at_ms: int, settings: ShopSettings, *, token: str, is_for_owner: bool
-    ) -> Message:
+    ) -> OutgoingMail:
         """Builds a message about a withdrawal that is in no order's outbox. Raises SkippedError.
 
         The Message-ID follows from `token`, which must be random, and the same for every attempt.
@@ -98,7 +98,7 @@ class Composer:
 
     def faults(
         self, settings: ShopSettings, *, current: Sequence[str], ended: Sequence[tuple[str, int]], has_new_fault: bool
-    ) -> Message:
+    ) -> OutgoingMail:
         """Builds the message of `render_faults`. Raises SkippedError."""
         parties = _parties("", settings, is_for_owner=True)
         content = render_faults(
@@ -106,7 +106,7 @@ class Composer:
         )
         return self._message(content, message_id(secrets.token_hex(), 0), parties, settings)
 
-    def _message(self, content: Content, identifier: str, parties: _Parties, settings: ShopSettings) -> Message:
+    def _message(self, content: Content, identifier: str, parties: _Parties, settings: ShopSettings) -> OutgoingMail:
         recipient, reply_to = parties
         sender = self.sender(settings)
         headers = {
@@ -127,7 +127,7 @@ class Composer:
         for name, value in headers.items():
             message.set_raw(name, value)
         _set_body(message, content, settings)
-        return Message(sender, recipient, message.as_bytes())
+        return OutgoingMail(sender, recipient, message.as_bytes())
 
 
 def _parties(customer: str, settings: ShopSettings, *, is_for_owner: bool) -> _Parties:

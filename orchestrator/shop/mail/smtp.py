@@ -10,7 +10,7 @@ from typing import Final
 
 import aiosmtplib
 
-from orchestrator.shop.mail.message import Message
+from orchestrator.shop.mail.message import OutgoingMail
 from orchestrator.shop.mail.replies import STATUS, Blame, blame, is_rate_limit, refuses_passwords
 from orchestrator.shop.mail.smtp_url import Security, SmtpServer
 
@@ -107,7 +107,7 @@ class SmtpClient:
         except (aiosmtplib.SMTPException, OSError) as error:
             raise ServerUnusableError(*_explained(error)) from None
 
-    async def send(self, message: Message, is_still_ours: Callable[[], Awaitable[bool]] | None = None) -> None:
+    async def send(self, message: OutgoingMail, is_still_ours: Callable[[], Awaitable[bool]] | None = None) -> None:
         """Raises SendError, LoginPausedError, RecipientRefusedError or AbandonedError.
 
         The steps before the content can take minutes, so `is_still_ours` is asked after them.

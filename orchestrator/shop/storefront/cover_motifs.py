@@ -11,7 +11,7 @@ HEIGHT: Final = 180
 TOP: Final = 90
 
 
-class Point(NamedTuple):
+class Vertex(NamedTuple):
     """The end of an edge. With a `bend`, the edge is a quarter circle: 1 is clockwise, and -1 is anticlockwise."""
 
     x: float
@@ -23,7 +23,7 @@ class Shape(NamedTuple):
     """A filled outline. `ink` is an index into the cover's palette, where 0 is the background."""
 
     ink: int
-    outline: Sequence[Point]
+    outline: Sequence[Vertex]
 
 
 def motif(subjects: Sequence[str], dice: Random) -> list[Shape]:
@@ -34,12 +34,12 @@ def motif(subjects: Sequence[str], dice: Random) -> list[Shape]:
 
 
 def box(ink: int, x: float, y: float, width: float, height: float) -> Shape:
-    return Shape(ink, [Point(x, y), Point(x + width, y), Point(x + width, y + height), Point(x, y + height)])
+    return Shape(ink, [Vertex(x, y), Vertex(x + width, y), Vertex(x + width, y + height), Vertex(x, y + height)])
 
 
 def _disc(ink: int, x: float, y: float, radius: float) -> Shape:
-    quarters = [Point(x, y - radius, 1), Point(x + radius, y, 1), Point(x, y + radius, 1), Point(x - radius, y, 1)]
-    return Shape(ink, [Point(x - radius, y), *quarters])
+    quarters = [Vertex(x, y - radius, 1), Vertex(x + radius, y, 1), Vertex(x, y + radius, 1), Vertex(x - radius, y, 1)]
+    return Shape(ink, [Vertex(x - radius, y), *quarters])
 
 
 def _cells(size: int) -> Iterator[tuple[int, int]]:
@@ -73,21 +73,21 @@ def _waves(dice: Random) -> Iterator[Shape]:
     yield _disc(1, dice.randint(28, 92), 116, dice.randint(16, 22))
     for row, ink in enumerate((2, 3, 1, 2, 0)):
         left, y = -dice.randrange(2 * length), 124 + 12 * row
-        swell = [Point(left + length * step, y, (-1) ** step) for step in range(1, WIDTH // length + 4)]
-        yield Shape(ink, [Point(left, HEIGHT), Point(left, y), *swell, Point(swell[-1].x, HEIGHT)])
+        swell = [Vertex(left + length * step, y, (-1) ** step) for step in range(1, WIDTH // length + 4)]
+        yield Shape(ink, [Vertex(left, HEIGHT), Vertex(left, y), *swell, Vertex(swell[-1].x, HEIGHT)])
 
 
 def _peaks(dice: Random) -> Iterator[Shape]:
     yield _disc(3, dice.randint(24, 96), 108, dice.randint(10, 15))
     for ink, base in ((1, 142), (2, 162), (0, 182)):
         left = -dice.randrange(40)
-        ridge = [Point(left, HEIGHT), Point(left, base)]
+        ridge = [Vertex(left, HEIGHT), Vertex(left, base)]
         for x in range(left, WIDTH, 40):
             ridge += [
-                Point(x + dice.randint(14, 26), base - dice.randint(20, 36)),
-                Point(x + 40, base - dice.randrange(8)),
+                Vertex(x + dice.randint(14, 26), base - dice.randint(20, 36)),
+                Vertex(x + 40, base - dice.randrange(8)),
             ]
-        yield Shape(ink, [*ridge, Point(ridge[-1].x, HEIGHT)])
+        yield Shape(ink, [*ridge, Vertex(ridge[-1].x, HEIGHT)])
 
 
 def _rings(dice: Random) -> Iterator[Shape]:
@@ -104,15 +104,15 @@ def _petals(dice: Random) -> Iterator[Shape]:
     inks = dice.sample((1, 2, 3), 2)
     for x, y in _cells(30):
         start, end = (x + 30, x) if (x + y) // 30 % 2 else (x, x + 30)
-        yield Shape(inks[y // 30 % 2], [Point(start, y), Point(end, y + 30, 1), Point(start, y, 1)])
+        yield Shape(inks[y // 30 % 2], [Vertex(start, y), Vertex(end, y + 30, 1), Vertex(start, y, 1)])
 
 
 def _arches(dice: Random) -> Iterator[Shape]:
     y = dice.randint(146, 152)
     for ring, ink in enumerate(dice.choice(((1, 0, 2, 0, 3), (2, 3, 1, 0, 3)))):
         half = 50 - 9 * ring
-        vault = [Point(60 - half, y), Point(60, y - half, 1), Point(60 + half, y, 1)]
-        yield Shape(ink, [Point(60 - half, HEIGHT), *vault, Point(60 + half, HEIGHT)])
+        vault = [Vertex(60 - half, y), Vertex(60, y - half, 1), Vertex(60 + half, y, 1)]
+        yield Shape(ink, [Vertex(60 - half, HEIGHT), *vault, Vertex(60 + half, HEIGHT)])
     yield _disc(2, 60, y + dice.randint(2, 14), 6)
 
 
@@ -129,7 +129,7 @@ def _stitches(dice: Random) -> Iterator[Shape]:
         if 0 < left < WIDTH / 2 and top < HEIGHT - 10 and dice.random() < 0.65:
             ink, y = 1 + (top // 30 + dice.randrange(2)) % 3, top + 5
             for x in (left + 5, WIDTH - left - 5):
-                yield Shape(ink, [Point(x, y - 4.5), Point(x + 4.5, y), Point(x, y + 4.5), Point(x - 4.5, y)])
+                yield Shape(ink, [Vertex(x, y - 4.5), Vertex(x + 4.5, y), Vertex(x, y + 4.5), Vertex(x - 4.5, y)])
 
 
 _MOTIFS: Final[dict[Callable[[Random], Iterator[Shape]], set[str]]] = {

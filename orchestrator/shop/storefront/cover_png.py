@@ -10,8 +10,8 @@ from typing import Final
 
 from PIL import Image, ImageDraw, ImageFont, features
 
-from orchestrator.shop.storefront.cover_motifs import HEIGHT, WIDTH, Point
-from orchestrator.shop.storefront.generated_cover import Design, Line, is_right_to_left
+from orchestrator.shop.storefront.cover_motifs import HEIGHT, WIDTH, Vertex
+from orchestrator.shop.storefront.generated_cover import CoverLine, Design, is_right_to_left
 from utils.domain.spelling import without_accents
 
 _SCALE: Final = 5
@@ -49,7 +49,7 @@ def as_png(cover: Design) -> bytes:
     return output.getvalue()
 
 
-def _polygon(outline: Sequence[Point]) -> Iterator[complex]:
+def _polygon(outline: Sequence[Vertex]) -> Iterator[complex]:
     start = 0j
     for point in outline:
         end = complex(point.x, point.y)
@@ -61,7 +61,7 @@ def _polygon(outline: Sequence[Point]) -> Iterator[complex]:
         start = end
 
 
-def _runs(line: Line) -> list[tuple[str, ImageFont.FreeTypeFont]]:
+def _runs(line: CoverLine) -> list[tuple[str, ImageFont.FreeTypeFont]]:
     """Splits the line into runs of one font each. Returns [] if this machine cannot write the line."""
     if is_right_to_left(line.text) and not features.check("raqm"):
         return []
@@ -90,7 +90,7 @@ def _fonts_with(character: str, fonts: Sequence[ImageFont.FreeTypeFont]) -> list
 
 
 def _write(
-    draw: ImageDraw.ImageDraw, line: Line, runs: Sequence[tuple[str, ImageFont.FreeTypeFont]], colour: str
+    draw: ImageDraw.ImageDraw, line: CoverLine, runs: Sequence[tuple[str, ImageFont.FreeTypeFont]], colour: str
 ) -> None:
     size = line.size * _SCALE
     width = sum(font.getlength(text) for text, font in runs) * size / _FONT_SIZE

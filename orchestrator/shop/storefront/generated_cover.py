@@ -9,7 +9,7 @@ from random import Random
 from typing import Any, Final, NamedTuple
 from xml.sax.saxutils import escape
 
-from orchestrator.shop.storefront.cover_motifs import HEIGHT, TOP, WIDTH, Point, Shape, box, motif
+from orchestrator.shop.storefront.cover_motifs import HEIGHT, TOP, WIDTH, Shape, Vertex, box, motif
 
 # Each palette has the background, the colour of the author, an accent, and the colour of the title.
 _PALETTES: Final = (
@@ -38,7 +38,7 @@ _CJK: Final = "\u3000-\u30ff\u3400-\u9fff\uff00-\uff60"
 _UNBREAKABLE: Final = re.compile(f"[{_CJK}][、。」』）！？ー]* ?|[^{_CJK} ][^{_CJK} -]*-? ?")
 
 
-class Line(NamedTuple):
+class CoverLine(NamedTuple):
     """A centred line of text. `y` is its baseline."""
 
     text: str
@@ -51,7 +51,7 @@ class Line(NamedTuple):
 class Design(NamedTuple):
     palette: Sequence[str]
     shapes: Sequence[Shape]
-    lines: Sequence[Line]
+    lines: Sequence[CoverLine]
 
 
 def design(book: Mapping[str, Any]) -> Design:
@@ -66,7 +66,7 @@ def design(book: Mapping[str, Any]) -> Design:
     lines = []
     for texts, size, ink, is_title in (title, title_size, 3, True), (author, author_size, 1, False):
         for text in texts:
-            lines.append(Line(text, top + 0.9 * size, size, ink, is_title))
+            lines.append(CoverLine(text, top + 0.9 * size, size, ink, is_title))
             top += size * _LINE_SPACING
         top += 5
     return Design(palette, shapes, lines)
@@ -95,7 +95,7 @@ def is_right_to_left(text: str) -> bool:
     return next((kind for kind in map(unicodedata.bidirectional, text) if kind in {"L", "R", "AL"}), "L") != "L"
 
 
-def _path(outline: Sequence[Point]) -> str:
+def _path(outline: Sequence[Vertex]) -> str:
     steps: list[str] = []
     for before, point in zip((outline[0], *outline), outline, strict=False):
         command = "L" if steps else "M"

@@ -11,7 +11,7 @@ from playwright.sync_api import Browser, Page, expect
 from orchestrator.shop.order_summary import summary_of
 from orchestrator.shop.responses import order_response
 from shop_rules.record.bill import Bill, Closing
-from shop_rules.record.order_record import OrderRecord, Ready
+from shop_rules.record.order_record import OrderRecord, ReadyMark
 from shop_rules.settings.schema import OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
 from tests.support.chromium import fake_page, follow, hook, press
 from tests.support.frontend.fake_orchestrator import ORDER_ID, ORDER_PATH, FakeOrchestrator
@@ -53,7 +53,7 @@ DUE_AT_MS = 4_086_588_600_000
 
 
 def billed(
-    method: str = "stripe", *, settings: ShopSettings = SETTINGS, ready: Ready | None = None, **facts: Any
+    method: str = "stripe", *, settings: ShopSettings = SETTINGS, ready: ReadyMark | None = None, **facts: Any
 ) -> dict[str, Any]:
     """Returns the orchestrator's response for an order of £14.90 whose bill has these facts."""
     instrument = PaymentInstrument(PaymentMethod(method), "", "")

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from playwright.sync_api import Page, expect
 
 from shop_rules.record.bill import Closing
-from shop_rules.record.order_record import Ready
+from shop_rules.record.order_record import ReadyMark
 from shop_rules.settings.schema import Prepayment
 from tests.browser.storefront.live_shop import (
     DUE,
@@ -53,7 +53,7 @@ def test_back_button_and_other_tabs_lead_to_one_bill_until_it_is_paid(
     expect(hook(page, "bill")).to_be_hidden()
     page.get_by_text("Earlier orders").click()
     expect(page.get_by_role("link", name="View your order")).to_have_attribute("href", ORDER_PATH)
-    shop.order_states = [billed(received_cents=1490, is_paid=True, ready=Ready("Olga", "monday", 1))]
+    shop.order_states = [billed(received_cents=1490, is_paid=True, ready=ReadyMark("Olga", "monday", 1))]
     page.reload()
     expect(page.get_by_text("Ready for collection since")).to_be_visible()
     expect(page.get_by_text("Earlier orders")).to_be_hidden()

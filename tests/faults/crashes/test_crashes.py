@@ -17,7 +17,7 @@ from lab.faults.in_process import POINTS, Point
 from order_executor.executor import Executor
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.shop.refunds import Refunds
-from payment.payments import PaymentState
+from payment.payments import CardPaymentState
 from shop_rules.record.order_record import OrderRecord
 from tests.faults.crashes.services import Database, Log, Payment, Queue, Trap
 from tests.faults.simulation.loop import SimulatedLoop
@@ -139,8 +139,8 @@ class System:
             assert isinstance(entry, KeyEntry)
             assert (entry.value, entry.reserved) == (copies if title != LOST else 0, 0)
         payments = {order_id(number): self.payment.core.payments.get(order_id(number)) for number in ORDERS}
-        refunded = {key for key, one in payments.items() if one is not None and one.state is PaymentState.REFUNDED}
-        held = {key for key, one in payments.items() if one is not None and one.state is PaymentState.AUTHORISED}
+        refunded = {key for key, one in payments.items() if one is not None and one.state is CardPaymentState.REFUNDED}
+        held = {key for key, one in payments.items() if one is not None and one.state is CardPaymentState.AUTHORISED}
         assert refunded == {order_id(number) for number in approved}
         assert held == set()
         for number in approved:

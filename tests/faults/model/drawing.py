@@ -24,7 +24,7 @@ from tests.faults.model.state import Move, State, bits_of
 from tests.faults.model.trace import attempt_name, line, order_name, say
 from tests.faults.model.world import World
 from tests.support.handout import Handout
-from utils.observe.recording import Fields, Happened, NodeState, Received, Sent
+from utils.observe.recording import Fields, Happened, MessageReceived, MessageSent, NodeState
 from utils.two_phase_commit.actions import Propose, RecordAsFinished, SendDecision, SendPrepare, TryAgain
 from utils.two_phase_commit.messages import Attempt
 
@@ -78,14 +78,14 @@ class _Drawing:
             return
         if isinstance(message, Ask):
             # The model keeps an inquiry ready from the vote on. It is drawn only if it is used.
-            self.handout.add(Sent(*described, node=message.participant))
+            self.handout.add(MessageSent(*described, node=message.participant))
         self._under_way.pop(message, None)
-        self.handout.add(Received(*described, node=actor))
+        self.handout.add(MessageReceived(*described, node=actor))
 
     def _send(self, actor: str, message: Message) -> str:
         """Returns what the actor does, in words."""
         if described := _described(message):
-            sent = self._under_way[message] = self.handout.add(Sent(*described, node=actor))
+            sent = self._under_way[message] = self.handout.add(MessageSent(*described, node=actor))
             fields = sent["fields"]
             sent["peer"] = f"leader_{fields['epoch']}" if actor in PARTICIPANTS else fields["participant"]
         match message:

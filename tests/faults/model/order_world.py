@@ -27,7 +27,7 @@ from shop_rules.changes.customer import CloseWithdrawals, GiveUp, Withdraw
 from shop_rules.changes.fulfilment import Pack, ReturnUnpaid, Ship, Unpack, Unship
 from shop_rules.changes.money import EditBill, KeepRest, RecordBooking, RefundAll, ReportOnBill
 from shop_rules.changes.personal_data import Erase
-from shop_rules.orders.order_status import Finding, findings
+from shop_rules.orders.order_status import FoundProblem, findings
 from shop_rules.record.bill import OWED, Bill, RefundState
 from shop_rules.record.disputes import Case, Details, Disputed, DisputeState, DisputeStatus
 from shop_rules.record.entries import EntryKind, standing
@@ -90,7 +90,7 @@ class OrderRules:
     """A mutant replaces one of these."""
 
     changed: Callable[[OrderRecord, Change, Cause], OrderRecord | None] = changed
-    findings: Callable[[OrderRecord], Iterable[Finding]] = findings
+    findings: Callable[[OrderRecord], Iterable[FoundProblem]] = findings
     check: Callable[[Change, OrderRecord], None] = lambda change, record: change.check(record)
 
 

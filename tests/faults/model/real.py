@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 
 from db_node.database_machine import DatabaseMachine, OrderedCopies, Prepare, Seed, encode
-from payment.payments import PaymentState
+from payment.payments import CardPaymentState
 from payment.simulated_gateway import SimulatedGateway
 from tests.faults.model.messages import (
     DATABASE,
@@ -183,8 +183,8 @@ class RealPayment:
         return tuple(
             _standing(
                 self._core.records.get(order_id),
-                held=self._core.state(order_id) is PaymentState.AUTHORISED,
-                done=self._core.state(order_id) is PaymentState.CAPTURED,
+                held=self._core.state(order_id) is CardPaymentState.AUTHORISED,
+                done=self._core.state(order_id) is CardPaymentState.CAPTURED,
             )
             for order_id in self._resource.order_ids
         )

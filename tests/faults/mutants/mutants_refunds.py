@@ -12,7 +12,7 @@ from order_queue.shop.change_servicer import OrderChanger
 from order_queue.shop.commands import Changed, Evicted
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records import record_store
-from payment.payments import Payment, Payments, PaymentState
+from payment.payments import CardPayment, CardPaymentState, Payments
 from shop_rules.changes.change import Cause
 from shop_rules.changes.money import RefundAll
 from shop_rules.record.order_record import OrderRecord
@@ -35,10 +35,10 @@ def refunds_each_time_it_is_asked(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a retried request refunds the payment twice."""
     get = Payments.get
 
-    def forgetful(self: Payments, order_id: str) -> Payment | None:
+    def forgetful(self: Payments, order_id: str) -> CardPayment | None:
         payment = get(self, order_id)
-        if payment is not None and payment.state is PaymentState.REFUNDED:
-            return msgspec.structs.replace(payment, state=PaymentState.CAPTURED)
+        if payment is not None and payment.state is CardPaymentState.REFUNDED:
+            return msgspec.structs.replace(payment, state=CardPaymentState.CAPTURED)
         return payment
 
     patch.setattr(Payments, "get", forgetful)
@@ -47,7 +47,7 @@ def refunds_each_time_it_is_asked(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_PAYMENT}an_uncaptured_payment_is_not_refunded")
 def refunds_an_uncaptured_payment(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a payment that was never captured is refunded."""
-    patch.setattr(Payment, "was_captured", property(lambda self: self.state is not PaymentState.DECLINED))
+    patch.setattr(CardPayment, "was_captured", property(lambda self: self.state is not CardPaymentState.DECLINED))
 
 
 # Mutants of the database

@@ -12,8 +12,8 @@ from tests.faults.simulation.membership import Membership
 from utils.raft.core.core import RaftCore
 from utils.raft.core.messages import (
     AppendEntriesRequest,
-    EntryKind,
     LogEntry,
+    LogEntryKind,
     RaftMessage,
     RequestVoteRequest,
     RequestVoteResponse,
@@ -221,7 +221,7 @@ class Invariants:
 
     def _note_commit(self, entry: LogEntry) -> None:
         self.membership.entry_committed(entry)
-        if entry.kind is not EntryKind.COMMAND:
+        if entry.kind is not LogEntryKind.COMMAND:
             return
         number = decode(entry.data).number
         require(number not in self._never, "dropped means never applied", f"command {number} is committed")

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable
 
 from utils.raft.core.configuration import Configuration, configuration_of
-from utils.raft.core.messages import EntryKind, LogEntry
+from utils.raft.core.messages import LogEntry, LogEntryKind
 
 
 class Membership:
@@ -26,12 +26,12 @@ class Membership:
         return [self.committed, *(configuration for _, configuration in self._uncommitted)]
 
     def appended(self, entry: LogEntry) -> None:
-        if entry.kind is EntryKind.CONFIGURATION:
+        if entry.kind is LogEntryKind.CONFIGURATION:
             self._uncommitted.append((entry.index, configuration_of(entry.data)))
 
     def entry_committed(self, entry: LogEntry) -> None:
         self._uncommitted = [(index, it) for index, it in self._uncommitted if index > entry.index]
-        if entry.kind is EntryKind.CONFIGURATION:
+        if entry.kind is LogEntryKind.CONFIGURATION:
             self.history.append(configuration_of(entry.data))
 
     def may_be_member(self, node_id: str) -> bool:

@@ -10,7 +10,7 @@ from utils.raft.core.core import RaftCore
 from utils.raft.core.election import Campaign
 from utils.raft.core.leader import LeaderState
 from utils.raft.core.log import RaftLog
-from utils.raft.core.messages import EntryKind, RaftSnapshot, RequestVoteRequest, RequestVoteResponse
+from utils.raft.core.messages import LogEntryKind, RaftSnapshot, RequestVoteRequest, RequestVoteResponse
 from utils.raft.core.replication import Replication
 from utils.raft.core.state import NodeState
 from utils.raft.errors import MembershipBusyError
@@ -62,7 +62,7 @@ def changes_members_while_another_change_is_in_flight(patch: pytest.MonkeyPatch)
         if not leader_state.has_committed:
             raise MembershipBusyError("the leader has not committed an entry of its term yet")
         after = changed(leader_state._log.configuration, change)
-        leader_state.append(EntryKind.CONFIGURATION, (after.encoded(),))
+        leader_state.append(LogEntryKind.CONFIGURATION, (after.encoded(),))
         leader_state.replication.follow_configuration()
         return leader_state._log.configuration_index
 

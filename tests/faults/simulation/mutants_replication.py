@@ -14,11 +14,11 @@ from utils.raft.core.log import RaftLog
 from utils.raft.core.messages import (
     AppendEntriesRequest,
     AppendEntriesResponse,
-    EntryKind,
     InstallSnapshotRequest,
     InstallSnapshotResponse,
     LogBase,
     LogEntry,
+    LogEntryKind,
     RaftSnapshot,
 )
 from utils.raft.core.progress import Progress
@@ -55,7 +55,7 @@ def counts_its_own_entries_before_they_are_durable(patch: pytest.MonkeyPatch) ->
     """Mutant: an entry can be committed before it is durable on a majority."""
     append = LeaderState.append
 
-    def append_and_count(leader_state: LeaderState, kind: EntryKind, data: Sequence[bytes]) -> range:
+    def append_and_count(leader_state: LeaderState, kind: LogEntryKind, data: Sequence[bytes]) -> range:
         indexes = append(leader_state, kind, data)
         leader_state.persisted(indexes[-1])
         return indexes
@@ -214,8 +214,8 @@ def forgets_to_append_a_no_op(patch: pytest.MonkeyPatch) -> None:
     """Mutant: entries of earlier terms stay uncommitted, and reads block, until the next proposal."""
     original = LeaderState.append
 
-    def append(leader_state: LeaderState, kind: EntryKind, data: Sequence[bytes]) -> range:
-        return range(0) if kind is EntryKind.NO_OP else original(leader_state, kind, data)
+    def append(leader_state: LeaderState, kind: LogEntryKind, data: Sequence[bytes]) -> range:
+        return range(0) if kind is LogEntryKind.NO_OP else original(leader_state, kind, data)
 
     patch.setattr(LeaderState, "append", append)
 

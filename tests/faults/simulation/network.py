@@ -13,7 +13,7 @@ import msgspec
 from tests.faults.simulation.link import Link
 from tests.faults.simulation.loop import SimulatedLoop
 from utils.raft.core.messages import RaftMessage
-from utils.raft.io.addresses import Addresses
+from utils.raft.io.addresses import AddressBook
 from utils.raft.io.codec import check_message
 
 _encoder = msgspec.msgpack.Encoder()
@@ -130,7 +130,7 @@ class SimulatedTransport:
     def __init__(self, send: Callable[[RaftMessage], None]) -> None:
         self._send = send
 
-    def start(self, addresses: Addresses) -> None:
+    def start(self, addresses: AddressBook) -> None:
         """The simulated network routes by node id, so it needs no addresses."""
 
     def send(self, messages: Sequence[RaftMessage]) -> None:

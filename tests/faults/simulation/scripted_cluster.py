@@ -142,7 +142,7 @@ class ScriptedCluster(CoreCluster, recording.Recorder):
             if isinstance(event, recording.NodeState):
                 event.timeout_ms = event.timer_ms = 0
             added = self.handout.add(event)
-            if isinstance(event, recording.Sent):
+            if isinstance(event, recording.MessageSent):
                 self._sent.append(added)
 
     def start(self, name: str) -> None:

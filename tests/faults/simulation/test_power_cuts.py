@@ -12,7 +12,7 @@ from tests.faults.simulation import damage
 from tests.faults.simulation.disk import SimulatedFiles
 from tests.faults.simulation.durable import Witness, WitnessedStorage
 from tests.faults.simulation.loop import PowerCut
-from utils.raft.core.messages import Doubt, EntryKind, LogBase, LogEntry, RaftSnapshot
+from utils.raft.core.messages import Doubt, LogBase, LogEntry, LogEntryKind, RaftSnapshot
 from utils.raft.core.ready import HardState
 from utils.raft.errors import LogDamagedError
 from utils.raft.io.log_file import StorageFullError
@@ -36,7 +36,7 @@ class CountedFiles(SimulatedFiles):
 
 
 def _entry(index: int, term: int = 1) -> LogEntry:
-    return LogEntry(index, term, EntryKind.COMMAND, b"%d of %d " % (index, term) * 20)
+    return LogEntry(index, term, LogEntryKind.COMMAND, b"%d of %d " % (index, term) * 20)
 
 
 def _storage(files: SimulatedFiles, witness: Witness) -> WitnessedStorage:

@@ -18,7 +18,7 @@ from tests.support.formats.samples import DATABASE_COMMANDS
 from utils.etcd.client import EtcdClient
 from utils.etcd.layout import Layout
 from utils.pb import etcd_pb2 as pb
-from utils.raft.core.messages import EntryKind, LogEntry
+from utils.raft.core.messages import LogEntry, LogEntryKind
 from utils.raft.core.ready import HardState
 from utils.raft.io import log_file
 from utils.raft.io.files import OsFiles
@@ -45,7 +45,7 @@ def a_later_command_in_the_log(data_directory: Path) -> str:
     commands = [COMMAND.encode(DATABASE_COMMANDS["Seed"]), LATER]
     storage = _storage(data_directory)
     storage.open()
-    storage.append(HardState(1), [LogEntry(n, 1, EntryKind.COMMAND, data) for n, data in enumerate(commands, 1)])
+    storage.append(HardState(1), [LogEntry(n, 1, LogEntryKind.COMMAND, data) for n, data in enumerate(commands, 1)])
     storage.close()
     return f"entry 2 or a snapshot in {data_directory}: a command of the database of format 127"
 

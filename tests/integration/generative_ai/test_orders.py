@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from orchestrator.clients.verification import Service
+from orchestrator.clients.verification import VerificationService
 from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.config import VerificationConfig
 from orchestrator.verification import Verdict, Verification
@@ -60,7 +60,7 @@ async def verifier(
         await services.start()
         stack.push_async_callback(services.stop)
         runtime = stack.enter_context(closing(BlockingRuntime()))
-        calls = VerificationClient(runtime, {service: services.addresses[service] for service in Service})
+        calls = VerificationClient(runtime, {service: services.addresses[service] for service in VerificationService})
         stack.push_async_callback(asyncio.to_thread, calls.close)
         verification = Verification(calls, node_id="orchestrator", timeout_s=timeout_s, **options)
         stack.callback(verification.close)

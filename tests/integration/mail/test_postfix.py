@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from orchestrator.shop.mail.message import Message
+from orchestrator.shop.mail.message import OutgoingMail
 from orchestrator.shop.mail.smtp import RecipientRefusedError, SendError, SmtpClient
 from orchestrator.shop.mail.smtp_url import parse_smtp_url
 from shop_rules.record.mail import MailKind
@@ -40,7 +40,7 @@ def trusted(postfix: Postfix, monkeypatch: pytest.MonkeyPatch) -> Postfix:
 
 async def send(url: str, recipient: str = RECIPIENT) -> bytes:
     receipt = mail_about(record_of(PaymentMethod.CARD), MailKind.RECEIPT)
-    await SmtpClient(parse_smtp_url(url)).send(Message(SHOP.email, recipient, receipt.raw))
+    await SmtpClient(parse_smtp_url(url)).send(OutgoingMail(SHOP.email, recipient, receipt.raw))
     return receipt.raw
 
 

@@ -11,7 +11,7 @@ from contextlib import closing
 import pytest
 import yaml
 
-from orchestrator.clients.verification import Service
+from orchestrator.clients.verification import VerificationService
 from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.verification import ORDERS_MAX, Verification
@@ -33,7 +33,7 @@ def verification(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> Iterator[
     monkeypatch.setattr("orchestrator.verification.ORDERS_MAX", 1)
     with (
         closing(BlockingRuntime()) as runtime,
-        closing(VerificationClient(runtime, dict.fromkeys(Service, cluster.address))) as client,
+        closing(VerificationClient(runtime, dict.fromkeys(VerificationService, cluster.address))) as client,
         closing(Verification(client, node_id="orchestrator", timeout_s=NEVER_S)) as verification,
     ):
         yield verification
@@ -97,4 +97,4 @@ def test_the_container_allows_the_threads_of_the_largest_configuration() -> None
     # These belong to the lanes, the event loops' executors, gRPC and the HTTP server.
     other_threads = 60
     container = yaml.safe_load((ROOT / "docker-compose.yaml").read_text())["services"]["orchestrator"]
-    assert request_threads + ORDERS_MAX * len(Service) + other_threads <= container["pids_limit"]
+    assert request_threads + ORDERS_MAX * len(VerificationService) + other_threads <= container["pids_limit"]

@@ -15,7 +15,7 @@ from bookstore.cli import cluster as cluster_command
 from bookstore.launcher.ports import reserve_ports
 from bookstore.shop.checks.audit_sources import SimulatedPayments, read_journal
 from bookstore.shop.connection import Shop
-from payment.payments import PaymentState
+from payment.payments import CardPaymentState
 from payment.simulated_gateway import SimulatedGateway
 from tests.support.payment.payment_process import ExecutorDouble, PaymentProcess, executor_double
 from tests.support.payment.resource_manager import PaymentCore
@@ -176,7 +176,7 @@ async def test_an_empty_cluster_sells_while_it_rebuilds_and_its_backup_opens_as_
     path.write_bytes(b"".join([piece async for piece in download(cluster.backups, capture)]))
     alone = PaymentCore(SimulatedGateway("", 1, 1), path)
     states = [alone.state(order_id(order)) for order in (1, 2, 3)]
-    assert states == [PaymentState.REFUNDED, PaymentState.CAPTURED, PaymentState.AUTHORISED]
+    assert states == [CardPaymentState.REFUNDED, CardPaymentState.CAPTURED, CardPaymentState.AUTHORISED]
     assert alone.payments.retention.payments_max, "the leader has adopted the active level"
     assert alone.decide(commit(attempt(order=3))).done
     alone.journal.close()

@@ -11,7 +11,7 @@ from structlog.testing import capture_logs
 from bookstore.backup import tables
 from order_queue.shop.log_format import encode
 from order_queue.shop.records.record_store import RecordStore
-from shop_rules.record.order_record import OrderRecord, Sent
+from shop_rules.record.order_record import OrderRecord, SentMark
 from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer, running_postgres
 from tests.support.waiting import eventually
@@ -49,7 +49,7 @@ def shipped_by(operator: str) -> OrderRecord:
     machine.apply(1, encode(words.enqueue(1)))
     machine.apply(2, encode(words.complete(words.approved(1))))
     (record,) = machine.first_unrecorded(1)
-    return replace(record, sent=Sent(operator, "post", 1_000, 2))
+    return replace(record, sent=SentMark(operator, "post", 1_000, 2))
 
 
 async def stored(dsn: str, record: OrderRecord) -> OrderRecord | None:

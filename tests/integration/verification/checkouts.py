@@ -5,7 +5,7 @@ import secrets
 from typing import Any
 
 from fraud_detection.rules import OrderFacts
-from orchestrator.clients.verification import Service
+from orchestrator.clients.verification import VerificationService
 from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.stages import PricedCheckout
 from orchestrator.shop.schemas import parse_checkout
@@ -48,7 +48,7 @@ class VerificationStage:
         self._others = data_of_orders()
         self._asks = (fraud_asks, suggestions_ask)
         runtime.run(self._start())
-        addresses = {service: self.services.addresses[service] for service in Service}
+        addresses = {service: self.services.addresses[service] for service in VerificationService}
         self.client = VerificationClient(runtime, addresses)
         self.verification = Verification(self.client, node_id="orchestrator", timeout_s=30)
 

@@ -14,7 +14,7 @@ import pytest
 from structlog.testing import CapturingLogger
 
 from orchestrator.clients import verification_cleanup
-from orchestrator.clients.verification import Service, VerificationRun
+from orchestrator.clients.verification import VerificationRun, VerificationService
 from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.stages import PricedCheckout
 from orchestrator.verification import Verdict, Verification
@@ -77,7 +77,7 @@ def test_fifty_slow_model_calls_are_cancelled(opened: Callable[..., Verification
     runs = [
         VerificationRun(secrets.token_hex(16), secrets.token_hex(8), VectorClock(), timeout_s=60) for _ in range(ORDERS)
     ]
-    calls = [shop.client._send(service, order(), run) for run in runs for service in Service]
+    calls = [shop.client._send(service, order(), run) for run in runs for service in VerificationService]
     eventually(lambda: shop.ai_server.open_requests >= ORDERS, "the model is asked about every order", TIMEOUT_S)
     assert data_of_orders(), "the search finds order data while orders are in flight"
     for run in runs:
@@ -110,7 +110,9 @@ def final_clock_lines(log: CapturingLogger, priced: PricedCheckout) -> dict[str,
     def lines() -> list[Any]:
         return [call for call in log.calls if call.kwargs["order_id"] == priced.order_id]
 
-    eventually(lambda: len(lines()) == len(Service), "the orchestrator logs each service's comparison", TIMEOUT_S)
+    eventually(
+        lambda: len(lines()) == len(VerificationService), "the orchestrator logs each service's comparison", TIMEOUT_S
+    )
     return {call.kwargs["peer"]: (call.method_name, *call.args) for call in lines()}
 
 
@@ -137,7 +139,7 @@ def test_each_service_checks_the_final_clock_and_deletes_the_order_and_both_side
         shop.verification.verify(order(), timeout_s=30)
     exceeding = {service: seen for service, seen in FRAUD_EVENTS_SEEN.items() if seen == FINAL["fraud_detection"]}
     assert final_clock_lines(orchestrator_log, first) == {
-        service: EXCEEDED if service in exceeding else CONFIRMED for service in Service
+        service: EXCEEDED if service in exceeding else CONFIRMED for service in VerificationService
     }
     errors = [call.kwargs for call in log.calls if call.method_name == "error"]
     assert [fields["clock"]["fraud_detection"] for fields in errors] == list(exceeding.values())
@@ -167,7 +169,7 @@ def test_a_piggybacked_final_clock_without_a_confirmation_is_sent_again(
     else:
         shop.services.suggestions.work = asyncio.Event().wait
     shop.verification.verify(order(), timeout_s=30)
-    assert final_clock_lines(orchestrator_log, first) == dict.fromkeys(Service, CONFIRMED)
+    assert final_clock_lines(orchestrator_log, first) == dict.fromkeys(VerificationService, CONFIRMED)
 
 
 def test_a_response_with_an_oversized_clock_is_a_defect(
@@ -186,7 +188,9 @@ def test_a_client_that_closes_leaves_no_run_behind(
 ) -> None:
     monkeypatch.setattr(verification_cleanup, "FORGET_AFTER_S", 60)
     shop = opened()
-    client = VerificationClient(shop.runtime, {service: shop.services.addresses[service] for service in Service})
+    client = VerificationClient(
+        shop.runtime, {service: shop.services.addresses[service] for service in VerificationService}
+    )
     verification = Verification(client, node_id="orchestrator", timeout_s=30)
     assert not verification.verify(order(), timeout_s=30).reasons
     verification.close()
@@ -202,7 +206,7 @@ class EventDroppingClient:
         self._service = service
         self.call, self.stop, self.retraction = client.call, client.stop, client.retraction
 
-    def forget(self, run: VerificationRun, final_clock: VectorClock, services: Collection[Service]) -> None:
+    def forget(self, run: VerificationRun, final_clock: VectorClock, services: Collection[VerificationService]) -> None:
         entries = final_clock.entries
         entries[self._service] -= 1
         self._client.forget(run, VectorClock(entries), services)

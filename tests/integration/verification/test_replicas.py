@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack, closing
 
 import pytest
 
-from orchestrator.clients.verification import REQUIRED, Service, VerificationRun
+from orchestrator.clients.verification import REQUIRED, VerificationRun, VerificationService
 from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.verification import Verdict, Verification
@@ -28,10 +28,12 @@ class VerificationReplicas:
         self._stack = AsyncExitStack()
         self.machines: dict[str, VerificationServices] = {}
         self.relays: dict[str, Relay] = {}
-        self.addresses: dict[Service, list[str]] = {service: [] for service in Service}
+        self.addresses: dict[VerificationService, list[str]] = {service: [] for service in VerificationService}
         self._runtime.run(self._start())
         monkeypatch.setattr("utils.rpc.names.resolve", self._resolve)
-        self._client = VerificationClient(self._runtime, {service: f"dns:///{service}:1" for service in Service})
+        self._client = VerificationClient(
+            self._runtime, {service: f"dns:///{service}:1" for service in VerificationService}
+        )
         self._verification = Verification(self._client, node_id="orchestrator", timeout_s=30)
         self.runs: list[VerificationRun] = []
         forget = self._client.forget
@@ -40,20 +42,20 @@ class VerificationReplicas:
     async def _start(self) -> None:
         for _ in range(2):
             machine = await self._stack.enter_async_context(running_services())
-            for service in Service:
+            for service in VerificationService:
                 relay = await self._stack.enter_async_context(Relay(machine.servers[service].port))
                 self.machines[relay.address], self.relays[relay.address] = machine, relay
                 self.addresses[service].append(relay.address)
 
     async def _resolve(self, name: str) -> list[str]:
-        if not (addresses := self.addresses[Service(name.removesuffix(":1"))]):
+        if not (addresses := self.addresses[VerificationService(name.removesuffix(":1"))]):
             raise socket.gaierror("no such name")
         return [f"replica@{address}" for address in addresses]
 
     def verify(self) -> Verdict:
         return self._verification.verify(order(), timeout_s=30)
 
-    def used(self, service: Service) -> str:
+    def used(self, service: VerificationService) -> str:
         """Returns the replica of the last run."""
         channel = self.runs[-1].replicas[service]
         assert channel is not None
@@ -76,7 +78,7 @@ def shop(monkeypatch: pytest.MonkeyPatch) -> Iterator[VerificationReplicas]:
 
 @pytest.mark.parametrize("service", REQUIRED)
 def test_the_retry_after_a_silent_replica_uses_the_other(
-    shop: VerificationReplicas, monkeypatch: pytest.MonkeyPatch, service: Service
+    shop: VerificationReplicas, monkeypatch: pytest.MonkeyPatch, service: VerificationService
 ) -> None:
     with monkeypatch.context() as patch:
         shop.verify()
@@ -93,7 +95,7 @@ def test_a_suggestions_replica_that_misses_one_order_is_left(
     shop: VerificationReplicas, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shop.verify()
-    hanging = shop.machines[shop.used(Service.SUGGESTIONS)]
+    hanging = shop.machines[shop.used(VerificationService.SUGGESTIONS)]
     hanging.suggestions.work = asyncio.Event().wait
     with monkeypatch.context() as patch:
         patch.setattr("orchestrator.verification.SUGGESTIONS_S", 0.01)
@@ -123,6 +125,6 @@ def test_orders_are_verified_while_the_name_of_suggestions_has_no_address(
 ) -> None:
     # Keep the peers from looking up the made-up name.
     monkeypatch.setattr(notifier, "Channel", lambda address: Channel(address.replace("suggestions:", "127.0.0.1:")))
-    shop.addresses[Service.SUGGESTIONS] = []
+    shop.addresses[VerificationService.SUGGESTIONS] = []
     verdict = shop.verify()
     assert (verdict.reasons, verdict.books) == ((), ())

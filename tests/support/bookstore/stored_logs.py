@@ -10,7 +10,7 @@ from db_node.remembered_requests import RequestId
 from shop_rules.settings import stored
 from shop_rules.settings.schema import ShopSettings, Stripe
 from utils.cluster.topology import cluster_of
-from utils.raft.core.messages import EntryKind, LogEntry
+from utils.raft.core.messages import LogEntry, LogEntryKind
 from utils.raft.core.ready import HardState
 from utils.raft.io.storage import FileStorage
 
@@ -26,7 +26,7 @@ def settings_command(settings: ShopSettings) -> bytes:
 
 
 def write_log(data_directory: Path, node: str, *commands: bytes) -> None:
-    entries = [LogEntry(index, 1, EntryKind.COMMAND, command) for index, command in enumerate(commands, 1)]
+    entries = [LogEntry(index, 1, LogEntryKind.COMMAND, command) for index, command in enumerate(commands, 1)]
     storage = FileStorage(data_directory / node / "raft", cluster_id=cluster_of(node), node_id=node)
     with contextlib.closing(storage):
         storage.open()

@@ -23,7 +23,7 @@ from shop_rules.changes.personal_data import EraseAll, digest
 from shop_rules.record.bill import Bill, RefundState
 from shop_rules.record.disputes import Case, Details, DisputeState
 from shop_rules.record.mail import MailState
-from shop_rules.record.order_record import OrderRecord, Ready, Sent
+from shop_rules.record.order_record import OrderRecord, ReadyMark, SentMark
 from shop_rules.record.withdrawal import Withdrawal
 from tests.support.formats.recorded_logs import RecordedLog, save
 from tests.support.order_queue import words
@@ -176,12 +176,12 @@ class _Shop:
     def _changes(self, record: OrderRecord) -> Iterator[log_format.LoggedCommand]:
         choose, order_id, at_ms = self._random.choice, record.order_id, self._at_ms
         before, mail = digest(choose([record.delivery, record.note])), self._random.randrange(len(record.mails) + 1)
-        sent = Sent("ada", "monday", at_ms, tracking_url=choose(["", "RR1"]), is_collected=choose([False, True]))
+        sent = SentMark("ada", "monday", at_ms, tracking_url=choose(["", "RR1"]), is_collected=choose([False, True]))
         yield old.RequestRefund(order_id, "ada", "Lost.", choose([False, True]), at_ms, _BOUNDS)
         yield old.CompleteRefund(order_id, "REF-1")
         yield from [old.MarkSent(order_id, sent, _BOUNDS)] * 3
         yield old.TakeBackSent(order_id, _BOUNDS, packing_list=choose(["", "tuesday"]))
-        yield old.MarkReady(order_id, choose([None, Ready("ada", "monday", at_ms)]), _BOUNDS)
+        yield old.MarkReady(order_id, choose([None, ReadyMark("ada", "monday", at_ms)]), _BOUNDS)
         yield choose([old.ErasePersonalData, old.EraseWithTexts])(order_id, _BOUNDS)
         yield choose([old.CorrectDelivery, old.SetNote])(order_id, before, choose([b"one", b"two"]), _BOUNDS)
         yield old.CorrectContact(order_id, before, b"three", _BOUNDS, customer_hash=order_id)

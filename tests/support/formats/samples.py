@@ -16,7 +16,7 @@ from order_queue.shop import commands as queue, old_formats as old
 from order_queue.shop.log_format import LoggedCommand
 from payment import payment_machine as payment
 from payment.commits import Commit, Commits
-from payment.payments import Charge, Payment, PaymentState
+from payment.payments import CardPayment, CardPaymentState, Charge
 from payment.simulated_gateway import SimulatedGateway
 from shop_rules.billing import bill_events, bookings
 from shop_rules.catalogue.details import BookDetails
@@ -26,7 +26,7 @@ from shop_rules.changes.personal_data import digest
 from shop_rules.record.bill import RefundState
 from shop_rules.record.disputes import Case, Details, DisputeState
 from shop_rules.record.mail import MailState
-from shop_rules.record.order_record import OrderRecord, Ready, Sent
+from shop_rules.record.order_record import OrderRecord, ReadyMark, SentMark
 from shop_rules.record.withdrawal import Withdrawal
 from shop_rules.settings.schema import (
     Notice as ShopNotice,
@@ -60,7 +60,7 @@ from utils.domain.order import (
 from utils.domain.order_result import OrderResult, OrderState
 from utils.etcd.layout import EtcdLeader, SnapshotPointer
 from utils.raft.core.configuration import Configuration
-from utils.raft.core.messages import EntryKind, LogEntry, RaftSnapshot
+from utils.raft.core.messages import LogEntry, LogEntryKind, RaftSnapshot
 from utils.raft.core.ready import HardState
 from utils.two_phase_commit import decision_log as decisions
 from utils.two_phase_commit.actions import OrderDecision
@@ -152,7 +152,7 @@ _TRANSFER = replace(
         payee=Payee("Bücher am Fluss", "CH9300762011623852957", "POFICHBEXXX", "Konto 1"),
     ),
 )
-_TRACKED = Sent("ada", "2026-01-02-abcd", 1_767_226_100_000, tracking_url="https://post.example/track/1")
+_TRACKED = SentMark("ada", "2026-01-02-abcd", 1_767_226_100_000, tracking_url="https://post.example/track/1")
 _DECIDED = pack(HistoryEvent(ORDER_EXECUTOR, "committed", _CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR), 3, 1))
 _DECIDED_CLOCK = pack_clock(_CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR))
 
@@ -224,7 +224,7 @@ QUEUE_COMMANDS: Final[dict[str, LoggedCommand]] = {
     "Complete of it": queue.CompleteOrders(
         (OrderResult(_DELIVERED.order_id, 3, approved=True, confirmation_code="P"),)
     ),
-    "MarkSent": old.MarkSent(_DELIVERED.order_id, Sent("ada", "2026-01-01-abcd", 1_767_225_800_000), _BOUNDS),
+    "MarkSent": old.MarkSent(_DELIVERED.order_id, SentMark("ada", "2026-01-01-abcd", 1_767_225_800_000), _BOUNDS),
     "ErasePersonalData": old.ErasePersonalData(_FIRST, _BOUNDS),
     "TakeBackSent": old.TakeBackSent(_DELIVERED.order_id, _BOUNDS, packing_list="2026-01-01-abcd"),
     "Enqueue with a label": queue.Enqueue(_LABELLED, b"\x05fingerprint", _BOUNDS),
@@ -287,7 +287,7 @@ QUEUE_COMMANDS: Final[dict[str, LoggedCommand]] = {
         _COUNTER_SALE.order_id, bill_events.Refund("torn", amount_cents=300), 1_767_226_700_000, operator="bob"
     ),
     "TakeBackSent for collection": old.TakeBackSent(_SUSPECT.order_id, _BOUNDS),
-    "MarkReady": old.MarkReady(_SUSPECT.order_id, Ready("ada", "2026-01-03-abcd", 1_767_226_800_000), _BOUNDS),
+    "MarkReady": old.MarkReady(_SUSPECT.order_id, ReadyMark("ada", "2026-01-03-abcd", 1_767_226_800_000), _BOUNDS),
     "SetNote": old.SetNote(_SUSPECT.order_id, hashlib.sha256(b"").digest(), b"\x01note", _BOUNDS),
     "Enqueue with a payee": queue.Enqueue(_TRANSFER, b"\x0bfingerprint", _BOUNDS, delivery=b"\x01sealed"),
     "Complete with a payee": queue.CompleteOrders((OrderResult(_TRANSFER.order_id, 3, True, "T"),), 1_767_226_900_000),
@@ -399,19 +399,19 @@ DATABASE_COMMANDS: Final[dict[str, database.Command]] = {
 _FOURTH = Attempt("d" * 32, 4, 2)
 _CHARGE = Charge(4_998, _CARD)
 # The payment service stores a (participant record, payment) pair for each order. Each sample is one such pair.
-PAYMENTS: Final[tuple[tuple[Record[Charge], Payment | None], ...]] = (
+PAYMENTS: Final[tuple[tuple[Record[Charge], CardPayment | None], ...]] = (
     (
         Record(_ATTEMPTS[0], Phase.COMMITTED, 1, confirmation_code="PAY-1", history=_HISTORY),
-        Payment(_ATTEMPTS[0], PaymentState.CAPTURED, _CHARGE, "PAY-1"),
+        CardPayment(_ATTEMPTS[0], CardPaymentState.CAPTURED, _CHARGE, "PAY-1"),
     ),
     (
         Record(_ATTEMPTS[1], Phase.DECLINED, 2, reasons=(Reason("payment_declined", "The payment was declined."),)),
-        Payment(_ATTEMPTS[1], PaymentState.DECLINED, _CHARGE),
+        CardPayment(_ATTEMPTS[1], CardPaymentState.DECLINED, _CHARGE),
     ),
     (Record(_ATTEMPTS[2], Phase.ABORTED, 0), None),
     (
         Record(_FOURTH, Phase.COMMITTED, 4, confirmation_code="PAY-4"),
-        Payment(_FOURTH, PaymentState.REFUNDED, _CHARGE, "PAY-4", "REF-4"),
+        CardPayment(_FOURTH, CardPaymentState.REFUNDED, _CHARGE, "PAY-4", "REF-4"),
     ),
     (
         Record(
@@ -426,7 +426,7 @@ _ACCOUNT = Charge(900, PaymentInstrument(PaymentMethod.BANK_TRANSFER, "", "4321"
 PAYMENT_COMMANDS: Final = {
     change.__struct_config__.tag: payment.Command(_GATEWAY, change)
     for change in (
-        payment.Prepare(
+        payment.PreparePayment(
             (
                 payment.ChargedOrder(_ATTEMPTS[0], 2, _CHARGE, _DECIDED_CLOCK),
                 payment.ChargedOrder(_ATTEMPTS[1], 3, _ACCOUNT),
@@ -436,7 +436,7 @@ PAYMENT_COMMANDS: Final = {
         ),
         payment.Decide((Decision(_ATTEMPTS[0], commit=True, position=2, clock=_DECIDED_CLOCK),)),
         payment.RefundPayment(_FIRST, 4_998, _DECIDED_CLOCK),
-        payment.Restore(Commits((Commit(_FOURTH, 5, _CHARGE, "PAY-4", "REF-4"),), finished_below=3)),
+        payment.RestorePayments(Commits((Commit(_FOURTH, 5, _CHARGE, "PAY-4", "REF-4"),), finished_below=3)),
         payment.FinishRebuild(),
         payment.LimitPayments(50_000),
     )
@@ -446,10 +446,10 @@ RAFT_CONFIGURATION: Final = Configuration({"node_1": "node_1:50054", "node_2": "
 RAFT_SNAPSHOT: Final = RaftSnapshot(2, 1, RAFT_CONFIGURATION.encoded(), b"the state of a machine")
 RAFT_SNAPSHOT_BY_VERSION: Final = {1: RAFT_SNAPSHOT, 2: replace(RAFT_SNAPSHOT, founding_id=2**62 + 1)}
 RAFT_ENTRIES: Final = (
-    LogEntry(1, 1, EntryKind.NO_OP, b""),
-    LogEntry(2, 1, EntryKind.CONFIGURATION, RAFT_CONFIGURATION.encoded()),
-    LogEntry(3, 2, EntryKind.NO_OP, b""),
-    LogEntry(4, 2, EntryKind.COMMAND, b"a command"),
+    LogEntry(1, 1, LogEntryKind.NO_OP, b""),
+    LogEntry(2, 1, LogEntryKind.CONFIGURATION, RAFT_CONFIGURATION.encoded()),
+    LogEntry(3, 2, LogEntryKind.NO_OP, b""),
+    LogEntry(4, 2, LogEntryKind.COMMAND, b"a command"),
 )
 RAFT_HARD_STATE: Final = HardState(2, "node_1")
 

@@ -4,7 +4,7 @@ import time
 from typing import Any, Final
 
 from tests.support.lab.fake_lab import CLUSTERS
-from utils.observe.recording import Event, Happened, NodeState, Received, Sent
+from utils.observe.recording import Event, Happened, MessageReceived, MessageSent, NodeState
 
 NOW_MS: Final = time.time_ns() // 1_000_000
 ORDER_ID: Final = "4f1d2c3b-4a59-4877-8695-a4b3c2d1e0f1"
@@ -24,10 +24,10 @@ def happened(at_ms: float, node: str, what: str, **fields: Any) -> Happened:
     return Happened(what, fields, node=node, at_ms=NOW_MS + at_ms)
 
 
-def message(at_ms: float, sender: str, recipient: str, name: str, **fields: Any) -> tuple[Sent, Received]:
+def message(at_ms: float, sender: str, recipient: str, name: str, **fields: Any) -> tuple[MessageSent, MessageReceived]:
     return (
-        Sent(name, fields, recipient, node=sender, at_ms=NOW_MS + at_ms),
-        Received(name, fields, sender, node=recipient, at_ms=NOW_MS + at_ms + 1.5),
+        MessageSent(name, fields, recipient, node=sender, at_ms=NOW_MS + at_ms),
+        MessageReceived(name, fields, sender, node=recipient, at_ms=NOW_MS + at_ms + 1.5),
     )
 
 

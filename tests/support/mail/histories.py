@@ -13,7 +13,7 @@ from shop_rules.changes.fulfilment import Pack, Ship
 from shop_rules.changes.personal_data import Erase
 from shop_rules.record.bill import RefundState
 from shop_rules.record.mail import MailKind
-from shop_rules.record.order_record import OrderRecord, Sent
+from shop_rules.record.order_record import OrderRecord, SentMark
 from shop_rules.record.withdrawal import Statement, statement_owner
 from tests.support.mail.examples import DAY_MS, DELIVERY, ORDER_ID, ORDERED_AT_MS, SEALER, SHOP, mail_at, order_of
 from tests.support.mail_server import ReceivedMail
@@ -27,7 +27,7 @@ OPENED = events.Opened("cs_1", "https://pay.example/cs_1")
 PAID = (OPENED, events.Received(3_590, "cs_1", "pi_1"))
 ONE_EMMA = events.Refund("one", "Olga", "A rude customer", copies={"emma": 1})
 COLLECTION = replace(DELIVERY, collect=True, shipping_method="Collection", address=Address("", "", "", "", ""))
-SENT = Sent("Olga", "list-1", ORDERED_AT_MS + 2 * DAY_MS)
+SENT = SentMark("Olga", "list-1", ORDERED_AT_MS + 2 * DAY_MS)
 ID = words.order_id(1)
 IN_FULL = Payment("all", 3_590)
 STATEMENT = Statement("A. Reader", "Only Emma & <b>not</b> the other.", "typed@example.net")

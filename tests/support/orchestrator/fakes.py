@@ -14,7 +14,7 @@ from orchestrator.clients.history import HistoryClient
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.clients.provider import ProviderClient
 from orchestrator.clients.suggestions import FoundBooks, RecommendedBooks, SuggestionsClient
-from orchestrator.clients.verification import Finding, Service, VerificationRun
+from orchestrator.clients.verification import Finding, VerificationRun, VerificationService
 from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.history import CollectedHistory
 from orchestrator.model.problems import OrderNotFound
@@ -66,22 +66,22 @@ def body(**changes: Any) -> dict[str, Any]:
     }
 
 
-def passed(service: Service) -> Finding:
+def passed(service: VerificationService) -> Finding:
     """Returns the service's response for a valid order."""
     clocks = {
-        Service.TRANSACTION_VERIFICATION: {"transaction_verification": 3, "fraud_detection": 1},
-        Service.FRAUD_DETECTION: {"transaction_verification": 3, "fraud_detection": 2},
-        Service.SUGGESTIONS: {"transaction_verification": 3, "fraud_detection": 2, "suggestions": 1},
+        VerificationService.TRANSACTION_VERIFICATION: {"transaction_verification": 3, "fraud_detection": 1},
+        VerificationService.FRAUD_DETECTION: {"transaction_verification": 3, "fraud_detection": 2},
+        VerificationService.SUGGESTIONS: {"transaction_verification": 3, "fraud_detection": 2, "suggestions": 1},
     }
     outcome = RunOutcome(VectorClock(clocks[service]), events={}, reasons=(), stopped=False)
-    if service is Service.TRANSACTION_VERIFICATION:
+    if service is VerificationService.TRANSACTION_VERIFICATION:
         return Finding(outcome, instrument=INSTRUMENT)
-    if service is Service.FRAUD_DETECTION:
+    if service is VerificationService.FRAUD_DETECTION:
         return Finding(outcome, risk_score=7)
     return Finding(outcome, books=(BOOK,))
 
 
-def rejected(service: Service, *codes: str) -> Finding:
+def rejected(service: VerificationService, *codes: str) -> Finding:
     """Returns a service's response for a rejected order. Pass no `codes` if a different service rejected the order."""
     reasons = tuple(Reason(code, f"{code} in words.", "/items") for code in codes)
     return Finding(RunOutcome(VectorClock({str(service): 1}), events={}, reasons=reasons, stopped=True))
@@ -104,18 +104,18 @@ class FakeServices(VerificationClient):
     """
 
     def __init__(self, *, hanging_first: int = 0, **scripts: Script) -> None:
-        self._scripts = {service: scripts.get(str(service), Script(passed(service))) for service in Service}
-        self.calls: dict[Service, Future[Finding]] = {}
+        self._scripts = {service: scripts.get(str(service), Script(passed(service))) for service in VerificationService}
+        self.calls: dict[VerificationService, Future[Finding]] = {}
         self.orders: list[PricedCheckout] = []
         self.runs: list[VerificationRun] = []
         self.stops: list[str] = []
-        self.forget_calls: list[tuple[VectorClock, set[Service]]] = []
+        self.forget_calls: list[tuple[VectorClock, set[VerificationService]]] = []
         self._hanging_first = hanging_first
         self._hanging = 0
         self._delayed: list[Callable[[], None]] = []
         self._lock = threading.Lock()
 
-    def _send(self, service: Service, order: PricedCheckout, run: VerificationRun) -> "Future[Finding]":
+    def _send(self, service: VerificationService, order: PricedCheckout, run: VerificationRun) -> "Future[Finding]":
         call: Future[Finding] = Future()
         script = self._scripts[service]
         with self._lock:
@@ -140,7 +140,7 @@ class FakeServices(VerificationClient):
     def retraction(self, run: VerificationRun) -> Callable[[], None]:
         return lambda: None
 
-    def forget(self, run: VerificationRun, final_clock: VectorClock, services: Collection[Service]) -> None:
+    def forget(self, run: VerificationRun, final_clock: VectorClock, services: Collection[VerificationService]) -> None:
         self.forget_calls.append((final_clock, set(services)))
 
 

@@ -14,7 +14,7 @@ from shop_rules.changes.customer import GiveUp
 from shop_rules.changes.fulfilment import Ship
 from shop_rules.changes.outbox import FinishMail
 from shop_rules.changes.personal_data import Erase
-from shop_rules.record.order_record import OrderRecord, Sent
+from shop_rules.record.order_record import OrderRecord, SentMark
 from utils.domain.order import BillTerms, Book, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
 from utils.domain.order_result import OrderResult, OrderState
 from utils.pb.change_pb2 import ChangeOrderRequest
@@ -117,7 +117,7 @@ def released(command: ChangeOrder) -> old.Change:
         case money.FinishRefund(refund_code, history):
             return old.CompleteRefund(order_id, refund_code, history, at_ms)
         case Ship(packing_list, tracking_url, is_collected):
-            sent = Sent(operator, packing_list, at_ms, tracking_url=tracking_url, is_collected=is_collected)
+            sent = SentMark(operator, packing_list, at_ms, tracking_url=tracking_url, is_collected=is_collected)
             return old.MarkSent(order_id, sent, bounds)
         case Erase():
             return old.ErasePersonalData(order_id, bounds)

@@ -4,7 +4,7 @@ import weakref
 from pathlib import Path
 
 from payment.journal_format import open_journal
-from payment.payments import Charge, Payments, PaymentState
+from payment.payments import CardPaymentState, Charge, Payments
 from payment.simulated_gateway import SimulatedGateway
 from utils.clocks.history import PAYMENT
 from utils.two_phase_commit.io.journal import IN_MEMORY, StoredRecords
@@ -33,6 +33,6 @@ class PaymentCore:
     def compensate(self, compensation: Compensation) -> Compensated:
         return self.payments.compensate(compensation)
 
-    def state(self, order_id: str) -> PaymentState | None:
+    def state(self, order_id: str) -> CardPaymentState | None:
         payment = self.payments.get(order_id)
         return None if payment is None else payment.state

@@ -40,7 +40,7 @@ def open_session() -> Iterator[mock.AsyncMock]:
 
 @pytest.fixture(autouse=True)
 def _every_file_is_this_shops(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ownership, "owner_of", lambda *_: ownership.Owner.THIS_SHOP)
+    monkeypatch.setattr(ownership, "owner_of", lambda *_: ownership.Ownership.THIS_SHOP)
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ from bookstore.shop.connection import Shop
 from order_queue.shop.backup.archive_servicer import ArchiveServicer
 from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.shop.replica import ShopReplica
-from payment.payments import Charge, Payment, PaymentState
+from payment.payments import CardPayment, CardPaymentState, Charge
 from payment.shop.provider import BilledOrder
 from payment.shop.provider_servicer import ProviderServicer
 from payment.shop.stripe_provider import StripeProvider
@@ -40,9 +40,9 @@ class Books:
         self.queue.commit(words.enqueue(number), words.complete(words.approved(number)))
 
     def capture(self, number: int, amount_cents: int = 1_749, refund_code: str = "") -> None:
-        state = PaymentState.REFUNDED if refund_code else PaymentState.CAPTURED
+        state = CardPaymentState.REFUNDED if refund_code else CardPaymentState.CAPTURED
         charge = Charge(amount_cents, words.order(number).instrument)
-        self.payment.payments.put(Payment(attempt(number), state, charge, f"CODE-{number}", refund_code))
+        self.payment.payments.put(CardPayment(attempt(number), state, charge, f"CODE-{number}", refund_code))
 
     def hold(self, number: int) -> None:
         order = words.order(number)

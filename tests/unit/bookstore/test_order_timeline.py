@@ -8,7 +8,7 @@ from order_queue.shop import commands, log_format
 from order_queue.shop.machine import ShopMachine
 from shop_rules.billing import bill_events as events, bookings
 from shop_rules.changes import customer, fulfilment, money, outbox, personal_data
-from shop_rules.changes.change import Cause, Change, Role, timeline_item
+from shop_rules.changes.change import CallerRole, Cause, Change, timeline_item
 from shop_rules.convert import order_record_from_proto, order_record_to_proto
 from shop_rules.orders.timeline import ITEMS_MAX, with_item
 from shop_rules.record.mail import MailState
@@ -35,7 +35,7 @@ class Order:
     def change(self, *changes: Change, is_upgraded: bool = True) -> None:
         for change in changes:
             self.count += 1
-            at_ms, operator = PLACED_MS + self.count, "ada" * (change.by is Role.OWNER)
+            at_ms, operator = PLACED_MS + self.count, "ada" * (change.by is CallerRole.OWNER)
             command = commands.ChangeOrder(words.order_id(1), change, at_ms, operator, starts_timelines=is_upgraded)
             assert isinstance(self.machine.apply(2 + self.count, log_format.encode(command)), commands.Changed)
 
@@ -124,7 +124,7 @@ def test_erasure_removes_the_texts_of_earlier_changes(is_upgraded: bool) -> None
 
 def test_a_new_kind_of_change_is_shown_with_its_free_text() -> None:
     class WrapAsGift(Change, frozen=True, tag="wrap_as_gift"):
-        by = Role.OWNER
+        by = CallerRole.OWNER
         paper: str
         greeting: Personal[str]
 

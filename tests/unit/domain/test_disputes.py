@@ -17,7 +17,7 @@ from shop_rules.convert import event_from_proto, event_to_proto
 from shop_rules.record.bill import Bill, RefundState
 from shop_rules.record.disputes import Case, Details, Disputed, DisputeState, DisputeStatus
 from shop_rules.record.entries import EntryKind, balance_cents, standing
-from shop_rules.record.order_record import OrderRecord, Ready
+from shop_rules.record.order_record import OrderRecord, ReadyMark
 from shop_rules.record.order_states import ChangeRefusedError, Transition
 from tests.support.order_queue import words
 from utils.domain.order_result import OrderState
@@ -207,7 +207,7 @@ def test_a_released_client_reads_from_the_notices_who_has_the_money(report: Disp
 @pytest.mark.parametrize(("report", "can_leave"), [(INQUIRY, True), (chargeback(OPEN), False), (RESOLVED, False)])
 def test_released_books_leave_only_while_the_shop_has_their_money(report: Disputed, can_leave: bool) -> None:
     order = Paid().then(report).release()
-    packed = replace(order.record, ready=Ready("ada", "list", 1))
+    packed = replace(order.record, ready=ReadyMark("ada", "list", 1))
     assert (packed.allows(Transition.HAND_OVER), packed.can_be_collected) == (can_leave, can_leave)
     assert order.then(chargeback(WON)).release().record.fulfilment == "to pack"
 

@@ -14,7 +14,7 @@ from lab import order_events, recording_file, timeline as timeline_module
 from lab.board import Board
 from lab.timeline import EVENTS_LOST, Timeline
 from utils.observe import recording
-from utils.observe.recording import Happened, NodeState, Received, Recorder, Sent
+from utils.observe.recording import Happened, MessageReceived, MessageSent, NodeState, Recorder
 
 ATTEMPT = {"order_id": "a1", "epoch": 1, "attempt": 1}
 
@@ -116,11 +116,11 @@ def test_a_process_does_not_write_through_a_link(tmp_path: Path) -> None:
 
 
 def test_identical_messages_are_paired_one_to_one_and_lost_ones_stay_unpaired() -> None:
-    def sent(peer: str) -> Sent:
-        return Sent("PreVote", {"term": 2}, peer, node="a")
+    def sent(peer: str) -> MessageSent:
+        return MessageSent("PreVote", {"term": 2}, peer, node="a")
 
-    def received() -> Received:
-        return Received("PreVote", {"term": 2}, "a", node="b")
+    def received() -> MessageReceived:
+        return MessageReceived("PreVote", {"term": 2}, "a", node="b")
 
     restart = Happened("started", node="b")
     timeline = with_events(received(), sent("b"), restart, sent("b"), sent("b"), sent("c"), received(), received())
@@ -129,7 +129,9 @@ def test_identical_messages_are_paired_one_to_one_and_lost_ones_stay_unpaired() 
 
 def test_a_call_that_the_next_leader_receives_again_has_the_same_origin() -> None:
     fields = ATTEMPT | {"participant": "database"}
-    timeline = with_events(Sent("Prepare", fields, node="x"), *(Received("Prepare", fields, node=db) for db in "12"))
+    timeline = with_events(
+        MessageSent("Prepare", fields, node="x"), *(MessageReceived("Prepare", fields, node=db) for db in "12")
+    )
     assert [(event["sent"], event["peer"]) for event in list(timeline.events)[1:]] == [(1, "x"), (1, "x")]
 
 

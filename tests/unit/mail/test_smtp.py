@@ -4,7 +4,7 @@ from collections import Counter
 import pytest
 
 from orchestrator.shop.mail import smtp
-from orchestrator.shop.mail.message import Message
+from orchestrator.shop.mail.message import OutgoingMail
 from orchestrator.shop.mail.smtp import (
     LoginPausedError,
     RecipientRefusedError,
@@ -22,7 +22,7 @@ SHOP, ANN = "shop@moor.example", "ann@example.org"
 
 async def send(server: MailServer | SmtpServer, recipient: str = ANN) -> None:
     client = SmtpClient(parse_smtp_url(server.url) if isinstance(server, MailServer) else server)
-    await client.send(Message(SHOP, recipient, f"To: {recipient}\r\n\r\n.\r\nHello\r\n".encode()))
+    await client.send(OutgoingMail(SHOP, recipient, f"To: {recipient}\r\n\r\n.\r\nHello\r\n".encode()))
 
 
 @pytest.mark.parametrize(
@@ -123,7 +123,9 @@ async def test_a_provider_that_has_switched_off_passwords_is_not_a_wrong_passwor
 async def test_concurrent_messages_try_a_wrong_password_once_although_the_server_offers_two_mechanisms() -> None:
     with MailServer("plain", LOGIN) as server:
         client = SmtpClient(SmtpServer(HOST, server.port, Security.NONE, SHOP, "wrong"))
-        errors = await asyncio.gather(*(client.send(Message(SHOP, ANN, b"")) for _ in range(3)), return_exceptions=True)
+        errors = await asyncio.gather(
+            *(client.send(OutgoingMail(SHOP, ANN, b"")) for _ in range(3)), return_exceptions=True
+        )
     assert Counter(map(type, errors)) == {ServerUnusableError: 1, LoginPausedError: 2}
     assert server.login_attempts == 1
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from orchestrator.shop.mail.message import Message
+from orchestrator.shop.mail.message import OutgoingMail
 from orchestrator.shop.mail.smtp import SendError, SmtpClient
 from orchestrator.shop.mail.smtp_url import parse_smtp_url
 from tests.support.virtual_time import VirtualTimeLoop
@@ -49,7 +49,7 @@ async def send(delays_s: dict[str, int]) -> None:
     loop.create_connection = connect_to_pair
     client = SmtpClient(parse_smtp_url("smtp://shop:secret@mail.example?tls=off"))
     async with background(serve(theirs, delays_s)):
-        await client.send(Message("shop@moor.example", "ann@example.org", b"Hello\r\n"))
+        await client.send(OutgoingMail("shop@moor.example", "ann@example.org", b"Hello\r\n"))
 
 
 def test_a_message_is_sent_although_every_step_takes_nearly_all_its_time() -> None:

@@ -7,7 +7,7 @@ from contextlib import ExitStack
 import pytest
 
 from orchestrator.clients.groups import WAIT_S_MAX, OrderGroups, Stage
-from orchestrator.clients.verification import Service
+from orchestrator.clients.verification import VerificationService
 from tests.support.virtual_time import VirtualTimeLoop
 
 
@@ -25,7 +25,7 @@ class Checkouts:
         return await self._groups.wait(str(number), stage)
 
     async def verify(self, number: int, at_s: float = 0.0) -> float:
-        [waited_s] = set(await asyncio.gather(*(self.call(number, at_s) for _ in Service)))
+        [waited_s] = set(await asyncio.gather(*(self.call(number, at_s) for _ in VerificationService)))
         return waited_s
 
     async def enqueue(self, number: int, at_s: float) -> float:

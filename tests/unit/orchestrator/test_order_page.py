@@ -19,7 +19,7 @@ from shop_rules.changes.money import RecordBooking, RefundAll
 from shop_rules.changes.personal_data import Erase
 from shop_rules.record.bill import Closing, RefundState
 from shop_rules.record.disputes import Case, DisputeState
-from shop_rules.record.order_record import OrderRecord, Sent
+from shop_rules.record.order_record import OrderRecord, SentMark
 from shop_rules.settings.schema import Prepayment, Tax
 from shop_rules.text.display import display_date
 from tests.support.orchestrator.customer_area import JULY_MS, LINKS, Customer, main_of, text_of
@@ -191,7 +191,7 @@ def test_the_summary_when_something_has_gone_wrong(method: str, facts: dict[str,
     record = Customer().orders(method, shippingMethod="Collection").record
     record = replace(record, order=replace(record.order, terms=BillTerms()), bill=replace(record.bill, **facts))
     if method == "onCollection":
-        record = replace(record, sent=Sent("owner", "list", JULY_MS, is_collected=True))
+        record = replace(record, sent=SentMark("owner", "list", JULY_MS, is_collected=True))
     assert expected in " ".join(summary_of(record, replace(SETTINGS, prepayment=None)).paragraphs)
 
 

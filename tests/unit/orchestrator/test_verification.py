@@ -3,7 +3,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from orchestrator.clients.verification import Service
+from orchestrator.clients.verification import VerificationService
 from orchestrator.identity import Identities
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.model.stages import PricedCheckout
@@ -72,7 +72,7 @@ def test_an_order_passes_when_every_service_accepts_it(verify: type[_Verify]) ->
     final = {"orchestrator": 1, "transaction_verification": 3, "fraud_detection": 2, "suggestions": 1}
     received = pack(HistoryEvent("orchestrator", "received", VectorClock({"orchestrator": 1})))
     assert verdict == Verdict((), 7, VectorClock(final), INSTRUMENT, (BOOK,), (received,))
-    assert services.forget_calls == [(VectorClock(final), set(Service))]
+    assert services.forget_calls == [(VectorClock(final), set(VerificationService))]
     assert services.stops == []
     assert {run.run for run in services.runs} == {services.runs[0].run}
     assert services.runs[0].clock == VectorClock({"orchestrator": 1})
@@ -81,55 +81,61 @@ def test_an_order_passes_when_every_service_accepts_it(verify: type[_Verify]) ->
 def test_the_first_failure_stops_all_services_and_their_reasons_are_returned(verify: type[_Verify]) -> None:
     services = FakeServices(
         hanging_first=2,
-        transaction_verification=Script(rejected(Service.TRANSACTION_VERIFICATION, "card_expired", "terms")),
-        fraud_detection=Script(after_stop=rejected(Service.FRAUD_DETECTION, "fraud_domain", "card_expired")),
-        suggestions=Script(after_stop=rejected(Service.SUGGESTIONS)),
+        transaction_verification=Script(
+            rejected(VerificationService.TRANSACTION_VERIFICATION, "card_expired", "terms")
+        ),
+        fraud_detection=Script(
+            after_stop=rejected(VerificationService.FRAUD_DETECTION, "fraud_domain", "card_expired")
+        ),
+        suggestions=Script(after_stop=rejected(VerificationService.SUGGESTIONS)),
     )
     verdict = verify(services)()
     assert [reason.code for reason in verdict.reasons] == ["card_expired", "terms", "fraud_domain"]
     assert services.stops == ["card_expired"]
-    assert services.forget_calls[0][1] == set(Service)
+    assert services.forget_calls[0][1] == set(VerificationService)
     assert not any(call.cancelled() for call in services.calls.values())
 
 
 def test_calls_to_services_that_do_not_stop_are_cancelled(verify: type[_Verify]) -> None:
     services = FakeServices(
         hanging_first=2,
-        transaction_verification=Script(rejected(Service.TRANSACTION_VERIFICATION, "items_missing")),
+        transaction_verification=Script(rejected(VerificationService.TRANSACTION_VERIFICATION, "items_missing")),
         fraud_detection=Script(),
         suggestions=Script(),
     )
     verdict = verify(services)()
     assert [reason.code for reason in verdict.reasons] == ["items_missing"]
-    assert services.calls[Service.FRAUD_DETECTION].cancelled()
-    assert services.calls[Service.SUGGESTIONS].cancelled()
+    assert services.calls[VerificationService.FRAUD_DETECTION].cancelled()
+    assert services.calls[VerificationService.SUGGESTIONS].cancelled()
     # The orchestrator does not send the final vector clock to a service that never responded, because the clock may
     # lack that service's events.
-    assert services.forget_calls[0][1] == {Service.TRANSACTION_VERIFICATION}
+    assert services.forget_calls[0][1] == {VerificationService.TRANSACTION_VERIFICATION}
 
 
-@pytest.mark.parametrize("service", [Service.TRANSACTION_VERIFICATION, Service.FRAUD_DETECTION])
+@pytest.mark.parametrize("service", [VerificationService.TRANSACTION_VERIFICATION, VerificationService.FRAUD_DETECTION])
 @pytest.mark.parametrize("error", [UNAVAILABLE, DeadlineExceeded("late")], ids=["gone", "late"])
-def test_a_dead_service_does_not_reject_the_order(verify: type[_Verify], service: Service, error: Exception) -> None:
-    hanging = {str(other): Script() for other in Service if other is not service}
+def test_a_dead_service_does_not_reject_the_order(
+    verify: type[_Verify], service: VerificationService, error: Exception
+) -> None:
+    hanging = {str(other): Script() for other in VerificationService if other is not service}
     services = FakeServices(hanging_first=2, **{**hanging, str(service): Script(error)})
     with pytest.raises(ComponentUnavailable, match=str(service).replace("_", " ")):
         verify(services)()
     assert services.stops == ["unavailable"]
-    assert all(services.calls[other].cancelled() for other in Service if other is not service)
+    assert all(services.calls[other].cancelled() for other in VerificationService if other is not service)
 
 
 def test_a_service_that_never_responds_times_out(verify: type[_Verify]) -> None:
     services = FakeServices(fraud_detection=Script())
     with pytest.raises(ComponentUnavailable, match="fraud detection"):
         verify(services, timeout_s=0.2)()
-    assert services.calls[Service.FRAUD_DETECTION].cancelled()
+    assert services.calls[VerificationService.FRAUD_DETECTION].cancelled()
 
 
 def test_a_run_that_was_stopped_without_a_reason_does_not_reject_the_order(verify: type[_Verify]) -> None:
     services = FakeServices(
-        transaction_verification=Script(rejected(Service.TRANSACTION_VERIFICATION)),
-        fraud_detection=Script(rejected(Service.FRAUD_DETECTION)),
+        transaction_verification=Script(rejected(VerificationService.TRANSACTION_VERIFICATION)),
+        fraud_detection=Script(rejected(VerificationService.FRAUD_DETECTION)),
     )
     with pytest.raises(ComponentUnavailable):
         verify(services)()
@@ -138,9 +144,11 @@ def test_a_run_that_was_stopped_without_a_reason_does_not_reject_the_order(verif
 def test_the_service_with_the_reasons_may_respond_last(verify: type[_Verify]) -> None:
     services = FakeServices(
         hanging_first=1,
-        transaction_verification=Script(after_stop=rejected(Service.TRANSACTION_VERIFICATION, "card_expired")),
-        fraud_detection=Script(rejected(Service.FRAUD_DETECTION)),
-        suggestions=Script(rejected(Service.SUGGESTIONS)),
+        transaction_verification=Script(
+            after_stop=rejected(VerificationService.TRANSACTION_VERIFICATION, "card_expired")
+        ),
+        fraud_detection=Script(rejected(VerificationService.FRAUD_DETECTION)),
+        suggestions=Script(rejected(VerificationService.SUGGESTIONS)),
     )
     assert [reason.code for reason in verify(services)().reasons] == ["card_expired"]
 
@@ -152,11 +160,14 @@ def test_an_order_passes_without_suggestions(verify: type[_Verify], script: Scri
     services = FakeServices(suggestions=script)
     verdict = verify(services)()
     assert (verdict.reasons, verdict.books, verdict.instrument) == ((), (), INSTRUMENT)
-    assert services.forget_calls[0][1] == {Service.TRANSACTION_VERIFICATION, Service.FRAUD_DETECTION}
+    assert services.forget_calls[0][1] == {
+        VerificationService.TRANSACTION_VERIFICATION,
+        VerificationService.FRAUD_DETECTION,
+    }
 
 
 def test_a_suggestions_service_that_gives_up_does_not_stop_the_order(verify: type[_Verify]) -> None:
-    verdict = verify(FakeServices(suggestions=Script(rejected(Service.SUGGESTIONS))))()
+    verdict = verify(FakeServices(suggestions=Script(rejected(VerificationService.SUGGESTIONS))))()
     assert (verdict.reasons, verdict.books, verdict.instrument) == ((), (), INSTRUMENT)
 
 

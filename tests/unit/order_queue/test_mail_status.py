@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from bookstore.shop.checks.providers import mail_problems
 from orchestrator.shop.mail import mailer, no_server
-from orchestrator.shop.mail.message import Composer, Message
+from orchestrator.shop.mail.message import Composer, OutgoingMail
 from orchestrator.shop.mail.outbox import OutboxClient
 from orchestrator.shop.mail.smtp import COMMAND_TIMEOUT_S
 from orchestrator.shop.mail.smtp_url import parse_smtp_url
@@ -136,11 +136,11 @@ class Queue(Harness):
 
 @pytest.fixture
 def server(monkeypatch: pytest.MonkeyPatch) -> Server:
-    def composed(record: OrderRecord, number: int, *_: object, **__: object) -> Message:
+    def composed(record: OrderRecord, number: int, *_: object, **__: object) -> OutgoingMail:
         is_for_owner = record.mails[number].kind.is_for_owner
-        return Message(SHOP.email, OWNER if is_for_owner else str(words.number_of(record.order_id)), b"")
+        return OutgoingMail(SHOP.email, OWNER if is_for_owner else str(words.number_of(record.order_id)), b"")
 
-    async def inline(function: Callable[..., Message], *arguments: object) -> Message:
+    async def inline(function: Callable[..., OutgoingMail], *arguments: object) -> OutgoingMail:
         return function(*arguments)
 
     server = Server()

@@ -8,7 +8,7 @@ from payment.payment_machine import (
     ChargedOrder,
     Command,
     PaymentMachine,
-    Prepare,
+    PreparePayment,
 )
 from payment.payments import Charge
 from tests.support.payment.local_payment import GATEWAY
@@ -23,4 +23,4 @@ def apply(machine: PaymentMachine, change: Change) -> Any:
 
 
 def prepare(machine: PaymentMachine, order: int, charge: Charge, finished_below: int = 0) -> VoteKind:
-    return apply(machine, Prepare((ChargedOrder(attempt(order=order), order, charge),), finished_below))[0].kind
+    return apply(machine, PreparePayment((ChargedOrder(attempt(order=order), order, charge),), finished_below))[0].kind

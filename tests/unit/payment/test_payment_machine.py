@@ -12,7 +12,7 @@ from payment.payment_machine import (
     Decide,
     PaymentMachine,
     RefundPayment,
-    Restore,
+    RestorePayments,
 )
 from payment.payments import Charge
 from tests.support.payment.local_payment import GATEWAY
@@ -57,12 +57,12 @@ def test_a_page_that_was_read_before_an_eviction_is_not_taken_for_a_loss(machine
     prepare(machine, 1, SIMULATED)
     apply(machine, Decide((commit(attempt(), 1),)))
     prepare(machine, 2, SIMULATED, finished_below=2)
-    assert apply(machine, Restore(Commits((Commit(attempt(), 1, SIMULATED),), 0))) == 0
+    assert apply(machine, RestorePayments(Commits((Commit(attempt(), 1, SIMULATED),), 0))) == 0
 
 
 def test_a_late_prepare_at_an_empty_journal_does_not_void_the_restored_capture(machine: PaymentMachine) -> None:
     prepare(machine, 1, SIMULATED)
-    apply(machine, Restore(Commits((Commit(attempt(0, epoch=0), 1, SIMULATED, "PAY-1"),), 2)))
+    apply(machine, RestorePayments(Commits((Commit(attempt(0, epoch=0), 1, SIMULATED, "PAY-1"),), 2)))
     apply(machine, Decide((abort(attempt()),)))
     assert apply(machine, RefundPayment(order_id(1), 700)).refund_code
 

@@ -8,7 +8,7 @@ import pytest
 
 from payment.config import PaymentConfig
 from payment.journal_format import SCHEMA
-from payment.payments import Charge, Payment, PaymentState
+from payment.payments import CardPayment, CardPaymentState, Charge
 from payment.simulated_gateway import SimulatedGateway
 from tests.support.payment.resource_manager import PaymentCore
 from tests.support.two_phase_commit.builders import CARD, abort, attempt, commit, compensation, order_id, transaction
@@ -71,9 +71,9 @@ def test_a_new_attempt_has_the_same_outcome() -> None:
 def test_prepare_authorises_and_abort_voids() -> None:
     core = PaymentCore(ALWAYS)
     assert core.prepare(transaction(attempt())).kind is VoteKind.COMMIT
-    assert core.state(order_id(1)) is PaymentState.AUTHORISED
+    assert core.state(order_id(1)) is CardPaymentState.AUTHORISED
     core.decide(abort(attempt()))
-    assert core.state(order_id(1)) is PaymentState.VOIDED
+    assert core.state(order_id(1)) is CardPaymentState.VOIDED
     assert core.decide(abort(attempt(order=2))).done
     assert core.state(order_id(2)) is None
 
@@ -86,20 +86,22 @@ def test_a_declined_payment_says_why_and_stays_declined() -> None:
     assert "The bank is simulated" in reason.message
     assert "trying again may work" in reason.message
     core.decide(abort(attempt()))
-    assert core.state(order_id(1)) is PaymentState.DECLINED
+    assert core.state(order_id(1)) is CardPaymentState.DECLINED
 
 
 def test_commit_captures_the_amount_once() -> None:
     core = PaymentCore(ALWAYS)
     core.prepare(transaction(attempt(), amount_cents=4_999))
     assert not core.decide(commit(attempt(2))).done
-    assert core.state(order_id(1)) is PaymentState.AUTHORISED
+    assert core.state(order_id(1)) is CardPaymentState.AUTHORISED
     first = core.decide(commit(attempt()))
     assert first.done
     assert 1 <= len(first.confirmation_code) <= 64
     assert core.decide(commit(attempt())) == first
     charge = Charge(4_999, CARD)
-    assert core.payments.get(order_id(1)) == Payment(attempt(), PaymentState.CAPTURED, charge, first.confirmation_code)
+    assert core.payments.get(order_id(1)) == CardPayment(
+        attempt(), CardPaymentState.CAPTURED, charge, first.confirmation_code
+    )
 
 
 def test_refunding_a_captured_payment_is_idempotent() -> None:
@@ -114,7 +116,7 @@ def test_refunding_a_captured_payment_is_idempotent() -> None:
     assert core.decide(commit(attempt())) == acknowledgement
     payment = core.payments.get(order_id(1))
     assert payment is not None
-    assert (payment.state, payment.refund_code) == (PaymentState.REFUNDED, first.refund_code)
+    assert (payment.state, payment.refund_code) == (CardPaymentState.REFUNDED, first.refund_code)
     assert payment.confirmation_code == acknowledgement.confirmation_code
     assert first.refund_code
 
@@ -130,7 +132,7 @@ def test_an_uncaptured_payment_is_not_refunded() -> None:
     core.decide(commit(attempt(order=1)))
     with pytest.raises(FailedPrecondition, match="2500 cents were captured, not 2499"):
         core.compensate(compensation(order=1, amount_cents=2_499))
-    assert core.state(order_id(1)) is PaymentState.CAPTURED
+    assert core.state(order_id(1)) is CardPaymentState.CAPTURED
 
 
 def test_captures_are_paginated_and_exclude_authorisations() -> None:
@@ -153,8 +155,8 @@ def test_an_older_journal_is_migrated_and_then_supports_refunds(version: int, tm
     old.executescript(SCHEMA[0])
     charge = Charge(2_500, CARD)
     held, captured = (
-        Payment(attempt(order=1), PaymentState.AUTHORISED, charge),
-        Payment(attempt(order=2), PaymentState.CAPTURED, charge, "PAY-2"),
+        CardPayment(attempt(order=1), CardPaymentState.AUTHORISED, charge),
+        CardPayment(attempt(order=2), CardPaymentState.CAPTURED, charge, "PAY-2"),
     )
     entries = {
         1: (Record(attempt(order=1), Phase.PREPARED, 11, charge), held),

@@ -10,7 +10,7 @@ import pytest
 
 from payment import level_follower
 from payment.commits import Commit, Commits
-from payment.payment_machine import Decide, LimitPayments, PaymentMachine, RefundPayment, Restore
+from payment.payment_machine import Decide, LimitPayments, PaymentMachine, RefundPayment, RestorePayments
 from payment.replicated_payments import ReplicatedPayments
 from payment.retention import PAYMENTS_MAX
 from payment.servicer import PaymentServicer
@@ -98,7 +98,7 @@ async def test_a_large_old_journal_opens_whole_and_shrinks_gradually(leader: Lea
 def test_a_rebuild_keeps_the_latest_payments_and_takes_no_eviction_for_a_loss(leader: Leader) -> None:
     leader.limit(2)
     commits = [Commit(attempt(0, epoch=0, order=order), order, SIMULATED, "PAY") for order in range(1, 6)]
-    pages = [Restore(Commits((one,), finished_below=6)) for one in commits]
+    pages = [RestorePayments(Commits((one,), finished_below=6)) for one in commits]
     assert sum(apply(leader.machine, page) for page in pages) == 5
     assert sum(apply(leader.machine, page) for page in pages) == 0
     assert leader.kept() == [4, 5]

@@ -8,13 +8,13 @@ from collections.abc import Collection, Iterable, Mapping
 
 import msgspec
 
-from utils.raft.core.messages import EntryKind, LogEntry
+from utils.raft.core.messages import LogEntry, LogEntryKind
 from utils.raft.errors import MembershipRefusedError
 
 MEMBERS_MAX = 31
 _TEXT_LENGTH_MAX = 255
 _PORT_MAX = 65_535
-_CONFIGURATION = EntryKind.CONFIGURATION
+_CONFIGURATION = LogEntryKind.CONFIGURATION
 
 
 class Configuration(msgspec.Struct, frozen=True, array_like=True):

@@ -18,11 +18,11 @@ from utils.raft.core.messages import (
     AppendEntriesResponse,
     Body,
     Doubt,
-    EntryKind,
     InstallSnapshotRequest,
     InstallSnapshotResponse,
     LogBase,
     LogEntry,
+    LogEntryKind,
     PreVoteRequest,
     PreVoteResponse,
     RaftMessage,
@@ -265,7 +265,7 @@ class RaftCore:
         leader_state = self._leader_state()
         if leader_state.is_leaving:
             raise NotLeaderError(None, None)
-        return leader_state.append(EntryKind.COMMAND, commands)
+        return leader_state.append(LogEntryKind.COMMAND, commands)
 
     def request_read(self) -> int:
         """Starts a ReadIndex read, and returns the id that a later Ready lists in `confirmed_reads`.
@@ -476,4 +476,4 @@ class RaftCore:
         )
         founds_cluster = state.log.last_index == 0 and state.new_founding_id != 0
         data = first_entry_data(state.new_founding_id) if founds_cluster else b""
-        state.leader_state.append(EntryKind.NO_OP, (data,))
+        state.leader_state.append(LogEntryKind.NO_OP, (data,))

@@ -12,7 +12,7 @@ Logs from release 1.0 and earlier have the id 0, which no new cluster gets.
 
 from typing import Final
 
-from utils.raft.core.messages import EntryKind, LogEntry
+from utils.raft.core.messages import LogEntry, LogEntryKind
 
 FOUNDING_ID_MAX: Final = 2**63 - 1
 _ID_BYTES: Final = 8
@@ -23,5 +23,5 @@ def first_entry_data(founding_id: int) -> bytes:
 
 
 def founding_id_in(first_entry: LogEntry) -> int:
-    has_id = first_entry.kind is EntryKind.NO_OP and len(first_entry.data) == _ID_BYTES
+    has_id = first_entry.kind is LogEntryKind.NO_OP and len(first_entry.data) == _ID_BYTES
     return int.from_bytes(first_entry.data) if has_id else 0

@@ -8,10 +8,10 @@ from utils.raft.core.log import RaftLog
 from utils.raft.core.messages import (
     AppendEntriesRequest,
     AppendEntriesResponse,
-    EntryKind,
     InstallSnapshotRequest,
     InstallSnapshotResponse,
     LogEntry,
+    LogEntryKind,
     ReadIndexResponse,
     TimeoutNowRequest,
 )
@@ -108,7 +108,7 @@ class LeaderState:
         """
         return self._node_id not in self._log.configuration.voters
 
-    def append(self, kind: EntryKind, data: Sequence[bytes]) -> range:
+    def append(self, kind: LogEntryKind, data: Sequence[bytes]) -> range:
         """Returns the indexes of the new entries."""
         indexes = range(self._log.last_index + 1, self._log.last_index + 1 + len(data))
         self._log.append([LogEntry(index, self.term, kind, item) for index, item in zip(indexes, data, strict=True)])
@@ -129,7 +129,7 @@ class LeaderState:
             return self._log.configuration_index
         if isinstance(change, Promote) and not self.replication.has_caught_up(change.node_id):
             raise MembershipRefusedError(f"{change.node_id} has not caught up with the log yet")
-        self.append(EntryKind.CONFIGURATION, (after.encoded(),))
+        self.append(LogEntryKind.CONFIGURATION, (after.encoded(),))
         self.replication.follow_configuration()
         return self._log.configuration_index
 

@@ -9,7 +9,7 @@ import enum
 import msgspec
 
 
-class EntryKind(enum.IntEnum):
+class LogEntryKind(enum.IntEnum):
     COMMAND = 1
     # A new leader starts its term with this entry. Committing it also commits all earlier entries (dissertation,
     # section 6.4). It has no data, unless it is the log's first entry (founding.py).
@@ -35,7 +35,7 @@ class LogEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     index: int
     term: int
-    kind: EntryKind
+    kind: LogEntryKind
     data: bytes
 
 

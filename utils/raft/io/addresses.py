@@ -7,7 +7,7 @@ from collections.abc import Mapping
 ADVERTISED_MAX = 64
 
 
-class Addresses:
+class AddressBook:
     """Maps node ids to host:port. An address that a node advertises may be newer than the configured address."""
 
     def __init__(self, node_id: str, environment: Mapping[str, str]) -> None:

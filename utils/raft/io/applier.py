@@ -10,7 +10,7 @@ from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.raft.core.core import RaftCore
 from utils.raft.core.founding import founding_id_in
-from utils.raft.core.messages import EntryKind, LogBase, LogEntry, RaftSnapshot
+from utils.raft.core.messages import LogBase, LogEntry, LogEntryKind, RaftSnapshot
 from utils.raft.errors import ProposalRefusedError
 from utils.raft.io.failure import DISK_FAILED, end_process
 from utils.raft.io.log_file import StorageFullError
@@ -69,8 +69,8 @@ class Applier:
         count("raft.entries_applied", len(entries))
         for entry in entries:
             assert entry.index == self.last_applied.index + 1, f"{entry.index} came after {self.last_applied}"
-            result = self._machine.apply(entry.index, entry.data) if entry.kind is EntryKind.COMMAND else None
-            if entry.kind is EntryKind.CONFIGURATION:
+            result = self._machine.apply(entry.index, entry.data) if entry.kind is LogEntryKind.COMMAND else None
+            if entry.kind is LogEntryKind.CONFIGURATION:
                 self._configuration = entry.data
             if entry.index == 1:
                 self._founding_id = founding_id_in(entry)

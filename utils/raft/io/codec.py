@@ -28,7 +28,7 @@ _BODIES: dict[str, type[Any]] = {
 }
 _NAMES = {body_type: name for name, body_type in _BODIES.items()}
 # A lookup is several times as fast as calling the enum.
-_KINDS: dict[int, messages.EntryKind] = {kind.value: kind for kind in messages.EntryKind}
+_KINDS: dict[int, messages.LogEntryKind] = {kind.value: kind for kind in messages.LogEntryKind}
 # About the size of a message and of an entry, without their data.
 _OVERHEAD_BYTES = 128
 _ENTRY_OVERHEAD_BYTES = 32
@@ -83,7 +83,7 @@ def message_from_proto(proto: raft_pb2.Message) -> messages.RaftMessage:
 
 def _entry_from_proto(entry: raft_pb2.Entry) -> messages.LogEntry:
     if (kind := _KINDS.get(entry.kind)) is None:
-        raise ValueError(f"{entry.kind} is not a valid EntryKind")
+        raise ValueError(f"{entry.kind} is not a valid LogEntryKind")
     return messages.LogEntry(entry.index, entry.term, kind, entry.data)
 
 
@@ -139,6 +139,6 @@ def _check_entries(entries: Iterable[messages.LogEntry], index: int, term: int, 
             raise ValueError(f"entry {entry.index} is of term {entry.term}, after {term} and in {term_max}")
         if len(entry.data) > ENTRY_BYTES_MAX:
             raise ValueError(f"entry {entry.index} has {len(entry.data)} bytes; the limit is {ENTRY_BYTES_MAX}")
-        if entry.kind is messages.EntryKind.CONFIGURATION:
+        if entry.kind is messages.LogEntryKind.CONFIGURATION:
             configuration_of(entry.data)
         index, term = entry.index, entry.term

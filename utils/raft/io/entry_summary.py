@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from utils.raft.core.messages import EntryKind, LogEntry
+from utils.raft.core.messages import LogEntry, LogEntryKind
 
 # Decoding a larger entry, such as an imported catalogue, would delay the leader's heartbeats.
 _BYTES_MAX: Final = 64 * 1024
@@ -21,8 +21,8 @@ _UNKNOWN: Final = "a command"
 
 def summary_of(entry: LogEntry) -> str:
     """Returns a text such as "RecordDecision: commit order 4f1d2c3b". Never raises."""
-    if entry.kind is not EntryKind.COMMAND:
-        return "no-op" if entry.kind is EntryKind.NO_OP else "configuration"
+    if entry.kind is not LogEntryKind.COMMAND:
+        return "no-op" if entry.kind is LogEntryKind.NO_OP else "configuration"
     if len(entry.data) > _BYTES_MAX:
         return "a large command"
     try:

@@ -14,7 +14,7 @@ from utils.raft.core.core import RaftCore
 from utils.raft.core.messages import Doubt, RaftMessage
 from utils.raft.core.replication import CoreLimits
 from utils.raft.errors import MembershipBusyError, RaftError, TransferFailedError
-from utils.raft.io.addresses import Addresses
+from utils.raft.io.addresses import AddressBook
 from utils.raft.io.admin_servicer import Guard, RaftAdminServicer
 from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
 from utils.raft.io.joining import is_initial_voter, join_cluster
@@ -73,7 +73,7 @@ class RaftNode:
         self._transport = transport or GrpcTransport(
             cluster_id=config.cluster_id, node_id=config.node_id, credentials=credentials
         )
-        self._addresses = Addresses(config.node_id, config.peers)
+        self._addresses = AddressBook(config.node_id, config.peers)
         self._servicer = RaftServicer(self, cluster_id=config.cluster_id, node_id=config.node_id)
         self._owner = Owner(
             config,

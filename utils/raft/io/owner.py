@@ -32,7 +32,7 @@ from utils.raft.core.ready import (
 )
 from utils.raft.core.replication import CoreLimits
 from utils.raft.errors import MembershipBusyError, NotLeaderError
-from utils.raft.io.addresses import Addresses
+from utils.raft.io.addresses import AddressBook
 from utils.raft.io.applier import Applier
 from utils.raft.io.failure import FORMAT_TOO_NEW, INVARIANT_BROKEN, end_process
 from utils.raft.io.majority import MajorityDelay
@@ -71,7 +71,7 @@ class Owner:
         *,
         storage: Storage,
         transport: Transport,
-        addresses: Addresses,
+        addresses: AddressBook,
         random_ticks: Callable[[int, int], int],
         limits: CoreLimits,
     ) -> None:

@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from utils.observe import recording
-from utils.observe.recording import Fields, Happened, NodeState, Received, Sent
+from utils.observe.recording import Fields, Happened, MessageReceived, MessageSent, NodeState
 from utils.raft.core.core import RaftCore
 from utils.raft.core.messages import AppendEntriesRequest, AppendEntriesResponse, Body, RaftMessage, RequestVoteResponse
 from utils.raft.core.ready import CoreEvent, LogTruncated, RaftRole, Ready, SnapshotInstalled
@@ -47,7 +47,7 @@ class RaftRecorder:
         """Records that the leader has refused a probe (suspicion.py), and what that did to the election timer."""
         if recording.is_on():
             before_ms, left_ms = round(ticks_before * self._tick_ms), round(ticks_left * self._tick_ms)
-            self._record([Sent("Probe", {"timer_before_ms": before_ms, "timer_ms": left_ms}, leader)])
+            self._record([MessageSent("Probe", {"timer_before_ms": before_ms, "timer_ms": left_ms}, leader)])
 
     def round(self, core: RaftCore, received: Sequence[RaftMessage], ready: Ready | None, ticks: int) -> None:
         """Records a round's input, its result, and the messages that do not wait for the disk.
@@ -59,7 +59,7 @@ class RaftRecorder:
         if not recording.is_on():
             return
         events: list[recording.Event] = [
-            Received(_name(message.body), _fields(message.body), message.sender)
+            MessageReceived(_name(message.body), _fields(message.body), message.sender)
             for message in received
             if not _is_keepalive(message.body)
         ]
@@ -135,8 +135,8 @@ def _is_keepalive(body: Body) -> bool:
     return isinstance(body, AppendEntriesResponse) and body.is_keepalive
 
 
-def _sent(message: RaftMessage) -> Sent:
-    return Sent(_name(message.body), _fields(message.body), message.recipient)
+def _sent(message: RaftMessage) -> MessageSent:
+    return MessageSent(_name(message.body), _fields(message.body), message.recipient)
 
 
 def _name(body: Body) -> str:

@@ -33,7 +33,7 @@ from utils.observe import metrics, startup
 from utils.observe.logging import get_logger
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.core.messages import NEEDS_RESPONSE, AppendEntriesRequest, InstallSnapshotRequest, RaftMessage, Response
-from utils.raft.io.addresses import Addresses
+from utils.raft.io.addresses import AddressBook
 from utils.raft.io.codec import add_message, approximate_bytes, message_to_proto
 from utils.raft.io.heartbeats import FRAGMENT_BYTES, WHOLE_BYTES_MAX, heartbeat_of
 from utils.raft.io.role_log import ELECTION_STEP
@@ -64,7 +64,7 @@ LINKS_MAX = 64
 class Transport(Protocol):
     """Delivers messages to peers, on a best-effort basis."""
 
-    def start(self, addresses: Addresses) -> None: ...
+    def start(self, addresses: AddressBook) -> None: ...
 
     def send(self, messages: Sequence[RaftMessage]) -> None:
         """Never blocks. Drops messages to this node itself, and to nodes without a known address."""
@@ -88,12 +88,12 @@ class GrpcTransport:
         self._cluster_id = cluster_id
         self._node_id = node_id
         self._credentials = credentials or own_credentials()
-        self._addresses: Addresses | None = None
+        self._addresses: AddressBook | None = None
         self._links: dict[str, _PeerLink] = {}
         self._ending = Tasks()
         self._kept_open_at = -math.inf
 
-    def start(self, addresses: Addresses) -> None:
+    def start(self, addresses: AddressBook) -> None:
         self._addresses = addresses
         self.keep(addresses.configured)
 
@@ -157,7 +157,7 @@ class _Connection:
 class _PeerLink:
     """The queue of messages to one peer, and the task that writes them."""
 
-    def __init__(self, peer: str, addresses: Addresses, cluster_id: str, credentials: Credentials) -> None:
+    def __init__(self, peer: str, addresses: AddressBook, cluster_id: str, credentials: Credentials) -> None:
         self._peer = peer
         self._addresses = addresses
         self._cluster_id = cluster_id

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from utils.clocks.history import unpack_clock
 from utils.observe import recording
-from utils.observe.recording import Fields, Received, Sent
+from utils.observe.recording import Fields, MessageReceived, MessageSent
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, Resolution, Transaction, Vote
 
 # An Attempt by itself is the request of a participant that is in doubt.
@@ -14,12 +14,12 @@ Message = Transaction | Vote | Decision | Acknowledgement | Attempt | Resolution
 def record_sent(participant: str, messages: Iterable[Message]) -> None:
     """`participant` is the name of the participant that sends or receives the messages, such as "database"."""
     if recording.is_on():
-        recording.record(*(Sent(*_described(participant, message)) for message in messages))
+        recording.record(*(MessageSent(*_described(participant, message)) for message in messages))
 
 
 def record_received(participant: str, messages: Iterable[Message]) -> None:
     if recording.is_on():
-        recording.record(*(Received(*_described(participant, message)) for message in messages))
+        recording.record(*(MessageReceived(*_described(participant, message)) for message in messages))
 
 
 def record_resolved(participant: str, decisions: Iterable[Decision]) -> None:

@@ -12,10 +12,10 @@ from orchestrator.shop.mail.message import message_id
 from shop_rules.accounts import audit
 from shop_rules.accounts.ledger import Posting, entries_of, posted
 from shop_rules.billing.bill_events import WHOLE, Refund, refund_id_of
-from shop_rules.record.bill import Bill, BillRefund, Closing, Notice, RefundState
+from shop_rules.record.bill import Bill, BillNotice, BillRefund, Closing, RefundState
 from shop_rules.record.disputes import Dispute, DisputeStatus
 from shop_rules.record.mail import Mail, MailKind, MailState
-from shop_rules.record.order_record import OrderRecord, Sent
+from shop_rules.record.order_record import OrderRecord, SentMark
 from tests.support.chaos.checker import Rule
 from tests.support.chaos.history import APPROVED, REJECTED, Exchange, History, PaymentMethod, Purchase, Route
 from tests.support.chaos.live.checker import OWNER_EMAIL, LiveRule, check_live
@@ -59,7 +59,7 @@ class Run:
             Account(requests={PART.key: PART}, accepted={PART.key}, paid_when_packed_cents=2000),
             (MailKind.RECEIPT, MailKind.NEW_ORDER, MailKind.SHIPPED, MailKind.REFUNDED),
         )
-        self.change_record("sold", sent=Sent("chaos", "list", 0))
+        self.change_record("sold", sent=SentMark("chaos", "list", 0))
         self.change_entry("sold", 1, document="INV-000001")
         self.change_entry("sold", 2, document="CN-000001")
         self.outcome.ledger["sold"] = Entry("eur", [2000], [1000])
@@ -119,7 +119,7 @@ class Run:
     def lose_dispute(self) -> "Run":
         """The bank takes back the unrefunded 10.00, which Stripe shows as 10.79."""
         lost = Dispute("du_1", DisputeStatus.LOST, 1079, is_converted=True)
-        self.change_bill("sold", stored_disputes=(lost,), notices=(Notice("du_1 lost", ""),))
+        self.change_bill("sold", stored_disputes=(lost,), notices=(BillNotice("du_1 lost", ""),))
         record = self.outcome.records["sold"]
         mails = (*record.mails, Mail(MailKind.ATTENTION, MailState.SKIPPED))
         self.change_record("sold", entries=posted(record, record.entries, Posting(0)), mails=mails)
@@ -131,7 +131,7 @@ class Run:
     def sell_at_counter(self, **notes: object) -> "Run":
         """Sells two more copies for cash. `notes` replace the cashier's."""
         order = replace(self.outcome.records["due"].order, terms=domain.BillTerms(tender=domain.Tender.CASH))
-        bill, sent = Bill(2000, received_cents=2000, is_paid=True), Sent("chaos", "list", 0, is_collected=True)
+        bill, sent = Bill(2000, received_cents=2000, is_paid=True), SentMark("chaos", "list", 0, is_collected=True)
         self.outcome.records["till"] = OrderRecord(
             "till", OrderState.APPROVED, 1, b"", order=order, bill=bill, sent=sent
         )
@@ -177,7 +177,10 @@ MISTAKES: dict[str, tuple[Rule | LiveRule, Callable[[Run], object]]] = {
     "called paid": (LiveRule.WRONGLY_PAID, lambda run: run.tell("lapsed", bill_state="paid")),
     "confirmed unpaid": (LiveRule.WRONGLY_PAID, lambda run: run.tell("due", confirmation_code="PAY-1")),
     "due despite its money": (LiveRule.PAYMENT_IGNORED, lambda run: run.change_account("due", received_cents=2000)),
-    "shipped and due": (LiveRule.SHIPPED_UNPAID, lambda run: run.change_record("due", sent=Sent("chaos", "list", 0))),
+    "shipped and due": (
+        LiveRule.SHIPPED_UNPAID,
+        lambda run: run.change_record("due", sent=SentMark("chaos", "list", 0)),
+    ),
     "paid after packing": (LiveRule.SHIPPED_UNPAID, lambda run: run.change_account("sold", paid_when_packed_cents=0)),
     "money without an order": (LiveRule.MONEY_KEPT, lambda run: run.charge("unknown", [2000])),
     "money for a lapsed order": (LiveRule.MONEY_KEPT, lambda run: run.charge("lapsed", [2000])),
@@ -204,7 +207,7 @@ MISTAKES: dict[str, tuple[Rule | LiveRule, Callable[[Run], object]]] = {
     ),
     "not held again": (
         LiveRule.DISPUTE_MISSED,
-        lambda run: run.lose_dispute().change_bill("sold", notices=(Notice("du_1 lost", "", released=True),)),
+        lambda run: run.lose_dispute().change_bill("sold", notices=(BillNotice("du_1 lost", "", released=True),)),
     ),
     "the converted amount booked": (
         LiveRule.CHARGEBACK,

@@ -10,11 +10,11 @@ from utils.raft.core.messages import (
     AppendEntriesRequest,
     AppendEntriesResponse,
     Body,
-    EntryKind,
     InstallSnapshotRequest,
     InstallSnapshotResponse,
     LogBase,
     LogEntry,
+    LogEntryKind,
     PreVoteResponse,
     RaftMessage,
     RaftSnapshot,
@@ -34,7 +34,7 @@ FIVE = ("a", "b", "c", "d", "e")
 def entries_of(*terms: int, first_index: int = 1) -> tuple[LogEntry, ...]:
     """Returns consecutive entries with these terms."""
     return tuple(
-        LogEntry(index, term, EntryKind.COMMAND, b"%d.%d" % (index, term))
+        LogEntry(index, term, LogEntryKind.COMMAND, b"%d.%d" % (index, term))
         for index, term in enumerate(terms, start=first_index)
     )
 
@@ -42,7 +42,7 @@ def entries_of(*terms: int, first_index: int = 1) -> tuple[LogEntry, ...]:
 def configuration_entry(index: int, term: int, voters: str, learners: str = "") -> LogEntry:
     """Each letter of `voters` and `learners` is a node id."""
     configuration = Configuration(dict.fromkeys(voters, ""), dict.fromkeys(learners, ""))
-    return LogEntry(index, term, EntryKind.CONFIGURATION, configuration.encoded())
+    return LogEntry(index, term, LogEntryKind.CONFIGURATION, configuration.encoded())
 
 
 class Bench:

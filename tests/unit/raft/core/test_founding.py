@@ -2,7 +2,7 @@
 
 from tests.unit.raft.core.support import Bench
 from utils.raft.core.founding import first_entry_data
-from utils.raft.core.messages import AppendEntriesRequest, EntryKind, LogEntry, RaftMessage, RequestVoteRequest
+from utils.raft.core.messages import AppendEntriesRequest, LogEntry, LogEntryKind, RaftMessage, RequestVoteRequest
 
 OWN = 7
 OTHER = 8
@@ -35,7 +35,7 @@ def test_a_later_leader_replaces_an_uncommitted_founding() -> None:
     bench.drain()
     # The leader would ignore a rejection that had another id.
     assert [message.founding_id for message in bench.sent] == [None]
-    bench.append(term=2, entries=[LogEntry(1, 2, EntryKind.NO_OP, first_entry_data(OTHER))], commit=1)
+    bench.append(term=2, entries=[LogEntry(1, 2, LogEntryKind.NO_OP, first_entry_data(OTHER))], commit=1)
     assert bench.core.founding_id == OTHER
 
 

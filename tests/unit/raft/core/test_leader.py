@@ -14,9 +14,9 @@ from utils.raft.core.core import RaftCore
 from utils.raft.core.messages import (
     AppendEntriesRequest,
     AppendEntriesResponse,
-    EntryKind,
     InstallSnapshotResponse,
     LogEntry,
+    LogEntryKind,
     RaftMessage,
 )
 from utils.raft.core.replication import CoreLimits
@@ -40,7 +40,7 @@ def rejection(term: int, rejected_index: int, conflict_index: int, conflict_term
 def test_a_new_leader_appends_a_no_op_8() -> None:
     bench = Bench(term=3, log=entries_of(1, 3))
     bench.lead()
-    assert bench.log[-1] == LogEntry(3, 4, EntryKind.NO_OP, b"")
+    assert bench.log[-1] == LogEntry(3, 4, LogEntryKind.NO_OP, b"")
 
 
 def test_a_proposal_gets_the_next_index_and_the_current_term_5_3() -> None:
@@ -48,7 +48,7 @@ def test_a_proposal_gets_the_next_index_and_the_current_term_5_3() -> None:
     bench.lead()
     assert bench.core.propose([b"x", b"y"]) == range(2, 4)
     bench.drain()
-    assert bench.log[1:] == [LogEntry(2, 5, EntryKind.COMMAND, b"x"), LogEntry(3, 5, EntryKind.COMMAND, b"y")]
+    assert bench.log[1:] == [LogEntry(2, 5, LogEntryKind.COMMAND, b"x"), LogEntry(3, 5, LogEntryKind.COMMAND, b"y")]
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from utils.raft.core.configuration import AddLearner, Promote, Remove
 from utils.raft.core.messages import (
     AppendEntriesRequest,
     AppendEntriesResponse,
-    EntryKind,
+    LogEntryKind,
     PreVoteRequest,
     PreVoteResponse,
     RaftMessage,
@@ -124,7 +124,7 @@ def test_replication_to_a_removed_server_stops_once_it_has_its_removal_4_2_3() -
     bench.core.change_membership(Remove("c"))
     bench.drain()
     [request] = bench.sent_to("c", AppendEntriesRequest)
-    assert [entry.kind for entry in request.entries] == [EntryKind.CONFIGURATION]
+    assert [entry.kind for entry in request.entries] == [LogEntryKind.CONFIGURATION]
     bench.accept("c", 2)
     bench.tick(HEARTBEAT_TICKS)
     assert {message.recipient for message in bench.sent} == {"b"}

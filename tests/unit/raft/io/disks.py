@@ -12,7 +12,7 @@ from unittest import mock
 import pytest
 
 from tests.unit.raft.io.memory import MemoryStorage
-from utils.raft.core.messages import EntryKind, LogEntry, RaftSnapshot
+from utils.raft.core.messages import LogEntry, LogEntryKind, RaftSnapshot
 from utils.raft.core.ready import HardState
 from utils.raft.io.storage import FileStorage, StoredState
 from utils.runtime import portability
@@ -32,7 +32,7 @@ def reopened(directory: Path) -> StoredState:
 
 
 def entry(index: int, term: int = 1, data: bytes = b"data") -> LogEntry:
-    return LogEntry(index, term, EntryKind.COMMAND, data)
+    return LogEntry(index, term, LogEntryKind.COMMAND, data)
 
 
 def entries(first: int, last: int) -> list[LogEntry]:

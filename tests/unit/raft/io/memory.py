@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from utils.raft.core.log import continues_from
 from utils.raft.core.messages import LogBase, LogEntry, RaftMessage, RaftSnapshot
 from utils.raft.core.ready import HardState
-from utils.raft.io.addresses import Addresses
+from utils.raft.io.addresses import AddressBook
 from utils.raft.io.log_file import StorageFullError
 from utils.raft.io.storage import StoredState
 
@@ -97,7 +97,7 @@ class MemoryTransport:
         self._network = network
         self._node_id = node_id
 
-    def start(self, addresses: Addresses) -> None:
+    def start(self, addresses: AddressBook) -> None:
         """Does nothing, because the in-memory network finds nodes by id and needs no addresses."""
 
     def send(self, messages: Sequence[RaftMessage]) -> None:

@@ -3,7 +3,7 @@
 import pytest
 
 from db_node.database_machine import COMMAND, OrderedCopies, Prepare
-from utils.raft.core.messages import EntryKind, LogEntry
+from utils.raft.core.messages import LogEntry, LogEntryKind
 from utils.raft.io.entry_summary import summary_of
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import PublishFinished, RecordDecision, encode
@@ -23,4 +23,4 @@ SUMMARIES = {
 
 @pytest.mark.parametrize("summary", SUMMARIES)
 def test_a_command_is_summarised(summary: str) -> None:
-    assert summary_of(LogEntry(1, 1, EntryKind.COMMAND, SUMMARIES[summary])) == summary
+    assert summary_of(LogEntry(1, 1, LogEntryKind.COMMAND, SUMMARIES[summary])) == summary

@@ -25,7 +25,7 @@ from utils.raft.core.messages import (
 )
 from utils.raft.core.ready import RaftRole
 from utils.raft.io import transport as module
-from utils.raft.io.addresses import Addresses
+from utils.raft.io.addresses import AddressBook
 from utils.raft.io.codec import message_to_proto
 from utils.raft.io.heartbeats import FRAGMENT_BYTES, heartbeat_of
 from utils.raft.io.servicer import RaftServicer
@@ -82,7 +82,7 @@ def _servicer(inbox: Inbox) -> RaftServicer:
 async def _transport(port: int, credentials: Credentials | None = None) -> AsyncIterator[GrpcTransport]:
     peers = {"node_1": "127.0.0.1:1", "node_2": f"127.0.0.1:{port}"}
     transport = GrpcTransport(cluster_id="c", node_id="node_1", credentials=credentials)
-    transport.start(Addresses("node_1", peers))
+    transport.start(AddressBook("node_1", peers))
     try:
         yield transport
     finally:
@@ -313,7 +313,7 @@ async def test_the_first_vote_request_arrives_while_dns_is_down(monkeypatch: pyt
     inbox = Inbox()
     transport = GrpcTransport(cluster_id="c", node_id="node_1")
     async with _served(_servicer(inbox)) as port, contextlib.AsyncExitStack() as stack:
-        transport.start(Addresses("node_1", {"node_1": "127.0.0.1:1", "node_2": f"node-2.invalid:{port}"}))
+        transport.start(AddressBook("node_1", {"node_1": "127.0.0.1:1", "node_2": f"node-2.invalid:{port}"}))
         stack.push_async_callback(transport.close)
         await eventually_async(lambda: dns.await_count, "the name is resolved in advance", 5)
         dns.side_effect = OSError("DNS is down")
