@@ -64,7 +64,7 @@ class WordIndex:
         """Returns each row's score, which is 0 for no match, and the corrected query if it had a typo.
 
         Only the `shown` rows are searched. If one of them has each word of the query, no word is taken for a typo.
-        The `exact` rows match whatever their words. They come first.
+        The `exact` rows match whatever their words. They come first, unless the query is an author's full name.
         """
         scores, corrected = self._match(query, shown, exact)
         # Titles write a volume's number in many ways, so "book 2" also finds "#2" and "T02".
@@ -197,6 +197,10 @@ def _ranked(words: Iterable[_Hits], required: Collection[_Hits], shown: Mask, ex
     is_by_author = has_surname[[_is_mostly_surname(hits) for hits in required]].any(axis=0)
     if len(required) > 1:
         is_by_author |= has_whole_name
+    # "Jane Austen" means her novels. "David Copperfield" is a title, with more editions than its namesake has books.
+    has_full_name = has_whole_name & ~has_surname.all(axis=0)
+    if np.count_nonzero(has_full_name) >= np.count_nonzero(scores):
+        scores[list(exact)] = _AUTHOR_BONUS
     scores[rows] = np.maximum(scores[rows], word_scores + is_by_author * np.uint8(_AUTHOR_BONUS))
     return scores
 

@@ -145,10 +145,11 @@ def test_an_authors_books_come_before_books_about_the_author(text: str) -> None:
     assert shop.titles(text) == ["The Hobbit", "The Silmarillion", "A Guide to J.R.R. Tolkien"]
 
 
-def test_a_whole_name_finds_the_author_right_after_that_exact_title() -> None:
-    about = ["Jane Austen", "At Home with Jane Austen", "Jane Austen's Gardens"]
+@pytest.mark.parametrize("biography", ["Jane Austen (Penguin Lives)", "Jane Austen"])
+def test_a_whole_name_finds_the_author_and_then_that_exact_title(biography: str) -> None:
+    about = [biography, "At Home with Jane Austen", "Jane Austen's Gardens"]
     shop = shop_of(*((title, "Ann Bell") for title in about), ("Persuasion", "Jane Austen"))
-    assert shop.titles("jane austen") == [about[0], "Persuasion", *about[1:]]
+    assert shop.titles("jane austen") == ["Persuasion", *about]
 
 
 def test_an_author_and_a_title_find_the_work_before_a_guide_to_it() -> None:
@@ -178,6 +179,7 @@ def test_a_surname_is_recognised_wherever_it_stands(author: str) -> None:
         ("Emma at Sea", 1, "Emma Bell", 9, "Emma at Sea"),
         ("Babbitt", 1, "Natalie Babbitt", 9, "Babbitt"),
         ("Tolkien", 1, "J. R. R. Tolkien", 3, "Tolkien"),
+        ("Van Gogh", 1, "Vincent van Gogh", 3, "Van Gogh"),
         ("David Copperfield", 2, "David Copperfield", 1, "David Copperfield"),
     ],
 )
