@@ -1,4 +1,4 @@
-"""Tells from a book's subjects whether it is for children. It reads English, German, French and Spanish."""
+"""Tells from a book's subjects whom it is for. It reads English, German, French and Spanish."""
 
 import re
 from collections.abc import Iterable
@@ -15,10 +15,11 @@ _WORD: Final = re.compile(r"[a-z]+\d*")
 _CHILDREN: Final = re.compile(
     r"""
     childrens? | kids? | toddlers? | preschool | juvenile | (juv|jnf)\d{6}
-    | (picture|board|chapter)books? | (early|beginning|first|young)readers? | middlegrade
+    | (picture|board|chapter|story|bedtime|picturestory|lifttheflap)books? | (picture|bedtime)stories | nurseryrhymes
+    | (early|beginning|first|young)readers? | middlegrade
     | kinder | erstleser? | \w*(kinder|bilder|vorlese|erstlese|wimmel)\w*bue?ch(er)?
     | (kinder|vorlese)(literatur|geschichten|klassiker|krimis?|romane?)
-    | d?enfants? | jeunesse | eveil | toutpetits | premiereslectures
+    | d?enfants? | jeunesse | eveil | imagiers? | comptines | toutpetits | premiereslectures
     | infantil(es)? | nin[oa]s | (pre|primeros)lectores | album(es)?ilustrados?
     """,
     re.VERBOSE,
@@ -26,7 +27,8 @@ _CHILDREN: Final = re.compile(
 # Any other word makes the heading a topic for adults, such as "Juvenile delinquency" or "Children's rights".
 _SHELF_WORDS: Final = frozenset(
     """
-    activity adult adults and baby bedtime book books classics fantasy fiction for literature non nonfiction picture
+    activity adult adults and baby bedtime book books classics early fantasy fiction for illustrated interactive
+    learning literature material non nonfiction picture
     adventure animals comics education humor humour mystery poetry reference science stories teen teenage teens ya young
     buch bucher buecher fur geschichten jugend jugendbuch jugendbucher jugendliche jugendliteratur sachbuch
     klassiker romane sachbucher und
@@ -47,6 +49,7 @@ _AGE: Final = re.compile(
     """,
     re.VERBOSE,
 )
+_ADULTS_ONLY: Final = re.compile(r"eroti|\bporno|\bhentai|\bbdsm|\bab 18\b|\b18 ?\+|adults only")
 _ABOUT_BOOKS: Final = re.compile(r"criticism|authorship|bibliography")
 _TOPICS: Final = frozenset({"children", "kinder", "enfants", "ninos"})
 # A shop's own paths start with these, and lead to a shelf.
@@ -55,6 +58,10 @@ _SHOP_ROOTS: Final = _SHELF_WORDS | {"home", "startseite", "accueil", "inicio"}
 
 def is_for_children(subjects: Iterable[str]) -> bool:
     return any(map(_marks_childrens_book, subjects))
+
+
+def is_only_for_adults(subjects: Iterable[str]) -> bool:
+    return any(_ADULTS_ONLY.search(spelling.without_accents(subject).casefold()) for subject in subjects)
 
 
 @lru_cache(maxsize=4_096)

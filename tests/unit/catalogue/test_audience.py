@@ -19,7 +19,8 @@ def marks(subject: str) -> bool:
         "Pappbilderbuch", "Kinderbuch ab 6", "Kinder- und Jugendbücher", "Startseite/Bücher/Kinder", "ab 3 Jahren",
         "Enfants", "Albums jeunesse", "Livres pour enfants", "Romans dès 9 ans", "Premières lectures", "Tout-petits",
         "Infantil y juvenil", "Libros para niños", "De 3 a 5 años", "A partir de 7 años", "Romans 8-12 ans",
-        "Livres d'enfants", "Bandes dessinées jeunesse", "Prelectores", "Young Readers",
+        "Livres d'enfants", "Bandes dessinées jeunesse", "Prelectores", "Young Readers", "Picture storybooks",
+        "Picture story books", "Children's picture storybooks", "Bedtime stories", "Nursery rhymes", "Imagiers",
     ],
 )  # fmt: skip
 def test_these_subjects_mark_a_book_for_children(subject: str) -> None:
@@ -33,7 +34,7 @@ def test_these_subjects_mark_a_book_for_children(subject: str) -> None:
         "Children -- Nutrition", "Child psychology", "Children's literature -- History and criticism",
         "Kindererziehung", "Psicología infantil", "Ages 14+", "Erotik ab 18", "Geschichte ab 1945", "Jugendbücher",
         "PSYCHOLOGY / Developmental / Children", "Kinderheilkunde", "Droits des enfants", "Guerre de 30 ans",
-        "Middle Ages", "Novela juvenil", "Bücher ab 5 Euro",
+        "Middle Ages", "Novela juvenil", "Bücher ab 5 Euro", "Short stories", "Motion pictures", "Erotic bedtime stories",
     ],
 )  # fmt: skip
 def test_books_about_children_or_for_teenagers_are_not_for_children(subject: str) -> None:
