@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from shop_rules.catalogue import CatalogueBook, is_sample
-from shop_rules.catalogue.volumes import Volume, volumes_of
+from shop_rules.catalogue.volumes import Volume, phrases_of, volumes_of
 from suggestions.people import Person, people_of, share_person
 from utils.domain.order import Book
 
@@ -132,7 +132,7 @@ class Listings:
             people = people_of(book.author)[:AUTHORS_COMPARED_MAX]
             wanted |= {person.key: people for person in people}
             for volume, step in product(volumes_of(book.title), range(1, _LATER_VOLUMES + 1)):
-                wanted |= dict.fromkeys(_volume_names(people, volume, int(volume.last) + step), people)
+                wanted |= dict.fromkeys(_volume_names(book, people, volume, int(volume.last) + step), people)
             # One author's many books must not crowd out the other authors.
             compared += len(wanted) > names_before
             if compared == AUTHORS_COMPARED_MAX:
@@ -181,11 +181,13 @@ def _author_index_names(listing: Listing) -> set[str]:
     people = people_of(listing.author)
     names = {person.key for person in people}
     for volume in volumes_of(listing.title):
-        names.update(_volume_names(people, volume, int(volume.first)))
+        names.update(_volume_names(listing, people, volume, int(volume.first)))
     return names
 
 
-def _volume_names(people: Iterable[Person], volume: Volume, number: int) -> list[str]:
-    """A series that has no author is indexed by its own name."""
-    names = [person.key for person in people] or [" ".join(sorted(volume.series))]
+def _volume_names(book: Listing, people: Iterable[Person], volume: Volume, number: int) -> list[str]:
+    """A series that has no author is indexed by each name that it may have."""
+    names = [person.key for person in people]
+    if not names:
+        names = sorted(" ".join(sorted(words)) for words in {volume.series, *phrases_of(book.title)})
     return [f"{name} #{number}" for name in names]

@@ -1,12 +1,21 @@
 """Finds the books that continue the series in a basket."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Hashable, Iterable, Iterator
 from functools import lru_cache
 from itertools import chain, islice, zip_longest
 from typing import Final, NamedTuple
 
-from shop_rules.catalogue.volumes import Volume, plain, significant_words, volume_number_of, volumes_of
+from shop_rules.catalogue.volumes import (
+    Volume,
+    first_word_of,
+    phrases_of,
+    plain,
+    significant_words,
+    split_brackets,
+    volume_number_of,
+    volumes_of,
+)
 from suggestions.listings import Listing
 from suggestions.people import people_of, share_person
 
@@ -90,7 +99,7 @@ def _places_after(book: Listing, candidates: Iterable[Listing]) -> Iterator[tupl
         for other_volume in volumes_of(other.title)
     ]
     best: dict[Listing, Place] = {}
-    for pair in _confirmed(filter(_Pair.is_one_series, pairs)) or _confirmed(filter(_Pair.may_be_one_series, pairs)):
+    for pair in _in_one_series(pairs):
         place = pair.place()
         best[pair.other] = min(place, best.get(pair.other, place))
     yield from best.items()
@@ -106,6 +115,8 @@ class _Pair(NamedTuple):
 
     def is_one_series(self) -> bool:
         volume, other_volume = self.volume, self.other_volume
+        if volume.is_leading or other_volume.is_leading:
+            return not _names_of(self.book, volume).isdisjoint(_names_of(self.other, other_volume))
         # Editions shorten a name that is not part of the title, such as "Ebb (The Salt Tides of Marsh, #2)".
         has_own_name = volume.is_aside and volume.series == volume.name
         is_shortened = has_own_name and len(volume.name & other_volume.name) > 1 and self.may_be_one_series()
@@ -118,6 +129,26 @@ class _Pair(NamedTuple):
     def may_be_one_series(self) -> bool:
         return self.volume.may_be_same_series(self.other_volume)
 
+    def shares_phrase(self) -> bool:
+        """True for "Tides - Ebb, Vol. 1" and "Flood 2 - Tides"."""
+        return not _loose_names_of(self.book.title).isdisjoint(_loose_names_of(self.other.title))
+
+    def shares_first_word(self) -> bool:
+        """True for "Martine à la ferme T1" and "Martine en voyage T2"."""
+        titles = self.book.title, self.other.title
+        return all(map(_loose_names_of, titles)) and len(set(map(first_word_of, titles))) == 1
+
+    def has_only_numbers(self) -> bool:
+        """True for an author's "Vol. 1: Ebb" and "Vol. 2: Flood", which do not set the name of a series apart."""
+        return bool(people_of(self.book.author)) and all(
+            volume.is_leading and volume.is_marked and len(phrases_of(book.title)) == 1
+            for book, volume in ((self.book, self.volume), (self.other, self.other_volume))
+        )
+
+    @property
+    def step(self) -> float:
+        return abs(self.other_volume.first - self.volume.first)
+
     def place(self) -> Place:
         book, volume, other, other_volume = self
         is_earlier = other_volume.last < volume.first
@@ -128,6 +159,75 @@ class _Pair(NamedTuple):
             distance=volume.first - other_volume.last if is_earlier else other_volume.first - volume.last,
             other_words=len(_words_of(book.title) ^ _words_of(other.title)),
         )
+
+
+def _in_one_series(pairs: Collection[_Pair]) -> list[_Pair]:
+    """Tries the surest signs of a series first."""
+    by_name = _confirmed(_without_counts(filter(_Pair.is_one_series, pairs)))
+    if found := by_name or _confirmed(filter(_Pair.may_be_one_series, pairs)):
+        return found
+    others = _outside_other_series(pairs)
+    return _confirmed(_by_phrase(others)) or _confirmed(_by_first_word(others)) or _confirmed(_by_numbers(others))
+
+
+def _without_counts(pairs: Iterable[_Pair]) -> list[_Pair]:
+    """Rules out "50 Cakes" and "100 Cakes", and also "7 Habits" and "8 Habits" unless there is a third number."""
+    pairs = list(pairs)
+    doubtful = [pair for pair in pairs if pair.volume.may_be_count or pair.other_volume.may_be_count]
+    has_third_number = _has_third_number(pairs)
+    if any(
+        pair.step == 1 and (has_third_number or pair.volume.series != pair.other_volume.series) for pair in doubtful
+    ):
+        return pairs
+    return [pair for pair in pairs if not pair.volume.may_be_count and not pair.other_volume.may_be_count]
+
+
+def _outside_other_series(pairs: Collection[_Pair]) -> list[_Pair]:
+    """Words that recur with several numbers name a series of their own, as "Winds" does in "Sea Tales: Winds 2"."""
+    numbers: defaultdict[frozenset[str], set[float]] = defaultdict(set)
+    for pair in pairs:
+        numbers[pair.other_volume.series].add(pair.other_volume.first)
+    return [pair for pair in pairs if len(numbers[pair.other_volume.series]) == 1]
+
+
+def _by_phrase(pairs: Iterable[_Pair]) -> list[_Pair]:
+    """Finds a series whose name is not next to the number. A number without a marker needs its neighbour as proof."""
+    found = _without_counts(filter(_Pair.shares_phrase, pairs))
+    if any(pair.step == 1 for pair in found):
+        return found
+    return [pair for pair in found if pair.volume.is_marked and pair.other_volume.is_marked]
+
+
+def _by_first_word(pairs: Iterable[_Pair]) -> list[_Pair]:
+    """One word says little, so it takes three numbers, of which one is next to the customer's."""
+    found = _without_counts(filter(_Pair.shares_first_word, pairs))
+    has_neighbour = any(pair.step == 1 for pair in found)
+    return found if has_neighbour and _has_third_number(found) else []
+
+
+def _by_numbers(pairs: Iterable[_Pair]) -> list[_Pair]:
+    """If two titles have the same number, the author has several series, and nothing tells them apart."""
+    found = list(filter(_Pair.has_only_numbers, pairs))
+    volumes = {volume for pair in found for volume in (pair.volume, pair.other_volume)}
+    return found if len({volume.first for volume in volumes}) == len(volumes) else []
+
+
+def _has_third_number(pairs: Iterable[_Pair]) -> bool:
+    return len({pair.other_volume.first for pair in pairs if pair.step}) > 1
+
+
+def _names_of(book: Listing, volume: Volume) -> frozenset[frozenset[str]]:
+    """After a leading number, any phrase may name the series."""
+    return phrases_of(book.title) if volume.is_leading else frozenset((volume.series, volume.name))
+
+
+@lru_cache(maxsize=1_024)
+def _loose_names_of(title: str) -> frozenset[frozenset[str]]:
+    """Returns the title's phrases, unless it has several numbers, or names its series as "Ebb (Tides, #1)" does."""
+    volume, *others = volumes_of(title)
+    _, remarks = split_brackets(plain(title))
+    is_named = volume.name and volume.name <= significant_words(" ".join(remarks))
+    return frozenset() if others or is_named else phrases_of(title)
 
 
 def _confirmed(pairs: Iterable[_Pair]) -> list[_Pair]:

@@ -84,6 +84,9 @@ class Title(NamedTuple):
         # Publishers may give one book different numbers, but only in series with different names.
         if all(one.first != two.first and not (one.is_aside and two.is_aside) for one, two in pairs):
             return False
+        # "Tides: Ebb, Vol. 1" and "Tides: Flood, Vol. 2" have their own titles where others name the series.
+        if all(one.first != two.first and _have_other_subtitles(one, two) for one, two in pairs):
+            return False
         return None
 
 
@@ -107,6 +110,10 @@ def title_of(title: str, author: str) -> Title:
     numbered = ((words, volume.first) for volume in volumes for words in (volume.series, volume.name) if words)
     names = tuple(dict.fromkeys(filter(None, (main_key, subtitle, *numbered))))
     return Title(main_key, subtitle, long_subtitle, _key(" ".join(remarks)), volumes, names)
+
+
+def _have_other_subtitles(one: Volume, two: Volume) -> bool:
+    return all(volume.name and volume.name < volume.series for volume in (one, two)) and one.name != two.name
 
 
 def _without_edition(phrase: str) -> str:

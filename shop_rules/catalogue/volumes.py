@@ -1,7 +1,7 @@
 """Reads the series and the volume number in a title.
 
-A title alone cannot tell "The Royal Tutor 5" from "Fahrenheit 451", so each number that follows some words is a
-possible volume. It is one only if another book has the same words with another number, which the caller finds out.
+A title alone cannot tell "The Royal Tutor 5" from "Fahrenheit 451", so each number beside some words is a possible
+volume. It is one only if another book has the same words with another number, which the caller finds out.
 """
 
 import re
@@ -20,7 +20,7 @@ _VALUES: Final = WORD_VALUES | {numeral: value for value, numeral in enumerate(_
 _MARKERS: Final = frozenset(
     """
     book books bk volume volumes vol vols v part no nr band bande bd buch folge teil livre t tome tomes n n.o
-    libro libros parte tomo tomos volumen
+    libro libros parte tomo tomos volumen deel episode num numero nummer
     """.split()  # noqa: SIM905
 )
 _MARKER: Final = rf"(?:\b(?:{'|'.join(map(re.escape, sorted(_MARKERS)))})(?![a-z])[.°]? ?|#)"
@@ -29,11 +29,17 @@ _OF: Final = r"(?:of|in|de|der|des|du)\b"
 _VOLUME: Final = re.compile(
     rf"""
     (?: (?P<marker>{_MARKER.replace(" ", "[ ]").replace("#", "[#]")}) | (?<![\w/]) )
-    (?P<first> {_DIGITS} | (?(marker)(?:{"|".join(_VALUES)})|(?:{"|".join(_ROMAN_NUMBERS)})(?=\ *(?:$|[.:]))) )
+    (?P<first> {_DIGITS} | (?(marker)(?:{"|".join(_VALUES)})|(?:{"|".join(_ROMAN_NUMBERS)})(?=\ *(?:$|[.:]|[-–—]\ ))) )
     (?: (?:\ ?[-–+&]\ ?|\ (?:a|al|bis|to)\ ) (?P<last>{_DIGITS}) (?=\ *$|\W|\ {_OF}) )? \b
     """,
     re.VERBOSE,
 )
+# An ordinal stands before its marker, as in "2e tome" and "2. Band".
+_ORDINAL: Final = re.compile(
+    r"\b(\d{1,2})(?:st|nd|rd|th|e|er|eme|\.?o|\.) (book|volume|band|teil|tome|livre|libro|tomo)\b(?!\.? ?\d)"
+)
+# These numbers are no volumes: "20,000 Leagues", "11/22/63" and "4:50 from Paddington".
+_QUANTITY: Final = re.compile(r"\b\d{1,3}(?:[,.]\d{3}| 000)+\b|\b\d+/\d+/\d+\b|^\d+:\d\d\b")
 _DIGIT: Final = re.compile(r"\d")
 _PUNCTUATION: Final = bytes.maketrans(b".,:;()[]#/-", b" " * 11)
 _NUMERALS: Final = frozenset(map(str.encode, _VALUES))
@@ -46,8 +52,17 @@ _BRACKETS: Final = re.compile(r"[(\[]([^()\[\]]*)(?:[)\]]|$)")
 # What follows one of these has nothing to do with the words before it, as in "Title / Series 2".
 _BETWEEN_NAMES: Final = re.compile(r" [/|] |;")
 _BETWEEN_PHRASES: Final = re.compile(r":|\. | [-–—−] ")
+_AROUND_PHRASES: Final = re.compile(rf"{_BETWEEN_PHRASES.pattern}|{_BETWEEN_NAMES.pattern}|[,()\[\]]")
+# A phrase with one of these words describes a kind of book or an edition, so unrelated books share it.
+_GENERIC: Final = frozenset(
+    """
+    novel novella stories thriller mystery memoir guide manga comic comics edition classics collection collector
+    deluxe omnibus paperback hardcover roman krimi ausgabe taschenbuch poche integrale novela edicion coleccion
+    """.split()  # noqa: SIM905
+)
 _NAME_AFTER: Final = re.compile(rf" +{_OF} (?!\d)([^:.]+)")
 _ENDS_PHRASE: Final = re.compile(rf" *(?:$|[^\w ]|{_OF})")
+_JOINED: Final = re.compile(r"-[a-z]|%")
 _COLLECTION_NUMBER_MIN: Final = 100
 _WORD: Final = re.compile(r"\w+")
 _INSIGNIFICANT: Final = frozenset(
@@ -75,6 +90,13 @@ class Volume(NamedTuple):
     is_marked: bool
     # Whether the number stands apart from the book's own title, as in "Ebb (Tides #2)".
     is_aside: bool
+    # Whether the title starts with the number, as in "N°2 Ebb - Tides". `series` and `name` then have all its words.
+    is_leading: bool = False
+
+    @property
+    def may_be_count(self) -> bool:
+        """True for "7 Habits", but also for "7 Ebb - Tides"."""
+        return self.is_leading and not self.is_marked
 
     @property
     def numbers(self) -> tuple[float, float]:
@@ -93,7 +115,7 @@ class Volume(NamedTuple):
 
     def may_be_same_series(self, other: "Volume") -> bool:
         """A looser test, because editions shorten the name of a series, or leave it out."""
-        if self.name and self.name == other.name:
+        if self.name and self.name == other.name and not (self.is_leading or other.is_leading):
             return True
         if not (self.is_marked and other.is_marked and self.is_aside and other.is_aside):
             return False
@@ -110,13 +132,27 @@ def volumes_of(title: str) -> tuple[Volume, ...]:
 
 def volume_number_of(title: str) -> float:
     """Returns the likeliest volume number, or 0. For a box, that is its last volume."""
-    volumes = volumes_of(title)
+    volumes = [volume for volume in volumes_of(title) if not volume.may_be_count]
     if not volumes:
         return 0
     marked = [volume for volume in volumes if volume.is_marked] or volumes
     # The 8 of "Kaiju No. 8, Vol. 2" is part of the series' name.
     names = {word for volume in marked for word in volume.series}
     return next((volume for volume in marked if f"{volume.first:.0f}" not in names), marked[-1]).last
+
+
+@lru_cache(maxsize=1_024)
+def phrases_of(title: str) -> frozenset[frozenset[str]]:
+    """Returns the words of each phrase that may name a series: "Ebb" and "Tides" for "Ebb N°2 - Tides"."""
+    phrases = map(significant_words, _AROUND_PHRASES.split(_VOLUME.sub(":", _normalised(title))))
+    return frozenset(words for words in phrases if words and words.isdisjoint(_GENERIC))
+
+
+@lru_cache(maxsize=1_024)
+def first_word_of(title: str) -> str:
+    """Returns "martine" for "N°2 Martine à la mer". Articles do not count."""
+    words = _WORD.findall(_VOLUME.sub(" ", _normalised(title)))
+    return next((word for word in words if word not in _INSIGNIFICANT), "")
 
 
 def short_title(title: str) -> str:
@@ -166,15 +202,42 @@ def _may_have_number(title: str) -> bool:
     return not _NUMERALS.isdisjoint(words) or _DIGIT.search(title) is not None
 
 
+def _normalised(title: str) -> str:
+    text = _QUANTITY.sub(lambda found: "_".join(("", *_WORD.findall(found[0]))), plain(title))
+    return _ORDINAL.sub(r"\2 \1", NUMBERED_EDITION.sub("", text))
+
+
 def _volumes_of(title: str) -> tuple[Volume, ...]:
-    text = NUMBERED_EDITION.sub("", plain(title))
+    text = _normalised(title)
     outside, remarks = split_brackets(text)
     own_title, *others = _BETWEEN_NAMES.split(outside)
     volumes = list(_volumes_in(own_title, is_aside=False)) if _may_have_number(own_title) else []
     before_brackets = significant_words(_before_brackets(text))
     for part in (*others, *(part for remark in remarks for part in remark.split(";"))):
         volumes += _volumes_in(part, is_aside=True, unnamed_series=before_brackets)
-    return tuple(dict.fromkeys(volumes))
+    # In "7 Harbours (Tides, #2)", the 7 is a count.
+    is_numbered = any(volume.is_marked for volume in volumes)
+    leading = (volume for volume in _leading_volume(text) if volume.is_marked or not is_numbered)
+    return tuple(dict.fromkeys((*leading, *volumes)))
+
+
+def _leading_volume(text: str) -> Iterator[Volume]:
+    opened = text.lstrip("([ ")
+    found = _VOLUME.match(opened)
+    if found is None or not (words := significant_words(opened[found.end() :])):
+        return
+    # A number is part of the next word in "3-Minute Tales", and a numeral is a word in "No One Knows".
+    after = opened[found.end() :]
+    if _JOINED.match(after) or (found["first"] in _VALUES and not _ENDS_PHRASE.match(after)):
+        return
+    first, last = _numbers_of(found)
+    is_marked = bool(found["marker"]) or found["first"].startswith("0") or opened != text
+    yield Volume(first, last if is_marked else first, words, words, is_marked, is_aside=False, is_leading=True)
+
+
+def _numbers_of(found: re.Match[str]) -> tuple[float, float]:
+    first = float(_VALUES.get(found["first"], found["first"]))
+    return first, max(first, float(found["last"] or 0))
 
 
 def _volumes_in(text: str, *, is_aside: bool, unnamed_series: frozenset[str] = frozenset()) -> Iterator[Volume]:
@@ -190,10 +253,10 @@ def _volumes_in(text: str, *, is_aside: bool, unnamed_series: frozenset[str] = f
         series = significant_words(before) or name or unnamed_series
         if not series:
             continue
-        first = float(_VALUES.get(found["first"], found["first"]))
+        first, last = _numbers_of(found)
         # A high number in brackets is usually a place in a publisher's collection, as in "(Folio, 940)".
         if is_aside and not found["marker"] and first >= _COLLECTION_NUMBER_MIN:
             continue
         is_marked = bool(found["marker"]) or found["first"].startswith("0") or (is_aside and not after.strip(" ."))
         stands_apart = is_aside or not name or name != series
-        yield Volume(first, max(first, float(found["last"] or 0)), series, name, is_marked, stands_apart)
+        yield Volume(first, last, series, name, is_marked, stands_apart)

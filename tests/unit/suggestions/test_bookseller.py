@@ -178,7 +178,7 @@ async def test_the_sales_of_a_work_s_editions_add_up_even_if_those_are_sold_out(
     assert await shop.suggests([BASKET], OTHERS, copies, orders=orders, sold_out=copies) == OTHERS[::-1]
 
 
-@pytest.mark.parametrize("shelf", ["Pappbilderbuch", "Kinderbuch ab 6", "Enfants", "Ages 5-8"])
+@pytest.mark.parametrize("shelf", ["Pappbilderbuch", "Kinderbuch ab 6", "Enfants", "Ages 5-8", "Picture storybooks"])
 async def test_the_author_s_books_for_adults_never_follow_one_from_a_children_s_shelf(
     shop: RecommenderOnFakes, shelf: str
 ) -> None:
@@ -261,6 +261,23 @@ async def reasons(basket: str, *titles: str, author: str = "Ada Marsh") -> list[
         ("Ebb (Tides Saga, #1)", ["Gale (Tides Shadow, #2)"], "Flood (Tides Saga, #2)"),
         ("Ebb (Salt Tides, #1)", ["Neap (Salt Tides, #3)"], "Flood (The Salt Tides of Marsh, #2)"),
         ("Ebb (Tides, #3)", ["Neap (Tides, #3.5)", "Box (Tides, #4-6)"], "Flood (Tides, #4)"),
+        ("N°7 L'île noire - Tintin", ["N°11 Le secret de la Licorne - Tintin"], "N°8 Le sceptre d'Ottokar - Tintin"),
+        ("N°7 Le Sel - Marées", ["N°8 La Bise - Vents", "N°6 Le Port - Marées"], "Marées T08 : Le Varech"),
+        ("Marées, tome 7", ["Marées, tome 9"], "n° 8 - Le Varech (Marées)"),
+        ("7 Le Sel - Marées", ["11 Le Port - Marées"], "8 Le Varech - Marées"),
+        ("1 - Gezeiten", ["3 - Gezeiten"], "2 - Gezeiten"),
+        ("03. Ebbe / Gezeiten", ["04. Sturm / Winde"], "04. Flut / Gezeiten"),
+        ("2. Band: Ebbe - Gezeiten", ["3. Band: Sturm - Winde"], "3. Band: Flut - Gezeiten"),
+        ("[4] La sal - Mareas", ["[14] El puerto - Mareas"], "[5] Las algas - Mareas"),
+        ("Deel 1: Eb - Getijden", ["Deel 2: Storm - Winden"], "Deel 2: Vloed - Getijden"),
+        ("II - Il sale - Maree", ["IV - Il porto - Maree"], "III - Le alghe - Maree"),
+        ("#1 Tides Low Water", ["#2 Winds Gale", "#3 Tides Neap"], "#2 Tides Flood"),
+        ("Lili à la mer T1", ["Zoé au port T2", "Lili au cirque T3"], "Lili en voyage T2"),
+        ("Tomo 1: La sal", ["Tomo 3: El puerto"], "Tomo 2: Las algas"),
+        ("Le Sel N°7 - Marées", ["La Bise N°8 - Vents"], "Le Varech N°8 - Marées"),
+        ("Marées - Le Sel - 7", ["Vents - La Bise - 8"], "Marées - Le Varech - 8"),
+        ("Mareas: La sal, tomo 7", ["Mareas: El puerto, tomo 9"], "Mareas: Las algas, tomo 8"),
+        ("Marées, 1er tome", ["Marées, 3e tome"], "Marées, 2e tome"),
     ],
 )
 async def test_the_next_volume_of_the_same_edition_comes_first(
@@ -289,5 +306,30 @@ async def test_a_series_is_in_reading_order_and_a_lone_number_is_no_volume() -> 
     assert await reasons("Fahrenheit 451", "Harbour 452") == [("Harbour 452", "same_author")]
 
 
+@pytest.mark.parametrize(
+    "titles",
+    [
+        ("1984", "1985"),
+        ("Catch-22: A Novel", "Route 23: A Novel"),
+        ("Fahrenheit 451 - Sea Tales", "Apollo 13 - Sea Tales"),
+        ("20,000 Leagues", "20,001 Leagues", "21,000 Leagues"),
+        ("20 000 lieues sous les mers", "21 000 lieues sous les mers"),
+        ("7 Habits", "8 Habits"),
+        ("50 Kuchen", "100 Kuchen", "200 Kuchen"),
+        ("3 deseos: novela", "4 amigas: novela"),
+        ("3-Minute Tales", "4-Minute Tales", "5-Minute Tales"),
+        ("No One Knows", "No Two Alike"),
+        ("Marées T1 - Édition collector", "Vents T2 - Édition collector"),
+        ("Sea Tales: Tides 1", "Sea Tales: Winds 2", "Sea Tales: Winds 3"),
+        ("Ebb (Tides, #1) (Heron Books)", "Gale (Winds, #2) (Heron Books)"),
+        ("Mathematik. Band 1. Analysis", "Sekundarstufe II. Grundfach Band 1 - Analysis"),
+        ("Tome 1 : Le Sel", "Tome 1 : La Bise", "Tome 2 : Le Mistral"),
+    ],
+)
+async def test_these_numbers_make_no_series(titles: tuple[str, ...]) -> None:
+    assert {reason for _, reason in await reasons(*titles)} == {"same_author"}
+
+
 async def test_nobody_has_no_other_books_but_can_have_a_series() -> None:
     assert await reasons("Tides 1", "Kelp", "Winds 2", "Tides 2", author="Collectif") == [("Tides 2", "next_in_series")]
+    assert await reasons("N°1 Ebb - Tides", "N°2 Flood - Tides", author="") == [("N°2 Flood - Tides", "next_in_series")]

@@ -150,6 +150,11 @@ def test_an_unknown_author_is_nobody(author: str) -> None:
         ("Les Marées Tome II Le Sel", 2),
         ("Le Sel (Folio, 940)", 0),
         ("Book C", 0),
+        ("N°7 L'île noire - Tintin", 7),
+        ("1984", 0),
+        ("7 Habits", 0),
+        ("20,000 Leagues Under the Sea", 0),
+        ("11/22/63", 0),
     ],
 )
 def test_a_volume_s_number_is_read_from_the_title(title: str, number: int) -> None:
