@@ -47,7 +47,7 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument("--leaders", nargs="+", choices=CLUSTERS, default=list(CLUSTERS))
     parser.add_argument("--faults", nargs="+", choices=FAULTS, default=list(FAULTS))
     parser.add_argument("--engine", choices=ENGINES, default="raft")
-    parser.add_argument("--repetitions", type=int, default=1, metavar="N", help="of each failover")
+    parser.add_argument("--repetitions", type=int, default=1, metavar="N", help="of each failover, and of the sales")
     arguments = parser.parse_args()
     if unknown := set(arguments.rows) - set(_ROWS):
         parser.error(f"there is no row {min(unknown)}: choose from {', '.join(_ROWS)}")
@@ -68,8 +68,10 @@ def _measure_failovers(condition: str, report: Report, run: Run) -> None:
         )
 
 
-def _measure_sales(report: Report, run: Run) -> None:
-    report.add_sales(run.shop.version, starved_sales(run))
+def _measure_sales(repetitions: int, report: Report, run: Run) -> None:
+    for orders in starved_sales(run, repetitions):
+        report.add_sales(run.shop.version, orders)
+        print(f"{_SALES}, {run.shop.version}: {orders} orders", flush=True)
 
 
 def _side_by_side(shops: Sequence[Shop], trials: Sequence[Trial], measure: Callable[[Run], None]) -> None:
@@ -103,10 +105,12 @@ def main() -> None:
             settle(shop.system)
         time.sleep(_REST_S)
         stack.callback(report.print)
-        for row in _ROWS:
-            if row in (arguments.rows or _ROWS):
-                measure = partial(_measure_sales, report) if row == _SALES else partial(_measure_failovers, row, report)
-                _side_by_side(shops, trials, measure)
+        rows = arguments.rows or _ROWS
+        for condition in CONDITIONS:
+            if condition in rows:
+                _side_by_side(shops, trials, partial(_measure_failovers, condition, report))
+        if _SALES in rows:
+            _side_by_side(shops, trials, partial(_measure_sales, arguments.repetitions, report))
     sys.exit(any(row[-1] == MISSED for row in report.rows()))
 
 

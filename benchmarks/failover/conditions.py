@@ -22,6 +22,8 @@ SALES_S: Final = 60.0
 _WARM_UP_PAUSES: Final = 8
 # The failed node catches up, and its peers' timeouts shrink.
 _REST_S: Final = 5.0
+# The shop completes its last order, and its timeouts shrink, so each repetition starts alike.
+_REST_AFTER_SALES_S: Final = 25.0
 _STARVED_S_MIN: Final = 20.0
 _AFTER_STARVATION_S: Final = 10.0
 _POLL_S: Final = 0.1
@@ -90,11 +92,15 @@ def _after_starvation(run: Run) -> Failovers:
         run.shop.leader(trial.cluster)
 
 
-def starved_sales(run: Run) -> int:
-    """Returns the number of orders that are approved in SALES_S. The shops never run at the same moment."""
-    with _starved(run):
-        run.shop.wait(ONSET_S)
-        return sum(1 for _ in approvals(run.shop.system.orchestrator_url, SALES_S))
+def starved_sales(run: Run, repetitions: int) -> Iterator[int]:
+    """Yields the orders that each repetition approves in SALES_S. The shops never run at the same moment."""
+    for repetition in range(repetitions):
+        if repetition:
+            run.shop.wait(_REST_AFTER_SALES_S)
+        with _starved(run):
+            run.shop.wait(ONSET_S)
+            orders = sum(1 for _ in approvals(run.shop.system.orchestrator_url, SALES_S))
+        yield orders
 
 
 @contextlib.contextmanager

@@ -29,13 +29,13 @@ class Report:
     def __init__(self, versions: Sequence[str]) -> None:
         self._versions = versions
         self._failovers_s: dict[Case, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
-        self._sales: dict[str, int] = {}
+        self._sales: dict[str, list[int]] = defaultdict(list)
 
     def add_failover(self, case: Case, version: str, seconds: float) -> None:
         self._failovers_s[case][version].append(seconds)
 
     def add_sales(self, version: str, orders: int) -> None:
-        self._sales[version] = orders
+        self._sales[version].append(orders)
 
     def rows(self) -> list[list[str]]:
         """Each row has the condition, what is measured, a figure for each version, the goal and the verdict."""
@@ -61,10 +61,14 @@ class Report:
         return [*row, f"≤ {goal_s:.2f}", _verdict(statistics.median(judged) - goal_s, _NOISE_S)]
 
     def _sales_row(self) -> list[str]:
-        figures = [str(self._sales.get(version, _NONE)) for version in self._versions]
-        row = [f"{STARVED_PERCENT} % of one core", f"orders approved in {SALES_S:.0f} s", *figures]
-        goal = self._sales.get(RELEASE_1_5)
-        judged = self._sales.get(self._versions[-1])
+        # After Ctrl-C, one version may have completed more repetitions than another.
+        repetitions = min(map(len, self._sales.values()))
+        sums = {version: sum(orders[:repetitions]) for version, orders in self._sales.items()}
+        figures = [str(sums.get(version, _NONE)) for version in self._versions]
+        runs = f", sum of {repetitions} runs" if repetitions > 1 else ""
+        row = [f"{STARVED_PERCENT} % of one core", f"orders approved in {SALES_S:.0f} s{runs}", *figures]
+        goal = sums.get(RELEASE_1_5)
+        judged = sums.get(self._versions[-1])
         # A machine on which release 1.5 sells nothing is too slow to show a loss.
         if not goal or judged is None:
             return [*row, _NONE, _NONE]

@@ -115,6 +115,15 @@ def test_starved_sales_are_judged_by_those_of_release_1_5(old: int, new: int, ex
     assert [row[-1] for row in report.rows()] == [expected]
 
 
+def test_starved_sales_add_up_over_the_repetitions_that_every_version_has_completed() -> None:
+    report = Report([RELEASE_1_5, "new"])
+    for version, orders in [(RELEASE_1_5, 5), ("new", 4), (RELEASE_1_5, 4), ("new", 6), (RELEASE_1_5, 7)]:
+        report.add_sales(version, orders)
+    [[_, label, old, new, _, verdict]] = report.rows()
+    assert "2 runs" in label
+    assert (old, new, verdict) == ("9", "10", "met")
+
+
 @pytest.mark.parametrize(
     ("approved", "errors", "stored", "sold", "is_right"),
     [
