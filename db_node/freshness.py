@@ -15,6 +15,7 @@ from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
+from utils.runtime.delays import grown_s
 from utils.runtime.retries import repeat
 
 INTERVAL_S = 1.0
@@ -58,13 +59,13 @@ class Freshness:
         status = self._node.status
         started_at = asyncio.get_running_loop().time()
         if status.ready:
-            await self._node.read_barrier(timeout_s=RPC_TIMEOUT_S)
+            await self._node.read_barrier(timeout_s=grown_s(RPC_TIMEOUT_S))
             self._fresh_at = max(self._fresh_at, started_at)
         elif status.leader_address is not None and status.leader_id != status.node_id:
             if status.leader_address not in self._channels:
                 self._channels[status.leader_address] = Channel(status.leader_address)
             stub = database_pb2_grpc.DatabaseServiceStub(self._channels[status.leader_address])
-            response = await stub.GetStatus(database_pb2.GetDatabaseStatusRequest(), timeout=RPC_TIMEOUT_S)
+            response = await stub.GetStatus(database_pb2.GetDatabaseStatusRequest(), timeout=grown_s(RPC_TIMEOUT_S))
             if response.is_primary and response.HasField("stale_ms") and len(self._pending) < _PENDING_MAX:
                 self._pending.append((started_at - response.stale_ms / 1_000, response.last_applied))
 

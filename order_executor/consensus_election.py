@@ -6,7 +6,7 @@ from typing import Any
 
 from order_executor.ports import LeaderStatus
 from order_executor.recorder import record_decided
-from order_executor.retry_policy import OPERATION_TIMEOUT_S
+from order_executor.retry_policy import OPERATION_TIMEOUT_S, step_timeout_s
 from utils.raft.consensus import TermConsensus
 from utils.raft.io.service_errors import raft_errors
 from utils.rpc.errors import InvalidArgument, ResourceExhausted, ServiceError
@@ -35,7 +35,7 @@ class ConsensusElection:
         try:
             with raft_errors():
                 results: Sequence[OrderDecision | None] = await self._node.propose(
-                    encode(commands), term=epoch, timeout_s=OPERATION_TIMEOUT_S
+                    encode(commands), term=epoch, timeout_s=step_timeout_s()
                 )
         except ResourceExhausted as error:
             # The batch may be too large for one entry. InvalidArgument makes the Batcher retry each command alone.

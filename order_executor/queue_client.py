@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from order_executor.ports import Claimed, ClaimedOrder, UnfinishedRefund
-from order_executor.retry_policy import OPERATION_TIMEOUT_S
+from order_executor.retry_policy import step_timeout_s
 from utils.clocks.history import EventHistory
 from utils.cluster.witnesses import Gate
 from utils.domain.order import REASON_CODE_LENGTH_MAX, TEXT_LENGTH_MAX, Reason
@@ -35,7 +35,7 @@ class OrderQueueClient:
             max_orders=max_orders,
             wait_ms=int(wait_s * 1_000),
         )
-        response = await self._queue.Dequeue(request, timeout=wait_s + OPERATION_TIMEOUT_S)
+        response = await self._queue.Dequeue(request, timeout=wait_s + step_timeout_s())
         orders = [
             ClaimedOrder(
                 convert.queued_order_from_proto(one.order), one.position, convert.packed_clock_from_proto(one.clock)
@@ -57,7 +57,7 @@ class OrderQueueClient:
             )
             for result in results
         ]
-        await self._queue.Complete(order_queue_pb2.CompleteRequest(results=messages), timeout=OPERATION_TIMEOUT_S)
+        await self._queue.Complete(order_queue_pb2.CompleteRequest(results=messages), timeout=step_timeout_s())
         return [None] * len(results)
 
     async def poll_refunds(
@@ -66,12 +66,12 @@ class OrderQueueClient:
         request = refund_pb2.PollRefundsRequest(
             held_order_ids=held_order_ids, max_refunds=max_refunds, wait_ms=int(wait_s * 1_000)
         )
-        response = await self._refunds.PollRefunds(request, timeout=wait_s + OPERATION_TIMEOUT_S)
+        response = await self._refunds.PollRefunds(request, timeout=wait_s + step_timeout_s())
         return [_refund_from_proto(message) for message in response.refunds]
 
     async def complete_refund(self, order_id: str, refund_code: str, history: EventHistory) -> None:
         request = refund_pb2.CompleteRefundRequest(order_id=order_id, refund_code=refund_code, story=history)
-        await self._refunds.CompleteRefund(request, timeout=OPERATION_TIMEOUT_S)
+        await self._refunds.CompleteRefund(request, timeout=step_timeout_s())
 
 
 def _storable(reason: Reason) -> Reason:

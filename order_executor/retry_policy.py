@@ -12,6 +12,7 @@ from utils.observe import startup
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, ServiceError, Unavailable
+from utils.runtime.delays import grown_s
 from utils.runtime.retries import Backoff, is_worth_logging, retry
 
 log = get_logger()
@@ -29,6 +30,11 @@ EPOCH_CHECK_S = 0.5
 BACKOFF = Backoff(longest_s=1.0)
 
 _Response = TypeVar("_Response")
+
+
+def step_timeout_s() -> float:
+    """Returns the timeout of one try of a step. Call it again for each try."""
+    return grown_s(OPERATION_TIMEOUT_S)
 
 
 async def until_answered(

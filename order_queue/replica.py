@@ -18,6 +18,7 @@ from utils.raft.errors import NotLeaderError
 from utils.raft.io.service_errors import raft_errors
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotFound, ResourceExhausted, ServiceError, Unavailable
+from utils.runtime.delays import grown_s
 
 _Command_contra = TypeVar("_Command_contra", contravariant=True)
 
@@ -128,4 +129,5 @@ def remaining_s(deadline: float) -> float:
 
 
 def _raft_timeout_s(context: CallContext | None) -> float:
-    return RAFT_TIMEOUT_S if context is None else min(RAFT_TIMEOUT_S, context.time_remaining())
+    timeout_s = grown_s(RAFT_TIMEOUT_S)
+    return timeout_s if context is None else min(timeout_s, context.time_remaining())

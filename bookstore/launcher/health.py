@@ -10,7 +10,7 @@ from utils.cluster.node_status import is_serving
 from utils.cluster.topology import HOST, ORCHESTRATOR
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
-from utils.runtime.delays import process_delay
+from utils.runtime.delays import grown_s
 
 PROBE_TIMEOUT_S = 2.0
 
@@ -25,7 +25,7 @@ class Prober:
 
     async def healthy(self, spec: ProcessSpec) -> bool:
         """Returns whether the process passes its health check in time. Never raises."""
-        timeout_s = PROBE_TIMEOUT_S + process_delay().growth_s
+        timeout_s = grown_s(PROBE_TIMEOUT_S)
         try:
             if spec.probe == "grpc":
                 if spec.name not in self._channels:

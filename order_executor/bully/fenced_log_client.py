@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from order_executor.retry_policy import OPERATION_TIMEOUT_S
+from order_executor.retry_policy import step_timeout_s
 from utils.pb import decision_log_pb2 as pb, decision_log_pb2_grpc
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import Internal
@@ -19,7 +19,7 @@ class FencedLogClient:
         self._stub = decision_log_pb2_grpc.DecisionLogServiceStub(database)
 
     async def epoch(self) -> Epoch:
-        response = await self._stub.GetEpoch(pb.GetEpochRequest(), timeout=OPERATION_TIMEOUT_S)
+        response = await self._stub.GetEpoch(pb.GetEpochRequest(), timeout=step_timeout_s())
         return convert.epoch_from_proto(response.epoch)
 
     async def raise_epoch(self, expected_number: int, node_id: str, incarnation: str) -> Epoch:
@@ -28,7 +28,7 @@ class FencedLogClient:
         The caller holds the returned epoch if its `incarnation` matches the one passed in.
         """
         request = pb.RaiseEpochRequest(expected_number=expected_number, node_id=node_id, incarnation=incarnation)
-        response = await self._stub.RaiseEpoch(request, timeout=OPERATION_TIMEOUT_S)
+        response = await self._stub.RaiseEpoch(request, timeout=step_timeout_s())
         return convert.epoch_from_proto(response.epoch)
 
     async def record(self, epoch: Epoch, commands: Sequence[Command]) -> Sequence[OrderDecision | None]:
@@ -36,7 +36,7 @@ class FencedLogClient:
         request = pb.RecordDecisionsRequest(
             epoch=convert.epoch_to_proto(epoch), commands=[convert.command_to_proto(command) for command in commands]
         )
-        response = await self._stub.RecordDecisions(request, timeout=OPERATION_TIMEOUT_S)
+        response = await self._stub.RecordDecisions(request, timeout=step_timeout_s())
         if len(response.results) != len(commands):
             raise Internal("the database did not return one result per command")
         return [
@@ -52,7 +52,7 @@ class FencedLogClient:
         decisions: list[OrderDecision] = []
         while True:
             request = pb.ReadDecisionsRequest(after=len(decisions))
-            response = await self._stub.ReadDecisions(request, timeout=OPERATION_TIMEOUT_S)
+            response = await self._stub.ReadDecisions(request, timeout=step_timeout_s())
             decisions += [convert.order_decision_from_proto(decision) for decision in response.decisions]
             if not response.more:
                 break

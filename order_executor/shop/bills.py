@@ -23,7 +23,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from order_executor.failing_steps import FailingSteps
-from order_executor.retry_policy import OPERATION_TIMEOUT_S, REFUND_POLL_WAIT_S, until_answered
+from order_executor.retry_policy import REFUND_POLL_WAIT_S, step_timeout_s, until_answered
 from order_executor.shop.unread_events import UnreadEvents
 from shop_rules.billing.bill_events import PROVIDER_EVENTS_KEPT_MS, BillEvent, NotOpened, Restocked
 from shop_rules.billing.bill_steps import Step, StepKind
@@ -85,11 +85,12 @@ class Bills:
                 if len(running) >= STEPS_MAX:
                     await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
                     continue
-                wait_ms = int(REFUND_POLL_WAIT_S * 1_000)
-                request = pb.PollBillsRequest(epoch=epoch, max_tasks=STEPS_MAX - len(running), wait_ms=wait_ms)
-                poll = partial(self._queue.PollBills, request, timeout=REFUND_POLL_WAIT_S + OPERATION_TIMEOUT_S)
-                response = await until_answered("poll for bills", poll)
+                response = await until_answered("poll for bills", partial(self._poll, epoch, STEPS_MAX - len(running)))
                 running.update(tasks.create_task(self._carry_out(task)) for task in response.tasks)
+
+    async def _poll(self, epoch: int, max_tasks: int) -> pb.PollBillsResponse:
+        request = pb.PollBillsRequest(epoch=epoch, max_tasks=max_tasks, wait_ms=int(REFUND_POLL_WAIT_S * 1_000))
+        return await self._queue.PollBills(request, timeout=REFUND_POLL_WAIT_S + step_timeout_s())
 
     async def _carry_out(self, task: pb.BillTask) -> None:
         record = order_record_from_proto(task.record)
@@ -156,7 +157,7 @@ class Bills:
 
         async def send() -> _Answer:
             try:
-                response: pb.ReportBillResponse = await self._queue.ReportBill(report, timeout=OPERATION_TIMEOUT_S)
+                response: pb.ReportBillResponse = await self._queue.ReportBill(report, timeout=step_timeout_s())
             except (NotFound, FailedPrecondition, InvalidArgument) as refusal:
                 return refusal
             return response
@@ -184,8 +185,9 @@ class Bills:
 
     async def _mark_events_read(self, read_to_ms: int) -> int:
         request = pb.MarkEventsReadRequest(read_to_ms=read_to_ms)
-        mark = partial(self._queue.MarkEventsRead, request, timeout=OPERATION_TIMEOUT_S)
-        response: pb.MarkEventsReadResponse = await until_answered("mark the provider's events as read", mark)
+        response: pb.MarkEventsReadResponse = await until_answered(
+            "mark the provider's events as read", lambda: self._queue.MarkEventsRead(request, timeout=step_timeout_s())
+        )
         return response.read_to_ms
 
     async def _report_events(self, since_ms: int) -> bool:

@@ -22,10 +22,10 @@ from utils.rpc.channel import Channel, UnaryMethod
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ServiceError, Unavailable
 from utils.rpc.transport import Credentials
-from utils.runtime.delays import Delay
+from utils.runtime.delays import Delay, process_delay
 
 # A stale read tries the next node if the current node takes longer than this to return a response or a page. The limit
-# grows while the nodes respond late (utils/runtime/delays.py), up to the caller's timeout.
+# grows while the nodes or this process are late (utils/runtime/delays.py), up to the caller's timeout.
 STALE_TRY_TIMEOUT_S = 1.0
 # A stale read also tries the next node if the data is older than this, because the current node may be partitioned.
 STALE_MS_ACCEPTED = 5_000
@@ -265,7 +265,7 @@ class DatabaseClient:
         """Returns the first response that is fresh enough, or else the freshest response. Raises if all nodes fail."""
         loop = asyncio.get_running_loop()
         deadline = loop.time() + timeout_s
-        try_s = STALE_TRY_TIMEOUT_S + self._read_delay.growth_s
+        try_s = STALE_TRY_TIMEOUT_S + max(self._read_delay.growth_s, process_delay().growth_s)
         # A node that is skipped for linearizable reads may still have data, so it comes last.
         channels = dict.fromkeys([*self._round_robin.next_nodes(), *self._channels.values()])
         responses: list[_Stale] = []

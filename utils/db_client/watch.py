@@ -16,6 +16,7 @@ import msgspec
 
 from utils.db_client.client import DatabaseClient, DatabaseEntry
 from utils.rpc.errors import FailedPrecondition
+from utils.runtime.delays import grown_s
 
 PAGE_TIMEOUT_S: Final = 5.0
 
@@ -78,7 +79,7 @@ class Watcher:
         more = True
         while more:
             asked_at = time.monotonic()
-            page = await self._database.read_changes(self._prefixes, self.revision, timeout_s=PAGE_TIMEOUT_S)
+            page = await self._database.read_changes(self._prefixes, self.revision, timeout_s=grown_s(PAGE_TIMEOUT_S))
             if page.entries:
                 yield Changes(page.entries)
             self.revision = page.revision
@@ -90,7 +91,7 @@ class Watcher:
             asked_at = time.monotonic()
             min_revision = read.revision or self.revision
             page = await self._database.read_page_stale(
-                read.prefixes[0], read.after_key, min_revision=min_revision, timeout_s=PAGE_TIMEOUT_S
+                read.prefixes[0], read.after_key, min_revision=min_revision, timeout_s=grown_s(PAGE_TIMEOUT_S)
             )
             if page.entries:
                 yield Changes(page.entries)

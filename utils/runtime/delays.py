@@ -6,7 +6,10 @@ Delays have no known bound, so a protocol with fixed timeouts can fail for ever.
 slow. A lasting delay must therefore count fully, and a single pause not at all.
 
 A process measures how late its peers respond, and how late its own timers fire. Late timers show that it is short of
-CPU time, so it then also slows its periodic work. Only a timeout that suspects a failure grows. A deadline never does.
+CPU time, so it then also slows its periodic work.
+
+A timeout grows if it suspects a failure, or if it ends one try of a step that is retried. A caller's deadline never
+grows.
 """
 
 import asyncio
@@ -33,7 +36,7 @@ _STEP_S: Final = 0.05
 # The log and `bookstore status` do not mention less growth than this.
 _NOTABLE_GROWTH_S: Final = 0.25
 # For each this much growth, periodic work pauses for one more of its usual intervals.
-_GROWTH_S_PER_INTERVAL: Final = 0.05
+_GROWTH_S_PER_INTERVAL: Final = 0.025
 _SAMPLE_INTERVAL_S: Final = 0.5
 
 # A real process has one event loop for its calls. A simulator runs many processes on one, and replaces this function.
@@ -134,6 +137,11 @@ def process_delay() -> ProcessDelay:
     if process not in _processes:
         _processes[process] = ProcessDelay()
     return _processes[process]
+
+
+def grown_s(usual_s: float) -> float:
+    """Returns a timeout that allows for this process's own delay. If it is starved, every try may outlast `usual_s`."""
+    return usual_s + process_delay().growth_s
 
 
 def timeout_growth() -> Growth | None:

@@ -17,7 +17,7 @@ from utils.pb import verification_pb2, verification_pb2_grpc
 from utils.rpc.batching import Batcher
 from utils.rpc.channel import Channel
 from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, ServiceError, Unavailable
-from utils.runtime.delays import process_delay
+from utils.runtime.delays import grown_s
 from utils.runtime.retries import retry
 from utils.runtime.tasks import Tasks
 from utils.verification import wire
@@ -119,7 +119,7 @@ class _Sender:
             return []
         request = verification_pb2.NotifyRequest(notifications=[wire.notification(run) for run in batch])
         try:
-            response = await self._stub.Notify(request, timeout=ATTEMPT_TIMEOUT_S + process_delay().growth_s)
+            response = await self._stub.Notify(request, timeout=grown_s(ATTEMPT_TIMEOUT_S))
         except _TRANSIENT:
             raise
         except ServiceError as error:

@@ -9,6 +9,7 @@ from utils.observe.logging import get_logger
 from utils.pb import two_phase_commit_pb2, two_phase_commit_pb2_grpc
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
+from utils.runtime.delays import grown_s
 from utils.runtime.retries import repeat
 from utils.two_phase_commit.convert import attempt_to_proto, resolution_from_proto
 from utils.two_phase_commit.io.participant_service import LocalParticipant, carry_out
@@ -57,7 +58,7 @@ class InDoubtInquiry:
         count("participant.inquiries")
         request = two_phase_commit_pb2.ResolveRequest(attempts=map(attempt_to_proto, due), participant=self._name)
         record_sent(self._name, due)
-        response = await self._stub.Resolve(request, timeout=RESOLVE_TIMEOUT_S)
+        response = await self._stub.Resolve(request, timeout=grown_s(RESOLVE_TIMEOUT_S))
         resolutions = [resolution_from_proto(message) for message in response.resolutions]
         record_received(self._name, resolutions)
         self._since.update(dict.fromkeys(due, asyncio.get_running_loop().time()))

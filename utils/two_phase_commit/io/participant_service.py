@@ -14,6 +14,7 @@ from utils.rpc.convert import history_to_proto, order_id_from_proto, packed_hist
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import Internal, InvalidArgument
 from utils.rpc.server import RpcServer
+from utils.runtime.delays import grown_s
 from utils.two_phase_commit import convert
 from utils.two_phase_commit.io.recorder import record_received, record_sent
 from utils.two_phase_commit.io.spans import annotate_decision, annotate_vote
@@ -75,7 +76,10 @@ class StockParticipant(ABC):
 
 
 class ParticipantClient:
-    """A remote Participant. If it does not respond, a call waits for the full `timeout_s` before it fails."""
+    """A remote Participant. If it does not respond, a call waits for the full `timeout_s` before it fails.
+
+    That timeout grows on a starved machine, where late votes would otherwise abort every attempt.
+    """
 
     def __init__(self, channel: ClusterChannel, *, timeout_s: float, name: str = "") -> None:
         """`name` identifies the participant in the lab's recording."""
@@ -87,7 +91,7 @@ class ParticipantClient:
         messages = [convert.transaction_to_proto(transaction) for transaction in transactions]
         request = pb.PrepareRequest(transactions=messages, finished_below=finished_below)
         record_sent(self._name, transactions)
-        response = await self._stub.Prepare(request, timeout=self._timeout_s)
+        response = await self._stub.Prepare(request, timeout=grown_s(self._timeout_s))
         votes = [convert.vote_from_proto(vote) for vote in response.votes]
         record_received(self._name, votes)
         return _in_order(transactions, votes)
@@ -95,14 +99,14 @@ class ParticipantClient:
     async def decide(self, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]:
         request = pb.DecideRequest(decisions=[convert.decision_to_proto(decision) for decision in decisions])
         record_sent(self._name, decisions)
-        response = await self._stub.Decide(request, timeout=self._timeout_s)
+        response = await self._stub.Decide(request, timeout=grown_s(self._timeout_s))
         acknowledgements = [convert.acknowledgement_from_proto(one) for one in response.acknowledgements]
         record_received(self._name, acknowledgements)
         return _in_order(decisions, acknowledgements)
 
     async def compensate(self, compensation: Compensation) -> Compensated:
         request = convert.compensation_to_proto(compensation)
-        response = await self._stub.Compensate(request, timeout=self._timeout_s)
+        response = await self._stub.Compensate(request, timeout=grown_s(self._timeout_s))
         return Compensated(response.refund_code, packed_history_from_proto(response.story))
 
 

@@ -5,7 +5,7 @@
 | A follower is slow or dead. | Nothing waits for it. It catches up from the log or from a snapshot. |
 | The leader dies. | The callers time out and find the next leader, which has every vote and acknowledgement. |
 | A deposed leader still gets requests. | It can neither commit a command nor confirm a read, so it only fails them. |
-| A majority is dead. | Requests fail after TIMEOUT_S at most, and the other nodes report themselves as unhealthy. |
+| A majority is dead. | Requests fail within their timeout, and the other nodes report themselves as unhealthy. |
 """
 
 import asyncio
@@ -21,6 +21,7 @@ from utils.raft.io.service_errors import raft_errors
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.detours import Origin
 from utils.rpc.server import RpcServer
+from utils.runtime.delays import grown_s
 from utils.runtime.tasks import background
 from utils.two_phase_commit.io.inquiry import InDoubtInquiry
 from utils.two_phase_commit.io.participant_service import LocalParticipant, ParticipantServicer
@@ -61,7 +62,7 @@ class ReplicatedRecords(Generic[Work]):
     async def ask(self, question: Callable[[], _T]) -> _T:
         """A linearizable read of the state machine. `question` must change nothing."""
         with raft_errors():
-            await self._node.read_barrier(timeout_s=TIMEOUT_S)
+            await self._node.read_barrier(timeout_s=grown_s(TIMEOUT_S))
         return question()
 
     def _prepared(self) -> Sequence[Attempt]:
@@ -73,7 +74,7 @@ class ReplicatedRecords(Generic[Work]):
 
     async def _replicate(self, command: bytes) -> Any:
         with raft_errors():
-            return await self._node.propose(command, timeout_s=TIMEOUT_S)
+            return await self._node.propose(command, timeout_s=grown_s(TIMEOUT_S))
 
 
 class ParticipantReplica:
