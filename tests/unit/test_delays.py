@@ -1,6 +1,7 @@
 """Timeouts grow with a lasting delay, but not with a pause, and soon shrink again."""
 
 import asyncio
+from unittest import mock
 
 import pytest
 
@@ -53,6 +54,21 @@ def test_the_largest_growth_is_reported_with_its_cause_until_its_samples_are_old
         assert timeout_growth() is None
 
     in_virtual_time(scenario)
+
+
+def test_a_process_logs_one_line_for_each_episode_however_many_peers_are_late(monkeypatch: pytest.MonkeyPatch) -> None:
+    log = mock.Mock()
+    monkeypatch.setattr("utils.runtime.delays.log", log)
+    monkeypatch.setattr("utils.runtime.delays.uptime_s", lambda: 0.0)
+
+    async def scenario() -> None:
+        a, b = Delay("a is late"), Delay("b is late")
+        await asyncio.gather(observe(a, 0.2, for_s=100), observe(b, 0.06, for_s=100))
+        await asyncio.gather(observe(a, 0.001, for_s=100), observe(b, 0.001, for_s=100))
+        await observe(b, 0.2, for_s=10)
+
+    in_virtual_time(scenario)
+    assert [call.kwargs["why"] for call in log.info.call_args_list] == ["a is late", "b is late"]
 
 
 @pytest.mark.parametrize("pause_s", [0.03, 0.1, 0.4, 0.99])

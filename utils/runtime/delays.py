@@ -35,6 +35,8 @@ _EXPIRY_S: Final = 8.0
 _STEP_S: Final = 0.05
 # The log and `bookstore status` do not mention less growth than this.
 _NOTABLE_GROWTH_S: Final = 0.25
+# A process logs such growth once, and again only after this long without any.
+_EPISODE_GAP_S: Final = 60.0
 # For each this much growth, periodic work pauses for one more of its usual intervals.
 _GROWTH_S_PER_INTERVAL: Final = 0.025
 _SAMPLE_INTERVAL_S: Final = 0.5
@@ -59,7 +61,6 @@ class Delay:
         self._average_s = 0.0
         self._growth_s = 0.0
         self._sampled_at = -math.inf
-        self._is_logged = False
 
     @property
     def growth_s(self) -> float:
@@ -77,7 +78,6 @@ class Delay:
         if not self._average_s:
             # All was well until this delay began.
             self._sampled_at = now - delay_s
-            self._is_logged = False
             process_delay().grown.add(self)
         weight = 1 - math.exp((self._sampled_at - now) / _MEMORY_S)
         self._sampled_at = now
@@ -87,13 +87,8 @@ class Delay:
         if delay_s <= _USUAL_DELAY_S and self._average_s < _USUAL_DELAY_S / 4:
             self._average_s = 0.0
         self._growth_s = _MULTIPLE * max(0.0, self._average_s - _USUAL_DELAY_S)
-        self._log_once()
-
-    def _log_once(self) -> None:
-        # Only a service has a log. A command would print the line into its output.
-        if self._growth_s >= _NOTABLE_GROWTH_S and not self._is_logged and math.isfinite(uptime_s()):
-            self._is_logged = True
-            log.info("timeouts grow", why=self.cause)
+        if self._growth_s >= _NOTABLE_GROWTH_S:
+            process_delay().log_growth(self.cause, now)
 
 
 class ProcessDelay(Delay):
@@ -103,6 +98,7 @@ class ProcessDelay(Delay):
         super().__init__("timers fire late, which suggests too little CPU time")
         # Each delay of this process that has ever grown, for `timeout_growth`.
         self.grown: weakref.WeakSet[Delay] = weakref.WeakSet()
+        self._notable_at = -math.inf
         self._is_sampling = False
 
     @property
@@ -122,6 +118,13 @@ class ProcessDelay(Delay):
         if self._average_s and not self._is_sampling:
             self._is_sampling = True
             loop.call_later(_SAMPLE_INTERVAL_S, self._sample, loop.time() + _SAMPLE_INTERVAL_S)
+
+    def log_growth(self, cause: str, now: float) -> None:
+        """Logs only the first cause of an episode, because all peers are late on a starved machine."""
+        # Only a service has a log. A command would print the line into its output.
+        if now - self._notable_at > _EPISODE_GAP_S and math.isfinite(uptime_s()):
+            log.info("timeouts grow", why=cause)
+        self._notable_at = now
 
     def _sample(self, due_at: float) -> None:
         self._is_sampling = False
