@@ -1,6 +1,6 @@
 """Finds the books that continue the series in a basket."""
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Collection, Hashable, Iterable, Iterator
 from functools import lru_cache
 from itertools import chain, islice, zip_longest
