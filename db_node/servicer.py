@@ -88,6 +88,18 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             raise NotFound(f"{request.key[:KEY_LENGTH_MAX]} was never written")
         return pb.ReadResponse(entry=_entry(entry), stale_ms=stale_ms)
 
+    async def ReadMany(self, request: pb.ReadManyRequest, context: CallContext) -> pb.ReadManyResponse:
+        keys = request.keys[:ENTRIES_MAX]
+        if len(set(keys)) < len(keys):
+            raise InvalidArgument("a read may name each key only once")
+        if context.caller is not None and any(_is_hidden(key, context.caller) for key in keys):
+            raise PermissionDenied(f"{context.caller.uri} may not read the back office's keys")
+        await self._consistent(pb.CONSISTENCY_LINEARIZABLE, context)
+        entries = list(filter(None, map(self._machine.keyspace.get, keys)))
+        page = _within_size(entries)
+        keys_read = len(keys) if len(page) == len(entries) else keys.index(entries[len(page)].key)
+        return pb.ReadManyResponse(entries=map(_entry, page), keys_read=keys_read)
+
     async def ReadAll(self, request: pb.ReadAllRequest, context: CallContext) -> pb.ReadAllResponse:
         entries_max = min(request.max_entries or ENTRIES_MAX, ENTRIES_MAX)
         await self._require_revision(request.min_revision, context)

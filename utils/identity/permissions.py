@@ -71,6 +71,8 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     },
     "bookstore.v1.FulfilmentService": {
         "ListOrders": _OWNER,
+        "GetOrders": _OWNER,
+        "CountOrders": _OWNER,
         "SumSales": _OWNER,
         "SumEntries": _OWNER,
         "ReopenPeriod": (OPERATOR,),
@@ -115,6 +117,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "bookstore.v1.PaymentService": {"GetPayment": (OPERATOR, LAB), "ListCaptures": (OPERATOR,)},
     "bookstore.v1.DatabaseService": {
         "Read": (ORCHESTRATOR, OPERATOR, BACK_OFFICE),
+        "ReadMany": _OWNER,
         "ReadAll": (ORCHESTRATOR, SUGGESTIONS, OPERATOR, LAB, BACK_OFFICE),
         "ReadChanges": (ORCHESTRATOR, SUGGESTIONS, OPERATOR, BACK_OFFICE),
         "Transact": _OWNER,

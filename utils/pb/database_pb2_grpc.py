@@ -39,6 +39,11 @@ class DatabaseServiceStub:
                 request_serializer=utils_dot_pb_dot_database__pb2.ReadRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_database__pb2.ReadResponse.FromString,
                 _registered_method=True)
+        self.ReadMany = channel.unary_unary(
+                '/bookstore.v1.DatabaseService/ReadMany',
+                request_serializer=utils_dot_pb_dot_database__pb2.ReadManyRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_database__pb2.ReadManyResponse.FromString,
+                _registered_method=True)
         self.Write = channel.unary_unary(
                 '/bookstore.v1.DatabaseService/Write',
                 request_serializer=utils_dot_pb_dot_database__pb2.WriteRequest.SerializeToString,
@@ -91,6 +96,13 @@ class DatabaseServiceServicer:
 
     def Read(self, request, context):
         """NOT_FOUND if the key was never written.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ReadMany(self, request, context):
+        """A linearizable read of the named keys.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -169,6 +181,11 @@ def add_DatabaseServiceServicer_to_server(servicer, server):
                     request_deserializer=utils_dot_pb_dot_database__pb2.ReadRequest.FromString,
                     response_serializer=utils_dot_pb_dot_database__pb2.ReadResponse.SerializeToString,
             ),
+            'ReadMany': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReadMany,
+                    request_deserializer=utils_dot_pb_dot_database__pb2.ReadManyRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_database__pb2.ReadManyResponse.SerializeToString,
+            ),
             'Write': grpc.unary_unary_rpc_method_handler(
                     servicer.Write,
                     request_deserializer=utils_dot_pb_dot_database__pb2.WriteRequest.FromString,
@@ -242,6 +259,33 @@ class DatabaseService:
             '/bookstore.v1.DatabaseService/Read',
             utils_dot_pb_dot_database__pb2.ReadRequest.SerializeToString,
             utils_dot_pb_dot_database__pb2.ReadResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReadMany(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.DatabaseService/ReadMany',
+            utils_dot_pb_dot_database__pb2.ReadManyRequest.SerializeToString,
+            utils_dot_pb_dot_database__pb2.ReadManyResponse.FromString,
             options,
             channel_credentials,
             insecure,

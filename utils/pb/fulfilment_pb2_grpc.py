@@ -40,6 +40,16 @@ class FulfilmentServiceStub:
                 request_serializer=utils_dot_pb_dot_fulfilment__pb2.ListOrdersRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_fulfilment__pb2.ListOrdersResponse.FromString,
                 _registered_method=True)
+        self.GetOrders = channel.unary_unary(
+                '/bookstore.v1.FulfilmentService/GetOrders',
+                request_serializer=utils_dot_pb_dot_fulfilment__pb2.GetOrdersRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_fulfilment__pb2.GetOrdersResponse.FromString,
+                _registered_method=True)
+        self.CountOrders = channel.unary_unary(
+                '/bookstore.v1.FulfilmentService/CountOrders',
+                request_serializer=utils_dot_pb_dot_fulfilment__pb2.CountOrdersRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_fulfilment__pb2.CountOrdersResponse.FromString,
+                _registered_method=True)
         self.SumSales = channel.unary_unary(
                 '/bookstore.v1.FulfilmentService/SumSales',
                 request_serializer=utils_dot_pb_dot_fulfilment__pb2.SumSalesRequest.SerializeToString,
@@ -73,6 +83,20 @@ class FulfilmentServiceServicer:
 
     def ListOrders(self, request, context):
         """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetOrders(self, request, context):
+        """Like GetOrder with `with_delivery`, for many orders. It needs PostgreSQL only for an evicted order.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def CountOrders(self, request, context):
+        """Counts the orders that ListOrders would return.
+        """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
@@ -117,6 +141,16 @@ def add_FulfilmentServiceServicer_to_server(servicer, server):
                     servicer.ListOrders,
                     request_deserializer=utils_dot_pb_dot_fulfilment__pb2.ListOrdersRequest.FromString,
                     response_serializer=utils_dot_pb_dot_fulfilment__pb2.ListOrdersResponse.SerializeToString,
+            ),
+            'GetOrders': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetOrders,
+                    request_deserializer=utils_dot_pb_dot_fulfilment__pb2.GetOrdersRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_fulfilment__pb2.GetOrdersResponse.SerializeToString,
+            ),
+            'CountOrders': grpc.unary_unary_rpc_method_handler(
+                    servicer.CountOrders,
+                    request_deserializer=utils_dot_pb_dot_fulfilment__pb2.CountOrdersRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_fulfilment__pb2.CountOrdersResponse.SerializeToString,
             ),
             'SumSales': grpc.unary_unary_rpc_method_handler(
                     servicer.SumSales,
@@ -172,6 +206,60 @@ class FulfilmentService:
             '/bookstore.v1.FulfilmentService/ListOrders',
             utils_dot_pb_dot_fulfilment__pb2.ListOrdersRequest.SerializeToString,
             utils_dot_pb_dot_fulfilment__pb2.ListOrdersResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetOrders(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.FulfilmentService/GetOrders',
+            utils_dot_pb_dot_fulfilment__pb2.GetOrdersRequest.SerializeToString,
+            utils_dot_pb_dot_fulfilment__pb2.GetOrdersResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CountOrders(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.FulfilmentService/CountOrders',
+            utils_dot_pb_dot_fulfilment__pb2.CountOrdersRequest.SerializeToString,
+            utils_dot_pb_dot_fulfilment__pb2.CountOrdersResponse.FromString,
             options,
             channel_credentials,
             insecure,

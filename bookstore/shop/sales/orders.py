@@ -1,8 +1,10 @@
 """Looks up, lists and searches orders."""
 
+import contextlib
+import itertools
 import re
 import time
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from datetime import date
 from typing import Final
 
@@ -19,7 +21,7 @@ from shop_rules.record.order_number import order_number, position_of
 from shop_rules.record.order_record import OrderRecord
 from utils.domain import spelling
 from utils.domain.order import LABEL_LENGTH_MAX, ORDER_ID
-from utils.pb.fulfilment_pb2 import ListOrdersRequest
+from utils.pb.fulfilment_pb2 import CountOrdersRequest, GetOrdersRequest, ListOrdersRequest
 from utils.pb.order_queue_pb2 import GetOrderRequest
 
 FULFILMENT_TIMEOUT_S: Final = 15.0
@@ -101,7 +103,7 @@ def resolve_order_id(shop: Shop, reference: str) -> str:
         if re.fullmatch(r"[0-9]{3,18}", digits):
             raise InvalidInputError(f"{reference!r} is a mistyped order number: its check digit does not match")
         return reference
-    request = ListOrdersRequest(after=position - 1, sought_position=position)
+    request = ListOrdersRequest(after=position - 1, count=1, sought_position=position)
     page = shop.run(shop.fulfilment.ListOrders, request, timeout=FULFILMENT_TIMEOUT_S)
     if not page.orders or page.orders[0].position != position:
         raise NotFoundError(f"no order has the number {order_number(position)}")
@@ -114,18 +116,45 @@ def get_order(shop: Shop, order_id: str) -> OrderRecord:
     return shop.run_for_order(shop.queue.GetOrder, request, timeout=TIMEOUT_S)
 
 
+def get_orders(shop: Shop, order_ids: Iterable[str]) -> dict[str, OrderRecord]:
+    """Like `get_order`, but with one call for each page of orders. An id that no order has is left out."""
+    wanted = list(filter(ORDER_ID.fullmatch, dict.fromkeys(order_ids)))
+    records: list[OrderRecord] = []
+    for start in range(0, len(wanted), PAGE_SIZE_MAX):
+        records += _get_page(shop, wanted[start : start + PAGE_SIZE_MAX])
+    return {record.order_id: record for record in records}
+
+
+def _get_page(shop: Shop, order_ids: list[str]) -> list[OrderRecord]:
+    try:
+        response = shop.run(shop.fulfilment.GetOrders, GetOrdersRequest(order_ids=order_ids), timeout=TIMEOUT_S)
+        return [shop.record_of(message) for message in response.orders]
+    except ShopError as error:
+        if error.code != "unimplemented":
+            raise
+    # A queue of release 1.5 returns one order at a time.
+    records = []
+    for order_id in order_ids:
+        with contextlib.suppress(NotFoundError):
+            records.append(get_order(shop, order_id))
+    return records
+
+
 def iter_orders(
     shop: Shop,
     *,
     packing_list: str = "",
     bill_states: Collection[BillState] = (),
     entries_ms: tuple[int, int] = (0, 0),
+    has_committed_copies: bool = False,
 ) -> Iterator[OrderRecord]:
     """Yields orders, oldest first, fetching one page at a time. The lab's orders count, except on a packing list.
 
     `entries_ms` selects the orders that have an entry from its first time on, and before its second.
     """
-    request = ListOrdersRequest(packing_list=packing_list, bill_states=bill_states)
+    request = ListOrdersRequest(
+        packing_list=packing_list, bill_states=bill_states, has_committed_copies=has_committed_copies
+    )
     request.entries_from_ms, request.entries_before_ms = entries_ms
     if packing_list:
         request.from_lab = False
@@ -141,9 +170,12 @@ def list_orders(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> list[Or
     return list(iter_matching(shop, wanted, time_zone))
 
 
-def iter_matching(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> Iterator[OrderRecord]:
+def iter_matching(
+    shop: Shop, wanted: OrderFilter, time_zone: str = "", *, page_size: int = PAGE_SIZE_MAX
+) -> Iterator[OrderRecord]:
     """Yields the orders of `list_orders`, and keeps only one page of them in memory."""
     request = _request(shop, wanted, time_zone)
+    request.count = page_size
     return filter(_person_matcher(shop, wanted), _all(shop, request))
 
 
@@ -173,6 +205,27 @@ def find_orders(shop: Shop, wanted: OrderFilter, *, time_zone: str = "", before:
         if request.or_with_address and compared >= _ADDRESSES_COMPARED_MAX:
             request.or_with_address = False
             compared_to = page.next
+
+
+def count_orders(shop: Shop, filters: Mapping[str, OrderFilter], limit: int, time_zone: str = "") -> dict[str, int]:
+    """Counts each filter's orders, up to `limit`. For lists and states, that takes one call, which fetches no order."""
+    # Only this process can match a person.
+    requests = {
+        name: _request(shop, wanted, time_zone)
+        for name, wanted in filters.items()
+        if not (wanted.contact or wanted.customer)
+    }
+    request = CountOrdersRequest(filters=requests, limit=limit)
+    try:
+        counts = dict(shop.run(shop.fulfilment.CountOrders, request, timeout=FULFILMENT_TIMEOUT_S).counts)
+    except ShopError as error:
+        if error.code != "unimplemented":
+            raise
+        # A queue of release 1.5 cannot count.
+        counts = {}
+    for name in filters.keys() - counts.keys():
+        counts[name] = sum(1 for _ in itertools.islice(iter_matching(shop, filters[name], time_zone), limit))
+    return counts
 
 
 def check_days(first_day: date, last_day: date) -> None:

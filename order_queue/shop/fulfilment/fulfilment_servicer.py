@@ -4,6 +4,7 @@ Calls merge the orders that only the queue has with the records in PostgreSQL. T
 is written to PostgreSQL in between is not missed. If an order is in both places, the queue's record wins.
 """
 
+import asyncio
 import bisect
 from collections import Counter
 from collections.abc import Awaitable, Callable
@@ -13,7 +14,7 @@ from google.protobuf.unknown_fields import UnknownFieldSet
 from msgspec.structs import replace
 
 from order_queue.replica import now_ms
-from order_queue.shop import commands
+from order_queue.shop import commands, validation
 from order_queue.shop.change_servicer import ShopServicer
 from order_queue.shop.fulfilment.unarchived import UnarchivedOrders
 from order_queue.shop.records.record_store import CommittedSums, EntrySums, RecordStore
@@ -34,6 +35,8 @@ from utils.rpc.mirror import fields_of, struct_from_proto
 
 # This limit keeps a response below the message size limit. See validation.ORDER_BYTES_MAX.
 _LISTED_MAX: Final = 100
+_FILTERS_MAX: Final = 20
+_COUNTED_MAX: Final = 1_000
 _BOUNDARIES_MAX: Final = 1_000
 _BOOK_KEYS_MAX: Final = 1_000
 # The number of books on a page of sums. A key has at most 800 bytes, so a page has at most about 4 MB.
@@ -45,6 +48,35 @@ _Sums = TypeVar("_Sums", CommittedSums, EntrySums)
 class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServicer):
     async def ListOrders(self, request: pb.ListOrdersRequest, context: CallContext) -> pb.ListOrdersResponse:
         return await list_orders(self._replica, request, context)
+
+    async def GetOrders(self, request: pb.GetOrdersRequest, context: CallContext) -> pb.GetOrdersResponse:
+        if len(request.order_ids) > _LISTED_MAX:
+            raise InvalidArgument(f"order_ids can have at most {_LISTED_MAX} ids")
+        order_ids = [validation.order_id(order_id) for order_id in request.order_ids]
+        await self._replica.confirm_leadership(context)
+        # Concurrent reads of evicted orders share a round trip to PostgreSQL.
+        records = filter(None, await asyncio.gather(*map(self._replica.read, order_ids)))
+        return pb.GetOrdersResponse(orders=[self._replica.message_of(record, with_delivery=True) for record in records])
+
+    async def CountOrders(self, request: pb.CountOrdersRequest, context: CallContext) -> pb.CountOrdersResponse:
+        if len(request.filters) > _FILTERS_MAX or not 1 <= request.limit <= _COUNTED_MAX:
+            raise InvalidArgument(f"a call has at most {_FILTERS_MAX} filters, and a limit from 1 to {_COUNTED_MAX}")
+        requested = {name: _filter(one) for name, one in request.filters.items()}
+        unarchived = await _unarchived(self._replica, context, with_pending=False)
+        filters = {
+            name: replace(wanted, test_below=self._machine.test_below)
+            for name, wanted in requested.items()
+            if not wanted.may_include_pending
+        }
+        unrecorded: Counter[str] = Counter()
+        async for record in unarchived.completed():
+            unrecorded.update(name for name, wanted in filters.items() if wanted.includes(record))
+        archived = dict.fromkeys(filters, 0)
+        if archive := self._replica.archive:
+            counting = archive.counts(filters, request.limit, list(unarchived.read_ids))
+            archived = await _from_postgres(self._replica, counting)
+        counts = {name: min(count + unrecorded[name], request.limit) for name, count in archived.items()}
+        return pb.CountOrdersResponse(counts=counts)
 
     async def SumEntries(self, request: pb.SumSalesRequest, context: CallContext) -> pb.SumEntriesResponse:
         sums = await self._sum_entries(list(request.boundaries_ms), context)

@@ -17,7 +17,7 @@ from utils.rpc.errors import Unavailable
 
 # Every call decodes all unrecorded orders. With more than this, lists would slow down the recorder's catching up.
 _UNRECORDED_MAX: Final = 2_000
-# A slice takes about 2 ms, because the eight lists of one page of the back office each run one in the same iteration.
+# A slice takes about 2 ms, because the many lists of one page of the back office each run one in the same iteration.
 _COMPLETED_SLICE: Final = 20
 _PENDING_SLICE: Final = 200
 

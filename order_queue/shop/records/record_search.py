@@ -16,6 +16,7 @@ from datetime import UTC, date, datetime, timedelta
 from typing import Any, Final
 
 import msgspec
+from msgspec.structs import replace
 from psycopg.types.json import Jsonb
 
 from shop_rules.accounts.ledger import entries_of, is_simulated
@@ -26,6 +27,7 @@ from shop_rules.orders.order_lists import LISTS, documents_of
 from shop_rules.orders.order_status import status_of
 from shop_rules.record.order_record import OrderRecord
 from utils.domain.money import CURRENCY_CODE
+from utils.domain.order import ORDER_ID
 
 _Row = dict[str, Any]
 # Runs a query with its values, and returns the rows.
@@ -45,6 +47,7 @@ _NEARBY: Final = 2_000
 _INDEXED_KEYS_MAX: Final = 20
 
 _IS_NO_TEST: Final = "(bill_state IS NOT NULL OR position >= %(test_below)s)"
+_IS_NOT_EXCLUDED: Final = "order_id <> ALL(string_to_array(%(excluding)s, ','))"
 # The indexes and the statistics have this exact expression.
 _IS_FROM_LAB: Final = "coalesce(from_lab, is_lab_order(items, terms))"
 # The index order_records_by_book has this exact expression.
@@ -90,6 +93,7 @@ _DERIVED_LISTS: Final = {
     # This also finds the few orders that have a closed withdrawal and another problem. The queue drops those.
     "withdrawn": f"needs_attention AND withdrawals IS NOT NULL AND {_IS_NO_TEST}",
 }
+_INEXACT_LISTS: Final = frozenset({"withdrawn"})
 _TAGGED: Final = [name for name in LISTS if name not in _LISTS | _DERIVED_LISTS]
 
 _DAY: Final = "(accepted_at AT TIME ZONE 'UTC')::date"
@@ -186,6 +190,19 @@ async def find(read: _Read, wanted: RecordFilter, count: int, *, is_derived: boo
     return rows[:count] + [row for row in rows[count:] if row["position"] == rows[count - 1]["position"]]
 
 
+async def count(read: _Read, wanted: RecordFilter, limit: int, excluding: Sequence[str]) -> int | None:
+    """Counts the matching rows up to `limit`, if all are derived. Returns None if SQL alone cannot tell the number."""
+    rest = replace(wanted, lists=(), status="", due_before_ms=0, from_lab=None, test_below=0)
+    if rest != RecordFilter() or _tags(wanted):
+        return None
+    where = " AND ".join([*_sorted_conditions(wanted, is_derived=True), _IS_NOT_EXCLUDED])
+    # Without the sort, PostgreSQL may scan the table in the hope of reaching the limit early.
+    rows = f"SELECT FROM order_records WHERE {where} ORDER BY position DESC LIMIT %(limit)s"
+    values = msgspec.structs.asdict(wanted) | {"limit": limit, "excluding": _joined(excluding)}
+    (row,) = await read(f"SELECT count(*) AS orders FROM ({rows}) AS matches", values)
+    return None if row["orders"] and _INEXACT_LISTS.intersection(wanted.lists) else int(row["orders"])
+
+
 def entry_sums_query(boundaries_ms: Sequence[int], excluding: Sequence[str]) -> tuple[str, _Row]:
     """Returns a query and its values. Its rows have the fields of EntrySum."""
     boundaries = [min(boundary, TIME_MS_MAX) for boundary in boundaries_ms]
@@ -226,6 +243,9 @@ def _sorted_conditions(wanted: RecordFilter, *, is_derived: bool) -> list[str]:
     conditions = [condition for name, condition in known.items() if getattr(wanted, name)]
     lists = _LISTS | _DERIVED_LISTS if is_derived else _LISTS
     conditions += [lists[name] for name in wanted.lists if name in lists]
+    if ORDER_ID.fullmatch(wanted.id_prefix):
+        # No index serves the start of an id.
+        conditions.append("order_id = %(id_prefix)s")
     if wanted.from_lab is not None:
         conditions.append(_IS_FROM_LAB if wanted.from_lab else f"NOT {_IS_FROM_LAB}")
     return conditions

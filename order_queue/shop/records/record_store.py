@@ -1,7 +1,7 @@
 """The PostgreSQL table of completed orders. The table serves reports, and lookups of evicted orders."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any, Final
@@ -208,6 +208,14 @@ class RecordStore:
         if underived:
             rows = await search.find(self._read, wanted, count, is_derived=await self._derive())
         return [_record(row) for row in rows]
+
+    async def counts(self, filters: Mapping[str, RecordFilter], limit: int, excluding: Sequence[str]) -> dict[str, int]:
+        """Counts each filter's orders up to `limit`, without those in `excluding`. Omits a count that is not exact."""
+        counting = asyncio.gather(*(search.count(self._read, wanted, limit, excluding) for wanted in filters.values()))
+        underived, counts = await asyncio.gather(self._read(_UNDERIVED, (1,)), counting)
+        if underived:
+            return {}
+        return {name: count for name, count in zip(filters, counts, strict=True) if count is not None}
 
     async def entry_sums(self, boundaries_ms: Sequence[int], excluding: Sequence[str]) -> EntrySums | None:
         """Sums each period, without the orders in `excluding`. Returns None while some rows are not derived."""

@@ -41,7 +41,7 @@ FROM_ANYBODY: Final[Methods] = {
         *FROM_CLIENTS["database"],
         *_PARTICIPANT,
         *(f"DecisionLogService.{name}" for name in ("RaiseEpoch", "RecordDecisions", "ReadDecisions")),
-        *(f"DatabaseService.{name}" for name in ("Read", "ReadAll", "ReadChanges", "ReadStockHistories")),
+        *(f"DatabaseService.{name}" for name in ("Read", "ReadMany", "ReadAll", "ReadChanges", "ReadStockHistories")),
     ],
     "queue": [
         *FROM_CLIENTS["queue"],

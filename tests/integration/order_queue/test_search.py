@@ -19,7 +19,7 @@ from bookstore.shop import connection
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, UnavailableError
-from bookstore.shop.sales import accounts, exports, ledger_export, orders, reports
+from bookstore.shop.sales import accounts, exports, ledger_export, orders, reports, withdrawals
 from bookstore.shop.sales.orders import OrderFilter
 from order_queue.shop import commands
 from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
@@ -90,6 +90,9 @@ class History:
         self.page_sizes.append(len(page.orders))
         return page
 
+    async def CountOrders(self, request: pb.CountOrdersRequest, timeout: float) -> pb.CountOrdersResponse:
+        return await self.servicer.CountOrders(request, Context())
+
     async def SumSales(self, request: pb.SumSalesRequest, timeout: float) -> pb.SumSalesResponse:
         return await self.servicer.SumSales(request, Context())
 
@@ -121,6 +124,11 @@ class History:
             if wanted.contact != "+442079460000":
                 assert sum(self.page_sizes) == len(expected.split()), wanted
             assert " ".join(self.pages(wanted, 3)).split() == expected.split()[::-1], wanted
+        for wanted, expected in FOUND:
+            assert self.count(wanted) == len(expected.split()), wanted
+
+    def count(self, wanted: OrderFilter, limit: int = 99) -> int:
+        return orders.count_orders(self.shop, {"it": wanted}, limit, "UTC")["it"]
 
 
 ALL = "simulated unpaid overdue underpaid lapsed shipped held abandoned mailed bounced refunded rejected pending"
@@ -150,6 +158,7 @@ FOUND = [
     (OrderFilter(title_part="emma 1984"), ""),
     (OrderFilter(title_part="%' & !x:*"), ""),
     (OrderFilter(id_prefix="ab"), "rejected"),
+    (OrderFilter(id_prefix=words.order_id(0xAB << 56)), "rejected"),
     (OrderFilter(id_prefix="%"), ""),
     (OrderFilter(contact="ADA@example.com", state="lapsed"), "lapsed"),
     (OrderFilter(contact="bob@example.com"), ""),
@@ -189,12 +198,30 @@ def test_every_filter_and_sum_finds_its_orders(history: History, recorded: int) 
     assert reports.sales_totals(history.shop, DAY, DAY, "UTC") == SALES
 
 
+def test_lists_and_states_are_counted_up_to_a_limit_without_fetching_an_order(history: History) -> None:
+    history.record(5)
+    filters = {name: OrderFilter(lists=(name,)) for name in ("to-pack", "ready", "review", "withdrawn", "attention")}
+    filters |= {"unpaid": OrderFilter(state="unpaid"), "overdue": OrderFilter(overdue=True)}
+    counts = orders.count_orders(history.shop, filters, 3)
+    assert counts == {"to-pack": 3, "ready": 0, "review": 2, "withdrawn": 0, "attention": 3, "unpaid": 3, "overdue": 1}
+    assert history.page_sizes == []
+
+
+def test_an_order_with_a_closed_withdrawal_and_another_problem_is_not_counted_as_withdrawn(history: History) -> None:
+    for name in ("bounced", "mailed"):
+        history.queue.commit(words.change(history.ids[name], Withdraw(True, "a", b"sealed"), NOW_MS))
+    withdrawals.close_withdrawals(history.shop, history.ids["bounced"], 1, operator="ada")
+    history.record()
+    assert history.count(OrderFilter(lists=("withdrawn",))) == 1
+
+
 def test_a_change_that_only_the_queue_has_wins(history: History) -> None:
     history.record()
     number = order_number(orders.get_order(history.shop, history.ids["abandoned"]).position)
     history.queue.happens(number, events.Received(2_790, "cs_1"))
     assert history.pages(OrderFilter(state="unpaid"), 1) == ["underpaid", "overdue", "unpaid"]
     assert history.pages(OrderFilter(lists=("review",)), 3) == ["abandoned held simulated"]
+    assert [history.count(OrderFilter(state="unpaid")), history.count(OrderFilter(lists=("review",)))] == [3, 3]
     assert reports.sales_totals(history.shop, DAY, DAY, "UTC")[0].paid_cents == 14_950 + 2_790
 
 
@@ -280,6 +307,7 @@ def test_test_orders_leave_the_lists_and_sums_when_the_shop_goes_live(history: H
     history.queue.harness.commit(commands.SetLive(True))
     assert reports.sales_totals(history.shop, earlier, earlier, "UTC") == []
     assert history.pages(OrderFilter(lists=("review",)), 9) == ["held"]
+    assert history.count(OrderFilter(lists=("review",))) == 1
     assert reports.sales_totals(history.shop, DAY, DAY, "UTC") == SALES
 
 

@@ -36,6 +36,12 @@ class FakeArchive(RecordStore):
             raise self.failure
         return [record for record in self.records.values() if wanted.includes(record)][:count]
 
+    async def counts(self, filters: dict[str, RecordFilter], limit: int, excluding: list[str]) -> dict[str, int]:
+        if self.failure is not None:
+            raise self.failure
+        records = [record for record in self.records.values() if record.order_id not in excluding]
+        return {name: min(sum(map(wanted.includes, records)), limit) for name, wanted in filters.items()}
+
     async def recorded_times(self, order_ids: list[str]) -> dict[str, int]:
         return {order_id: self.recorded_at_ms for order_id in order_ids if order_id in self.records}
 

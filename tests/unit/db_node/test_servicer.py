@@ -137,6 +137,24 @@ async def test_only_the_back_office_and_operators_read_its_keys(primary: Primary
     assert sorted(entry.key for entry in changes.entries) == expected
     with contextlib.nullcontext() if is_allowed else pytest.raises(PermissionDenied):
         await primary.Read(pb.ReadRequest(key="office:1"), context)
+    with contextlib.nullcontext() if is_allowed else pytest.raises(PermissionDenied):
+        await primary.ReadMany(pb.ReadManyRequest(keys=["oak", "office:1"]), context)
+
+
+async def test_a_read_of_many_keys_says_how_many_its_response_covers(
+    primary: Primary, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def read(*keys: str) -> tuple[list[str], int]:
+        response = await primary.ReadMany(pb.ReadManyRequest(keys=keys), Context())
+        return [entry.key for entry in response.entries], response.keys_read
+
+    await primary.put_all(dict.fromkeys(("oak", "elm", "ash"), "text"))
+    monkeypatch.setattr("db_node.servicer.ENTRIES_MAX", 4)
+    monkeypatch.setattr("db_node.servicer.PAGE_TEXT_MAX", 8)
+    assert await read("oak", "fir", "elm", "yew", "ash") == (["oak", "elm"], 4)
+    assert await read("oak", "fir", "elm", "ash") == (["oak", "elm"], 3)
+    with pytest.raises(InvalidArgument, match="only once"):
+        await read("oak", "oak")
 
 
 async def test_an_unknown_consistency_is_refused(primary: Primary) -> None:

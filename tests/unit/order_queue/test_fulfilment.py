@@ -77,6 +77,27 @@ class Fulfilment(Harness):
         return record
 
 
+async def test_many_orders_are_read_from_memory_and_only_evicted_ones_from_postgres() -> None:
+    async def get(*numbers: int) -> list[tuple[int, bytes]]:
+        response = await queue.call("GetOrders", pb.GetOrdersRequest(order_ids=map(words.order_id, numbers)))
+        return [(words.number_of(record.order_id), record.delivery) for record in response.orders]
+
+    queue = Fulfilment(1)
+    await queue.send(1)
+    queue.archive.records[words.order_id(1)] = queue.kept(1)
+    queue.commit(words.mark_recorded(queue.kept(1).changed_index), words.evict(queue.kept(1).changed_index), enqueue(2))
+    assert await get(2, 9, 1) == [(2, SEALED), (1, SEALED)]
+    queue.archive.failure = psycopg.OperationalError("down")
+    assert await get(2) == [(2, SEALED)]
+    with pytest.raises(Unavailable):
+        await get(2, 1)
+    with pytest.raises(InvalidArgument, match="at most 100"):
+        await get(*range(101))
+    queue.lose_leadership()
+    with pytest.raises(NotLeader):
+        await get(2)
+
+
 async def test_the_first_of_two_concurrent_packers_gets_the_order() -> None:
     queue = Fulfilment(1)
     assert (await queue.send(1, "monday", "ada")).sent.packing_list == "monday"
