@@ -69,7 +69,7 @@ def etcd_members() -> list[str]:
 
 
 @dataclass(frozen=True)
-class Process:
+class PythonService:
     """A service that runs a module of this project."""
 
     service: str
@@ -77,10 +77,10 @@ class Process:
     node_id: str
 
 
-def processes() -> tuple[Process, ...]:
+def processes() -> tuple[PythonService, ...]:
     """Returns the Compose services that have a NODE_ID, in file order."""
     return tuple(
-        Process(name, _module(service["command"]), service["environment"]["NODE_ID"])
+        PythonService(name, _module(service["command"]), service["environment"]["NODE_ID"])
         for name, service in read_compose()["services"].items()
         if "NODE_ID" in service.get("environment", {})
     )

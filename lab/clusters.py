@@ -7,7 +7,7 @@ from typing import Final
 from lab.board import Board
 from lab.timeline import Timeline
 from shop_rules.record.order_number import order_number
-from utils.observe.recording import NodeState
+from utils.observe.recording import StateChanged
 from utils.pb import order_queue_pb2, order_queue_pb2_grpc, raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
@@ -32,7 +32,7 @@ async def watch_if_etcd(timeline: Timeline, name: str, address: str) -> None:
                 raise
             except ServiceError:
                 return  # The timeline reports a node that stays silent.
-            timeline.add(NodeState(status.role, status.term, status.leader_id, engine="etcd", node=name))
+            timeline.add(StateChanged(status.role, status.term, status.leader_id, engine="etcd", node=name))
 
         with contextlib.suppress(Unimplemented):
             await repeat(f"watch {name}", sample, every_s=SAMPLE_INTERVAL_S)

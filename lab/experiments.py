@@ -14,7 +14,7 @@ from lab.promises import Promises
 from lab.scenarios import bully, commit, services
 from lab.scenarios.events import either, happened, state
 from lab.scenarios.run import Disturbed, NotObserved, Run, listed
-from lab.timeline import Step
+from lab.timeline import TimelineStep
 from lab.timing import now_ms
 from utils.rpc.errors import ServiceError
 from utils.runtime.tasks import Tasks
@@ -53,7 +53,7 @@ class ExperimentProgress(msgspec.Struct, frozen=True):
     name: str
     state: str
     started_ms: int
-    steps: tuple[Step, ...] = ()
+    steps: tuple[TimelineStep, ...] = ()
     order_id: str = ""
     # The number of the run's first event.
     first_event: int = 0

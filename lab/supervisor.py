@@ -133,7 +133,7 @@ class ChildProcess:
         self.send_signal(signal.SIGCONT)
 
 
-class Supervisor:
+class ContainerSupervisor:
     """Runs the service, and serves one lab at a time."""
 
     def __init__(self, command: list[str], shared: Path) -> None:
@@ -247,7 +247,7 @@ def main() -> None:
     shared = os.environ.get("SUPERVISOR_DIR")
     if shared and command[:-1] == ["python", "-m"] and obeys_lab():
         try:
-            supervisor = Supervisor(command, Path(shared))
+            supervisor = ContainerSupervisor(command, Path(shared))
         except OSError as error:
             _warn("the service runs without a supervisor, so the lab cannot inject faults", error)
         else:

@@ -35,7 +35,7 @@ _ONCE_PER_ORDER: Final = ("accepted", "completed")
 _DECODER: Final[msgspec.json.Decoder[recording.Event]] = msgspec.json.Decoder(recording.Event)
 
 
-class Step(msgspec.Struct, frozen=True):
+class TimelineStep(msgspec.Struct, frozen=True):
     """`events` are the numbers of the events that prove `text`, in ascending order."""
 
     text: str

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from tests.support.handout import Handout
-from utils.observe.recording import Fields, Happened, MessageReceived, MessageSent, NodeState
+from utils.observe.recording import Fields, Happened, MessageReceived, MessageSent, StateChanged
 
 
 class Node(NamedTuple):
@@ -54,7 +54,7 @@ class Drawing(Audience):
 
     def show(self, name: str, nodes: Mapping[str, Node]) -> None:
         node = nodes[name]
-        state = NodeState(
+        state = StateChanged(
             node.role,
             node.term,
             voted_for=node.voted_for or "",

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from lab.faults import in_process, momentary, packet_loss
 from lab.faults.fault import Fault, FaultKind, FaultRun
-from lab.faults.links import Links
+from lab.faults.links import LinkFaults
 from lab.faults.restarts import KeptHooks, kill, restart, restarted_with_hooks
 from lab.process import Process, pid_of
 from lab.timeline import Timeline
@@ -37,7 +37,7 @@ class Faults:
         on_change: Callable[[], None],
         timeline: Timeline | None = None,
         *,
-        links: Links | None = None,
+        links: LinkFaults | None = None,
     ) -> None:
         """Network faults need `links`."""
         self.processes = processes
@@ -163,7 +163,7 @@ async def _pause(process: Process, others: list[Process], run: FaultRun) -> None
 
 
 async def _lose(
-    links: Links | None, process: Process, others: list[Process], run: FaultRun, *, percent: int, both_ways: bool
+    links: LinkFaults | None, process: Process, others: list[Process], run: FaultRun, *, percent: int, both_ways: bool
 ) -> None:
     if links is None:
         raise OSError("this lab has no network hooks")
@@ -178,7 +178,7 @@ async def _lose(
         await asyncio.Event().wait()
 
 
-async def _partition(links: Links | None, process: Process, others: list[Process], run: FaultRun) -> None:
+async def _partition(links: LinkFaults | None, process: Process, others: list[Process], run: FaultRun) -> None:
     """With a crash point, the process pauses there until its packets are dropped, and then goes on with its order."""
     async with contextlib.AsyncExitStack() as stack:
         if run.fault.point:

@@ -10,7 +10,7 @@ from lab.faults import hook_settings, packet_loss
 from lab.process import LocalProcess, Process, pid_of
 
 
-class Links(Protocol):
+class LinkFaults(Protocol):
     def is_starting(self, process: Process) -> bool:
         """Returns whether the process runs, and may yet install its hooks."""
 

@@ -10,7 +10,7 @@ from lab.customers import CUSTOMERS, Customers, Purchase
 from lab.faults.fault import DURATION_S_MAX, Fault, FaultKind
 from lab.faults.injector import Faults
 from lab.scenarios.events import Condition, Event, either, happened, state
-from lab.timeline import Step, Timeline
+from lab.timeline import Timeline, TimelineStep
 
 # A restart on a busy machine is the slowest thing that a run waits for.
 WAIT_S_MAX: Final = 50.0
@@ -39,7 +39,7 @@ class Run:
     on_change: Callable[["Run"], None]
 
     def __post_init__(self) -> None:
-        self.steps: list[Step] = []
+        self.steps: list[TimelineStep] = []
         # The order whose event history illustrates the experiment.
         self.order_id = ""
         self.began_after = self.timeline.number
@@ -48,7 +48,7 @@ class Run:
 
     def tell(self, text: str, first: Event, *others: Event) -> None:
         """Adds a step once. Steps are in the order of their last events, so the recording only moves forward."""
-        step = Step(text, tuple(sorted({event["number"] for event in (first, *others)})))
+        step = TimelineStep(text, tuple(sorted({event["number"] for event in (first, *others)})))
         if step not in self.steps:
             bisect.insort(self.steps, step, key=lambda each: each.events[-1])
             self.on_change(self)

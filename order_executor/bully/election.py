@@ -161,7 +161,7 @@ class BullyElection:
     def _publish(self) -> None:
         status = self.status
         if recording.is_on():
-            state = recording.NodeState(
+            state = recording.StateChanged(
                 self._core.role.name.lower(), status.epoch, status.leader_id or "", engine="bully"
             )
             state.timeout_ms, state.timer_ms = (ticks * self._tick_ms for ticks in self._core.timer)

@@ -6,7 +6,7 @@ from typing import Any
 
 from lab.pairing import Event
 from lab.player import player_html
-from lab.timeline import Step, Timeline
+from lab.timeline import Timeline, TimelineStep
 from utils.observe import recording
 
 
@@ -14,7 +14,7 @@ class Handout:
     """lab/page/js/saved.js describes what the file contains."""
 
     def __init__(self) -> None:
-        self.steps: list[Step] = []
+        self.steps: list[TimelineStep] = []
         self.diagram: dict[str, Any] | None = None
         self._timeline = Timeline()
         self._retired: list[Event] = []
@@ -30,7 +30,7 @@ class Handout:
 
     def tell(self, text: str) -> None:
         """Ends a step."""
-        self.steps.append(Step(text, (self._timeline.number,)))
+        self.steps.append(TimelineStep(text, (self._timeline.number,)))
         while self._retired:
             self._retired.pop()["shown_until"] = self._timeline.number
 

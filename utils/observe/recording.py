@@ -32,7 +32,7 @@ class _Event(msgspec.Struct, kw_only=True, omit_defaults=True, tag_field="kind")
     at_ms: float = 0
 
 
-class NodeState(_Event, tag="state"):
+class StateChanged(_Event, tag="state"):
     """A cluster node's state in memory, after a change."""
 
     role: str
@@ -78,7 +78,7 @@ class Happened(_Event, tag="happened"):
     fields: Fields = {}
 
 
-Event = NodeState | MessageSent | MessageReceived | Happened
+Event = StateChanged | MessageSent | MessageReceived | Happened
 
 
 class Recorder:

@@ -6,7 +6,7 @@ from typing import Any
 from assignments.marking.raft_node.cluster import Call, Envelope
 from assignments.marking.raft_node.narration import Scene
 from tests.support.handout import Handout
-from utils.observe.recording import Happened, MessageReceived, MessageSent, NodeState
+from utils.observe.recording import Happened, MessageReceived, MessageSent, StateChanged
 
 
 def draw(scenes: Sequence[Scene]) -> Handout:
@@ -60,7 +60,7 @@ class _Drawing:
         if state.role == "leader" and len(log) > len(call.before.log):
             created = [(at, term, "no-op" if it is None else it) for at, (term, it) in enumerate(log, start=1)]
             self.handout.add(Happened("entries created", {"contents": created[len(call.before.log) :]}, node=call.node))
-        drawn = NodeState(
+        drawn = StateChanged(
             state.role,
             state.current_term,
             voted_for=state.voted_for or "",

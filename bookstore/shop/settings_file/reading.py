@@ -14,7 +14,7 @@ from bookstore.book_lists.encodings import unicode_encoding
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.settings_file import values
 from bookstore.shop.settings_file.problems import SettingsProblem, problem, problem_of
-from bookstore.shop.settings_file.table import Parse, Table
+from bookstore.shop.settings_file.table import Parse, SettingsTable
 from shop_rules.settings import stored
 from shop_rules.settings.other_countries import OTHERS, unlisted_countries
 from shop_rules.settings.schema import (
@@ -61,7 +61,7 @@ def read_file(file: IO[bytes], directory: Path | None = None) -> ShopSettings:
 def read_document(document: Mapping[str, Any], directory: Path | None = None) -> ShopSettings:
     """Validates the tables of a settings file, which may also come from a form. Raises InvalidSettingsError."""
     problems: dict[str, SettingsProblem] = {}
-    settings = _settings(Table(document, "", problems), directory)
+    settings = _settings(SettingsTable(document, "", problems), directory)
     if problems:
         count = "a problem" if len(problems) == 1 else f"{len(problems):,} problems"
         message = "\n  ".join([f"the file has {count}:", *map(": ".join, problems.items())])
@@ -107,7 +107,7 @@ def _syntax_hint(text: str, error: str) -> str:
     return next((f". Hint: {hint}" for pattern, hint in hints.items() if re.search(pattern, line[:1000])), "")
 
 
-def _settings(root: Table, directory: Path | None) -> ShopSettings:
+def _settings(root: SettingsTable, directory: Path | None) -> ShopSettings:
     tables = ("texts", "notice", "tax", "delivery", "payment", "limits", "pause", "publishers")
     fields = _fields(root, "", tables=tables, directory=directory)
     # Amounts cannot be checked if the currency is invalid.
@@ -129,13 +129,18 @@ def _settings(root: Table, directory: Path | None) -> ShopSettings:
     if settings.on_collection and not any(option.collect for option in settings.delivery):
         payment.refuse("onCollection", problem("no_collection"))
     for *parents, key in (name.split(".") for name in NEEDED_LIVE if settings.is_live):
-        if not (table := reduce(Table.table, parents, root)).has(key):
+        if not (table := reduce(SettingsTable.table, parents, root)).has(key):
             table.refuse(key, problem("needed_live"))
     return settings
 
 
 def _fields(
-    table: Table, name: str, *, tables: Collection[str] = (), currency: str | None = None, directory: Path | None = None
+    table: SettingsTable,
+    name: str,
+    *,
+    tables: Collection[str] = (),
+    currency: str | None = None,
+    directory: Path | None = None,
 ) -> dict[str, Any]:
     """Reads the values that SETTINGS lists for the table `name`, and returns the arguments of the table's struct."""
     settings = settings_in(name)
@@ -165,7 +170,7 @@ def _parser(setting: Setting, currency: str | None, directory: Path | None) -> P
     return parse
 
 
-def _notice(table: Table, directory: Path | None) -> Notice:
+def _notice(table: SettingsTable, directory: Path | None) -> Notice:
     notice = Notice(**_fields(table, "notice", directory=directory))
     for key in ("title", "text") if notice != Notice() else ():
         if not table.has(key):
@@ -173,7 +178,7 @@ def _notice(table: Table, directory: Path | None) -> Notice:
     return notice
 
 
-def _publishers(tables: Sequence[Table]) -> tuple[Publisher, ...]:
+def _publishers(tables: Sequence[SettingsTable]) -> tuple[Publisher, ...]:
     """Sorts them, so that their order in a file or a form is no change."""
     by_key: dict[str, Publisher] = {}
     for table in tables:
@@ -183,7 +188,7 @@ def _publishers(tables: Sequence[Table]) -> tuple[Publisher, ...]:
     return tuple(by_key[key] for key in sorted(by_key))
 
 
-def _tax(table: Table, address: str) -> Tax:
+def _tax(table: SettingsTable, address: str) -> Tax:
     fields = _fields(table, "tax", tables=("by_country",))
     rates, by_country = table.table("by_country"), {}
     percents = rates.read(dict.fromkeys(rates.content, values.percent))
@@ -205,7 +210,7 @@ def _tax(table: Table, address: str) -> Tax:
     return Tax(**fields, by_country=by_country)
 
 
-def _delivery(root: Table, currency: str | None) -> tuple[DeliveryOption, ...]:
+def _delivery(root: SettingsTable, currency: str | None) -> tuple[DeliveryOption, ...]:
     tables = root.tables("delivery")
     if not 1 <= len(tables) <= DELIVERY_OPTIONS_MAX:
         root.refuse("delivery", problem("option_count", maximum=DELIVERY_OPTIONS_MAX))
@@ -230,7 +235,7 @@ def _delivery(root: Table, currency: str | None) -> tuple[DeliveryOption, ...]:
     return tuple(_with_others(table, option, others) for table, option in options)
 
 
-def _with_others(table: Table, option: DeliveryOption, others: tuple[str, ...]) -> DeliveryOption:
+def _with_others(table: SettingsTable, option: DeliveryOption, others: tuple[str, ...]) -> DeliveryOption:
     if option.countries != (OTHERS,):
         return option
     if not others:
@@ -238,7 +243,7 @@ def _with_others(table: Table, option: DeliveryOption, others: tuple[str, ...]) 
     return replace(option, countries=others)
 
 
-def _option(table: Table, currency: str | None) -> DeliveryOption:
+def _option(table: SettingsTable, currency: str | None) -> DeliveryOption:
     option = DeliveryOption(**_fields(table, "delivery", currency=currency))
     if option.collect and option.countries:
         table.refuse("countries", problem("collection_countries"))
@@ -252,7 +257,7 @@ def _option(table: Table, currency: str | None) -> DeliveryOption:
     return option
 
 
-def _payment(table: Table) -> dict[str, object]:
+def _payment(table: SettingsTable) -> dict[str, object]:
     table.read({}, tables=("stripe", "prepayment", "onCollection"))
     methods: dict[str, object] = {}
     if "stripe" in table.content:

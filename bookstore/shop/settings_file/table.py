@@ -18,7 +18,7 @@ _SECRET_VALUE: Final = re.compile(
 _SECRET_KEY: Final = re.compile(r"secret|password|token|smtp|(\b|_|api)key$", re.IGNORECASE)
 
 
-class Table:
+class SettingsTable:
     """`path` is the table's name in messages, and `number` is its place in an array of tables.
 
     All tables of a file share `problems`, which maps keys to causes.
@@ -61,22 +61,24 @@ class Table:
                 self.refuse(key, problem_of(error))
         return values
 
-    def table(self, key: str) -> "Table":
+    def table(self, key: str) -> "SettingsTable":
         """Returns an empty table if the key is absent."""
         content = self.content.get(key, {})
         if not isinstance(content, dict):
             self.refuse(key, problem("not_table", key=self._name(key)))
             content = {}
-        return Table(content, self._name(key), self._problems)
+        return SettingsTable(content, self._name(key), self._problems)
 
-    def tables(self, key: str) -> list["Table"]:
+    def tables(self, key: str) -> list["SettingsTable"]:
         """Returns an array of tables. Messages count them from 1. A None, which only a form has, skips a number."""
         content = self.content.get(key, [])
         if not isinstance(content, list) or not all(isinstance(each, dict | None) for each in content):
             self.refuse(key, problem("not_tables", key=self._name(key)))
             return []
         numbered = ((number, each) for number, each in enumerate(content, 1) if each is not None)
-        return [Table(each, f"{self._name(key)}[{number}]", self._problems, number) for number, each in numbered]
+        return [
+            SettingsTable(each, f"{self._name(key)}[{number}]", self._problems, number) for number, each in numbered
+        ]
 
     def _name(self, key: str) -> str:
         if _SECRET_VALUE.search(key):

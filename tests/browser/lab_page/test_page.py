@@ -12,7 +12,7 @@ from tests.support.lab.fake_lab import CLUSTERS, FakeLab
 from tests.support.lab.scenes import NEW, OLD, VOTER
 from tests.support.waiting import eventually
 from utils.cluster.topology import ProcessState, cluster_of
-from utils.observe.recording import NodeState
+from utils.observe.recording import StateChanged
 
 pytestmark = needs_chromium
 
@@ -357,7 +357,7 @@ def test_the_recording_is_bounded_but_keeps_what_is_shown_and_held(page: Page) -
 def test_other_sizes_and_engines_are_drawn(page: Page, lab: FakeLab) -> None:
     five = [f"db-node{number}" for number in range(1, 6)]
     lab.put({"clusters": CLUSTERS | {"order_queue": [NEW], "db_node": five}})
-    lab.record([NodeState("follower", 9, node=name) for name in CLUSTERS["order_executor"]])
+    lab.record([StateChanged("follower", 9, node=name) for name in CLUSTERS["order_executor"]])
     lab.record([scenes.state(5_000, name, "follower") for name in five[3:]])
     lab.record([scenes.happened(5_000, "db-node4", "silent")])
     page.reload()

@@ -24,7 +24,7 @@ from tests.faults.model.state import Move, State, bits_of
 from tests.faults.model.trace import attempt_name, line, order_name, say
 from tests.faults.model.world import World
 from tests.support.handout import Handout
-from utils.observe.recording import Fields, Happened, MessageReceived, MessageSent, NodeState
+from utils.observe.recording import Fields, Happened, MessageReceived, MessageSent, StateChanged
 from utils.two_phase_commit.actions import Propose, RecordAsFinished, SendDecision, SendPrepare, TryAgain
 from utils.two_phase_commit.messages import Attempt
 
@@ -107,7 +107,7 @@ class _Drawing:
         for leader in map(self._world.leader, state.leaders):
             if isinstance(leader, Leader) and (name := f"leader_{leader.epoch}") not in self.leaders:
                 self.leaders.append(name)
-                self.handout.add(NodeState("leader", leader.epoch, node=name))
+                self.handout.add(StateChanged("leader", leader.epoch, node=name))
         for name in PARTICIPANTS:
             for order_id in self._world.scenario.order_ids:
                 standing = self._world.standing(name, state, order_id)

@@ -139,7 +139,7 @@ class ScriptedCluster(CoreCluster, recording.Recorder):
 
     def record(self, *events: recording.Event) -> None:
         for event in events:
-            if isinstance(event, recording.NodeState):
+            if isinstance(event, recording.StateChanged):
                 event.timeout_ms = event.timer_ms = 0
             added = self.handout.add(event)
             if isinstance(event, recording.MessageSent):

@@ -4,7 +4,7 @@ import time
 from typing import Any, Final
 
 from tests.support.lab.fake_lab import CLUSTERS
-from utils.observe.recording import Event, Happened, MessageReceived, MessageSent, NodeState
+from utils.observe.recording import Event, Happened, MessageReceived, MessageSent, StateChanged
 
 NOW_MS: Final = time.time_ns() // 1_000_000
 ORDER_ID: Final = "4f1d2c3b-4a59-4877-8695-a4b3c2d1e0f1"
@@ -13,11 +13,11 @@ OLD, NEW, VOTER = CLUSTERS["order_queue"]
 TERMS: Final = ((1, 4), (1_201, 5))
 
 
-def state(at_ms: float, node: str, role: str, term: int = 4, **more: Any) -> NodeState:
+def state(at_ms: float, node: str, role: str, term: int = 4, **more: Any) -> StateChanged:
     fields: dict[str, Any] = {"last_index": 1_200, "commit_index": 1_200, "terms": TERMS[:1]}
     if role != "leader":
         fields |= {"timeout_ms": 400, "timer_ms": 400}
-    return NodeState(role, term, node=node, at_ms=NOW_MS + at_ms, **fields | more)
+    return StateChanged(role, term, node=node, at_ms=NOW_MS + at_ms, **fields | more)
 
 
 def happened(at_ms: float, node: str, what: str, **fields: Any) -> Happened:
@@ -106,8 +106,8 @@ def bully_election() -> list[Event]:
     """The executors use Bully. The highest one dies, and the next one takes over."""
     low, middle, high = CLUSTERS["order_executor"]
 
-    def bully(at_ms: float, node: str, role: str, epoch: int, leader: str = "") -> NodeState:
-        return NodeState(role, epoch, leader, engine="bully", node=node, at_ms=NOW_MS + at_ms)
+    def bully(at_ms: float, node: str, role: str, epoch: int, leader: str = "") -> StateChanged:
+        return StateChanged(role, epoch, leader, engine="bully", node=node, at_ms=NOW_MS + at_ms)
 
     return [
         happened(4_000, high, "fault began", fault="down"),

@@ -14,7 +14,7 @@ from lab import order_events, recording_file, timeline as timeline_module
 from lab.board import Board
 from lab.timeline import EVENTS_LOST, Timeline
 from utils.observe import recording
-from utils.observe.recording import Happened, MessageReceived, MessageSent, NodeState, Recorder
+from utils.observe.recording import Happened, MessageReceived, MessageSent, Recorder, StateChanged
 
 ATTEMPT = {"order_id": "a1", "epoch": 1, "attempt": 1}
 
@@ -136,8 +136,8 @@ def test_a_call_that_the_next_leader_receives_again_has_the_same_origin() -> Non
 
 
 def test_a_repeated_state_is_dropped_unless_its_timer_or_its_process_restarted() -> None:
-    def states(**fields: Any) -> list[NodeState]:
-        return [NodeState(node="a", term=1, at_ms=at_ms, **fields) for at_ms in (1, 2)]
+    def states(**fields: Any) -> list[StateChanged]:
+        return [StateChanged(node="a", term=1, at_ms=at_ms, **fields) for at_ms in (1, 2)]
 
     timer = states(role="follower", timeout_ms=300, timer_ms=300)
     timeline = with_events(*timer, *states(role="leader"), Happened("started", node="a"), *states(role="leader"))
@@ -149,11 +149,11 @@ async def test_a_node_is_silent_only_if_no_fault_explains_it(
 ) -> None:
     monkeypatch.setattr(timeline_module, "SILENT_AFTER_S", 0)
     for node in ("paused", "dead", "unexplained"):
-        timeline.add(NodeState("leader", 1, node=node))
+        timeline.add(StateChanged("leader", 1, node=node))
     timeline.note("paused", "fault began")
     timeline.note("dead", "exited")
     silent = await timeline.first(lambda event: event.get("what") == "silent", after=0)
-    timeline.add(NodeState("leader", 1, node="unexplained"))
+    timeline.add(StateChanged("leader", 1, node="unexplained"))
     assert silent["node"] == "unexplained"
     assert whats(timeline.since(silent["number"])) == ["heard again"]
 
@@ -174,8 +174,8 @@ async def test_a_page_gets_the_present_then_each_event_and_is_told_if_it_falls_b
     monkeypatch.setattr(timeline_module, "EVENTS_MAX", 3)
     board = Board()
     timeline = board.timeline
-    timeline.add(NodeState("follower", 1, node="a"))
-    timeline.add(NodeState("candidate", 2, node="a"))
+    timeline.add(StateChanged("follower", 1, node="a"))
+    timeline.add(StateChanged("candidate", 2, node="a"))
     timeline.note("a", "fault began")
     async with contextlib.aclosing(board.changes()) as page:
         assert whats((await anext(page))["recorded"]) == ["candidate", "fault began"]
@@ -184,7 +184,7 @@ async def test_a_page_gets_the_present_then_each_event_and_is_told_if_it_falls_b
         assert whats((await anext(page))["recorded"]) == ["1", "2", "3"]
         timeline.note("a", "fault ended")
         for term in range(3, 9):
-            timeline.add(NodeState("leader", term, node="a"))
+            timeline.add(StateChanged("leader", term, node="a"))
         skipped = (await anext(page))["recorded"]
     assert whats(skipped) == ["fault ended", EVENTS_LOST, "leader"]
     assert ([event["number"] for event in skipped], skipped[-1]["term"], len(timeline.events)) == ([7, 8, 13], 8, 3)
@@ -195,11 +195,11 @@ def test_an_order_has_the_faults_and_leaders_of_its_lifetime() -> None:
         Happened("fault began", node="over"),
         Happened("fault ended", node="over"),
         Happened("fault began", node="a"),
-        NodeState("follower", 1, node="b"),
+        StateChanged("follower", 1, node="b"),
         Happened("accepted", {"order_id": "a1"}),
         Happened("accepted", {"order_id": "other"}),
-        NodeState("leader", 2, node="b"),
-        NodeState("leader", 2, commit_index=1, node="b"),
+        StateChanged("leader", 2, node="b"),
+        StateChanged("leader", 2, commit_index=1, node="b"),
         Happened("exited", node="c"),
     )
     assert whats(timeline.orders.of("a1")) == ["fault began", "accepted", "leader", "exited"]

@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from utils.observe import recording
-from utils.observe.recording import Fields, Happened, MessageReceived, MessageSent, NodeState
+from utils.observe.recording import Fields, Happened, MessageReceived, MessageSent, StateChanged
 from utils.raft.core.core import RaftCore
 from utils.raft.core.messages import AppendEntriesRequest, AppendEntriesResponse, Body, RaftMessage, RequestVoteResponse
 from utils.raft.core.ready import CoreEvent, LogTruncated, RaftRole, Ready, SnapshotInstalled
@@ -35,7 +35,7 @@ class RaftRecorder:
         # has not voted also sets it to the leader, to rule out a later vote.
         self._vote = (0, "")
         self._restored_vote: tuple[int, str] | None = None
-        self._recorded: tuple[NodeState, int] | None = None
+        self._recorded: tuple[StateChanged, int] | None = None
         self._repeat_at = 0.0
 
     def started(self, core: RaftCore) -> None:
@@ -96,9 +96,9 @@ class RaftRecorder:
         if core.voted_for == self._node_id:
             self._vote = (core.current_term, self._node_id)
 
-    def _state(self, core: RaftCore) -> NodeState:
+    def _state(self, core: RaftCore) -> StateChanged:
         vote_term, candidate = self._vote
-        state = NodeState(
+        state = StateChanged(
             role=core.role.value,
             term=core.current_term,
             leader=core.leader_id or "",
@@ -114,7 +114,7 @@ class RaftRecorder:
             state.timeout_ms, state.timer_ms = (round(ticks * self._tick_ms) for ticks in core.election_timer)
         return state
 
-    def _if_changed(self, state: NodeState, ticks: int) -> list[recording.Event]:
+    def _if_changed(self, state: StateChanged, ticks: int) -> list[recording.Event]:
         # A running timer is no change, but a restarted one is, so compare the tick at which the timer expires.
         expires_at = ticks + round(state.timer_ms / self._tick_ms) if state.timer_ms else 0
         compared, now = (msgspec.structs.replace(state, timer_ms=0), expires_at), asyncio.get_running_loop().time()
