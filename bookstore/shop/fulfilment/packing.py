@@ -7,6 +7,7 @@ unfinished packing list.
 
 import contextlib
 import fcntl
+import itertools
 import secrets
 import threading
 import time
@@ -24,14 +25,17 @@ from bookstore.shop.fulfilment.clearance import Clearance, check_clearance, requ
 from bookstore.shop.fulfilment.slips import as_page
 from bookstore.shop.sales.order_facts import is_counter_sale, sandbox_warning
 from bookstore.shop.sales.orders import (
+    PAGE_SIZE_MAX,
     OrderFilter,
     OrderOutcome,
     get_order,
+    get_orders,
     iter_matching,
     iter_orders,
 )
 from bookstore.shop.sales.reports import today
 from shop_rules.changes.fulfilment import Pack, Ship, Unship
+from shop_rules.orders.order_lists import LISTS
 from shop_rules.record.bill import BillState
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import UNSENT, FulfilmentState, PaymentState
@@ -43,6 +47,8 @@ from utils.storage.durable_files import sync_directory, write_durably
 _SLIPS_KEPT_S: Final = 86_400.0
 # This lock is needed because one thread may reprint a page while another deletes it.
 _FILES_LOCK: Final = threading.Lock()
+_OPEN_BILLS: Final = (BillState.DUE, BillState.PAID, BillState.REFUNDING, BillState.REFUND_OWED)
+_NOT_WAITING: Final = "not waiting to be shipped"
 
 
 class PackingResult(msgspec.Struct, frozen=True):
@@ -72,20 +78,15 @@ def pack(
         notes: list[str] = []
         if is_resumed:
             notes.append(f"Resumed the interrupted packing list {name}. Discard any earlier printout.")
-        waiting = {record.order_id: record for record in orders_to_pack(shop)}
-        blocked = _blocked_orders(shop)
-        unfillable = parcels.unfillable_orders(shop, waiting.values())
-        if only is None:
-            notes += _count_by_cause(blocked)
-        else:
-            notes += _explain_skipped(shop, set(only) - waiting.keys(), blocked)
+        chosen, skipped = _all_to_pack(shop) if only is None else _named_to_pack(shop, only)
+        notes += skipped
 
-        chosen = {order_id: record for order_id, record in waiting.items() if only is None or order_id in only}
-        clearance = check_clearance(shop, chosen.values())
-        for order_id, record in chosen.items():
+        unfillable = parcels.unfillable_orders(shop, chosen)
+        clearance = check_clearance(shop, chosen)
+        for record in chosen:
             if customers.delivery(record) is None:
                 notes.append(f"Order {record.number} was not packed: {parcels.WRONG_KEY}.")
-            elif order_id in unfillable:
+            elif record.order_id in unfillable:
                 notes.append(f"Order {record.number} was not packed: {parcels.MISSING}.")
             elif obstacle := clearance.obstacle(record):
                 notes.append(f"Order {record.number} was not packed: {obstacle}.")
@@ -118,27 +119,47 @@ def _pack_order(
     return notes
 
 
-def _count_by_cause(blocked: dict[str, str]) -> Iterator[str]:
-    for cause, count in Counter(blocked.values()).items():
+def _all_to_pack(shop: Shop) -> tuple[list[OrderRecord], list[str]]:
+    """Returns the orders that need packing, oldest first, and notes that count those that will need it later."""
+    waiting = list(orders_to_pack(shop))
+    # A shipped order's bill stays paid for ever, but only an order that is in the shop has committed copies.
+    billed = iter_orders(shop, bill_states=_OPEN_BILLS, has_committed_copies=True)
+    # An order with a simulated payment has no bill, and only a withdrawal holds it.
+    withdrawn = iter_matching(shop, OrderFilter(lists=("withdrawn",)))
+    causes = {record.order_id: _why_blocked(record) for record in itertools.chain(billed, withdrawn)}
+    notes = []
+    for cause, count in Counter(filter(None, causes.values())).items():
         orders_are = "order is" if count == 1 else "orders are"
-        yield f"{count} {orders_are} {cause}."
+        notes.append(f"{count} {orders_are} {cause}.")
+    return waiting, notes
 
 
-def _explain_skipped(shop: Shop, order_ids: set[str], blocked: dict[str, str]) -> Iterator[str]:
-    for order_id in sorted(order_ids):
-        cause = blocked.get(order_id, "not waiting to be shipped")
-        yield f"Order {_number(shop, order_id)} is {cause}."
+def _named_to_pack(shop: Shop, order_ids: Collection[str]) -> tuple[list[OrderRecord], list[str]]:
+    """Returns those of the orders that need packing, oldest first, and a note about each of the others."""
+    records = get_orders(shop, order_ids)
+    waiting = []
+    notes = []
+    for order_id in sorted(set(order_ids)):
+        record = records.get(order_id)
+        if record is None:
+            notes.append(f"Order {order_id} is {_NOT_WAITING}.")
+        elif LISTS["to-pack"](record):
+            waiting.append(record)
+        else:
+            notes.append(f"Order {record.number} is {_why_blocked(record) or _NOT_WAITING}.")
+    return sorted(waiting, key=lambda record: record.position), notes
 
 
-def _number(shop: Shop, order_id: str) -> str:
-    try:
-        return get_order(shop, order_id).number
-    except (InvalidInputError, NotFoundError):
-        return order_id
+def _why_blocked(record: OrderRecord) -> str:
+    """Returns "" unless the order will need packing later."""
+    if record.fulfilment not in (FulfilmentState.WAITING, FulfilmentState.HELD):
+        return ""
+    is_unpaid = record.payment is PaymentState.DUE and not parcels.is_paid_on_collection(record)
+    return parcels.UNPAID if is_unpaid and not record.is_withdrawn else parcels.hold_of(record)
 
 
-def orders_to_pack(shop: Shop) -> Iterator[OrderRecord]:
-    return iter_matching(shop, OrderFilter(lists=("to-pack",)))
+def orders_to_pack(shop: Shop, page_size: int = PAGE_SIZE_MAX) -> Iterator[OrderRecord]:
+    return iter_matching(shop, OrderFilter(lists=("to-pack",)), page_size=page_size)
 
 
 def reprint(shop: Shop, folder: Path, packing_list: str, settings: ShopSettings | None = None) -> PackingResult:
@@ -151,7 +172,12 @@ def save_slips(
     shop: Shop, folder: Path, only: Collection[str] | None = None, settings: ShopSettings | None = None
 ) -> PackingResult:
     """Saves the slips of all orders that are to be packed, or of those in `only`, without changing any order."""
-    records = orders_to_pack(shop) if only is None else (get_order(shop, each) for each in only)
+    if only is None:
+        records = list(orders_to_pack(shop))
+    else:
+        found = get_orders(shop, only)
+        # `get_order` raises the error about an unknown order.
+        records = [found.get(each) or get_order(shop, each) for each in only]
     return _save(folder, "", parcels.printout(shop, records, settings))
 
 
@@ -279,19 +305,6 @@ def _save(folder: Path, packing_list: str, slips: parcels.Printout) -> PackingRe
     with _FILES_LOCK:
         write_durably(page, as_page(packing_list, slips.sheets))
     return PackingResult(packing_list, page, [*notes, slips.warning] if slips.warning else notes)
-
-
-def _blocked_orders(shop: Shop) -> dict[str, str]:
-    """Returns the ids of the orders that will need packing later, each with the cause."""
-    blocked = {}
-    states = (BillState.DUE, BillState.PAID, BillState.REFUNDING, BillState.REFUND_OWED)
-    # An order with a simulated payment has no bill, and only a withdrawal holds it.
-    for record in (*iter_orders(shop, bill_states=states), *iter_matching(shop, OrderFilter(lists=("withdrawn",)))):
-        if record.fulfilment in (FulfilmentState.WAITING, FulfilmentState.HELD):
-            is_unpaid = record.payment is PaymentState.DUE and not parcels.is_paid_on_collection(record)
-            cause = parcels.UNPAID if is_unpaid and not record.is_withdrawn else parcels.hold_of(record)
-            blocked[record.order_id] = cause
-    return blocked
 
 
 @contextlib.contextmanager
