@@ -3,6 +3,7 @@
 import base64
 import contextlib
 import itertools
+from collections.abc import Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from datetime import date
 from typing import Any, Final
@@ -16,11 +17,12 @@ from bookstore.back_office import forms
 from bookstore.back_office.context import config, display_settings, office, results, shop
 from bookstore.back_office.display import money, moved
 from bookstore.shop.books import levels
+from bookstore.shop.connection import Shop
 from bookstore.shop.customers import address_lines
 from bookstore.shop.errors import InvalidInputError, NotFoundError
 from bookstore.shop.fulfilment import packing, parcels, slips
 from bookstore.shop.sales import bills, emails, notes, order_facts, order_timeline, orders, withdrawals
-from bookstore.shop.sales.order_search import QUERY_LENGTH_MAX, search_orders
+from bookstore.shop.sales.order_search import QUERY_LENGTH_MAX, order_named_by, search_orders
 from bookstore.shop.sales.orders import OrderFilter, OrderPage
 from bookstore.shop.sales.refunds import is_charged_back
 from shop_rules.accounts.ledger import entries_of, paid_by, refund_tender
@@ -59,6 +61,7 @@ _VIEWS: Final = {
 }
 _COUNTED: Final = ("to-pack", "ready", "unpaid", "overdue", "review", "withdrawn", "attention")
 _COUNT_MAX: Final = 99
+UNKNOWN_COUNT: Final = "–"
 _COUNT_WAIT_S: Final = 2.0
 _PARCEL_BADGES: Final = {
     FulfilmentState.TO_PACK: ("To pack", "warning"),
@@ -183,6 +186,12 @@ class Order:
         return ("Partly refunded", "") if is_part else _PAYMENT_BADGES[payment]
 
 
+def load_records(references: Sequence[str]) -> list[OrderRecord]:
+    """Like `load`, for many orders."""
+    found = orders.get_orders(shop(), references)
+    return [found.get(reference) or load(reference).record for reference in references]
+
+
 def load(reference: str) -> Order:
     """Returns the order with this id or number. Raises NotFoundError."""
     with contextlib.suppress(InvalidInputError, NotFoundError):
@@ -201,21 +210,27 @@ def index() -> str:
     before = request.args.get("before", 0, type=int)
     if customer := request.args.get("customer"):
         query = _contact_of(customer)
+    counting = start_counting(*_COUNTED)
+    named = ""
     try:
         if token := request.args.get("search"):
             query = _opened(token)
         wanted = replace(_VIEWS[view][1], first_day=_day("from"), last_day=_day("to"))
         paging: dict[str, Any] = {"before": before if 0 < before < 2**62 else 0, "count": PAGE_SIZE}
-        page = search_orders(shop(), query, wanted, time_zone=display_settings().time_zone, **paging)
+        # An order's number can also be a postcode, but only that search decrypts addresses. The page links to it.
+        if not (customer or "everywhere" in request.args) and (named := order_named_by(shop(), query)):
+            wanted = replace(wanted, id_prefix=named)
+        page = search_orders(shop(), "" if named else query, wanted, time_zone=display_settings().time_zone, **paging)
     except InvalidInputError as error:
         forms.show_error(error)
         page = OrderPage([], 0, False)
     rows = [Order(record) for record in page.orders]
-    counted = results(start_listing(*_COUNTED), _COUNT_WAIT_S)
+    counts = results({"counts": counting}, _COUNT_WAIT_S)["counts"]
     return render_template(
         "orders/index.html",
         views=_VIEWS,
-        counted=counted,
+        counts=counts or dict.fromkeys(_COUNTED, UNKNOWN_COUNT),
+        is_named=bool(named),
         view=view,
         query=query,
         page=page,
@@ -231,12 +246,25 @@ def _contact_of(order_id: str) -> str:
     return delivery.customer.contact
 
 
-def start_listing(*views: str) -> dict[str, Future[Any]]:
+def start_listing(*views: str, count: int = _COUNT_MAX) -> dict[str, Future[Any]]:
     """Starts to fetch the newest orders of each view concurrently, for `context.results`."""
     pool = ThreadPoolExecutor(len(views))
-    calls = {view: pool.submit(orders.find_orders, shop(), _VIEWS[view][1], count=_COUNT_MAX) for view in views}
+    calls = {view: pool.submit(orders.find_orders, shop(), _VIEWS[view][1], count=count) for view in views}
     pool.shutdown(wait=False)
     return calls
+
+
+def start_counting(*views: str) -> Future[dict[str, str]]:
+    """Starts to count the orders of each view, for `context.results`. A count is a text such as "0" or "99+"."""
+    pool = ThreadPoolExecutor(1)
+    call = pool.submit(_counts, shop(), views)
+    pool.shutdown(wait=False)
+    return call
+
+
+def _counts(connection: Shop, views: Sequence[str]) -> dict[str, str]:
+    counts = orders.count_orders(connection, {view: _VIEWS[view][1] for view in views}, _COUNT_MAX + 1)
+    return {view: f"{_COUNT_MAX}+" if count > _COUNT_MAX else str(count) for view, count in counts.items()}
 
 
 @blueprint.post("/")
@@ -316,11 +344,11 @@ def print_slips() -> ResponseReturnValue:
     chosen = list(dict.fromkeys(request.values.getlist("order")))
     if len(chosen) > SLIPS_MAX:
         raise InvalidInputError(f"choose at most {SLIPS_MAX} orders at a time")
-    if not chosen and (waiting := list(itertools.islice(packing.orders_to_pack(shop()), SLIPS_MAX + 1))):
+    if not chosen and (waiting := _oldest_to_pack()):
         # The address names the orders, so that a reload cannot offer to ship one that was never printed.
         ids = [record.order_id for record in waiting[:SLIPS_MAX]]
         return redirect(url_for(".print_slips", order=ids, more=len(waiting) > SLIPS_MAX or None), 303)
-    records = [load(each).record for each in chosen]
+    records = load_records(chosen)
     # The form of orders that could not be marked returns with all that was typed, and without asking Stripe again.
     is_repeat = request.method == "POST"
     printout = parcels.printout(
@@ -330,6 +358,12 @@ def print_slips() -> ResponseReturnValue:
     unmarked = [order for order in printed if order.record.allows(Transition.MARK_READY) or new_link(order)]
     sandbox = [record.number for record in printout.records if order_facts.sandbox_warning(record)]
     return render_template("orders/slips.html", printout=printout, unmarked=unmarked, sandbox=sandbox)
+
+
+def _oldest_to_pack() -> list[OrderRecord]:
+    """Returns one order more than a printout holds, if there are that many. That takes two pages of half the size."""
+    waiting = packing.orders_to_pack(shop(), page_size=SLIPS_MAX // 2 + 1)
+    return list(itertools.islice(waiting, SLIPS_MAX + 1))
 
 
 def new_link(order: Order) -> str:

@@ -16,7 +16,16 @@ from bookstore.back_office import forms
 from bookstore.back_office.context import config, display_settings, operator, record, settings, shop
 from bookstore.back_office.display import count, money
 from bookstore.back_office.pages.accounts import parse_day
-from bookstore.back_office.pages.orders import SLIPS_MAX, Order, blueprint, load, new_link, print_slips, show
+from bookstore.back_office.pages.orders import (
+    SLIPS_MAX,
+    Order,
+    blueprint,
+    load,
+    load_records,
+    new_link,
+    print_slips,
+    show,
+)
 from bookstore.back_office.pages.posted_refund import make_refund
 from bookstore.shop.confirmation import UnconfirmedError
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
@@ -257,7 +266,7 @@ def ship_many() -> ResponseReturnValue:
     order_ids = request.form.getlist("order")
     if not 0 < len(order_ids) <= SLIPS_MAX:
         raise InvalidInputError(f"choose from 1 to {SLIPS_MAX} orders")
-    records = [load(order_id).record for order_id in order_ids]
+    records = load_records(order_ids)
     unfillable = parcels.unfillable_orders(shop(), records)
     clearance = check_clearance(shop(), records)
     packing_list = _new_packing_list()

@@ -11,7 +11,7 @@ from flask import Blueprint, render_template
 
 from bookstore.back_office import faults
 from bookstore.back_office.context import config, display_settings, results, shop
-from bookstore.back_office.pages.orders import start_listing
+from bookstore.back_office.pages.orders import UNKNOWN_COUNT, start_counting, start_listing
 from bookstore.shop.books import browsing, levels, publishers
 from bookstore.shop.checks import duties, health
 from bookstore.shop.connection import Shop
@@ -24,6 +24,7 @@ blueprint = Blueprint("today", __name__)
 _CHART_DAYS: Final = 30
 # A list shows this many entries, and links to the rest.
 _SHOWN: Final = 5
+_COUNTED: Final = ("to-pack", "unpaid")
 # A call to a cluster that is down retries for longer than anybody would wait for this page.
 _WAIT_S: Final = 8.0
 # Each part other than the lists of orders needs one of these threads.
@@ -54,7 +55,9 @@ class _Chart:
 def index() -> str:
     connection = shop()
     pool = ThreadPoolExecutor(_THREADS)
-    calls = start_listing("to-pack", "ready", "unpaid", "withdrawn", "attention", "review")
+    calls = start_listing("to-pack", "ready", "unpaid", count=_SHOWN)
+    calls |= start_listing("withdrawn", "attention", "review")
+    calls["counts"] = start_counting(*_COUNTED)
     calls["late_mail"] = pool.submit(reports.orders_with_late_mail, connection)
     calls["backup"] = pool.submit(health.last_backup, connection)
     calls["installation"] = pool.submit(faults.of_installation, config())
@@ -68,6 +71,7 @@ def index() -> str:
     calls["sales"] = pool.submit(accounts.daily_totals, connection, today, _CHART_DAYS, settings)
     pool.shutdown(wait=False)
     parts = results(calls, _WAIT_S)
+    parts["counts"] = parts["counts"] or dict.fromkeys(_COUNTED, UNKNOWN_COUNT)
     if parts["installation"]:
         parts["problems"] = [*parts["installation"], *(parts["problems"] or ())]
     return render_template(

@@ -1,6 +1,5 @@
 """Finds orders by whatever the owner types: an order or invoice number, an id, a title, or a customer's details."""
 
-import contextlib
 import re
 from collections.abc import Iterator
 from typing import Final
@@ -17,7 +16,16 @@ from utils.domain.order import ORDER_ID
 QUERY_LENGTH_MAX: Final = 254
 # A shorter start of an id would also match years, and words such as "face".
 _ID_START: Final = re.compile(r"[0-9a-f]{6,32}")
+# The shop prints at least six digits. Fewer are more often a postcode or a title.
+_SHORT_NUMBER: Final = re.compile(r"[0-9]{0,5}")
 _PHONE: Final = re.compile(r"\+?[0-9]{7,15}")
+
+
+def order_named_by(shop: Shop, query: str) -> str:
+    """Returns the order's id if `query` is an id, or the number of an order or a document in full. Otherwise ""."""
+    if len(query) > QUERY_LENGTH_MAX or _SHORT_NUMBER.fullmatch(spelling.compact(spelling.code(query))):
+        return ""
+    return _resolved(shop, spelling.line(query))
 
 
 def search_orders(
@@ -63,6 +71,14 @@ def _meanings(shop: Shop, query: str, wanted: OrderFilter) -> Iterator[OrderFilt
     if spelling.key(query) and not wanted.title_part:
         yield replace(wanted, title_part=query)
     starts = {code} if _ID_START.fullmatch(code) else set()
-    with contextlib.suppress(InvalidInputError, NotFoundError):
-        starts.update(filter(ORDER_ID.fullmatch, [resolve_order_id(shop, query)]))
+    if order_id := _resolved(shop, query):
+        starts.add(order_id)
     yield from (replace(wanted, id_prefix=start) for start in starts if start.startswith(wanted.id_prefix or ""))
+
+
+def _resolved(shop: Shop, query: str) -> str:
+    try:
+        order_id = resolve_order_id(shop, query)
+    except (InvalidInputError, NotFoundError):
+        return ""
+    return order_id if ORDER_ID.fullmatch(order_id) else ""

@@ -73,7 +73,7 @@ def test_an_order_that_lacked_stock_shows_its_reason_too(office: LocalOffice) ->
 def test_a_tab_whose_count_fails_does_not_look_empty(office: LocalOffice) -> None:
     number = office.queue.order()
     assert "All To pack Ready Unpaid 1 Overdue" in office.get("/office/orders").text
-    with mock.patch.object(pages.orders, "find_orders", side_effect=UnavailableError("no node leads")):
+    with mock.patch.object(pages.orders, "count_orders", side_effect=UnavailableError("no node leads")):
         page = office.get("/office/orders")
     assert "All To pack – Ready – Unpaid – Overdue –" in page.text
     assert listed(page) == [number]

@@ -95,7 +95,8 @@ def test_the_chart_follows_a_change_of_currency(office: LocalOffice, monkeypatch
 
 def test_stock_shows_while_the_orders_are_unavailable(office: LocalOffice) -> None:
     catalogue.add_book(office.shop, "Persuasion", price="9", copies="1")
-    office.shop.fulfilment.ListOrders = office.shop.fulfilment.SumEntries = down
+    fulfilment = office.shop.fulfilment
+    fulfilment.ListOrders = fulfilment.CountOrders = fulfilment.SumEntries = down
     page = office.get("/office/")
     assert page.status == 200
     assert "To pack – Unpaid – Needs attention – Sales today –" in page.text
