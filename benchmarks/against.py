@@ -24,7 +24,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from benchmarks.figures import IDLE_S, LABELS, Meter
+from benchmarks.figures import CLIENT_COUNTS, IDLE_S, LABELS, Meter
 from benchmarks.processes import Usage, growth
 from benchmarks.shops import running_ours
 from benchmarks.turns import WaitingShop
@@ -64,6 +64,8 @@ def _round(shops: Sequence[Sequence[WaitingShop]], load_s: float, latency_s: flo
     for shop in random.sample([*itertools.chain(*shops)], sum(map(len, shops))):
         with shop.turn() as meter:
             found[shop] = meter.measure(load_s, latency_s, 0).totals
+            if load_s:
+                found[shop] |= meter.rate(max(CLIENT_COUNTS), load_s).totals
             for clients in _FEW_CLIENTS if latency_s else ():
                 found[shop][f"p50_ms_{clients}"] = statistics.median(meter.order(clients, latency_s).latencies_ms)
     return [{name: statistics.mean(found[shop][name] for shop in own) for name in found[own[0]]} for own in shops]

@@ -4,6 +4,7 @@ python -m benchmarks.comparison [--seconds N] [--runs N]
 
 Each run starts all shops anew, so the runs are independent. Within a run, the shops take short turns, and are paused
 in between. The machine's speed changes within seconds, so one long turn each would mostly measure that change.
+Each turn has 1, 8, 32 and 64 clients. The shops peak at different numbers, so their peaks are compared too.
 The command runs only the rivals that RATIOS names; benchmarks/checkout.py runs all. The last line is a JSON object.
 """
 
@@ -13,13 +14,14 @@ import platform
 import shutil
 import statistics
 from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass
 from functools import partial
 from importlib.util import find_spec
 from typing import Any, Final
 
-from benchmarks.figures import IDLE_S, LABELS, Figures, mean_of
+from benchmarks.figures import CLIENT_COUNTS, IDLE_S, LABELS, PEAK, Figures, Meter, mean_of, rate_with
 from benchmarks.shops import (
     Shop,
     running_flask_shop,
@@ -29,11 +31,13 @@ from benchmarks.shops import (
     running_replicated_shop,
     running_temporal_shop,
 )
-from benchmarks.turns import WaitingShop
+from benchmarks.turns import WARM_UP_S, WaitingShop
 from tests.support.environment import isolate
 
 OURS: Final = "ours"
 TURN_S: Final = 2.0
+# A rival only has to start its threads and open its connections.
+_RIVAL_WARM_UP_S: Final = 2.0
 
 
 @dataclass(frozen=True)
@@ -51,9 +55,11 @@ class Ratio:
 _DBOS_TUNINGS: Final = ("dbos-pinned", "dbos-batch")
 # Unreplicated DBOS is the fastest rival. In replicated DBOS, a commit waits for a second node, as ours does.
 RATIOS: Final = (
-    Ratio("orders_per_s", "dbos-steps", goal=1.5, tunings=_DBOS_TUNINGS),
+    *(Ratio(rate_with(clients), "dbos-steps", tunings=_DBOS_TUNINGS) for clients in CLIENT_COUNTS),
+    Ratio(PEAK, "dbos-steps", goal=2, tunings=_DBOS_TUNINGS),
     Ratio("p50_ms", "dbos-steps", tunings=_DBOS_TUNINGS),
-    Ratio("orders_per_s", "dbos-replicated"),
+    *(Ratio(rate_with(clients), "dbos-replicated") for clients in CLIENT_COUNTS),
+    Ratio(PEAK, "dbos-replicated"),
     Ratio("p50_ms", "dbos-replicated"),
 )
 
@@ -64,6 +70,7 @@ class Side:
     description: str
     package: str = ""
     program: str = ""
+    warm_up_s: float = _RIVAL_WARM_UP_S
 
     def why_skipped(self) -> str:
         if self.package and find_spec(self.package) is None:
@@ -78,6 +85,7 @@ SIDES: Final = {
         running_ours,
         "Three services verify each order and suggest books. The queue, the decisions and the stock are each on three"
         " nodes. Two-phase commit with a durable payment service. Logs each step, and keeps an event history.",
+        warm_up_s=WARM_UP_S,
     ),
     "dbos": Side(
         partial(running_flask_shop, "benchmarks.rivals.dbos_shop:with_transactions"),
@@ -156,23 +164,38 @@ def compare(rivals: Sequence[str], runs: int, seconds: float) -> dict[str, Any]:
 
 
 def _run(names: Sequence[str], seconds: float, *, idle_s: float) -> dict[str, Figures]:
-    """Returns each side's means over its turns, which have `seconds` of load in total."""
+    """Returns each side's means over its turns, in which each of the two heaviest loads lasts `seconds` in total."""
     turns = max(1, round(seconds / TURN_S))
     found: dict[str, list[Figures]] = {name: [] for name in names}
     with ExitStack() as stack:
-        shops = {name: WaitingShop(stack, stack.enter_context(SIDES[name].start())) for name in names}
+        shops = {name: _start(stack, SIDES[name]) for name in names}
         for turn in range(turns):
             # Reversing every other round cancels a steady drift of the machine's speed.
             for name in reversed(names) if turn % 2 else names:
                 with shops[name].turn() as meter:
-                    found[name].append(meter.measure(seconds / turns, seconds / turns / 4, 0))
-        for name, shop in shops.items():
-            with shop.turn() as meter:
-                meter.check()
-                found[name].append(meter.measure(0, 0, idle_s))
+                    found[name] += _turn(meter, seconds / turns)
+        meters = {name: stack.enter_context(shop.turn()) for name, shop in shops.items()}
+        for name, meter in meters.items():
+            meter.check()
             if meter.errors:
                 raise RuntimeError(f"{meter.errors} requests to {name} failed")
-    return {name: mean_of(measured) for name, measured in found.items()}
+        # Idle shops hardly disturb each other, so they are measured concurrently.
+        with ThreadPoolExecutor(len(meters)) as threads:
+            idle = {name: threads.submit(meter.measure, 0, 0, idle_s) for name, meter in meters.items()}
+    means = {name: mean_of([*found[name], idle[name].result()]) for name in names}
+    for figures in means.values():
+        figures.add_peak()
+    return means
+
+
+def _start(stack: ExitStack, side: Side) -> WaitingShop:
+    return WaitingShop(stack, stack.enter_context(side.start()), side.warm_up_s)
+
+
+def _turn(meter: Meter, seconds: float) -> list[Figures]:
+    """Measures each of CLIENT_COUNTS. With few clients, an order takes less time, so the phase can be shorter."""
+    _, few, _, most = CLIENT_COUNTS
+    return [meter.measure(seconds, seconds / 4, 0), meter.rate(few, seconds / 2), meter.rate(most, seconds)]
 
 
 def _medians(runs: Sequence[Mapping[str, float]]) -> dict[str, float]:
@@ -205,15 +228,15 @@ def verdicts(found: Mapping[str, Sequence[Figures]]) -> dict[str, Any]:
 def fastest(ratio: Ratio, found: Mapping[str, Sequence[Figures]]) -> list[Figures]:
     """Returns the figures of the rival's fastest tuning in each run, judged by the ratio's own figure."""
     ways = [found[name] for name in (ratio.rival, *ratio.tunings) if name in found]
-    best = max if ratio.figure == "orders_per_s" else min
+    best = min if ratio.figure == "p50_ms" else max
     return [best(run, key=lambda figures: figures.totals[ratio.figure]) for run in zip(*ways, strict=True)]
 
 
 def verdict(ratio: Ratio, ours: Sequence[Figures], theirs: Sequence[Figures]) -> dict[str, float]:
     """Prints and returns the median and the range of the runs' ratios, and whether they meet the goal, if any.
 
-    Dividing within each run cancels slow changes of the machine's speed. The range of five independent ratios is a 94 %
-    confidence interval for their median, whatever their distribution.
+    Dividing within each run cancels slow changes of the machine's speed. The range of the independent ratios is a
+    confidence interval for their median, whatever their distribution: of 75 % with three runs, and 94 % with five.
     """
     ratios = [our.totals[ratio.figure] / their.totals[ratio.figure] for our, their in zip(ours, theirs, strict=True)]
     median, low, high = statistics.median(ratios), min(ratios), max(ratios)
@@ -231,8 +254,8 @@ def verdict(ratio: Ratio, ours: Sequence[Figures], theirs: Sequence[Figures]) ->
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.comparison", description=__doc__.splitlines()[0])
-    parser.add_argument("--seconds", type=float, default=10.0, help="the duration of the load in each run")
-    parser.add_argument("--runs", type=int, default=5, help="how often each side is measured")
+    parser.add_argument("--seconds", type=float, default=3.0, help="how long 32 clients order in each run, and 64")
+    parser.add_argument("--runs", type=int, default=3, help="how often each side is measured")
     arguments = parser.parse_args()
     for ratio in RATIOS:
         if why := SIDES[ratio.rival].why_skipped():

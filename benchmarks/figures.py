@@ -11,9 +11,19 @@ from benchmarks.drive import LoadPhase, drive
 from benchmarks.processes import Usage, growth
 from benchmarks.shops import Shop
 
+
+def rate_with(clients: int) -> str:
+    """Returns the key of the orders per second with this many clients."""
+    return f"orders_per_s_{clients}"
+
+
 CLIENTS: Final = 32
+CLIENT_COUNTS: Final = (1, 8, CLIENTS, 64)
+# The key of the highest rate among CLIENT_COUNTS.
+PEAK: Final = "orders_per_s_peak"
 LABELS: Final = {
-    "orders_per_s": f"orders/s, {CLIENTS} clients",
+    **{rate_with(clients): f"orders/s, {clients} client{'s' if clients > 1 else ''}" for clients in CLIENT_COUNTS},
+    PEAK: "orders/s at the peak",
     "p50_ms": "median latency in ms, 1 client",
     "cpu_ms": f"CPU ms per order, {CLIENTS} clients",
     "wake_ups": f"wake-ups per order, {CLIENTS} clients",
@@ -41,6 +51,10 @@ class Figures:
         if by_service:
             self.by_service[name] = {service: amount / divisor for service, amount in by_service.items()}
             self.totals[name] = math.fsum(self.by_service[name].values())
+
+    def add_peak(self) -> None:
+        """Call it after averaging. The best of single turns would favour the shop whose rate varies most."""
+        self.totals[PEAK] = max(self.totals[rate_with(clients)] for clients in CLIENT_COUNTS)
 
 
 def mean_of(measured: Sequence[Figures]) -> Figures:
@@ -71,17 +85,23 @@ class Meter:
         self._phases.append(drive(self.shop.port, clients, seconds))
         return self._phases[-1]
 
+    def rate(self, clients: int, seconds: float) -> Figures:
+        """Measures only the orders per second."""
+        phase = self.order(clients, seconds)
+        return Figures({rate_with(clients): len(phase.latencies_ms) / phase.seconds})
+
     def measure(self, load_s: float, alone_s: float, idle_s: float) -> Figures:
         """Runs CLIENTS clients, then one, then none. A phase of 0 s is skipped. Raises RuntimeError."""
         figures = Figures()
         if load_s:
             phase, before, after = self._metered(CLIENTS, load_s)
             orders = len(phase.latencies_ms)
-            figures.totals["orders_per_s"] = orders / phase.seconds
+            figures.totals[rate_with(CLIENTS)] = orders / phase.seconds
             figures.add("cpu_ms", growth(before.cpu_ms, after.cpu_ms), orders)
             figures.add("wake_ups", growth(before.wake_ups, after.wake_ups), orders)
         if alone_s:
             phase, before, after = self._metered(1, alone_s)
+            figures.totals[rate_with(1)] = len(phase.latencies_ms) / phase.seconds
             figures.totals["p50_ms"] = statistics.median(phase.latencies_ms)
             figures.add("wake_ups_alone", growth(before.wake_ups, after.wake_ups), len(phase.latencies_ms))
         if idle_s:

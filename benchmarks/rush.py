@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from benchmarks.drive import APPROVED, FINAL_STATUSES, REQUEST_TIMEOUT_S, TITLES, running_bookstore
-from benchmarks.figures import CLIENTS, Meter
+from benchmarks.figures import CLIENTS, Meter, rate_with
 from benchmarks.shops import our_shop
 from benchmarks.turns import WARM_UP_S
 from bookstore.testing.shop_client import set_stock
@@ -110,7 +110,7 @@ def measure(calm_s: float) -> dict[str, float]:
         shop = our_shop(system)
         meter = Meter(shop)
         meter.order(CLIENTS, WARM_UP_S)
-        calm_per_s = meter.measure(calm_s, 0, 0).totals["orders_per_s"]
+        calm_per_s = meter.measure(calm_s, 0, 0).totals[rate_with(CLIENTS)]
         meter.check()
         if meter.errors:
             raise RuntimeError(f"{meter.errors} requests failed before the rush")

@@ -31,7 +31,7 @@ from utils.pb.fulfilment_pb2_grpc import FulfilmentServiceStub
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import Unimplemented
 
-# One thread for each of the most clients that a benchmark runs.
+# Further clients wait in the server's queue, where they do not compete for the GIL.
 _HTTP_THREADS: Final = 32
 
 

@@ -19,9 +19,9 @@ _RESUME_S: Final = 0.4
 class WaitingShop:
     """A shop that is warmed up, and then paused except during its turns. Closing `stack` resumes it."""
 
-    def __init__(self, stack: ExitStack, shop: Shop) -> None:
+    def __init__(self, stack: ExitStack, shop: Shop, warm_up_s: float = WARM_UP_S) -> None:
         self._meter = Meter(shop)
-        self._meter.order(CLIENTS, WARM_UP_S)
+        self._meter.order(CLIENTS, warm_up_s)
         self._pause = stack.enter_context(ExitStack())
         self._pause.enter_context(paused(shop.services))
 

@@ -11,7 +11,7 @@ import pytest
 
 from benchmarks import figures, rush
 from benchmarks.against import ratio_with_interval
-from benchmarks.comparison import RATIOS, fastest, verdict, verdicts
+from benchmarks.comparison import Ratio, fastest, verdict, verdicts
 from benchmarks.drive import APPROVED, REJECTED, LoadPhase
 from benchmarks.failover.report import RELEASE_1_4, RELEASE_1_5, Case, Report
 from benchmarks.processes import Usage, growth, paused
@@ -175,29 +175,43 @@ def test_a_rush_must_sell_every_copy_once_and_respond_to_every_buyer(
 
 def test_a_goal_is_judged_by_the_median_and_the_range_of_the_ratios_within_each_run() -> None:
     def runs(*values: float) -> list[figures.Figures]:
-        return [figures.Figures({"orders_per_s": value, "p50_ms": value}) for value in values]
+        return [figures.Figures({figures.PEAK: value, "p50_ms": value}) for value in values]
 
+    with_goal, without_goal = Ratio(figures.PEAK, "rival", goal=1.5), Ratio("p50_ms", "rival")
     # The ratio of the medians would be 1.
     ours, theirs = runs(13, 20, 40), runs(10, 40, 20)
-    throughput, latency = (verdict(ratio, ours, theirs) for ratio in RATIOS[:2])
-    assert throughput == {"orders_per_s": 1.3, "low": 0.5, "high": 2, "is_met": False}
+    throughput, latency = (verdict(ratio, ours, theirs) for ratio in (with_goal, without_goal))
+    assert throughput == {figures.PEAK: 1.3, "low": 0.5, "high": 2, "is_met": False}
     assert latency == {"p50_ms": 1.3, "low": 0.5, "high": 2}
-    assert verdict(RATIOS[0], runs(11, 15, 16), runs(10, 10, 10))["is_met"]
-    assert not verdict(RATIOS[0], runs(11, 14, 16), runs(10, 10, 10))["is_met"]
+    assert verdict(with_goal, runs(11, 15, 16), runs(10, 10, 10))["is_met"]
+    assert not verdict(with_goal, runs(11, 14, 16), runs(10, 10, 10))["is_met"]
 
 
 def test_the_fastest_tuning_of_the_rival_counts_in_each_run() -> None:
     rates = {"dbos-steps": (10, 30), "dbos-pinned": (20, 25), "plain": (99, 99)}
     found = {name: [figures.Figures({"orders_per_s": rate}) for rate in runs] for name, runs in rates.items()}
-    assert [one.totals["orders_per_s"] for one in fastest(RATIOS[0], found)] == [20, 30]
+    ratio = Ratio("orders_per_s", "dbos-steps", tunings=("dbos-pinned",))
+    assert [one.totals["orders_per_s"] for one in fastest(ratio, found)] == [20, 30]
 
 
-def test_both_figures_are_compared_with_each_rival_at_its_best() -> None:
-    sides = {"ours": (120, 30), "dbos-steps": (80, 10), "dbos-pinned": (100, 15), "dbos-replicated": (60, 20)}
-    found = {name: [figures.Figures({"orders_per_s": rate, "p50_ms": ms})] for name, (rate, ms) in sides.items()}
+def test_each_rate_the_peak_and_the_latency_are_compared_with_each_rival_at_its_best() -> None:
+    rates = [figures.rate_with(clients) for clients in (1, 8, 32, 64)]
+
+    def run(*values: float) -> list[figures.Figures]:
+        measured = figures.Figures(dict(zip((*rates, "p50_ms"), values, strict=True)))
+        measured.add_peak()
+        return [measured]
+
+    found = {
+        "ours": run(30, 75, 120, 180, 30),
+        "dbos-steps": run(100, 150, 80, 60, 10),
+        "dbos-pinned": run(60, 110, 100, 90, 15),
+        "dbos-replicated": run(50, 75, 60, 45, 20),
+    }
     ratios = verdicts(found)["ratios"]
-    for rival, expected in {"dbos-steps": [1.2, 3], "dbos-replicated": [2, 1.5]}.items():
-        assert [ratios[rival][figure][figure] for figure in ("orders_per_s", "p50_ms")] == expected
+    expected = {"dbos-steps": [0.3, 0.5, 1.2, 2, 1.2, 3], "dbos-replicated": [0.6, 1, 2, 4, 2.4, 1.5]}
+    for rival, of_rival in expected.items():
+        assert [ratios[rival][figure][figure] for figure in (*rates, figures.PEAK, "p50_ms")] == of_rival
 
 
 def test_a_figure_is_averaged_over_the_turns_that_measured_it() -> None:
