@@ -39,6 +39,8 @@ def test_a_hang_ends_the_run_with_its_name_and_stack(tmp_path: Path, name: str) 
         "-c",
         "pyproject.toml",
         f"--confcutdir={tmp_path}",
+        # Without this, pytest ends by deleting the temporary folders of earlier runs, which can take many minutes.
+        f"--basetemp={tmp_path}/base",
         "-o",
         "teardown_timeout=2",
         "-p",
