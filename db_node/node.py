@@ -7,6 +7,7 @@ from functools import partial
 from pathlib import Path
 
 from db_node import measures
+from db_node.book_index import BookIndexServicer
 from db_node.config import DatabaseConfig
 from db_node.database_machine import COMMAND, DatabaseMachine, Seed, encode
 from db_node.decision_servicer import DecisionLogServicer
@@ -86,7 +87,8 @@ class DatabaseNode(Service):
         witness = DatabaseWitness(self.consensus, self.machine, partial(_unseeded, self.machine, books))
         database = DatabaseServicer(self._node, self.machine, self._freshness, confirm_empty, config.memory_mib)
         decisions = DecisionLogServicer(self.consensus, self.machine)
-        add_servicers(self._server, witness, database, decisions, MemberServicer(self.consensus))
+        book_index = BookIndexServicer(self.consensus, self.machine)
+        add_servicers(self._server, witness, database, book_index, decisions, MemberServicer(self.consensus))
         BackupServicer(partial(capture_machine, self.consensus, self.machine)).add_to(self._server)
         self._replica = ParticipantReplica(
             self.consensus,

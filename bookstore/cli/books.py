@@ -31,7 +31,7 @@ from bookstore.cli.nodes import (
     parse_addresses,
     write_export,
 )
-from bookstore.shop.books import catalogue, imports, totals
+from bookstore.shop.books import candidates, catalogue, imports, totals
 from bookstore.shop.books.browsing import LOW_STOCK_COPIES, running_low
 from bookstore.shop.books.catalogue import EDITABLE
 from bookstore.shop.books.exports import export_books
@@ -133,7 +133,7 @@ def _act(shop: Shop, arguments: argparse.Namespace) -> None:
         case "edit":
             book_stock.edit(shop, arguments, fields)
         case "count":
-            book = find_book(catalogue.list_books(shop, include_removed=True), arguments.book)
+            book = find_book(candidates.read_for_name(shop, arguments.book).books, arguments.book)
             book_stock.count(shop, book, arguments.on_hand, operator_of(arguments))
         case "stock":
             _change_stock(shop, arguments)

@@ -1,8 +1,6 @@
 """Defines a book as the bookseller sees it, and a planned change to a book."""
 
-import re
 import secrets
-from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -10,10 +8,9 @@ from msgspec.structs import replace
 from bookstore.shop import owner_money
 from shop_rules.catalogue.attributes import DETAIL_FIELDS
 from shop_rules.catalogue.details import BookDetails, own_book_id
+from utils.db_client.keys import without_suffix
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order import TITLE_LENGTH_MAX
-
-_KEY_SUFFIX: Final = re.compile(r" \[[0-9a-f]{8}\]$")
 
 
 def suffixed_key(title: str) -> str:
@@ -47,7 +44,7 @@ class ShopBook(msgspec.Struct, frozen=True, gc=False):
     @property
     def original_title(self) -> str:
         """The title that the book had when it was added. A very long title may be shortened."""
-        return _KEY_SUFFIX.sub("", self.key) if self.details.title else self.key
+        return without_suffix(self.key) if self.details.title else self.key
 
     @property
     def book_id(self) -> str:

@@ -1,11 +1,12 @@
 """Reads books and settings from the database, and writes transactions that cannot overwrite a concurrent change."""
 
 import asyncio
+import contextlib
 import functools
 import itertools
 import time
 import weakref
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Final, TypeVar
 
 import msgspec
@@ -14,7 +15,7 @@ from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import NotFoundError, RefusedError
 from bookstore.shop.shop_book import BookChange, ShopBook
 from shop_rules.catalogue import CatalogueBook, load_catalogue
-from shop_rules.catalogue.details import BookDetails, decode, details_of, encode, own_book_id
+from shop_rules.catalogue.details import BookDetails, decode, details_of, encode
 from shop_rules.settings import stored as stored_settings
 from shop_rules.settings.schema import ShopSettings
 from utils.db_client import keys
@@ -22,10 +23,12 @@ from utils.db_client.client import DatabaseEntry, Operation
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.movements import MovementCause, MovementKind
 from utils.domain.shop_identity import ShopIdentity
-from utils.rpc.errors import FailedPrecondition, PermissionDenied
+from utils.rpc.errors import FailedPrecondition, NotFound, PermissionDenied
 from utils.storage.formats import FormatTooNewError
 
 BOOK_PREFIXES: Final = (keys.DETAILS_PREFIX, keys.PRICE_PREFIX, keys.STOCK_PREFIX, keys.CURRENCY_PREFIX)
+# The price's version guards a change of the stock, so it must be read first.
+_READ_ORDER: Final = ((keys.DETAILS_PREFIX, keys.PRICE_PREFIX), (keys.STOCK_PREFIX, keys.CURRENCY_PREFIX))
 # Every command that changes a book must include this operation in its last transaction. The orchestrator uses the key's
 # version to check that its cache is current.
 PUBLISH: Final = Operation(keys.DETAILS_CHANGED, put=1)
@@ -57,13 +60,17 @@ class StoredSettings(msgspec.Struct, frozen=True):
 
 
 class Inventory(msgspec.Struct, frozen=True):
-    """All books, including removed ones. The keys of these books and `other_keys` are unavailable for new books."""
+    """Books, including removed ones. The keys of these books and `other_keys` are unavailable for new books.
+
+    The catalogue has at most `unread_max` further books.
+    """
 
     books: Sequence[ShopBook]
     other_keys: frozenset[str]
     identities_version: int
     currency: str = CURRENCY_CODE
     settings_version: int = 0
+    unread_max: int = 0
 
 
 @functools.cache
@@ -113,12 +120,15 @@ class BookEntries:
         copies, missing = self._stock[key]
         return ShopBook(key, details, price_cents, copies, sample_id, version, price_version, currency, missing)
 
+    def books(self, *, currency: str, has_samples: bool) -> list[ShopBook]:
+        return list(filter(None, (self.book(key, currency=currency, has_samples=has_samples) for key in self.prices)))
+
     def inventory(
-        self, books: Sequence[ShopBook], settings: StoredSettings, identities: DatabaseEntry | None
+        self, books: Sequence[ShopBook], settings: StoredSettings, identities: DatabaseEntry | None, unread_max: int = 0
     ) -> Inventory:
         other_keys = {*self._details, *self.prices, *self._stock}.difference(book.key for book in books)
         version, currency = identities.version if identities else 0, settings.settings.currency
-        return Inventory(books, frozenset(other_keys.union(samples())), version, currency, settings.version)
+        return Inventory(books, frozenset(other_keys.union(samples())), version, currency, settings.version, unread_max)
 
 
 def read_entry(shop: Shop, key: str) -> DatabaseEntry | None:
@@ -173,25 +183,29 @@ def read_inventory(shop: Shop, settings: StoredSettings | None = None) -> Invent
     # based on the scan fails with a conflict.
     settings = settings or read_stored_settings(shop)
     identities, entries = read_entry(shop, keys.BOOK_IDENTITIES), BookEntries()
-    for prefixes in (keys.DETAILS_PREFIX, keys.PRICE_PREFIX), (keys.STOCK_PREFIX, keys.CURRENCY_PREFIX):
+    for prefixes in _READ_ORDER:
         for entry in shop.run(_read_concurrently, shop, prefixes):
             entries.put(entry)
-    currency, has_samples = settings.settings.currency, entries.has_samples()
-    books = (entries.book(key, currency=currency, has_samples=has_samples) for key in entries.prices)
-    return entries.inventory(list(filter(None, books)), settings, identities)
+    books = entries.books(currency=settings.settings.currency, has_samples=entries.has_samples())
+    return entries.inventory(books, settings, identities)
 
 
-def read_book(shop: Shop, book_id: str) -> ShopBook | None:
-    """Finds one of the shop's own books by its id, without reading the details of the other books."""
-    entries = BookEntries()
-    for price in shop.run(shop.database.read_all, keys.PRICE_PREFIX, timeout_s=READ_ALL_TIMEOUT_S):
-        entries.put(price)
-    if (key := next((key for key in entries.prices if own_book_id(key) == book_id), None)) is None:
+def read_books(shop: Shop, book_keys: Collection[str]) -> BookEntries:
+    """Reads the entries of a few books, in the order of `read_inventory`."""
+
+    async def read(key: str) -> DatabaseEntry | None:
+        with contextlib.suppress(NotFound):
+            return await shop.database.read(key, timeout_s=TIMEOUT_S)
         return None
-    for prefix in (keys.STOCK_PREFIX, keys.DETAILS_PREFIX, keys.CURRENCY_PREFIX):
-        if entry := read_entry(shop, prefix + key):
+
+    async def read_each(prefixes: Iterable[str]) -> list[DatabaseEntry | None]:
+        return await asyncio.gather(*(read(prefix + key) for prefix in prefixes for key in sorted(book_keys)))
+
+    entries = BookEntries()
+    for prefixes in _READ_ORDER:
+        for entry in filter(None, shop.run(read_each, prefixes)):
             entries.put(entry)
-    return entries.book(key, currency=read_stored_settings(shop).settings.currency, has_samples=entries.has_samples())
+    return entries
 
 
 def with_current_details(shop: Shop, book: ShopBook) -> ShopBook:

@@ -44,6 +44,7 @@ SERVED = {
     "bookstore.v1.UpgradeService": ("order_queue",),
     "bookstore.v1.UpgradeRelayService": ("order_executor",),
     "bookstore.v1.BullyService": ("order_executor",),
+    "bookstore.v1.BookIndexService": ("db_node",),
     "bookstore.v1.DecisionLogService": ("db_node",),
 }
 _GRPC_SERVICES = tuple({service for services in SERVED.values() for service in services})

@@ -9,7 +9,7 @@ await client.close()
 import asyncio
 import itertools
 import secrets
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Protocol, TypeVar
 
@@ -17,10 +17,17 @@ import msgspec
 
 from utils.db_client.round_robin import RoundRobinChannel
 from utils.domain.movements import Movement, MovementCause, MovementKind, StockHistory
-from utils.pb import database_pb2 as pb, database_pb2_grpc
+from utils.pb import book_index_pb2, book_index_pb2_grpc, database_pb2 as pb, database_pb2_grpc
 from utils.rpc.channel import Channel, UnaryMethod
 from utils.rpc.cluster import ClusterChannel
-from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ServiceError, Unavailable
+from utils.rpc.errors import (
+    DeadlineExceeded,
+    InvalidArgument,
+    PermissionDenied,
+    ServiceError,
+    Unavailable,
+    Unimplemented,
+)
 from utils.rpc.transport import Credentials
 from utils.runtime.delays import Delay, process_delay
 
@@ -104,6 +111,7 @@ class DatabaseClient:
             raise TypeError(f"addresses must be a list, not a single string: [{addresses!r}]")
         self._primary_channel = ClusterChannel(addresses, credentials)
         self._primary = database_pb2_grpc.DatabaseServiceStub(self._primary_channel)
+        self._book_index = book_index_pb2_grpc.BookIndexServiceStub(self._primary_channel)
         self._has_found_primary = False
         self._read_delay = Delay("the database serves stale reads late")
         self._channels = {address: Channel(address, credentials) for address in addresses}
@@ -149,6 +157,18 @@ class DatabaseClient:
             if not page.next:
                 return books
             request.after_book = page.next
+
+    async def find_book_keys(
+        self, names: Iterable[str], title_part: str, *, timeout_s: float
+    ) -> book_index_pb2.FindBookKeysResponse | None:
+        """Looks books up in the primary's index. Returns None if the caller must read all books instead."""
+        request = book_index_pb2.FindBookKeysRequest(names=names, title_part=title_part)
+        try:
+            found = await self._book_index.FindBookKeys(request, timeout=timeout_s)
+        except (Unimplemented, PermissionDenied):
+            # Release 1.5 has no index. With TLS, it denies every method that it does not know.
+            return None
+        return None if found.has_too_many else found
 
     async def read_revision(self, *, timeout_s: float) -> int:
         """Returns a revision that includes every completed write."""

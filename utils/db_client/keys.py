@@ -7,6 +7,8 @@ the title may have been edited since.
 Add each new key of the shop here, and to `refusal_of_plain_write`. A 1 in a name is the version of the stored format.
 """
 
+import re
+
 STOCK_PREFIX = "stock:"
 PRICE_PREFIX = "price:"
 DETAILS_PREFIX = "book:"
@@ -33,6 +35,7 @@ LAB_EDITION = "Lab Edition"
 OFFICE_PREFIX = "office:"
 # The back office's sessions and login links. An empty value ends one.
 OFFICE_TOKENS_PREFIX = f"{OFFICE_PREFIX}1:token:"
+_BOOK_KEY_SUFFIX = re.compile(r" \[[0-9a-f]{8}\]$")
 
 
 def refusal_of_plain_write(key: str) -> str:
@@ -60,6 +63,10 @@ def refusal_of_plain_write(key: str) -> str:
     else:
         return ""
     return f"{key} is one of the shop's own keys: {advice}"
+
+
+def without_suffix(book_key: str) -> str:
+    return _BOOK_KEY_SUFFIX.sub("", book_key)
 
 
 def stock_key(book_key: str) -> str:

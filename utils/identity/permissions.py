@@ -128,6 +128,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "WriteAll": (OPERATOR,),
         "DecrementStock": (OPERATOR,),
     },
+    "bookstore.v1.BookIndexService": {"FindBookKeys": _OWNER},
     "bookstore.v1.DigestService": {"GetDigest": (OPERATOR,)},
     "bookstore.v1.StoryService": {"GetStory": (ORCHESTRATOR, BACK_OFFICE)},
     "bookstore.v1.BackupService": {"CaptureState": (OPERATOR,), "ReadCapture": (OPERATOR,), "ResumeWork": (OPERATOR,)},

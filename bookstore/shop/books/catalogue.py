@@ -5,7 +5,6 @@ raises InvalidInputError, whose message lists them.
 """
 
 import contextlib
-import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, TypedDict, Unpack
 
@@ -15,7 +14,7 @@ from bookstore.book_lists import names
 from bookstore.book_lists.currencies import prices_in
 from bookstore.book_lists.rows import BookRow, read_fields
 from bookstore.shop import storage
-from bookstore.shop.books import catalogue_cache
+from bookstore.shop.books import candidates, catalogue_cache, matching
 from bookstore.shop.books.browsing import low_stock
 from bookstore.shop.books.comparison import Comparison
 from bookstore.shop.books.lookup import find_book, search
@@ -25,7 +24,7 @@ from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from bookstore.shop.shop_book import BookChange, ShopBook
 from bookstore.shop.storage import retry_conflicts
 from shop_rules.catalogue.attributes import DETAIL_FIELDS, TEXT_FIELDS
-from shop_rules.catalogue.details import BookDetails
+from shop_rules.catalogue.details import BookDetails, own_book_id
 from utils.domain.movements import MovementKind
 
 __all__ = [
@@ -38,7 +37,6 @@ __all__ = [
 BOOKS_MAX: Final = 200_000
 # The fields of `add_book` and `edit_book`, in the order of the command's flags and output.
 EDITABLE: Final = ("price", "copies", "author", "isbn", "sku", *TEXT_FIELDS, "year", "subjects", "description")
-_OWN_ID: Final = re.compile(r"own-[0-9a-f]{24}")
 
 
 class BookFields(TypedDict, total=False):
@@ -87,7 +85,11 @@ def add_book(shop: Shop, title: str, *, operator: str = "", **fields: Unpack[Boo
     stated = replace(row, condition=row.condition or "New")
 
     def add() -> ShopBook:
-        inventory = _inventory_in(shop, currency)
+        inventory = candidates.read_named(shop, matching.names_of(row), free_key=row.title)
+        if len(inventory.books) + inventory.unread_max >= BOOKS_MAX:
+            # Only the whole catalogue shows whether it is really full.
+            inventory = catalogue_cache.read_inventory(shop)
+        _check_currency(inventory, currency)
         # If the new book has an SKU, never match it to a book without one. An import would match the two and assign the
         # SKU to the existing book, but here the user wants a separate item.
         books = [book for book in inventory.books if book.details.sku or not row.sku]
@@ -129,7 +131,8 @@ def edit_book(
     values = _new_values(row, given, filled)
 
     def edit() -> BookChange:
-        inventory = _inventory_in(shop, currency)
+        inventory = candidates.read_for_name(shop, name, sku=row.sku)
+        _check_currency(inventory, currency)
         book = catalogue_cache.cached_book(shop, name) or find_book(inventory.books, name, partial=True)
         _check_sku_is_free(row.sku, book, inventory.books)
         change = BookChange(book, _edited(book, values, currency))
@@ -156,7 +159,7 @@ def restore_book(shop: Shop, name: str) -> ShopBook:
     """
 
     def restore() -> ShopBook:
-        inventory = catalogue_cache.read_inventory(shop)
+        inventory = candidates.read_for_name(shop, name)
         book = catalogue_cache.cached_book(shop, name) or find_book(inventory.books, name, prefer_removed=True)
         if not book.details.removed:
             raise RefusedError(f"“{book.title}” is already on sale")
@@ -250,11 +253,9 @@ def _check_not_stale(book: ShopBook, edited: ShopBook, seen: Mapping[str, str], 
         raise StaleEditError(book, stale)
 
 
-def _inventory_in(shop: Shop, currency: str) -> storage.Inventory:
-    inventory = catalogue_cache.read_inventory(shop)
+def _check_currency(inventory: storage.Inventory, currency: str) -> None:
     if inventory.currency != currency:
         raise RefusedError(f"the shop's currency has just changed from {currency} to {inventory.currency}")
-    return inventory
 
 
 def _write(
@@ -267,9 +268,9 @@ def _write(
 def _find(shop: Shop, name: str, *, partial: bool = False) -> ShopBook:
     if book := catalogue_cache.cached_book(shop, name):
         return book
-    if _OWN_ID.fullmatch(name) and (book := storage.read_book(shop, name)):
-        return book
-    return find_book(catalogue_cache.read_inventory(shop).books, name, partial=partial)
+    books = candidates.read_for_name(shop, name).books
+    with_id = (book for book in books if own_book_id(book.key) == name)
+    return next(with_id, None) or find_book(books, name, partial=partial)
 
 
 def _on_sale(book: ShopBook) -> ShopBook:

@@ -45,7 +45,7 @@ def find_book(books: Sequence[ShopBook], name: str, *, partial: bool = False, pr
         raise InvalidInputError("name the book by its id, SKU, ISBN or title")
 
     isbn = isbn_in(name)
-    exact = _exact_matches(books, name, isbn)
+    exact = exact_matches(books, name)
     if exact:
         share_isbn = all(book.details.isbn == isbn for book in exact)
         preferred = [book for book in exact if book.details.removed == prefer_removed]
@@ -63,8 +63,9 @@ def find_book(books: Sequence[ShopBook], name: str, *, partial: bool = False, pr
     raise NotFoundError(message)
 
 
-def _exact_matches(books: Sequence[ShopBook], name: str, isbn: str | None) -> list[ShopBook]:
+def exact_matches(books: Sequence[ShopBook], name: str) -> list[ShopBook]:
     """Tries each way of naming a book in order of precedence, and returns the matches of the first that has any."""
+    isbn = isbn_in(name)
     sku = names.sku_key(name)
     title = names.title_key(name)
     tests: tuple[Callable[[ShopBook], bool], ...] = (

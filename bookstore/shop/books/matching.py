@@ -118,6 +118,11 @@ class MatchIndex:
                 yield from self._buckets.get(_bucket(key, has_sku, has_isbn), ())
 
 
+def names_of(row: BookRow) -> list[str]:
+    """Returns every name by which MatchIndex may find a book for the row."""
+    return [row.book_id, names.sku_key(row.sku), row.isbn, *_titles(row)]
+
+
 def corrected_title(row: BookRow, book: ShopBook) -> str:
     """Returns the title that the matched book should have after the row is imported."""
     if row.title and row.book_id == book.book_id:
@@ -208,12 +213,15 @@ def _agree(value: str, other: str) -> bool:
 
 
 def _title_keys(row: BookRow) -> list[str]:
-    """Returns the normalized titles under which the row's book may be indexed.
+    return [names.title_key(title) for title in _titles(row)]
+
+
+def _titles(row: BookRow) -> list[str]:
+    """Returns the titles under which the row's book may be indexed.
 
     Earlier versions of the shop stored a book as "Title (Author)" or "Title (ISBN)" if its plain title was taken.
     """
-    titles = (row.title, *(f"{row.title} ({more})" for more in (row.author, row.isbn) if more))
-    return [names.title_key(title) for title in titles]
+    return [row.title, *(f"{row.title} ({more})" for more in (row.author, row.isbn) if more)]
 
 
 def _past_and_present_titles(book: ShopBook) -> set[str]:

@@ -15,6 +15,7 @@ from bookstore.cli import books, database, settings
 from bookstore.shop import connection
 from bookstore.shop.books import imports
 from bookstore.shop.connection import Shop
+from db_node.book_index import BookIndexServicer
 from db_node.database_machine import Command, DatabaseMachine, Decide, OrderedCopies, Prepare, Seed, encode
 from db_node.freshness import Freshness
 from db_node.servicer import DatabaseServicer
@@ -51,15 +52,20 @@ class LocalDatabase:
         self.consensus = FakeConsensus(self.machine)
         self.faults: list[Fault] = []
         self.prefixes_read: list[str] = []
+        self.keys_read: list[str] = []
         self._servicer = DatabaseServicer(self.consensus, self.machine, Freshness(self.consensus))
+        self.book_index = BookIndexServicer(self.consensus, self.machine)
         self._orders = 0
 
     def __getattr__(self, method: str) -> Callable[..., Awaitable[Any]]:
         async def call(request: Any, timeout: float) -> Any:
             if method == "ReadAll":
                 self.prefixes_read.append(request.prefix)
+            if method == "Read":
+                self.keys_read.append(request.key)
+            servicer = self.book_index if method == "FindBookKeys" else self._servicer
             fault = self.faults.pop(0) if method == "Transact" and self.faults else no_fault
-            return await fault(lambda: getattr(self._servicer, method)(request, Context()))
+            return await fault(lambda: getattr(servicer, method)(request, Context()))
 
         return call
 
@@ -90,7 +96,10 @@ class LocalDatabase:
         self.decide(order, commit=True)
 
     def client(self, nodes: list[str], credentials: object) -> DatabaseClient:
-        with mock.patch("utils.pb.database_pb2_grpc.DatabaseServiceStub", return_value=self):
+        with (
+            mock.patch("utils.pb.database_pb2_grpc.DatabaseServiceStub", return_value=self),
+            mock.patch("utils.pb.book_index_pb2_grpc.BookIndexServiceStub", return_value=self),
+        ):
             return DatabaseClient(nodes)
 
 

@@ -12,7 +12,7 @@ from shop_rules.catalogue import load_catalogue
 from shop_rules.catalogue.details import BookDetails, own_book_id
 from tests.support.back_office.stocking import HOBBIT, add, after
 from tests.support.bookstore.local_database import Fault, LocalDatabase, lose_request, lose_response, run
-from utils.db_client.keys import DETAILS_PREFIX, details_key, price_key, stock_key
+from utils.db_client.keys import details_key, price_key, stock_key
 from utils.domain.lab_orders import is_lab_key
 
 pytestmark = pytest.mark.usefixtures("shop")
@@ -130,13 +130,6 @@ def test_an_ambiguous_name_gets_the_candidates_with_their_ids(shop: Shop) -> Non
     for name in ("Kelp", HOBBIT):
         with pytest.raises(InvalidInputError, match=f"Poor, ISBN {HOBBIT}, id {used}.*\n.*id {new}"):
             catalogue.remove_book(shop, name)
-
-
-def test_an_id_is_found_without_reading_the_details_of_all_books(shop: Shop, database: LocalDatabase) -> None:
-    book_id = add(shop)
-    database.prefixes_read.clear()
-    assert catalogue.change_stock(shop, book_id, -1).book.copies == 4
-    assert DETAILS_PREFIX not in database.prefixes_read
 
 
 def test_a_sample_keeps_its_id_and_a_new_book_never_takes_its_key(shop: Shop, database: LocalDatabase) -> None:

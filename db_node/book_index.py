@@ -1,0 +1,133 @@
+"""BookIndexService: finds books by their names.
+
+The index is derived from the keyspace, and is never stored. Each request first applies the changes since the previous
+one, so the index is never stale, and costs a write nothing. The first request builds it.
+"""
+
+import asyncio
+from collections import defaultdict
+from typing import Final
+
+import msgspec
+
+from db_node.database_machine import DatabaseMachine
+from db_node.keyspace import KEYS_MAX
+from shop_rules.catalogue import load_catalogue
+from shop_rules.catalogue.details import own_book_id
+from utils.db_client.keys import DETAILS_PREFIX, PRICE_PREFIX, details_key, price_key, without_suffix
+from utils.domain import spelling
+from utils.pb import book_index_pb2 as pb, book_index_pb2_grpc
+from utils.raft.consensus import Consensus
+from utils.raft.io.service_errors import raft_errors
+from utils.rpc.dispatch import CallContext
+from utils.rpc.errors import InvalidArgument
+
+FOUND_MAX: Final = 100
+NAMES_MAX: Final = 20
+# Indexing blocks the event loop, so it pauses after this many books.
+_BATCH_BOOKS: Final = 500
+# A dictionary with an entry for each name would need three times the memory.
+_BUCKETS: Final = 2**14
+
+
+class _Details(msgspec.Struct):
+    title: str = ""
+    isbn: str = ""
+    sku: str = ""
+
+
+class BookIndex:
+    """Maps normalized names to the keys of books."""
+
+    def __init__(self) -> None:
+        # Each book's names, one on a line. The first two are its key and its title.
+        self._names: dict[str, str] = {}
+        self._buckets: defaultdict[int, list[str]] = defaultdict(list)
+
+    def __len__(self) -> int:
+        return len(self._names)
+
+    def put(self, key: str, title: str, *others: str) -> None:
+        old = _buckets_of(self._names[key]) if key in self._names else set()
+        self._names[key] = "\n".join(map(spelling.key, (key, title, *others)))
+        new = _buckets_of(self._names[key])
+        for bucket in old - new:
+            self._buckets[bucket].remove(key)
+        for bucket in new - old:
+            self._buckets[bucket].append(key)
+
+    def named(self, name: str) -> list[str]:
+        name = spelling.key(name)
+        return [key for key in self._buckets[hash(name) % _BUCKETS] if name in self._names[key].split("\n")]
+
+    def with_title_part(self, part: str) -> list[str]:
+        part = spelling.key(part)
+        likely = ((key, names.split("\n")) for key, names in self._names.items() if part in names)
+        return [key for key, names in likely if part in names[0] or part in names[1]]
+
+
+def _buckets_of(names: str) -> set[int]:
+    return {hash(name) % _BUCKETS for name in names.split("\n")}
+
+
+class BookIndexServicer(book_index_pb2_grpc.BookIndexServiceServicer):
+    def __init__(self, node: Consensus, machine: DatabaseMachine) -> None:
+        self._node = node
+        self._machine = machine
+        self._samples = {book.key: book for book in load_catalogue()}
+        self._index = BookIndex()
+        # Every book that has changed up to this revision is either indexed or pending.
+        self._revision = -1
+        self._pending: set[str] = set()
+
+    async def FindBookKeys(self, request: pb.FindBookKeysRequest, context: CallContext) -> pb.FindBookKeysResponse:
+        if len(request.names) > NAMES_MAX:
+            raise InvalidArgument(f"a request has at most {NAMES_MAX} names")
+        with raft_errors():
+            await self._node.read_barrier(timeout_s=context.time_remaining())
+        await self._catch_up()
+
+        found = {key for name in request.names for key in self._index.named(name)}
+        if request.title_part:
+            found.update(self._index.with_title_part(request.title_part))
+        if len(found) > FOUND_MAX:
+            return pb.FindBookKeysResponse(has_too_many=True)
+        has_samples = all(price_key(key) in self._machine.keyspace.stored for key in self._samples)
+        return pb.FindBookKeysResponse(book_keys=sorted(found), priced_keys=len(self._index), has_samples=has_samples)
+
+    async def _catch_up(self) -> None:
+        """Concurrent requests share the work, and a cancelled one leaves the rest to the next."""
+        while True:
+            self._note_changes()
+            for _ in range(min(len(self._pending), _BATCH_BOOKS)):
+                self._put(self._pending.pop())
+            if not self._pending:
+                return
+            await asyncio.sleep(0)
+
+    def _note_changes(self) -> None:
+        # `status.last_applied` may lag behind the state machine, so take the higher of the two.
+        applied = max(self._node.status.last_applied, self._machine.changes.revision)
+        if changed := self._machine.changes.after(self._revision, applied, KEYS_MAX):
+            keys, self._revision = changed
+        else:
+            keys, self._revision = list(self._machine.keyspace.stored), applied
+            self._index = BookIndex()
+        self._pending.update(key.partition(":")[2] for key in keys if key.startswith((DETAILS_PREFIX, PRICE_PREFIX)))
+
+    def _put(self, key: str) -> None:
+        if price_key(key) not in self._machine.keyspace.stored:
+            return
+        details = self._details(key)
+        others = [without_suffix(key), own_book_id(key), details.isbn, details.sku.casefold()]
+        if sample := self._samples.get(key):
+            others += [sample.book_id, sample.isbn, sample.sku.casefold()]
+        self._index.put(key, details.title or key, *filter(None, others))
+
+    def _details(self, key: str) -> _Details:
+        """A book without readable details is known by its key."""
+        stored = self._machine.keyspace.stored.get(details_key(key))
+        try:
+            return msgspec.json.decode(str(stored.value), type=_Details) if stored else _Details()
+        except (msgspec.DecodeError, RecursionError):
+            return _Details()
