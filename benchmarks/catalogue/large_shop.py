@@ -29,20 +29,20 @@ def fill(system: RunningSystem, books: int) -> dict[str, float]:
     write_list(path, books - len(load_catalogue()))
     url = postgres.database_url(system.data_directory, system.state.process(POSTGRES).port)
     terms, started_at = _terms(system), time.monotonic()
-    _command(system, "books", "import", str(path), "--yes")
+    run_command(system, "books", "import", str(path), "--yes")
     figures = {"import_s": time.monotonic() - started_at}
     _wait_until(lambda: _listed(system) == books)
     figures["listed_s"] = time.monotonic() - started_at
     _wait_until(lambda: _searchable(url) == books)
     figures["searchable_s"] = time.monotonic() - started_at
-    _command(system, "cluster", "snapshot", "db_node")
+    run_command(system, "cluster", "snapshot", "db_node")
     figures["elections"] = _terms(system) - terms
     fill_vectors(url)
-    _command(system, "books", "progress")
+    run_command(system, "books", "progress")
     return figures
 
 
-def _command(system: RunningSystem, *arguments: str) -> None:
+def run_command(system: RunningSystem, *arguments: str) -> None:
     command = [sys.executable, "-m", "bookstore", "--data-dir", str(system.data_directory), *arguments]
     subprocess.run(command, check=True, stdout=subprocess.DEVNULL, timeout=_TIMEOUT_S)
 

@@ -5,8 +5,6 @@ import secrets
 import threading
 import time
 from collections.abc import Iterator
-from dataclasses import dataclass, field
-from html.parser import HTMLParser
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -25,70 +23,19 @@ from bookstore.shop import connection
 from bookstore.shop.checks import health
 from tests.support.bookstore.local_database import LocalDatabase
 from tests.support.bookstore.local_queue import KEY, LocalQueue
+from tests.support.html_page import HtmlPage
 from tests.support.speed import PATIENCE
 from tests.support.waiting import TIMEOUT_S
 
 
-@dataclass
-class Form:
-    action: str
-    method: str
-    fields: dict[str, list[str]] = field(default_factory=dict)
-    # Maps the text of each button to its attributes.
-    buttons: dict[str, dict[str, str]] = field(default_factory=dict)
-
-
-class Page(HTMLParser):
-    """A response. `text` is what a person reads, with single spaces, and `html` is the source."""
+class Page(HtmlPage):
+    """A response. `html` is its source."""
 
     def __init__(self, response: TestResponse) -> None:
-        super().__init__()
-        self.response, self.status, self.path = response, response.status_code, response.request.path
+        self.response, self.status = response, response.status_code
         self.html = response.get_data().decode(errors="replace")
         response.close()
-        self.forms: list[Form] = []
-        self._form = Form("", "")
-        self._words: list[str] = []
-        self._opened: dict[str, tuple[dict[str, str], int]] = {}
-        if response.mimetype == "text/html":
-            self.feed(self.html)
-        self.text = " ".join("".join(self._words).split())
-
-    def form(self, button: str) -> Form:
-        found = [form for form in self.forms if button in form.buttons]
-        assert found, f"no button {button!r} among {[list(form.buttons) for form in self.forms]}: {self.text}"
-        return found[0]
-
-    def value(self, name: str) -> str:
-        """Returns the value of the first field with this name."""
-        return next(form.fields[name][0] for form in self.forms if name in form.fields)
-
-    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
-        given = {name: value or "" for name, value in attrs}
-        self._words.append("" if tag in ("a", "strong", "em", "code", "span") else " ")
-        self._opened[tag] = (given, len(self._words))
-        if tag == "form":
-            self._form = Form(given.get("action") or self.path, given.get("method", "get"))
-            self.forms.append(self._form)
-        elif tag == "input" and "name" in given and given.get("type") != "file":
-            if given.get("type") not in ("checkbox", "radio") or "checked" in given:
-                self._form.fields.setdefault(given["name"], []).append(given.get("value", ""))
-        elif tag == "option" and "select" in self._opened:
-            name = self._opened["select"][0].get("name", "")
-            if "selected" in given or name not in self._form.fields:
-                self._form.fields[name] = [given.get("value", "")]
-
-    def handle_endtag(self, tag: str) -> None:
-        given, start = self._opened.pop(tag, ({}, 0))
-        if tag == "button":
-            self._form.buttons.setdefault(" ".join("".join(self._words[start:]).split()), given)
-        elif tag == "textarea":
-            self._form.fields[given["name"]] = ["".join(self._words[start:]).removeprefix("\n")]
-        elif tag == "form":
-            self._form = Form("", "")
-
-    def handle_data(self, data: str) -> None:
-        self._words.append(data)
+        super().__init__(self.html if response.mimetype == "text/html" else "", response.request.path)
 
 
 class _Client(FlaskClient):

@@ -1,0 +1,170 @@
+"""Times every command, REST route, storefront page, and back-office page or form, in a small and in a large shop.
+
+python -m benchmarks.features [--only PATTERN] [--books N] [--rounds N]
+
+Both shops are live, have three nodes in each cluster, and use a local mail server and the fake Stripe. The small one has
+2,000 books and 300 orders by bank transfer, and the large one ten times as many. Half of the orders wait to be packed,
+30 % are shipped, and the others are unpaid. A row that changes an order first places its own, so both shops gain the
+same number of orders during the run.
+
+A command runs as a process, and a page or a form as an HTTP request. Each row alternates between the shops. Its cost is
+the CPU time of the command, plus that of all the shop's processes minus their idle use. For a change, this includes the
+background work, such as email. A request's figure is the median of its rounds. A command or a job on everything has
+one round, unless --rounds is given. The rows are sorted by their gap: the large shop's cost, divided by the limit of
+the goal that it meets least well.
+
+| goal | applies to | limit |
+|---|---|---|
+| growth | a job on one order or book, or one page of a list | 1.3 times the small shop's cost, or 10 ms more |
+| command | such a command | twice `python -c "import grpc"`, plus an order's page in the back office |
+| page | such a request | three times that page |
+| linear | a job on all orders or books | 13 times the small shop's cost |
+| library | such a job, if the library writes similar output | twice that export, plus a command's two imports of grpc |
+
+A row that fails is listed with its error instead of a time, and the benchmark then exits with 1. Run it on an otherwise
+idle machine. The rows are in command_rows.py, customer_rows.py and office_rows.py.
+"""
+
+import argparse
+import contextlib
+import re
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from benchmarks.features import calls
+from benchmarks.features.meter import Cost, Meter
+from benchmarks.features.office_rows import ORDER_PAGE
+from benchmarks.features.report import SCALE, Costs, Yardsticks, print_table
+from benchmarks.features.rows import Command, Job, Request, Row
+from benchmarks.features.shop import FilledShop
+from benchmarks.features.table import ROWS
+from tests.support.environment import isolate
+from tests.support.fake_stripe import FakeStripe
+from tests.support.mail_server import MailServer
+
+_BOOKS: Final = 2_000
+_ORDERS_PER_BOOK: Final = 0.15
+_READ_ROUNDS: Final = 5
+_CHANGE_ROUNDS: Final = 3
+_YARDSTICK_ROUNDS: Final = 15
+# The speed of a virtual machine drifts, and the idle use with it.
+_ROWS_PER_CALIBRATION: Final = 25
+
+Metered = Sequence[tuple[FilledShop, Meter]]
+
+
+@contextlib.contextmanager
+def filled_shops(books: int) -> Iterator[Metered]:
+    """Yields the small shop and the large one."""
+    with contextlib.ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="features-")))
+        mail = stack.enter_context(MailServer())
+        stripe = stack.enter_context(FakeStripe(is_live=True))
+        sizes = (books, SCALE * books)
+        shops = [FilledShop(folder / str(size), mail.environment | stripe.environment) for size in sizes]
+        for shop in shops:
+            stack.callback(shop.close)
+        with ThreadPoolExecutor(len(shops)) as pool:
+            list(pool.map(_fill, shops, sizes))
+            meters = list(pool.map(Meter, (shop.data_directory for shop in shops)))
+        yield list(zip(shops, meters, strict=True))
+
+
+def _fill(shop: FilledShop, books: int) -> None:
+    shop.fill(books, round(books * _ORDERS_PER_BOOK))
+    calls.set_password(shop)
+
+
+def measure(shops: Metered, row: Row, rounds: int) -> Costs:
+    costs: list[list[Cost]] = [[] for _ in shops]
+    # The cost of a browser is not the shop's.
+    caller_ms: Callable[[], float] = calls.children_cpu_ms if isinstance(row, Command) else float
+    for _ in range(rounds):
+        for (shop, meter), of_shop in zip(shops, costs, strict=True):
+            calls.run(shop, row, partial(meter.timing, of_shop, caller_ms, settles=not _is_plain_read(row)))
+    return Costs(*map(_median, costs))
+
+
+def _is_plain_read(row: Row) -> bool:
+    return isinstance(row, Request) and row.method == "GET" and not row.before
+
+
+def _rounds(row: Row) -> int:
+    if isinstance(row, Command) or row.job is not Job.ONE:
+        return 1
+    return _READ_ROUNDS if _is_plain_read(row) else _CHANGE_ROUNDS
+
+
+def _median(costs: Sequence[Cost]) -> Cost:
+    return Cost(*map(statistics.median_low, zip(*costs, strict=True)))
+
+
+def measure_yardsticks(shops: Metered, rows: Sequence[Row]) -> Yardsticks:
+    imports_ms = []
+    for _ in range(_YARDSTICK_ROUNDS):
+        before_ms = calls.children_cpu_ms()
+        subprocess.run([sys.executable, "-c", "import grpc"], check=True)
+        imports_ms.append(calls.children_cpu_ms() - before_ms)
+    large, meter = shops[-1]
+    exports_ms = {}
+    for job in dict.fromkeys(row.job for row in rows if row.job not in (Job.ONE, Job.ALL)):
+        costs: list[Cost] = []
+        with meter.timing(costs, lambda: 1_000 * time.process_time(), settles=False):
+            large.export_with_library(job)
+        exports_ms[job] = costs[0].total_ms
+    return Yardsticks(
+        import_grpc_ms=statistics.median(imports_ms),
+        order_page_ms=measure(shops, ORDER_PAGE, _YARDSTICK_ROUNDS).small.total_ms,
+        exports_ms=exports_ms,
+    )
+
+
+def _calibrate(shops: Metered) -> None:
+    with ThreadPoolExecutor(len(shops)) as pool:
+        list(pool.map(Meter.calibrate, (meter for _, meter in shops)))
+
+
+def run_rows(shops: Metered, rows: Sequence[Row], rounds: int | None = None) -> bool:
+    """Prints the report, and returns whether all rows succeeded."""
+    timed = [row for row in rows if not row.untimed]
+    yardsticks = measure_yardsticks(shops, timed)
+    measured, failures = [], []
+    for number, row in enumerate(timed, 1):
+        print(f"{number}/{len(timed)} {row.name}", file=sys.stderr, flush=True)
+        try:
+            if number % _ROWS_PER_CALIBRATION == 0:
+                _calibrate(shops)
+            measured.append((row, measure(shops, row, rounds or _rounds(row))))
+        except calls.ERRORS as error:
+            failures.append(f"FAILED {row.name}: {error}")
+    print_table(measured, yardsticks)
+    print(*(f"Not timed: {row.name}, because {row.untimed}." for row in rows if row.untimed), *failures, sep="\n")
+    return not failures
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--only", type=re.compile, default="", metavar="PATTERN", help="a regular expression for rows")
+    parser.add_argument("--books", type=int, default=_BOOKS, help="the size of the small shop")
+    parser.add_argument("--rounds", type=int, help="the number of rounds of every row")
+    arguments = parser.parse_args()
+    rows = [row for row in ROWS if arguments.only.search(row.name)]
+    if not rows:
+        parser.error(f"no row matches {arguments.only.pattern}")
+    print("Filling the shops...", file=sys.stderr, flush=True)
+    with filled_shops(arguments.books) as shops:
+        has_succeeded = run_rows(shops, rows, arguments.rounds)
+    raise SystemExit(0 if has_succeeded else 1)
+
+
+if __name__ == "__main__":
+    isolate()
+    main()
