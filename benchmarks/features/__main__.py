@@ -2,10 +2,10 @@
 
 python -m benchmarks.features [--only PATTERN] [--books N] [--rounds N]
 
-Both shops are live, have three nodes in each cluster, and use a local mail server and the fake Stripe. The small one has
-2,000 books and 300 orders by bank transfer, and the large one ten times as many. Half of the orders wait to be packed,
-30 % are shipped, and the others are unpaid. A row that changes an order first places its own, so both shops gain the
-same number of orders during the run.
+Both shops are live, have three nodes in each cluster, and use a local mail server and the fake Stripe. The small one
+has 2,000 books and 300 orders by bank transfer, and the large one ten times as many. Half of the orders wait to be
+packed, 30 % are shipped, and the others are unpaid. A row that changes an order first places its own, so both shops
+gain the same number of orders during the run.
 
 A command runs as a process, and a page or a form as an HTTP request. Each row alternates between the shops. Its cost is
 the CPU time of the command, plus that of all the shop's processes minus their idle use. For a change, this includes the
