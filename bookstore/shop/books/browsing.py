@@ -1,14 +1,16 @@
 """Quick queries for a long-running program. The first one loads the catalogue cache, which then serves all of them."""
 
 import heapq
+import itertools
 import re
-from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final, Literal
 
 import msgspec
 
 from bookstore.shop.books import catalogue_cache, lookup
+from bookstore.shop.books.catalogue_cache import OwnerCatalogueCache
+from bookstore.shop.books.listings import Listings, Row
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotFoundError
 from bookstore.shop.shop_book import ShopBook
@@ -48,31 +50,37 @@ def find_books(
 ) -> BookPage:
     """Returns a page of the books that `lookup.search` finds, sorted by title."""
     with catalogue_cache.current(shop) as cache:
-        rows = everything = list(cache.rows)
-    for word in lookup.search_words(words):
-        rows = [row for row in rows if word in row[0]]
-    is_removed = selection == "removed"
-    books = [book for _, _, book in rows if book.details.removed == is_removed]
-    if selection == "missing":
-        books = [book for _, _, book in rows if book.missing]
-    elif selection == "low":
-        books = running_low(books)
-    shown = books[start : start + count]
-    return BookPage(shown, len(books), _other_copies(shown, (book for _, _, book in everything)))
+        lists: Sequence[Collection[Row]] = _lists(cache.listings, selection)
+        for word in lookup.search_words(words):
+            lists = [[row for row in rows if word in row[0]] for rows in lists]
+        # The start comes from an address, and islice refuses a huge number.
+        first = min(start, sum(map(len, lists)))
+        return _page(cache, itertools.islice(heapq.merge(*lists), first, first + count), lists)
 
 
 def low_stock(shop: Shop, *, copies_max: int = LOW_STOCK_COPIES, count: int = 10) -> BookPage:
     """Returns the books on sale that are `running_low`, with the fewest copies first."""
     with catalogue_cache.current(shop) as cache:
-        on_sale = [book for _, _, book in cache.rows if not book.details.removed]
-    books = running_low(on_sale, copies_max=copies_max)
-    shown = heapq.nsmallest(count, books, key=lambda book: book.copies)
-    return BookPage(shown, len(books), _other_copies(shown, on_sale))
+        lists = cache.listings.running_low(copies_max)
+        return _page(cache, itertools.islice(itertools.chain(*lists), count), lists)
 
 
-def running_low(books: Iterable[ShopBook], copies_max: int = LOW_STOCK_COPIES) -> list[ShopBook]:
+def _lists(listings: Listings, selection: Selection) -> Sequence[Collection[Row]]:
+    """Returns sorted lists that have the selected books between them."""
+    if selection == "low":
+        return listings.running_low(LOW_STOCK_COPIES)
+    return [{"on_sale": listings.on_sale, "removed": listings.removed, "missing": listings.missing}[selection]]
+
+
+def _page(cache: OwnerCatalogueCache, shown: Iterable[Row], lists: Iterable[Collection[Row]]) -> BookPage:
+    books = [book for _, _, book in shown]
+    other_copies = {book.key: _other_copies(cache, book) for book in books if not book.copies}
+    return BookPage(books, sum(map(len, lists)), other_copies)
+
+
+def running_low(books: Iterable[ShopBook]) -> list[ShopBook]:
     """Returns the books with few copies or none that can be ordered again."""
-    return [book for book in books if book.copies <= copies_max and not is_one_off(book)]
+    return [book for book in books if book.copies <= LOW_STOCK_COPIES and not is_one_off(book)]
 
 
 def is_one_off(book: ShopBook) -> bool:
@@ -80,18 +88,12 @@ def is_one_off(book: ShopBook) -> bool:
     return works.is_one_off(book.details.condition)
 
 
-def _other_copies(books: Iterable[ShopBook], catalogue: Iterable[ShopBook]) -> dict[str, int]:
-    """For each of `books` that has no stock, counts the copies on sale with its ISBN, or its title and author."""
-    sold = [book for book in books if not book.copies]
-    titles, isbns = {book.title.casefold() for book in sold}, {book.details.isbn for book in sold} - {""}
-    copies: defaultdict[object, dict[str, int]] = defaultdict(dict)
-    for book in catalogue if sold else ():
-        if book.copies and not book.details.removed:
-            if book.title.casefold() in titles:
-                copies[_work(book)][book.key] = book.copies
-            if book.details.isbn in isbns:
-                copies[book.details.isbn][book.key] = book.copies
-    return {book.key: sum((copies[_work(book)] | copies[book.details.isbn]).values()) for book in sold}
+def _other_copies(cache: OwnerCatalogueCache, book: ShopBook) -> int:
+    """Counts the copies on sale with the book's ISBN, or its title and author."""
+    others = {it.key: it for it in cache.listings.with_title_like(book) if _work(it) == _work(book)}
+    if isbn := book.details.isbn:
+        others |= {it.key: it for it in cache.with_codes(isbn) if it.details.isbn == isbn}
+    return sum(it.copies for it in others.values() if not it.details.removed)
 
 
 def _work(book: ShopBook) -> tuple[str, str]:

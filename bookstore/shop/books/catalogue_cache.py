@@ -12,19 +12,15 @@ import weakref
 from collections.abc import Iterator
 from typing import Final
 
-from sortedcontainers import SortedList
-
 from bookstore.book_lists import names
 from bookstore.shop import storage
 from bookstore.shop.books import lookup
+from bookstore.shop.books.listings import Listings, Row
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import UnavailableError
 from bookstore.shop.shop_book import ShopBook
 from utils.db_client import keys
 from utils.db_client.watch import Watcher
-
-# A book with its search text and its key. The text begins with the title, so rows sort by title.
-Row = tuple[str, str, ShopBook]
 
 
 class OwnerCatalogueCache:
@@ -37,7 +33,7 @@ class OwnerCatalogueCache:
 
     def _start_over(self) -> None:
         self.entries = storage.BookEntries()
-        self.rows: SortedList[Row] = SortedList()
+        self.listings = Listings()
         self._rows_by_key: dict[str, Row] = {}
         self._books_by_id: dict[str, ShopBook] = {}
         # Several books can share an ISBN. An SKU is in the form of `names.sku_key`.
@@ -58,10 +54,7 @@ class OwnerCatalogueCache:
 
     def has_namesake(self, book: ShopBook) -> bool:
         """Returns whether the shop sells another book with the same title."""
-        title = lookup.search_text(book).partition("\n")[0]
-        # A line feed ends the title in a search text, and the vertical tab is the next character.
-        rows = self.rows.irange((f"{title}\n", "", book), (f"{title}\v", "", book))
-        return any(key != book.key and it.title == book.title and not it.details.removed for _, key, it in rows)
+        return any(it.key != book.key and it.title == book.title for it in self.listings.with_title_like(book))
 
     def catch_up(self, shop: Shop, revision: int, currency: str) -> None:
         deadline = time.monotonic() + storage.READ_ALL_TIMEOUT_S
@@ -87,7 +80,7 @@ class OwnerCatalogueCache:
 
     def _put(self, book: ShopBook) -> None:
         if old := self._rows_by_key.get(book.key):
-            self.rows.remove(old)
+            self.listings.remove(old)
             del self._books_by_id[old[2].book_id]
             for code in _codes(old[2]):
                 self._keys_by_code[code] = tuple(key for key in self._keys_by_code[code] if key != book.key)
@@ -95,7 +88,7 @@ class OwnerCatalogueCache:
         self._books_by_id[book.book_id] = book
         for code in _codes(book):
             self._keys_by_code[code] = (*self._keys_by_code.get(code, ()), book.key)
-        self.rows.add(row)
+        self.listings.add(row)
 
 
 def _codes(book: ShopBook) -> set[str]:

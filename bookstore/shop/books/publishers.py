@@ -1,7 +1,7 @@
 """Counts the books on sale by publisher, to find the publishers whose addresses the settings lack."""
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from bookstore.shop.books import catalogue_cache
 from bookstore.shop.connection import Shop
@@ -9,8 +9,8 @@ from shop_rules.settings.schema import ShopSettings, publisher_key
 
 
 class BooksByPublisher:
-    def __init__(self, publishers: Iterable[str]) -> None:
-        """Takes the publisher of each book, which may be empty."""
+    def __init__(self, publishers: Iterable[str] | Mapping[str, int]) -> None:
+        """Takes the publisher of each book, which may be empty, or the number of books of each."""
         spellings = Counter(publishers)
         self.without_publisher = spellings.pop("", 0)
         self._counts: Counter[str] = Counter()
@@ -32,5 +32,4 @@ class BooksByPublisher:
 
 def books_by_publisher(shop: Shop) -> BooksByPublisher:
     with catalogue_cache.current(shop) as cache:
-        books = cache.books()
-    return BooksByPublisher(book.details.publisher for book in books if not book.details.removed)
+        return BooksByPublisher(cache.listings.publishers)

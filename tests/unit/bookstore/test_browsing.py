@@ -1,14 +1,18 @@
 """Tests the queries that the catalogue cache serves, and stock changes with a request id."""
 
+from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 import pytest
 
 from bookstore.shop import storage
-from bookstore.shop.books import browsing, catalogue, catalogue_cache, stock
+from bookstore.shop.books import browsing, catalogue, catalogue_cache, publishers, stock
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, UnavailableError
+from bookstore.shop.shop_book import ShopBook
 from shop_rules.catalogue import load_catalogue
+from shop_rules.settings.schema import ShopSettings
 from tests.support.back_office.stocking import HOBBIT, add
 from tests.support.bookstore.local_database import Fault, LocalDatabase, import_text, lose_request, lose_response, run
 from utils.db_client.client import Page
@@ -98,3 +102,44 @@ def test_a_change_with_a_request_id_is_applied_once(shop: Shop, database: LocalD
     with pytest.raises(RefusedError, match="already changed the stock"):
         stock.adjust_stock(shop, book, -2, request_id="a")
     assert database.value(stock_key("Kelp")) == 4
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        partial(browsing.find_books, count=2),
+        partial(browsing.find_books, selection="low", count=2),
+        partial(browsing.find_books, selection="missing"),
+        partial(browsing.low_stock, count=2),
+        publishers.books_by_publisher,
+    ],
+)
+def test_a_page_does_not_visit_the_books_that_it_leaves_out(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch, query: Callable[[Shop], object]
+) -> None:
+    import_text(shop, "Title,Price,Copies\n" + "".join(f"Book {number:02},5,0\n" for number in range(30)))
+    browsing.find_books(shop)
+    visited, details = set(), ShopBook.details
+
+    def details_of(book: ShopBook) -> object:
+        visited.add(book.key)
+        return details.__get__(book)
+
+    monkeypatch.setattr(ShopBook, "details", property(details_of))
+    query(shop)
+    assert visited <= {"Book 00", "Book 01"}
+
+
+def test_the_lists_and_the_publishers_follow_a_changed_book(shop: Shop, database: LocalDatabase) -> None:
+    def shown() -> tuple[list[str], list[str], list[str], list[str]]:
+        on_sale, removed = (titles(browsing.find_books(shop, selection=each)) for each in ("on_sale", "removed"))
+        unlisted = publishers.books_by_publisher(shop).without_address(ShopSettings())
+        return on_sale, titles(browsing.low_stock(shop)), removed, unlisted
+
+    book_id = add(shop, "Kelp", copies="3", publisher="Tide Press")
+    assert shown() == (["Kelp"], [], [], ["Tide Press"])
+    database.sell("Kelp")
+    catalogue.edit_book(shop, book_id, publisher="Quay Press")
+    assert shown() == (["Kelp"], ["Kelp"], [], ["Quay Press"])
+    catalogue.remove_book(shop, book_id)
+    assert shown() == ([], [], ["Kelp"], [])
