@@ -10,47 +10,15 @@ from typing import Any, Final
 from bookstore.book_lists.choices import Choices
 from bookstore.book_lists.rows import BookRows, UnclearListError
 from bookstore.cli import book_questions, book_stock
-from bookstore.cli.book_output import NOT_APPLIED, SHOWN_MAX, console, describe_change, print_first, progress_bar, warn
-from bookstore.cli.nodes import Commands, addressed_nodes, operator_of
+from bookstore.cli.book_output import NOT_APPLIED, SHOWN_MAX, console, describe_change, print_first, warn
+from bookstore.cli.nodes import addressed_nodes, operator_of
+from bookstore.cli.progress import progress_bar
 from bookstore.shop.books import imports
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError
 from bookstore.shop.settings import read_settings
 
 _HELD: Final = "Orders hold copies of these books, so their quantities could mean either:"
-
-
-def add_action(actions: Commands) -> None:
-    parser = actions.add_parser("import", help="import books from a CSV, TSV, Excel, JSON or ONIX 3 file")
-    parser.add_argument("file", type=Path)
-    for flag, summary in (
-        ("--yes", "apply the changes instead of only previewing them"),
-        ("--strict", "remember the answers in these options, so that a later file is checked against them"),
-        ("--ignore-rest", "ignore the unknown columns, unless one may say that a book is not for sale"),
-        ("--forget", "do not use the answers that are remembered for this header row"),
-        ("--all", f"show all changes, notes and problems instead of the first {SHOWN_MAX}"),
-        ("--skip-problems", "skip the rows that have a problem"),
-        ("--again", "apply the copies even if the file was already imported, or a count looks outdated"),
-        ("--restore", "put the removed books in the file back on sale"),
-    ):
-        parser.add_argument(flag, action="store_true", help=summary)
-    for flag, metavar, summary in (
-        ("--column", "FIELD=HEADER", 'read a field from this column, such as price="Our price"; repeatable'),
-        ("--default", "FIELD=VALUE", "use this value if the file has none, such as copies=1; repeatable"),
-        *(
-            (flag, "HEADER=VALUE", f"a book with this value in this column is {meaning}; repeatable")
-            for meaning, flag in book_questions.VALUE_FLAGS.items()
-        ),
-    ):
-        parser.add_argument(flag, action="append", default=[], type=_assignment, metavar=metavar, help=summary)
-    parser.add_argument("--ignore", action="append", default=[], metavar="HEADER", help="ignore a column; repeatable")
-    book_stock.add_counts_option(parser)
-    delivery = parser.add_mutually_exclusive_group()
-    delivery.add_argument("--corrects", metavar="ID", help="apply only the difference from this earlier delivery")
-    summary = "add all the copies, even if the list resembles an earlier delivery"
-    delivery.add_argument("--new-delivery", dest="corrects", action="store_const", const="", help=summary)
-    parser.add_argument("--sheet", help="the sheet of a workbook, if several contain books")
-    parser.add_argument("--encoding", help="the encoding of a text file, such as cp1252")
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
@@ -124,13 +92,6 @@ def _show_outcome(preview: imports.ImportPreview, *, is_applied: bool, has_asked
         )
     elif preview.changes:
         console.print(NOT_APPLIED)
-
-
-def _assignment(text: str) -> tuple[str, str]:
-    field, sign, value = text.partition("=")
-    if not sign or not field.strip():
-        raise argparse.ArgumentTypeError(f"{text!r} must be a name, an equals sign and a value")
-    return field.strip(), value
 
 
 def _choices(arguments: argparse.Namespace) -> Choices:

@@ -1,12 +1,10 @@
 """Prints books and the changes to books."""
 
-import contextlib
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final, TypeVar
 
 from rich.console import Console
-from rich.progress import BarColumn, MofNCompleteColumn, Progress
 
 from bookstore.cli.table import print_table, table_of
 from bookstore.shop.books.catalogue import EDITABLE
@@ -74,14 +72,6 @@ def describe_change(change: BookChange, on_hand: Mapping[str, tuple[int, int]] =
 
 def copies(count: int) -> str:
     return "1 copy" if count == 1 else f"{count:,} copies"
-
-
-@contextlib.contextmanager
-def progress_bar(name: str, *, disable: bool = False) -> Iterator[Callable[[int, int], None]]:
-    """Yields a function that takes the work done and its total, which is 0 while it is unknown."""
-    with Progress(name, BarColumn(), MofNCompleteColumn(), console=console, transient=True, disable=disable) as bar:
-        task = bar.add_task(name, total=None)
-        yield lambda done, total: bar.update(task, completed=done, total=total or None)
 
 
 def _offer(book: ShopBook) -> str:

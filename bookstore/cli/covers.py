@@ -6,29 +6,11 @@ import warnings
 from collections import Counter
 from pathlib import Path
 
-from bookstore.cli.book_output import NOT_APPLIED, SHOWN_MAX, console, print_first, progress_bar
-from bookstore.cli.nodes import Commands, addressed_nodes, parse_address
+from bookstore.cli.book_output import NOT_APPLIED, SHOWN_MAX, console, print_first
+from bookstore.cli.nodes import addressed_nodes
+from bookstore.cli.progress import progress_bar
 from bookstore.shop.books import covers
 from bookstore.shop.connection import Shop
-
-
-def add_actions(actions: Commands) -> None:
-    one = actions.add_parser("cover", help="set or clear the cover of one book")
-    one.add_argument("book", help="id, SKU, ISBN or title")
-    source = one.add_mutually_exclusive_group(required=True)
-    source.add_argument("file", nargs="?", type=Path, help="a JPEG, PNG, WebP, GIF, TIFF, BMP or AVIF image")
-    source.add_argument("--clear", action="store_true", help="show the generated cover again")
-    many = actions.add_parser("covers", help="set covers from a folder of images named by ISBN or SKU")
-    many.add_argument("folder", type=Path)
-    many.add_argument("--yes", action="store_true", help="apply the changes instead of only previewing them")
-    many.add_argument("--all", action="store_true", help=f"show all changes and problems, not the first {SHOWN_MAX}")
-    for parser in (one, many):
-        parser.add_argument(
-            "--suggestions",
-            type=parse_address,
-            metavar="HOST:PORT",
-            help="the suggestions service, which stores the images; required with --nodes",
-        )
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:

@@ -18,7 +18,6 @@ from pathlib import Path
 
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, exit_on
 from bookstore.cli.table import print_table, table_of
-from bookstore.shop.books import catalogue
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import ShopError
 from utils.db_client.client import DatabaseEntry
@@ -70,6 +69,8 @@ def _act(shop: Shop, arguments: argparse.Namespace) -> None:
             version = shop.run(database.write, key, value, expected_version=arguments.if_version, timeout_s=TIMEOUT_S)
             print(f"{key} = {value} (version {version})")
         case "take":
+            from bookstore.shop.books import catalogue  # noqa: PLC0415 - slow, and only this action needs it
+
             left = catalogue.take_copies(shop, arguments.title, arguments.copies)
             print(f"{left} copies of {arguments.title} are left")
         case "status":

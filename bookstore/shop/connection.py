@@ -2,13 +2,11 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from typing import Any, Final, NoReturn, ParamSpec, Protocol, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NoReturn, ParamSpec, Protocol, Self, TypeVar
 
 import msgspec
 
 from bookstore.shop import errors
-from bookstore.shop.customers import CustomerData
-from shop_rules.changes.change import Change
 from shop_rules.convert import order_record_from_proto
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.sealed_texts import open_texts, with_discount_code
@@ -40,6 +38,10 @@ from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import ReplicaChannel
 from utils.rpc.transport import Credentials
 from utils.storage.sealing import Sealer
+
+if TYPE_CHECKING:
+    from bookstore.shop.customers import CustomerData
+    from shop_rules.changes.change import Change
 
 TIMEOUT_S: Final = 10.0
 # A change to an old order also reads it from PostgreSQL.
@@ -103,7 +105,7 @@ class Shop:
         queue_nodes: Sequence[str] = (),
         suggestions_node: str = "",
         payment_node: str = "",
-        customers: CustomerData | None = None,
+        customers: "CustomerData | None" = None,
         credentials: Credentials | None = None,
     ) -> None:
         self.customers = customers
@@ -176,7 +178,7 @@ class Shop:
         record = with_discount_code(order_record_from_proto(message), sealer)
         return open_texts(record, sealer)
 
-    def change(self, order_id: str, change: Change, *, operator: str, wait_s: float = 0) -> OrderRecord:
+    def change(self, order_id: str, change: "Change", *, operator: str, wait_s: float = 0) -> OrderRecord:
         """Makes a change to an order, and waits up to `wait_s` for the executors' part. Idempotent.
 
         Raises InvalidInputError, and RefusedError if the order's state does not allow the change.
@@ -207,7 +209,7 @@ class Shop:
             # Without a finding, the queue only waits for a witness, so a retry can succeed.
             raise (errors.RefusedError if verdict.findings else errors.UnavailableError)(problem)
 
-    def require_customers(self) -> CustomerData:
+    def require_customers(self) -> "CustomerData":
         if self.customers is None:
             raise _not_configured("customers")
         return self.customers

@@ -5,7 +5,6 @@ from typing import Final
 
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
-from utils.verification.phones import has_phone
 
 _WORD_BREAK: Final = re.compile(r"[\s,.'’-]+")
 
@@ -17,6 +16,12 @@ def mentions(delivery: Delivery, text: str) -> bool:
         or any(_is_postcode(address.zip, text) for address in addresses)
         or has_phone(delivery, text)
     )
+
+
+def has_phone(delivery: Delivery, text: str) -> bool:
+    from utils.verification import phones  # noqa: PLC0415 - slow, and only a search by customer needs it
+
+    return phones.has_phone(delivery, text)
 
 
 def _is_name(name: str, text: str) -> bool:

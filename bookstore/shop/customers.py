@@ -9,7 +9,6 @@ from utils.domain import spelling
 from utils.domain.delivery import Delivery
 from utils.domain.keyed_hashes import customer_hash, keyed_hash
 from utils.storage.sealing import CannotOpenError, Sealer
-from utils.verification.phones import has_phone
 
 
 class CustomerData:
@@ -61,7 +60,7 @@ class CustomerData:
             return True
         # The same phone number has a different hash if it is written differently, so also compare the decrypted number.
         delivery = None if "@" in contact else self.delivery(record)
-        return delivery is not None and has_phone(delivery, contact)
+        return delivery is not None and customer_matching.has_phone(delivery, contact)
 
     def mentions(self, record: OrderRecord, text: str) -> bool:
         """Like `was_placed_by`, but `text` can also be a name or a postcode. Different people can match one text."""

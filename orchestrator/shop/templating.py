@@ -13,11 +13,12 @@ from shop_rules.text.delivery_names import delivery_label
 from shop_rules.text.display import display_rate, display_title
 from utils.domain.delivery import is_tracking_url
 from utils.i18n import translation
+from utils.i18n.templates import environment_for
 from utils.i18n.translation import _
 
 
 def templates_of(package: str, **options: Any) -> jinja2.Environment:
-    templates = translation.environment_for(package, trim_blocks=True, lstrip_blocks=True, **options)
+    templates = environment_for(package, trim_blocks=True, lstrip_blocks=True, **options)
     templates.filters |= {"with_links": links.as_html, "plain": links.as_text}
     templates.filters |= {"rate": display_rate, "display_title": display_title, "delivery_label": delivery_label}
     templates.filters["tracking_number"] = _tracking_number

@@ -14,10 +14,9 @@ from shop_rules.text.display import display_date, display_rate
 from shop_rules.text.money_text import display_amount
 from utils.domain.amounts import tax_in
 from utils.i18n import translation
+from utils.i18n.templates import environment_for
 
-_TEMPLATES: Final = translation.environment_for(
-    "shop_rules.invoices", trim_blocks=True, lstrip_blocks=True, auto_reload=False
-)
+_TEMPLATES: Final = environment_for("shop_rules.invoices", trim_blocks=True, lstrip_blocks=True, auto_reload=False)
 
 
 def render_documents(documents: Iterable[Document], logo: Logo | None = None) -> Markup:

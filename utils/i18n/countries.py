@@ -16,7 +16,6 @@ from typing import Final
 import pycountry
 from babel import Locale
 from babel.core import get_global
-from phonenumbers import country_code_for_region
 
 from utils.domain.spelling import key, line
 from utils.i18n.translation import names_locale
@@ -85,6 +84,7 @@ def load_country_names() -> None:
     _in_other_languages()
     # pycountry reads the regions of all countries together.
     _regions(CODES[0])
+    _calling_code(CODES[0])
 
 
 def may_be_country(text: str) -> bool:
@@ -169,7 +169,7 @@ def _may_mean_territory(code: str, remark: str) -> bool:
 def _describes(code: str, remark: str) -> bool:
     """Whether the remark is a neutral word, or the country's calling code, or one of its regions."""
     written = _english_key(remark)
-    if _NEUTRAL.fullmatch(written) or written == str(country_code_for_region(code)):
+    if _NEUTRAL.fullmatch(written) or written == _calling_code(code):
         return True
     return written in _regions(code)
 
@@ -224,6 +224,12 @@ def _in_other_languages() -> dict[str, str]:
             translate = gettext.GNUTranslations(opened).gettext
         names.update((translate(name), code) for code, english in _NAMES.items() for name in english)
     return _unambiguous((line(name).casefold(), code) for name, code in names)
+
+
+def _calling_code(code: str) -> str:
+    from phonenumbers import country_code_for_region  # noqa: PLC0415 - slow, and only a rare remark needs it
+
+    return str(country_code_for_region(code))
 
 
 def _english_key(name: str) -> str:

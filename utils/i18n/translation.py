@@ -11,9 +11,8 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from gettext import GNUTranslations, NullTranslations
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
-import jinja2
 from babel import Locale
 from babel.messages.catalog import Catalog
 from babel.messages.mofile import write_mo
@@ -55,43 +54,22 @@ def names_locale() -> Locale:
 
 
 def _(message: str, /, **values: object) -> str:
-    return _current().gettext(message) % values
+    return current_translations().gettext(message) % values
 
 
 def pgettext(context: str, message: str, /, **values: object) -> str:
     """`context` tells a translator which meaning a short text has."""
-    return _current().pgettext(context, message) % values
+    return current_translations().pgettext(context, message) % values
 
 
 def ngettext(singular: str, plural: str, count: int, /, **values: object) -> str:
     """The placeholder `num` is the count, as in Jinja."""
-    return _current().ngettext(singular, plural, count) % {"num": count, **values}
+    return current_translations().ngettext(singular, plural, count) % {"num": count, **values}
 
 
 def N_(message: str) -> str:
     """Marks a text in a constant for the catalogues. Pass it to `_` when it is shown."""
     return message
-
-
-def environment_for(package: str, *, autoescape: bool = True, **options: Any) -> jinja2.Environment:
-    """Returns the package's templates, in which an undefined name is an error. Only plain text needs no escaping."""
-    loader = jinja2.PackageLoader(package)
-    undefined = jinja2.StrictUndefined
-    environment = jinja2.Environment(loader=loader, autoescape=autoescape, undefined=undefined, **options)  # noqa: S701
-    install(environment)
-    return environment
-
-
-def install(environment: jinja2.Environment) -> None:
-    """Gives templates `_`, `pgettext` and `ngettext`. If the environment escapes, so do their placeholders."""
-    environment.add_extension("jinja2.ext.i18n")
-    extended: Any = environment
-    extended.install_gettext_callables(
-        lambda *arguments: _current().gettext(*arguments),
-        lambda *arguments: _current().ngettext(*arguments),
-        newstyle=True,
-        pgettext=lambda *arguments: _current().pgettext(*arguments),
-    )
 
 
 @functools.cache
@@ -113,7 +91,7 @@ def catalogue(language: str) -> Catalog:
         return read_po(file, language)
 
 
-def _current() -> NullTranslations:
+def current_translations() -> NullTranslations:
     return _translations(current_language())
 
 

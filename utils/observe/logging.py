@@ -19,7 +19,8 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import lru_cache, partial
+from functools import cache, cached_property, lru_cache, partial
+from types import ModuleType
 from typing import Any
 
 import msgspec
@@ -29,15 +30,6 @@ from utils.imports import hidden
 from utils.observe import bugs, log_export, log_order, log_text, metrics, recording, tracing
 from utils.observe.log_buffer import LogBuffer
 from utils.observe.telemetry import start_telemetry
-
-# Only the console renderer of structlog uses rich.
-with hidden("rich"):
-    import structlog
-
-# Commands and scripts do not call `configure_logging`. If they have imported rich, structlog's default tracebacks show
-# local variables, which may hold keys and customers' data.
-if not structlog.is_configured():
-    structlog.dev.ConsoleRenderer.get_active().exception_formatter = structlog.dev.plain_traceback
 
 _MASKED = frozenset({"card", "card_number", "number", "cvv", "iban", "bank_account", "password", "api_key", "secret"})
 _ROUTINE_LEVELS = ("debug", "info")
@@ -71,11 +63,23 @@ _level = ""
 _configured_at = -math.inf
 
 
+@cache
+def _structlog() -> ModuleType:
+    import structlog  # noqa: PLC0415 - it is slow to import, and most commands log nothing
+
+    # Commands and scripts do not call `configure_logging`. If rich is installed, structlog's default tracebacks show
+    # local variables, which may hold keys and customers' data.
+    if not structlog.is_configured():
+        structlog.dev.ConsoleRenderer.get_active().exception_formatter = structlog.dev.plain_traceback
+    return structlog
+
+
 class _Logger:
     """structlog's logger, with a shortcut for the default level. An order logs two dozen lines at that level."""
 
-    def __init__(self) -> None:
-        self._full = structlog.get_logger()
+    @cached_property
+    def _full(self) -> Any:
+        return _structlog().get_logger()
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._full, name)
@@ -105,6 +109,9 @@ def configure_logging(service: str, node_id: str) -> None:
     _level = level = config.level
     _configured_at = time.monotonic()
     atexit.register(_buffer.flush)
+    # Only the console renderer of structlog uses rich.
+    with hidden("rich"):
+        structlog = _structlog()
     structlog.configure(
         processors=[_collect],
         wrapper_class=structlog.make_filtering_bound_logger(logging.getLevelName(level)),
@@ -145,7 +152,7 @@ def _collect(_logger: Any, level: str, fields: Any, *, is_from_library: bool = F
             fields[bugs.REPORTED_FIELD] = True
         if error and (order_id := fields.get("order_id") or log_order.order_of(error)):
             fields["order_id"] = order_id
-        fields = structlog.processors.format_exc_info(None, level, fields)
+        fields = _structlog().processors.format_exc_info(None, level, fields)
     if level not in _ROUTINE_LEVELS:
         metrics.record("bookstore.log.lines", 1, {"level": level})
         if str(fields["event"]).startswith("alarm"):

@@ -4,9 +4,10 @@
 """
 
 from collections.abc import Coroutine
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
-from utils.rpc.server import RpcServer
+if TYPE_CHECKING:
+    from utils.rpc.server import RpcServer
 
 
 class ConsensusStatus(Protocol):
@@ -46,6 +47,6 @@ class TermConsensus(Consensus, Protocol):
 class ConsensusNode(TermConsensus, Protocol):
     """TermConsensus plus the lifecycle methods, which only the process that runs the node needs."""
 
-    def add_to(self, server: RpcServer) -> None: ...
+    def add_to(self, server: "RpcServer") -> None: ...
     async def start(self) -> None: ...
     async def stop(self) -> None: ...

@@ -1,5 +1,6 @@
 """Finds the errors, uncalculated formulas and units (see marks.py) in an Office Open XML workbook (ECMA-376)."""
 
+import functools
 import posixpath
 import re
 import zipfile
@@ -7,8 +8,6 @@ from collections.abc import Mapping
 from typing import IO, Final
 from xml.etree.ElementTree import Element, TreeBuilder
 from xml.parsers import expat
-
-from openpyxl.utils import column_index_from_string
 
 from bookstore.book_lists.workbooks.marks import NO_VALUE, SheetMarks, Unit, error_cell, parse_xml, unit_of_format
 
@@ -112,7 +111,7 @@ class _SheetScanner:
                 if reference:
                     letters = reference.rstrip("0123456789")
                     self._row = int(reference[len(letters) :]) - 1
-                    self._column = column_index_from_string(letters) - 1
+                    self._column = _column_number(letters) - 1
                 else:
                     self._column += 1
                 is_error = attributes.get("t") == "e"
@@ -153,3 +152,14 @@ class _SheetScanner:
             self._marks.add(self._row, self._column, error_cell(value))
         elif is_placeholder or not (value or is_empty_text):
             self._marks.add(self._row, self._column, NO_VALUE)
+
+
+@functools.lru_cache(maxsize=1_024)
+def _column_number(letters: str) -> int:
+    """Returns 1 for "A" and 27 for "AA". openpyxl can do this too, but importing it loads numpy."""
+    if not (letters.isascii() and letters.isalpha() and len(letters) <= len("ZZZ")):
+        raise ValueError(f"{letters!r} is not a valid column name")
+    number = 0
+    for letter in letters.upper():
+        number = 26 * number + ord(letter) - ord("A") + 1
+    return number

@@ -2,7 +2,8 @@
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Final, NamedTuple
+from functools import cache
+from typing import TYPE_CHECKING, Final, NamedTuple
 from zoneinfo import ZoneInfo
 
 from markupsafe import Markup
@@ -19,8 +20,9 @@ from utils.domain.delivery import Delivery
 from utils.domain.order import PricedItem, QueuedOrder
 from utils.i18n import translation
 
-_TEMPLATES: Final = translation.environment_for("bookstore.shop.fulfilment")
-_TEMPLATES.filters["display_title"] = display_title
+if TYPE_CHECKING:
+    import jinja2
+
 _NUMBER: Final = re.compile(r"([0-9]+)")
 
 
@@ -56,28 +58,34 @@ def render_sheets(
     has_sender = (settings.name, settings.address) != (ShopSettings().name, "")
     shared = {"parcels": parcels, "books": books, "is_gift": is_gift}
     with translation.use_locale(translation.ENGLISH):
-        html = _TEMPLATES.get_template("pick_list.html").render(
-            shared, name=packing_list, items=pick_list(parcel.order for parcel in parcels)
+        html = (
+            _templates()
+            .get_template("pick_list.html")
+            .render(shared, name=packing_list, items=pick_list(parcel.order for parcel in parcels))
         )
     with translation.use_locale(settings.locale):
-        html += _TEMPLATES.get_template("packing_sheets.html").render(
-            shared,
-            language=translation.current_language(),
-            logo=Logo.of(settings, logo_url),
-            sender=settings if has_sender else None,
-            address_lines=address_lines,
-            delivery_label=delivery_label,
-            day=lambda at_ms: display_date(at_ms, zone, settings.locale),
+        html += (
+            _templates()
+            .get_template("packing_sheets.html")
+            .render(
+                shared,
+                language=translation.current_language(),
+                logo=Logo.of(settings, logo_url),
+                sender=settings if has_sender else None,
+                address_lines=address_lines,
+                delivery_label=delivery_label,
+                day=lambda at_ms: display_date(at_ms, zone, settings.locale),
+            )
         )
     return Markup(html)  # noqa: S704 - the templates have escaped every value
 
 
 def as_page(packing_list: str, sheets: Markup) -> str:
-    return _TEMPLATES.get_template("packing_slips.html").render(name=packing_list, sheets=sheets)
+    return _templates().get_template("packing_slips.html").render(name=packing_list, sheets=sheets)
 
 
 def stylesheet() -> str:
-    return _TEMPLATES.get_template("packing_slips.css").render()
+    return _templates().get_template("packing_slips.css").render()
 
 
 def pick_list(orders: Iterable[QueuedOrder]) -> list[PricedItem]:
@@ -100,3 +108,12 @@ def _natural(text: str) -> list[str | int]:
     """Returns a sort key that ignores case and compares numbers by value, so that "A2" comes before "A10"."""
     # The pattern has a capturing group, so `split` returns the numbers too, at the odd indexes.
     return [int(part) if index % 2 else part.casefold() for index, part in enumerate(_NUMBER.split(text))]
+
+
+@cache
+def _templates() -> "jinja2.Environment":
+    from utils.i18n.templates import environment_for  # noqa: PLC0415 - slow, and most commands print no slip
+
+    templates = environment_for("bookstore.shop.fulfilment")
+    templates.filters["display_title"] = display_title
+    return templates

@@ -11,8 +11,6 @@ from collections.abc import Collection, Mapping, Sequence
 import msgspec
 
 from bookstore.shop.books import levels
-from bookstore.shop.books.catalogue import list_books
-from bookstore.shop.books.lookup import isbn_in
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.owner_money import with_amounts
@@ -233,6 +231,8 @@ def _copies_by_key(shop: Shop, items: Sequence[PricedItem], copies: Sequence[tup
 
 def _keys_with_isbn(shop: Shop, items: Sequence[PricedItem], book: str) -> set[str]:
     """An order stores no ISBNs, so they come from the catalogue. An SKU that is an ISBN needs no catalogue."""
-    if (isbn := isbn_in(book)) is None or any(_is_named(item, spelling.key(book)) for item in items):
+    from bookstore.shop.books import candidates, lookup  # noqa: PLC0415 - slow, and only a refund of books needs them
+
+    if (isbn := lookup.isbn_in(book)) is None or any(_is_named(item, spelling.key(book)) for item in items):
         return set()
-    return {each.key for each in list_books(shop, include_removed=True) if each.details.isbn == isbn}
+    return {each.key for each in candidates.read_named(shop, [isbn]).books if each.details.isbn == isbn}

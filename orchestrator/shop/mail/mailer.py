@@ -6,8 +6,6 @@ from collections.abc import Awaitable, Callable, Coroutine
 from functools import partial
 from typing import Any, Final
 
-from structlog.typing import FilteringBoundLogger
-
 from orchestrator.shop.mail.message import Composer, InvalidAddressError, OutgoingMail, SkippedError
 from orchestrator.shop.mail.monitor import BACKOFF, Monitor
 from orchestrator.shop.mail.outbox import MailLease, OutboxClient
@@ -112,7 +110,7 @@ class Mailer:
     async def _send(
         self,
         build: Callable[[ShopSettings], OutgoingMail],
-        about: FilteringBoundLogger,
+        about: Any,
         is_still_ours: Callable[[], Awaitable[bool]] | None = None,
     ) -> tuple[MailState, pb.MailRefusal | None]:
         """Returns the message's new state, and the server's refusal if that may concern the whole shop."""

@@ -8,6 +8,9 @@ import pytest
 from bookstore.cli import main
 from bookstore.launcher import environment
 
+HEAVY = "chardet flask httpx2 jinja2 numpy openpyxl psycopg structlog utils.rpc.server"
+NOT_FOR_BOOKS = "PIL phonenumbers pycountry rich.progress tomlkit"
+
 
 @pytest.mark.parametrize("name", main.COMMANDS)
 def test_each_listed_command_has_its_own_help(name, monkeypatch, capsys):
@@ -23,8 +26,10 @@ def test_each_listed_command_has_its_own_help(name, monkeypatch, capsys):
     ("command", "needed", "unneeded"),
     [
         ("--help", "argparse", "asyncio grpc rich bookstore.shop"),
-        ("orders list", "grpc", "httpx2 numpy openpyxl psycopg flask bookstore.cli.books bookstore.backup"),
-        ("books list", "bookstore.book_lists.encodings", "chardet"),
+        ("orders list", "grpc", f"{HEAVY} rich bookstore.cli.books bookstore.backup"),
+        ("books show Emma", "bookstore.shop.books.catalogue", f"{HEAVY} {NOT_FOR_BOOKS} bookstore.shop.books.imports"),
+        ("books import a.csv", "bookstore.book_lists.encodings", HEAVY),
+        ("db list", "grpc", f"{HEAVY} {NOT_FOR_BOOKS} bookstore.book_lists"),
     ],
 )
 def test_a_command_loads_no_library_that_only_others_need(command, needed, unneeded, tmp_path):

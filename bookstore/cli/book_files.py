@@ -1,0 +1,39 @@
+"""The actions of `bookstore books` that import or export files. Their libraries are slow to load."""
+
+import argparse
+from pathlib import Path
+
+from bookstore.cli import book_import, covers
+from bookstore.cli.book_output import console
+from bookstore.cli.nodes import addressed_nodes, write_export
+from bookstore.cli.progress import progress_bar
+from bookstore.shop.books import catalogue, imports
+from bookstore.shop.books.exports import export_books
+from bookstore.shop.connection import Shop
+
+
+def run(data_directory: Path, arguments: argparse.Namespace) -> None:
+    """Raises ShopError."""
+    match arguments.action:
+        case "import":
+            book_import.run(data_directory, arguments)
+        case "cover" | "covers":
+            covers.run(data_directory, arguments)
+        case "export":
+            _export(addressed_nodes(data_directory, arguments, "db_node"), arguments.file)
+        case "progress":
+            _show_indexing(",".join(addressed_nodes(data_directory, arguments, "suggestions")))
+
+
+def _export(nodes: list[str], file: Path) -> None:
+    with Shop(database_nodes=nodes) as shop:
+        books = catalogue.list_books(shop)
+        write_export(file, export_books(books, file.suffix))
+        imports.record_export(shop)
+    console.print(f"Exported {len(books):,} books to {file}")
+
+
+def _show_indexing(address: str) -> None:
+    with Shop(suggestions_node=address) as shop, progress_bar("Books") as show:
+        imports.wait_until_indexed(shop, show)
+    console.print("Semantic search has indexed every book.")
