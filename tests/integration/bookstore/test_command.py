@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.cli import hints, running
+from bookstore.cli import hints
+from bookstore.cli.status import _status
 from bookstore.launcher import state, system
 from bookstore.launcher.environment import with_own, without_others
 from bookstore.launcher.ports import reserve_ports
@@ -86,7 +87,7 @@ def test_status_says_what_is_wrong(
     assert held is not None
     with held:
         state.write_state(tmp_path, state.SystemState(os.getpid(), ready=True, page="", processes=(node,)))
-        running._status(tmp_path, argparse.Namespace())
+        _status(tmp_path, argparse.Namespace())
     output = capsys.readouterr().out
     assert "\nIts data are damaged.\n" in output
     assert f"The disk with {tmp_path} is full" in output

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from bookstore.cli.running import _reset
+from bookstore.cli.reset import _reset
 from bookstore.launcher import etcd_keys, state, system
 from bookstore.launcher.ports import reserve_ports
 from db_node.config import DatabaseConfig

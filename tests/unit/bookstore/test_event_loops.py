@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.cli import backup, running, upgrade, warnings
+from bookstore.cli import backup, status, upgrade, warnings
 from bookstore.launcher import state
 from bookstore.launcher.ports import reserve_ports
 from tests.support.command import output_of
@@ -27,7 +27,7 @@ def test_the_steps_of_a_command_share_one_loop(tmp_path: Path, monkeypatch: pyte
 
         return call
 
-    monkeypatch.setattr(running, "version_by_process", step(dict.fromkeys(NAMES, "1.2")))
+    monkeypatch.setattr(status, "version_by_process", step(dict.fromkeys(NAMES, "1.2")))
     monkeypatch.setattr(warnings, "advise", step([]))
     monkeypatch.setattr(warnings, "current_warnings", step(warnings.Warnings([])))
     monkeypatch.setattr(upgrade, "needs_finishing", step(result=True))

@@ -9,7 +9,8 @@ from unittest import mock
 import msgspec
 import pytest
 
-from bookstore.cli import hints, running
+from bookstore.cli import hints
+from bookstore.cli.reset import _reset
 from bookstore.launcher import state
 from order_queue.shop import log_format
 from order_queue.shop.commands import SetLive
@@ -97,7 +98,7 @@ def test_the_refusal_of_make_reset_names_a_command_that_takes_the_option(
 def test_a_terminal_is_prompted_for_the_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     has_live_settings(shop := tmp_path / "shop")
     monkeypatch.setattr(sys, "stdin", mock.Mock(isatty=lambda: True, readline=lambda: "Quay Books\n"))
-    running._reset(shop, mock.Mock(confirm=""))
+    _reset(shop, mock.Mock(confirm=""))
     assert not shop.exists()
 
 

@@ -1,70 +1,25 @@
-"""`python -m bookstore down`, `status` and `reset`: shows or stops the bookstore that runs on this machine."""
+"""`python -m bookstore status`: shows the bookstore that runs on this machine."""
 
 import argparse
 import asyncio
 import contextlib
 import sys
-from functools import partial
 from pathlib import Path
 
-from bookstore.cli import confirmation, grown_timeouts, hints, warnings
+from bookstore.cli import grown_timeouts, hints, warnings
 from bookstore.cli.nodes import Commands, exit_on
 from bookstore.cli.table import print_table, process_table
-from bookstore.launcher import etcd_keys, lifecycle, state, stored_shop
+from bookstore.launcher import state
 from bookstore.launcher.certificates import operator_credentials
 from bookstore.launcher.memory import memory_by_process
-from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.system import disk_is_full
 from bookstore.launcher.versions import version_by_process
-from bookstore.shop.confirmation import require_confirmation
 from utils.config import ConfigError
 from utils.rpc.transport import use_credentials
 
 
 def add_parser(commands: Commands) -> None:
-    commands.add_parser("down").set_defaults(run=_down)
     commands.add_parser("status").set_defaults(run=_status)
-    reset = commands.add_parser("reset")
-    confirmation.add_option(reset, "the shop's name, which confirms the deletion of a shop that has been live")
-    reset.set_defaults(run=_reset)
-
-
-def _down(data_directory: Path, _: argparse.Namespace) -> None:
-    with exit_on(TimeoutError):
-        print("Stopped." if lifecycle.stop(data_directory) else "No bookstore runs.")
-
-
-def _reset(data_directory: Path, arguments: argparse.Namespace) -> None:
-    command = partial(hints.command, data_directory, "reset")
-    stop = partial(_stop_if_confirmed, data_directory, arguments)
-    confirmation.confirmed(arguments, stop, command=command)
-    stored = ", ".join(name for name, secret in OWNER_SECRETS.items() if secret.is_stored(data_directory))
-    if (data_directory / state.LOCK_FILE).exists() and (warning := etcd_keys.delete(data_directory)):
-        print(f"Warning: {warning}")
-    if lifecycle.delete_data(data_directory):
-        print(f"Deleted {data_directory}" + (f", including the stored {stored}." if stored else "."))
-    else:
-        print(f"There is no bookstore in {data_directory}, so nothing is deleted.")
-
-
-def _stop_if_confirmed(data_directory: Path, arguments: argparse.Namespace, confirm: str) -> None:
-    """Raises UnconfirmedError."""
-    was_running = state.is_locked(data_directory)
-    asyncio.run(_require_confirmation(data_directory, confirm))
-    _down(data_directory, arguments)
-    if was_running and not confirm:
-        # The shop may have gone live meanwhile, and its files have changed while they were read.
-        asyncio.run(_require_confirmation(data_directory, confirm))
-
-
-async def _require_confirmation(data_directory: Path, confirm: str) -> None:
-    if await stored_shop.has_been_live(data_directory):
-        name = await stored_shop.name(data_directory)
-        consequence = (
-            f"The shop “{name}” has been live. A reset deletes its orders, invoices, books and settings for good, "
-            "and keeps only its backups."
-        )
-        require_confirmation(confirm, name=name, consequence=consequence)
 
 
 def _status(data_directory: Path, _: argparse.Namespace) -> None:

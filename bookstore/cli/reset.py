@@ -1,0 +1,51 @@
+"""`python -m bookstore reset`: stops the bookstore that runs on this machine, and deletes its data."""
+
+import argparse
+import asyncio
+from functools import partial
+from pathlib import Path
+
+from bookstore.cli import confirmation, down, hints
+from bookstore.cli.nodes import Commands
+from bookstore.launcher import etcd_keys, lifecycle, state, stored_shop
+from bookstore.launcher.owner_secrets import OWNER_SECRETS
+from bookstore.shop.confirmation import require_confirmation
+
+
+def add_parser(commands: Commands) -> None:
+    reset = commands.add_parser("reset")
+    confirmation.add_option(reset, "the shop's name, which confirms the deletion of a shop that has been live")
+    reset.set_defaults(run=_reset)
+
+
+def _reset(data_directory: Path, arguments: argparse.Namespace) -> None:
+    command = partial(hints.command, data_directory, "reset")
+    stop = partial(_stop_if_confirmed, data_directory, arguments)
+    confirmation.confirmed(arguments, stop, command=command)
+    stored = ", ".join(name for name, secret in OWNER_SECRETS.items() if secret.is_stored(data_directory))
+    if (data_directory / state.LOCK_FILE).exists() and (warning := etcd_keys.delete(data_directory)):
+        print(f"Warning: {warning}")
+    if lifecycle.delete_data(data_directory):
+        print(f"Deleted {data_directory}" + (f", including the stored {stored}." if stored else "."))
+    else:
+        print(f"There is no bookstore in {data_directory}, so nothing is deleted.")
+
+
+def _stop_if_confirmed(data_directory: Path, arguments: argparse.Namespace, confirm: str) -> None:
+    """Raises UnconfirmedError."""
+    was_running = state.is_locked(data_directory)
+    asyncio.run(_require_confirmation(data_directory, confirm))
+    down.run(data_directory, arguments)
+    if was_running and not confirm:
+        # The shop may have gone live meanwhile, and its files have changed while they were read.
+        asyncio.run(_require_confirmation(data_directory, confirm))
+
+
+async def _require_confirmation(data_directory: Path, confirm: str) -> None:
+    if await stored_shop.has_been_live(data_directory):
+        name = await stored_shop.name(data_directory)
+        consequence = (
+            f"The shop “{name}” has been live. A reset deletes its orders, invoices, books and settings for good, "
+            "and keeps only its backups."
+        )
+        require_confirmation(confirm, name=name, consequence=consequence)
