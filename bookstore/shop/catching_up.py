@@ -12,7 +12,7 @@ from bookstore.shop import settings
 from bookstore.shop.books.levels import DISPLAY_TIMEOUT_S
 from bookstore.shop.confirmation import require_confirmation
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from bookstore.shop.errors import NotConfiguredError, NotFoundError, RefusedError, ShopError
+from bookstore.shop.errors import NotConfiguredError, NotFoundError, RefusedError, ShopError, is_unknown_method
 from shop_rules.settings import stored
 from shop_rules.settings.schema import ShopSettings
 from utils.pb.fulfilment_pb2 import CheckShipmentsRequest
@@ -55,7 +55,7 @@ def _may_lack_shipments(shop: Shop) -> bool:
     try:
         response = shop.run(shop.fulfilment.CheckShipments, CheckShipmentsRequest(), timeout=TIMEOUT_S)
     except ShopError as error:
-        if error.code != "unimplemented":
+        if not is_unknown_method(error):
             raise
         # A queue of release 1.5 cannot tell.
         return True

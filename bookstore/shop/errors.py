@@ -2,7 +2,15 @@
 
 from bookstore.errors import InvalidInputError, ShopError
 
-__all__ = ["InvalidInputError", "NotConfiguredError", "NotFoundError", "RefusedError", "ShopError", "UnavailableError"]
+__all__ = [
+    "InvalidInputError",
+    "NotConfiguredError",
+    "NotFoundError",
+    "RefusedError",
+    "ShopError",
+    "UnavailableError",
+    "is_unknown_method",
+]
 
 
 class NotFoundError(ShopError):
@@ -22,3 +30,8 @@ class NotConfiguredError(ShopError):
 
 class UnavailableError(ShopError):
     """A service is down or timed out. The operation may have taken effect."""
+
+
+def is_unknown_method(error: ShopError) -> bool:
+    """Whether an older server may lack the called method. With TLS, it denies a method that it does not know."""
+    return error.code in ("unimplemented", "permission_denied")

@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from bookstore.shop.errors import InvalidInputError, NotFoundError, ShopError, UnavailableError
+from bookstore.shop.errors import InvalidInputError, NotFoundError, ShopError, UnavailableError, is_unknown_method
 from bookstore.shop.sales.order_facts import day_start_ms
 from shop_rules.orders.order_lists import LISTS
 from shop_rules.orders.order_status import Status
@@ -130,7 +130,7 @@ def _get_page(shop: Shop, order_ids: list[str]) -> list[OrderRecord]:
         response = shop.run(shop.fulfilment.GetOrders, GetOrdersRequest(order_ids=order_ids), timeout=TIMEOUT_S)
         return [shop.record_of(message) for message in response.orders]
     except ShopError as error:
-        if error.code != "unimplemented":
+        if not is_unknown_method(error):
             raise
     # A queue of release 1.5 returns one order at a time.
     records = []
@@ -219,7 +219,7 @@ def count_orders(shop: Shop, filters: Mapping[str, OrderFilter], limit: int, tim
     try:
         counts = dict(shop.run(shop.fulfilment.CountOrders, request, timeout=FULFILMENT_TIMEOUT_S).counts)
     except ShopError as error:
-        if error.code != "unimplemented":
+        if not is_unknown_method(error):
             raise
         # A queue of release 1.5 cannot count.
         counts = {}

@@ -244,7 +244,7 @@ def _sorted_conditions(wanted: RecordFilter, *, is_derived: bool) -> list[str]:
     lists = _LISTS | _DERIVED_LISTS if is_derived else _LISTS
     conditions += [lists[name] for name in wanted.lists if name in lists]
     if ORDER_ID.fullmatch(wanted.id_prefix):
-        # No index serves the start of an id.
+        # The primary key serves `starts_with` only with the collation "C", which an external server may not have.
         conditions.append("order_id = %(id_prefix)s")
     if wanted.from_lab is not None:
         conditions.append(_IS_FROM_LAB if wanted.from_lab else f"NOT {_IS_FROM_LAB}")
