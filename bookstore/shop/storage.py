@@ -12,7 +12,7 @@ from typing import Final, TypeVar
 import msgspec
 
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from bookstore.shop.errors import NotFoundError, RefusedError
+from bookstore.shop.errors import NotFoundError, RefusedError, ShopError, is_unknown_method
 from bookstore.shop.shop_book import BookChange, ShopBook
 from shop_rules.catalogue import CatalogueBook, load_catalogue
 from shop_rules.catalogue.details import BookDetails, decode, details_of, encode
@@ -131,11 +131,27 @@ class BookEntries:
         return Inventory(books, frozenset(other_keys.union(samples())), version, currency, settings.version, unread_max)
 
 
-def read_entry(shop: Shop, key: str) -> DatabaseEntry | None:
+def read_entry(shop: Shop, key: str, timeout_s: float = TIMEOUT_S) -> DatabaseEntry | None:
     try:
-        return shop.run(shop.database.read, key, timeout_s=TIMEOUT_S)
+        return shop.run(shop.database.read, key, timeout_s=timeout_s)
     except NotFoundError:
         return None
+
+
+def read_entries(shop: Shop, wanted: Iterable[str], timeout_s: float = TIMEOUT_S) -> Iterator[DatabaseEntry]:
+    """Yields the current entries of those keys that exist. `timeout_s` applies to each page."""
+    unread = list(dict.fromkeys(wanted))
+    while unread:
+        try:
+            entries, keys_read = shop.run(shop.database.read_many, unread, timeout_s=timeout_s)
+        except ShopError as error:
+            if not is_unknown_method(error):
+                raise
+            # A node of release 1.5 reads one key at a time.
+            yield from filter(None, (read_entry(shop, key, timeout_s) for key in unread))
+            return
+        yield from entries
+        unread = unread[keys_read:]
 
 
 def read_json(shop: Shop, key: str, kind: type[_T]) -> tuple[_T, int]:

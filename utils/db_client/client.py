@@ -140,6 +140,11 @@ class DatabaseClient:
         response = await self._any_node.Read(pb.ReadRequest(key=key), timeout=timeout_s)
         return _entry(response.entry)
 
+    async def read_many(self, keys: Sequence[str], *, timeout_s: float) -> tuple[list[DatabaseEntry], int]:
+        """Reads the first of some distinct keys linearizably. Returns those that exist, and how many keys it read."""
+        response = await self._any_node.ReadMany(pb.ReadManyRequest(keys=keys[:_PAGE]), timeout=timeout_s)
+        return [_entry(entry) for entry in response.entries], response.keys_read
+
     async def read_all(self, prefix: str, *, timeout_s: float) -> tuple[DatabaseEntry, ...]:
         """Returns every key that begins with `prefix`, sorted.
 

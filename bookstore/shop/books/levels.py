@@ -167,7 +167,8 @@ def missing_copies(shop: Shop, record: OrderRecord, *, timeout_s: float = TIMEOU
     """Returns the order's copies that are known to be missing, by book key. Never raises ShopError."""
     missing: dict[str, int] = {}
     with contextlib.suppress(ShopError):
-        for key, entry in _stock(shop, committed_copies(record), timeout_s).items():
+        for entry in storage.read_entries(shop, map(keys.stock_key, committed_copies(record)), timeout_s):
+            key = entry.key.removeprefix(keys.STOCK_PREFIX)
             found = holders(shop, key, entry.missing, timeout_s=timeout_s) if entry.missing else ()
             if copies := sum(it.missing for it in found if it.record.order_id == record.order_id):
                 missing[key] = copies
@@ -208,8 +209,8 @@ def _sums(shop: Shop, book_keys: Collection[str], timeout_s: float) -> Mapping[s
     return {book.book_key: book for page in pages for book in page.books}
 
 
-def _stock(shop: Shop, book_keys: Collection[str], timeout_s: float = TIMEOUT_S) -> dict[str, DatabaseEntry]:
+def _stock(shop: Shop, book_keys: Collection[str]) -> dict[str, DatabaseEntry]:
     if len(book_keys) <= _NAMED_MAX:
-        return {key: shop.run(shop.database.read, keys.stock_key(key), timeout_s=timeout_s) for key in book_keys}
+        return {key: shop.run(shop.database.read, keys.stock_key(key), timeout_s=TIMEOUT_S) for key in book_keys}
     entries = shop.run(shop.database.read_all, keys.STOCK_PREFIX, timeout_s=storage.READ_ALL_TIMEOUT_S)
     return {key: entry for entry in entries if (key := entry.key.removeprefix(keys.STOCK_PREFIX)) in book_keys}

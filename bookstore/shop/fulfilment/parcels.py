@@ -10,11 +10,11 @@ from msgspec.structs import replace
 
 from bookstore.shop.books import levels
 from bookstore.shop.connection import Shop
-from bookstore.shop.errors import NotConfiguredError, NotFoundError, ShopError
+from bookstore.shop.errors import NotConfiguredError, ShopError
 from bookstore.shop.fulfilment.clearance import check_clearance
 from bookstore.shop.fulfilment.slips import Parcel, is_gift, render_sheets
 from bookstore.shop.sales.order_facts import due_cents, is_counter_sale
-from bookstore.shop.storage import samples
+from bookstore.shop.storage import read_entries, samples
 from shop_rules.accounts.ledger import country_of
 from shop_rules.catalogue.details import BookDetails, decode, details_of
 from shop_rules.orders.order_status import status_of
@@ -133,14 +133,13 @@ def unfillable_orders(shop: Shop, records: Iterable[OrderRecord]) -> set[str]:
 
     The first error ends the check, so that packing waits only once for a database that is down.
     """
+    books = {stock_key(key): key for key in _book_keys(record for record in records if not record.is_sent)}
     found: set[str] = set()
     with contextlib.suppress(ShopError):
-        for key in _book_keys(record for record in records if not record.is_sent):
-            with contextlib.suppress(NotFoundError):
-                stock = shop.run(shop.database.read, stock_key(key), timeout_s=levels.DISPLAY_TIMEOUT_S)
-                if stock.missing:
-                    holders = levels.holders(shop, key, stock.missing)
-                    found.update(holder.record.order_id for holder in holders if holder.missing)
+        for stock in read_entries(shop, books, levels.DISPLAY_TIMEOUT_S):
+            if stock.missing:
+                holders = levels.holders(shop, books[stock.key], stock.missing)
+                found.update(holder.record.order_id for holder in holders if holder.missing)
     return found
 
 
@@ -159,16 +158,15 @@ def _book_keys(records: Iterable[OrderRecord]) -> set[str]:
 def _read_books(shop: Shop, keys: Collection[str]) -> tuple[dict[str, BookDetails], str]:
     """Returns the books' details and a warning. An order does not store authors and ISBNs."""
     books = {key: details_of(samples()[key]) for key in keys if key in samples()}
-    for key in keys:
-        try:
-            entry = shop.run(shop.database.read, details_key(key), timeout_s=_DETAILS_TIMEOUT_S)
-        except NotFoundError:
-            continue
-        except NotConfiguredError:
-            break
-        except ShopError:
-            return books, "The catalogue is unavailable, so the slips may lack authors and ISBNs."
-        books[key] = decode(key, str(entry.value)) or BookDetails()
+    book_keys = {details_key(key): key for key in keys}
+    try:
+        for entry in read_entries(shop, book_keys, _DETAILS_TIMEOUT_S):
+            key = book_keys[entry.key]
+            books[key] = decode(key, str(entry.value)) or BookDetails()
+    except NotConfiguredError:
+        pass
+    except ShopError:
+        return books, "The catalogue is unavailable, so the slips may lack authors and ISBNs."
     return books, ""
 
 

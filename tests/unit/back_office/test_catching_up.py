@@ -18,7 +18,7 @@ from tests.support.back_office.selling import LIVE, copies, sell
 from tests.support.back_office.stocking import HOBBIT
 from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import store
-from utils.rpc.errors import Unavailable, Unimplemented
+from utils.rpc.errors import PermissionDenied, Unavailable, Unimplemented
 
 
 def restore(office: LocalOffice, settings: ShopSettings) -> None:
@@ -76,7 +76,8 @@ def test_without_the_database_only_a_restored_live_shop_stops_packing(
     if is_restored:
         restore(office, LIVE if is_live else ShopSettings())
 
-    with mock.patch.object(office.shop.database, "read", side_effect=Unavailable("no node responds")):
+    down = mock.AsyncMock(side_effect=Unavailable("no node responds"))
+    with mock.patch.multiple(office.shop.database, read=down, read_many=down):
         result = packing.pack(office.shop, tmp_path, operator="Mia", only=[office.queue.record(first).order_id])
     assert (office.queue.record(first).is_sent, "Try again" in result.notes[0]) == (packs, not packs)
 
@@ -86,9 +87,12 @@ def test_without_the_database_only_a_restored_live_shop_stops_packing(
     assert "nothing to pack" not in printed
 
 
-def test_without_the_database_a_queue_of_release_1_5_ships_only_a_confirmed_order(office: LocalOffice) -> None:
+@pytest.mark.parametrize("refusal", [Unimplemented, PermissionDenied], ids=["without TLS", "with TLS"])
+def test_without_the_database_a_queue_of_release_1_5_ships_only_a_confirmed_order(
+    office: LocalOffice, refusal: type[Exception]
+) -> None:
     number = office.queue.paid_order("prepayment")
-    with mock.patch.object(FulfilmentServicer, "CheckShipments", side_effect=Unimplemented("unknown method")):
+    with mock.patch.object(FulfilmentServicer, "CheckShipments", side_effect=refusal("unknown method")):
         assert office.queue.run("ship", number)[1] == Containing("--database-nodes", f"--confirm {number}")
         office.queue.output("ship", number, "--confirm", number)
     assert office.queue.record(number).is_sent

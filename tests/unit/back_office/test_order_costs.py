@@ -25,7 +25,7 @@ from utils.db_client.client import Operation
 from utils.db_client.keys import details_key, stock_key
 from utils.domain.movements import MovementCause, MovementKind
 from utils.domain.order import PricedItem
-from utils.rpc.errors import Unimplemented
+from utils.rpc.errors import PermissionDenied, Unimplemented
 
 
 @dataclass
@@ -83,10 +83,10 @@ def number_of(office: LocalOffice, order_id: str) -> str:
     return office.queue.harness.records[order_id].number
 
 
-@pytest.fixture(params=["2.0", "1.5"])
+@pytest.fixture(params=[None, Unimplemented, PermissionDenied], ids=["2.0", "1.5", "1.5 with TLS"])
 def release(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    if request.param == "1.5":
-        unknown = mock.AsyncMock(side_effect=Unimplemented("unknown method"))
+    if request.param:
+        unknown = mock.AsyncMock(side_effect=request.param("unknown method"))
         monkeypatch.setattr(FulfilmentServicer, "GetOrders", unknown)
         monkeypatch.setattr(FulfilmentServicer, "CountOrders", unknown)
         monkeypatch.setattr(DatabaseServicer, "ReadMany", unknown)
@@ -96,7 +96,7 @@ def test_packing_one_order_reads_only_that_order_and_its_book(office: LocalOffic
     order_id, *_ = sell(office, 6)
     office.queue.order()
     work = work_of(office, lambda: packing.pack(office.shop, tmp_path, operator="Mia", only=[order_id]))
-    assert work.calls == {"GetOrders": 1, "ChangeOrder": 1, "ListOrders": 1, "Read": 3}
+    assert work.calls == {"GetOrders": 1, "ChangeOrder": 1, "ListOrders": 1, "ReadMany": 2, "Read": 1}
     assert (work.orders_sent, work.keys_read, work.orders_decrypted) == (3, 3, {order_id})
 
 
@@ -104,6 +104,28 @@ def test_packing_all_orders_reads_none_that_has_left(office: LocalOffice, tmp_pa
     sell(office, 3)
     packing.pack(office.shop, tmp_path, operator="Mia")
     assert work_of(office, lambda: packing.pack(office.shop, tmp_path, operator="Mia")).orders_sent == 0
+
+
+def test_many_slips_take_as_many_calls_as_one(office: LocalOffice) -> None:
+    order_ids = sell(office, 6)
+    one = work_of(office, lambda: office.get("/office/orders/slips", order=order_ids[:1]))
+    many = work_of(office, lambda: office.get("/office/orders/slips", order=order_ids))
+    assert (many.calls, many.orders_sent) == (one.calls, 6)
+
+
+def test_the_form_of_a_printout_checks_the_stock_with_one_call(office: LocalOffice) -> None:
+    sell(office, 3)
+    printed = office.get("/office/orders/slips")
+    work = work_of(office, lambda: office.submit(printed, "Mark 3 orders as shipped"))
+    assert [work.calls[method] for method in ("GetOrders", "ReadMany", "GetOrder", "ChangeOrder")] == [1, 1, 3, 3]
+
+
+def test_the_page_of_an_order_reads_the_stock_of_its_books_with_one_call(office: LocalOffice) -> None:
+    one, many = (office.queue.order(items=tuple(PricedItem(title, 1, 500) for title in it)) for it in ("A", "ABC"))
+    for title in "ABC":
+        office.database.seed(title)
+    small = work_of(office, lambda: office.get(f"/office/orders/{one}"))
+    assert work_of(office, lambda: office.get(f"/office/orders/{many}")).calls == small.calls
 
 
 def test_a_list_counts_its_tabs_with_one_call_that_fetches_no_order(office: LocalOffice) -> None:

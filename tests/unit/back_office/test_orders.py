@@ -191,7 +191,7 @@ def test_slips_show_the_books_and_change_nothing(office: LocalOffice) -> None:
 
 def test_slips_are_printed_while_the_database_is_down(office: LocalOffice, monkeypatch: pytest.MonkeyPatch) -> None:
     office.queue.paid_order()
-    for method in ("read", "read_all"):
+    for method in ("read", "read_many", "read_all"):
         monkeypatch.setattr(office.shop.database, method, mock.AsyncMock(side_effect=Unavailable("no node leads")))
     page = office.get("/office/orders/slips")
     assert "the slips may lack authors and ISBNs" in page.text
