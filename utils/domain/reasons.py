@@ -26,7 +26,7 @@ _SAFE_CODES: Final = frozenset({
     "street_missing", "city_missing", "zip_missing", "country_missing",
     "card_number_missing", "card_number_invalid", "fraud_card_number", "card_cvv_missing", "card_cvv_invalid",
     "card_expiry_missing", "card_expiry_invalid", "card_expired", "iban_missing", "iban_invalid",
-    "out_of_stock", "payment_declined", "interrupted", "withdrawn",
+    "out_of_stock", "payment_declined", "interrupted", "withdrawn", "vetoed",
     *_SAFE_SIGNALS,
     *(_FRAUD + signal for signal in _SAFE_SIGNALS),
 })  # fmt: skip
