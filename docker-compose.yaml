@@ -72,6 +72,8 @@ x-addresses: &addresses
   ORDER_QUEUE: order_queue_1:50054,order_queue_2:50054,order_queue_3:50054
   ORDER_EXECUTOR: ${ORDER_EXECUTOR:-order_executor_1:50051,order_executor_2:50051,order_executor_3:50051}
   PAYMENT_SERVICE: payment-service:50053
+  # Your own participants of two-phase commit (docs/develop/recipes.md).
+  PARTICIPANTS: ${PARTICIPANTS:-}
   TRANSACTION_VERIFICATION: transaction_verification:50052
   FRAUD_DETECTION: fraud_detection:50051
   SUGGESTIONS: suggestions:50053
@@ -550,6 +552,7 @@ services:
         <<: *log-settings
         AUTHORITY_DIR: /data
         GRANTED_DIR: /granted
+        PARTICIPANTS: ${PARTICIPANTS:-}
         IDENTITIES: >-
           orchestrator/orchestrator
           transaction_verification/transaction_verification fraud_detection/fraud_detection suggestions/suggestions

@@ -1,4 +1,7 @@
-"""A third participant of two-phase commit, which awards one loyalty point per euro (docs/develop/recipes.md)."""
+"""A third participant of two-phase commit (docs/develop/recipes.md).
+
+It awards one loyalty point per euro, and vetoes an order that would earn too many.
+"""
 
 import asyncio
 import sqlite3
@@ -7,6 +10,7 @@ from pathlib import Path
 import msgspec
 
 from utils.config import from_environment
+from utils.domain.order import Reason
 from utils.observe.logging import configure_logging
 from utils.rpc.service import run_service
 from utils.two_phase_commit.io.journal import RECORDS, Journal, JournalledParticipant
@@ -14,6 +18,7 @@ from utils.two_phase_commit.io.process import ParticipantConfig, serve_participa
 from utils.two_phase_commit.messages import Attempt, Compensated, Compensation, Transaction, VoteKind
 from utils.two_phase_commit.participant import HoldResult, Record
 
+POINTS_MAX = 100
 SCHEMA = (
     RECORDS,
     "CREATE TABLE points (order_id TEXT PRIMARY KEY, customer TEXT NOT NULL, points INTEGER NOT NULL);",
@@ -35,6 +40,9 @@ class Points:
         return Earned(transaction.customer_hash, transaction.amount_cents // 100)
 
     def hold(self, attempt: Attempt, work: Earned) -> HoldResult:
+        if work.points > POINTS_MAX:
+            reason = Reason("too_many_points", f"One order can earn at most {POINTS_MAX} points.")
+            return HoldResult(VoteKind.ABORT, (reason,))
         return HoldResult(VoteKind.COMMIT)
 
     def commit(self, attempt: Attempt, work: Earned) -> str:

@@ -31,6 +31,9 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: tls, mountPath: /run/tls, readOnly: true}
+            - {name: code, mountPath: /app/loyalty.py, subPath: loyalty.py, readOnly: true}
       volumes:
+        - name: code
+          configMap: {name: loyalty}
         - name: tls
           secret: {secretName: loyalty-tls, defaultMode: 0440}

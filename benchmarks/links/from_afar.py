@@ -17,7 +17,7 @@ from bookstore.testing.running import RunningSystem
 from orchestrator.clients.database import BlockingDatabase
 from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
 from tests.support.shop import WITHOUT_MODEL
-from utils.cluster.topology import NODE_PREFIXES, PARTICIPANTS
+from utils.cluster.topology import NODE_PREFIXES, PAYMENT
 from utils.identity.permissions import DB_NODE, ORDER_QUEUE
 from utils.rpc.blocking import BlockingRuntime
 
@@ -73,7 +73,7 @@ async def backup(mbit_per_s: float) -> Transfer:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bookstore-bench-")))
         system = stack.enter_context(RunningSystem(directory / "shop", WITHOUT_MODEL, is_empty=True))
         addresses = {name: [system.address(node) for node in system.state.nodes(name)] for name in NODE_PREFIXES}
-        addresses |= {name: [system.address(name)] for name in PARTICIPANTS}
+        addresses[PAYMENT] = [system.address(PAYMENT)]
         await database.fill(addresses[DB_NODE], database.TEXT_BYTES_FOR_SNAPSHOT)
         relayed = await link.address_of(system.state.process(POSTGRES).port)
         database_url = postgres.database_url(system.data_directory, int(relayed.rpartition(":")[2]))

@@ -17,6 +17,7 @@ from bookstore.backup import archive, tables
 from bookstore.backup.create import BACK_OFFICE, KEYS
 from bookstore.backup.ownership import ORDER_ID_KEY
 from bookstore.backup.target import Target
+from bookstore.launcher import participants
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from db_node.database_machine import DatabaseMachine
 from order_queue.shop import commands, log_format
@@ -28,7 +29,7 @@ from shop_rules.changes.outbox import FinishMail
 from shop_rules.record.mail import MailState
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.settings import stored
-from utils.cluster.topology import NODE_PREFIXES, PARTICIPANTS, PAYMENT
+from utils.cluster.topology import NODE_PREFIXES, PAYMENT
 from utils.db_client.keys import OFFICE_TOKENS_PREFIX
 from utils.domain.order_result import OrderState
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE
@@ -77,7 +78,7 @@ def verify(path: Path, identities: Sequence[Any] = ()) -> archive.Manifest:
         headers = {name: next(pieces, b"")[:_HEADER_BYTES] for name, pieces in parts}
     is_expected = (
         manifest.clusters.keys() == NODE_PREFIXES.keys()
-        and manifest.journals.keys() <= PARTICIPANTS.keys()
+        and all(map(participants.is_valid_name, _added_participants(manifest)))
         and all(name == Path(name).name and name.endswith(".sqlite") for name in manifest.journals.values())
         and headers.keys() - {BACK_OFFICE, *manifest.tables} == {*KEYS, *manifest.clusters, *manifest.journals}
     )
@@ -88,6 +89,10 @@ def verify(path: Path, identities: Sequence[Any] = ()) -> archive.Manifest:
         if name in _NEWEST_VERSIONS and version > _NEWEST_VERSIONS[name]:
             raise InvalidInputError(f"{path} has {name} of format {version}: use a later version")
     return manifest
+
+
+def _added_participants(manifest: archive.Manifest) -> list[str]:
+    return [name for name in manifest.journals if name != PAYMENT]
 
 
 def _version_in(header: bytes) -> int:
@@ -111,7 +116,7 @@ def restore(path: Path, target: Target, identities: Sequence[Any] = ()) -> Resto
     if target.finish_interrupted(backup_id):
         return _describe(path, target, identities)
     is_repeated = target.is_unfinished()
-    with target.claimed(manifest.sample_books, backup_id) as database_url:
+    with target.claimed(manifest.sample_books, backup_id, _added_participants(manifest)) as database_url:
         try:
             return asyncio.run(_restore(path, target, database_url, identities, is_repeated=is_repeated))
         except FormatTooNewError as error:

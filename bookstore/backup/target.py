@@ -13,21 +13,21 @@ import contextlib
 import signal
 import subprocess
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, Final
 
 import psycopg
 
-from bookstore.launcher import etcd_keys, postgres, state
+from bookstore.launcher import etcd_keys, participants, postgres, state
 from bookstore.launcher.lifecycle import delete_paths
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.system import POSTGRES, free_ports
 from bookstore.shop.errors import RefusedError, UnavailableError
 from utils.cluster.engines import UNFINISHED_RESTORE
-from utils.cluster.topology import CLUSTER_NODES, NODE_PREFIXES, PARTICIPANTS, PAYMENT, nodes_of
+from utils.cluster.topology import CLUSTER_NODES, NODE_PREFIXES, PAYMENT, nodes_of
 from utils.identity.permissions import BACK_OFFICE
 from utils.storage.durable_files import create_file, sync_directory, write_durably
 
@@ -47,11 +47,11 @@ class Target:
     def nodes(self, cluster: str) -> tuple[str, ...]:
         return nodes_of(cluster, self.cluster_nodes)
 
-    def without_volume(self, participants: Iterable[str]) -> list[str]:
+    def without_volume(self, journals: Iterable[str]) -> list[str]:
         """Returns those whose restored journal would be lost with the container. Payment can rebuild its own."""
         if not self.database_url:
             return []
-        return [name for name in participants if name != PAYMENT and not (self.directory / name).is_dir()]
+        return [name for name in journals if name != PAYMENT and not (self.directory / name).is_dir()]
 
     def is_unfinished(self) -> bool:
         """Returns whether the directory has what a killed restore has left, and no node's data besides."""
@@ -71,13 +71,16 @@ class Target:
         return is_written
 
     @contextlib.contextmanager
-    def claimed(self, sample_books: str, backup_id: str = "") -> Iterator[str]:
-        """Yields PostgreSQL's URL. If the block fails, the target is emptied again. Raises ShopError or OSError."""
+    def claimed(self, sample_books: str, backup_id: str = "", added: Sequence[str] = ()) -> Iterator[str]:
+        """Yields PostgreSQL's URL. If the block fails, the target is emptied again. Raises ShopError or OSError.
+
+        `added` names the backup's added participants.
+        """
         if self.database_url and self.sample_books != sample_books:
             raise RefusedError(
                 f"this shop runs with SAMPLE_BOOKS={sample_books}: set that for the restore and the shop"
             )
-        volumes = [*(self.directory / name for name in (*PARTICIPANTS, BACK_OFFICE)), *self._node_directories()]
+        volumes = [*(self.directory / name for name in (PAYMENT, *added, BACK_OFFICE)), *self._node_directories()]
         # Check before taking the lock too, because the lock file marks a directory that `reset` may delete.
         self._check_unused(volumes)
         with self._lock():
@@ -91,6 +94,7 @@ class Target:
                 else:
                     write_durably(self.directory / "sample_books", sample_books)
                     write_durably(self.directory / "cluster_nodes", str(self.cluster_nodes))
+                    participants.remember_restored(self.directory, added)
                     etcd_keys.create_namespace(self.directory)
                     with _local_postgres(self.directory) as database_url:
                         yield database_url
@@ -144,7 +148,7 @@ class Target:
 
     def _written_locally(self, volumes: list[Path]) -> list[Path]:
         """Leaves out any other file, which someone may have put here after a killed restore."""
-        names = (POSTGRES, "sample_books", "cluster_nodes", etcd_keys.NAMESPACE_FILE)
+        names = (POSTGRES, "sample_books", "cluster_nodes", etcd_keys.NAMESPACE_FILE, participants.REMEMBERED_FILE)
         others = [self.directory / f"{name}{suffix}" for name in names for suffix in ("", ".partial")]
         return [path for path in (*self._without_owner_secrets(others), *volumes) if path.exists()]
 

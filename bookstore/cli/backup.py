@@ -28,13 +28,13 @@ from bookstore.backup.series import BEFORE_UPGRADE, Series, dated
 from bookstore.backup.target import Target
 from bookstore.cli import hints
 from bookstore.cli.nodes import Commands, add_described, addressed_nodes, error_text, exit_on, is_remote
-from bookstore.launcher import backups, postgres
+from bookstore.launcher import backups, participants, postgres
 from bookstore.launcher.state import read_state
 from bookstore.launcher.system import POSTGRES
 from bookstore.shop import catching_up
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
-from utils.cluster.topology import CLUSTER_NODES, CLUSTER_NODES_MAX, NODE_PREFIXES, PARTICIPANTS
+from utils.cluster.topology import CLUSTER_NODES, CLUSTER_NODES_MAX, NODE_PREFIXES, PAYMENT
 from utils.config import ConfigError, from_environment, variable
 from utils.identity.permissions import ORDER_QUEUE
 
@@ -165,11 +165,14 @@ def _recipients(data_directory: Path, arguments: argparse.Namespace) -> list[Any
 def _source(data_directory: Path, arguments: argparse.Namespace) -> create.Source:
     """Exits if the shop does not run."""
     database_url = _database_url(data_directory)
-    addresses = {name: addressed_nodes(data_directory, arguments, name) for name in (*NODE_PREFIXES, *PARTICIPANTS)}
+    addresses = {name: addressed_nodes(data_directory, arguments, name) for name in (*NODE_PREFIXES, PAYMENT)}
     if is_remote():
         sample_books = from_environment(_RemoteSettings).sample_books
+        added = participants.from_variable()
     else:
         sample_books = (data_directory / "sample_books").read_text()
+        added = participants.remembered(data_directory)
+    addresses |= {name: [address] for name, address in added.items()}
     return create.Source(data_directory, addresses, database_url, sample_books)
 
 

@@ -13,7 +13,8 @@ from bookstore.launcher.merged_logs import MergedLogs, logged_order_id
 from bookstore.launcher.state import read_state
 from bookstore.shop.errors import ShopError
 from shop_rules.record.order_number import position_of
-from utils.cluster.topology import PARTICIPANTS, cluster_of
+from utils.cluster.topology import PAYMENT, cluster_of
+from utils.identity import permissions
 
 _FOLLOW_INTERVAL_S: Final = 0.5
 _START_OF_ID: Final = re.compile(r"[0-9a-f]{8,32}")
@@ -80,4 +81,4 @@ def _chosen_logs(data_directory: Path, services: list[str]) -> list[Path]:
 
 def _names(log: Path) -> set[str]:
     """Returns the names of the log's process and of its service."""
-    return {log.stem, cluster_of(log.stem), PARTICIPANTS.get(log.stem, log.stem)}
+    return {log.stem, permissions.PAYMENT if log.stem == PAYMENT else cluster_of(log.stem)}

@@ -30,8 +30,6 @@ class _Remote:
     """The operator's container describes the shop with the services' own variables."""
 
     switch: str = variable("REMOTE_SHOP", default="off", choices=("on", "off"))
-    # The added participants of two-phase commit, as name=host:port.
-    participants: dict[str, str] | None = variable("PARTICIPANTS", default=None)
 
 
 _ADDRESS_VARIABLES: Final = {"db_node": "DB_NODES", PAYMENT: "PAYMENT_SERVICE"}
@@ -103,9 +101,6 @@ def addressed_nodes(data_directory: Path, arguments: argparse.Namespace, cluster
 
 def _remote_addresses(cluster: str) -> list[str]:
     name = _ADDRESS_VARIABLES.get(cluster, cluster.upper())
-    participants = from_environment(_Remote).participants or {}
-    if cluster in participants and not os.environ.get(name):
-        return [participants[cluster]]
     try:
         return parse_addresses(os.environ.get(name, ""))
     except argparse.ArgumentTypeError as error:

@@ -18,7 +18,7 @@ from rich.markup import escape
 from bookstore.cli import hints, secrets, warnings
 from bookstore.cli.nodes import Commands
 from bookstore.cli.table import process_table
-from bookstore.launcher import rollback_copy, stored_shop
+from bookstore.launcher import participants, rollback_copy, stored_shop
 from bookstore.launcher.handover import serve_handovers
 from bookstore.launcher.lifecycle import CannotStart, Cause, Plan, claim
 from bookstore.launcher.logged_errors import LoggedErrors
@@ -69,6 +69,8 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
             secrets.refuse_conflicts(data_directory, plan.own_settings)
             _copy_old_data(data_directory)
             _say(escape(f"Starting {len(plan.ports)} processes; logs are in {data_directory / 'logs'}"))
+            for name, address in participants.remembered(data_directory).items():
+                _say(escape(f"Orders need the vote of your participant {name}, which you run at {address}."))
             # This may take minutes. It runs before the event loop, so that a signal interrupts it immediately.
             postgres_spec = prepare_or_postpone(data_directory, plan.ports[POSTGRES])
             asyncio.run(_run(plan, postgres_spec, on_free_ports=free, is_dev=is_dev))

@@ -1,4 +1,4 @@
-"""The certificates of a local shop: one for each process, and one for the operator.
+"""The certificates of a local shop: one for each process, each added participant and the operator.
 
 A demonstration runs without TLS, so that tools such as grpcurl can call its services. A shop that has been live always
 uses mutual TLS: the processes take the live marker as their switch (`DeferredTls`).
@@ -13,6 +13,7 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from bookstore.launcher import participants
 from bookstore.launcher.environment import with_own
 from bookstore.launcher.state import LIVE_MARKER, read_state
 from bookstore.launcher.system import PAGE, ProcessSpec
@@ -45,6 +46,7 @@ class Certificates:
         self._switch = "" if self.are_always_used else str(data_directory / LIVE_MARKER)
         self._directory = data_directory / _FOLDER
         self._specs = [spec for spec in specs if spec.probe != "postgres" and spec.name != PAGE]
+        self._participants = participants.remembered(data_directory)
         # The launcher does not run etcd, so it cannot close that port when the shop goes live.
         self.is_etcd_open = any(map(self._calls_etcd_without_certificate, self._specs))
 
@@ -66,6 +68,7 @@ class Certificates:
         # Each command ends with a Python module name, whose last part is the name of the service.
         names = [f"{spec.command[-1].rpartition('.')[2]}/{spec.name}" for spec in self._specs]
         members = [CertificateOwner.parse(name) for name in (*names, f"{OPERATOR}/{OPERATOR}")]
+        members += CertificateOwner.of_participants(self._participants)
         distribute(self._authorities, members, self._directory)
 
     async def keep_renewing(self) -> None:

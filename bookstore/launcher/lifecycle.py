@@ -13,7 +13,7 @@ from typing import Literal, NamedTuple
 import msgspec
 import psutil
 
-from bookstore.launcher import etcd_keys, state, system
+from bookstore.launcher import etcd_keys, participants, reserved_variables, state, system
 from utils.cluster.topology import CLUSTER_NODES, CLUSTER_NODES_MAX
 from utils.storage.durable_files import write_durably
 
@@ -40,7 +40,11 @@ class Plan(NamedTuple):
 
 @contextlib.contextmanager
 def claim(data_directory: Path, *, is_empty: bool, on_free_ports: bool, settings_file: Path | None) -> Iterator[Plan]:
-    """Locks the data directory for the block, and checks that a bookstore can start in it. Raises CannotStart."""
+    """Locks the data directory for the block, and checks that a bookstore can start in it.
+
+    Raises CannotStart or ConfigError.
+    """
+    reserved_variables.take_over()
     _check_owner(data_directory)
     if (held := state.lock(data_directory)) is None:
         raise CannotStart(f"a bookstore already runs in {data_directory}", "running")
@@ -54,6 +58,7 @@ def claim(data_directory: Path, *, is_empty: bool, on_free_ports: bool, settings
             ports = system.free_ports(ports)
         own_settings = _read_settings(settings_file, ports) if settings_file else {}
         _check_machine(data_directory, ports)
+        participants.adopt(data_directory)
         etcd_keys.remember_endpoints(data_directory)
         # Publish the pid early, so that `down` can interrupt a slow start.
         state.write_state(data_directory, state.SystemState(os.getpid(), ready=False, page="", processes=()))
@@ -105,9 +110,14 @@ def _fixed_setting(data_directory: Path, name: str, *, wanted: str, default: str
 
 
 def _sample_books(data_directory: Path, *, is_empty: bool) -> str:
-    fixed = _fixed_setting(data_directory, "sample_books", wanted="off" if is_empty else "", default="on")
+    wanted = "off" if is_empty else os.environ.get("SAMPLE_BOOKS", "").lower()
+    if wanted not in ("", "on", "off"):
+        raise CannotStart(f"SAMPLE_BOOKS must be on or off, not {wanted!r}")
+    fixed = _fixed_setting(data_directory, "sample_books", wanted=wanted, default="on")
     if is_empty and fixed != "off":
         raise CannotStart(f"the shop in {data_directory} has the sample books already", "sample_books")
+    if wanted not in ("", fixed):
+        raise CannotStart(f"the shop in {data_directory} was created with SAMPLE_BOOKS={fixed}: unset that variable")
     return fixed
 
 

@@ -16,7 +16,7 @@ from collections.abc import AsyncIterator
 
 import msgspec
 
-from bookstore.launcher import postgres, state
+from bookstore.launcher import participants, postgres, state
 from bookstore.launcher.backups import LocalBackups
 from bookstore.launcher.certificates import Certificates
 from bookstore.launcher.code import Code
@@ -205,4 +205,6 @@ class Runner:
             if not process.healthy:
                 log = self.supervisor.log_of(process)
                 lines.append(f"{process.name} is not healthy; the end of {log}:\n{tail(log, 5)}")
+        for name, address in participants.remembered(self.data_directory).items():
+            lines.append(f"The orchestrator also waits for your participant {name} at {address}.")
         return "\n".join(lines)

@@ -21,7 +21,6 @@ from utils.cluster.topology import (
     HOST,
     NODE_PREFIXES,
     ORCHESTRATOR,
-    PARTICIPANTS,
     PAYMENT,
     VERIFICATION_SERVICES,
     nodes_of,
@@ -51,6 +50,11 @@ class _ElectionSetting:
     kind: str = variable("EXECUTOR_ELECTION", default="", alias="ELECTION")
 
 
+@dataclass(frozen=True)
+class _AddedOrigins:
+    origins: tuple[str, ...] = variable("CORS_ORIGINS", default=())
+
+
 def usual_ports(cluster_nodes: int = CLUSTER_NODES) -> dict[str, int]:
     """Returns the port of each process.
 
@@ -72,7 +76,7 @@ def usual_ports(cluster_nodes: int = CLUSTER_NODES) -> dict[str, int]:
             for cluster, count in counts.items()
             for number, node in enumerate(nodes_of(cluster, count))
         },
-        **{name: 15080 + number for number, name in enumerate(PARTICIPANTS)},
+        PAYMENT: 15080,
         POSTGRES: 15432,
     }
 
@@ -163,8 +167,7 @@ def processes(
     for cluster in NODE_PREFIXES:
         nodes = _nodes_with_ports(cluster, ports)
         specs += [_cluster_node(cluster, node, nodes, data_directory, ports) for node in nodes]
-    for name, module in PARTICIPANTS.items():
-        specs.append(_service(module, name, ports, {"DATA_DIR": str(data_directory / name)}))
+    specs.append(_service("payment", PAYMENT, ports, {"DATA_DIR": str(data_directory / PAYMENT)}))
     specs += [_service(name, name, ports, {}) for name in VERIFICATION_SERVICES]
     # The orchestrator and the frontend start last, because they call the other services.
     token = launcher_token_file(data_directory).read_text()
@@ -173,7 +176,8 @@ def processes(
         specs.append(_back_office(data_directory, ports))
 
     # A process also gets the user's environment, for settings such as GOOGLE_API_KEY and PAYMENT_SEED.
-    inherited = with_own(os.environ, _shared_environment(data_directory, ports, database_url))
+    given = {**_library_defaults(), **os.environ}
+    inherited = with_own(given, _shared_environment(data_directory, ports, database_url))
 
     def environment_of(spec: ProcessSpec) -> dict[str, str]:
         own = {**spec.environment, **own_settings.get(spec.name, {})}
@@ -192,7 +196,9 @@ def _frontend(ports: Mapping[str, int], token: str) -> ProcessSpec:
 
 
 def _orchestrator(ports: Mapping[str, int], token: str) -> ProcessSpec:
-    extra = {"CORS_ORIGINS": f"http://localhost:{ports[PAGE]},http://127.0.0.1:{ports[PAGE]}", "LAUNCHER_TOKEN": token}
+    storefront = (f"http://localhost:{ports[PAGE]}", f"http://127.0.0.1:{ports[PAGE]}")
+    origins = (*storefront, *from_environment(_AddedOrigins).origins)
+    extra = {"CORS_ORIGINS": ",".join(origins), "LAUNCHER_TOKEN": token}
     if BACK_OFFICE in ports:
         extra["BACK_OFFICE_URL"] = os.environ.get("BACK_OFFICE_URL") or f"http://localhost:{ports[BACK_OFFICE]}"
     return _service(ORCHESTRATOR, ORCHESTRATOR, ports, extra, probe="http")
@@ -217,7 +223,6 @@ def _shared_environment(data_directory: Path, ports: Mapping[str, int], database
         "ORDER_EXECUTOR": _addresses(_nodes_with_ports("order_executor", ports), ports),
         "DB_NODES": _addresses(_nodes_with_ports("db_node", ports), ports),
         "PAYMENT_SERVICE": f"{HOST}:{ports[PAYMENT]}",
-        "PARTICIPANTS": ",".join(f"{name}={HOST}:{ports[name]}" for name in PARTICIPANTS if name != PAYMENT),
         **{name.upper(): f"{HOST}:{ports[name]}" for name in VERIFICATION_SERVICES},
         "DATABASE_URL": database_url,
         "ETCD_NAMESPACE": etcd_namespace,
@@ -225,15 +230,20 @@ def _shared_environment(data_directory: Path, ports: Mapping[str, int], database
         "RECORDING_FILE": str(recording_file(data_directory)),
         "ORDER_ID_KEY": secret(data_directory, "order_id_key"),
         "FRAUD_KEY": secret(data_directory, "fraud_key"),
+        "PYTHONBREAKPOINT": "utils.observe.breakpoints.skip",
+        "PYTHONUNBUFFERED": "1",
+        # Make Python read files as UTF-8 in every locale.
+        "PYTHONUTF8": "1",
+    }
+
+
+def _library_defaults() -> dict[str, str]:
+    return {
         # By default, numerical libraries start one thread per core, which slows down the other processes.
         "OPENBLAS_NUM_THREADS": "1",
         # gRPC's own log lines are not in our log format.
         "GRPC_VERBOSITY": "ERROR",
         "GRPC_EXPERIMENTS": _grpc_experiments(),
-        "PYTHONBREAKPOINT": "utils.observe.breakpoints.skip",
-        "PYTHONUNBUFFERED": "1",
-        # Make Python read files as UTF-8 in every locale.
-        "PYTHONUTF8": "1",
     }
 
 

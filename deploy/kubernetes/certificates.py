@@ -5,12 +5,14 @@ from typing import Final
 
 from utils.cluster.topology import CLUSTER_NODES, NODE_PREFIXES, ORCHESTRATOR, VERIFICATION_SERVICES, nodes_of
 from utils.identity.distribution import CertificateOwner
-from utils.identity.permissions import BACK_OFFICE, OPERATOR, PARTICIPANTS, PAYMENT
+from utils.identity.permissions import BACK_OFFICE, OPERATOR, PARTICIPANT, PAYMENT
 
 _NODE: Final = re.compile(r"\D+(\d+)")
 # Older manifests run the stateless services as StatefulSets, and call them by pod. Those pods get renewed certificates
 # during an upgrade, so the certificates include host names for this many of them.
 REPLICAS_MAX: Final = 8
+# The names of the participants that you have added (docs/develop/recipes.md).
+ADDED_PARTICIPANTS: Final[tuple[str, ...]] = ()
 
 
 def workload_name(service: str, node_id: str) -> str:
@@ -41,7 +43,7 @@ TLS_SECRETS: Final = {
     },
     **{
         f"{workload_name(service, service)}-tls": {"": owner(service, service)}
-        for service in (ORCHESTRATOR, *VERIFICATION_SERVICES, BACK_OFFICE, OPERATOR, *PARTICIPANTS)
-        if service not in CLUSTERS
+        for service in (ORCHESTRATOR, *VERIFICATION_SERVICES, BACK_OFFICE, OPERATOR)
     },
+    **{f"{workload_name(name, name)}-tls": {"": owner(PARTICIPANT, name)} for name in ADDED_PARTICIPANTS},
 }

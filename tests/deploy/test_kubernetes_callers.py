@@ -68,8 +68,8 @@ def allowed_by_the_table() -> set[tuple[str, str]]:
     pairs = set()
     for service, callees in SERVED.items():
         for callers in permissions.TABLE[service].values():
-            # Only Compose runs the lab.
-            for caller, callee in itertools.product(set(callers) - {permissions.LAB}, callees):
+            # Only Compose runs the lab, and our manifests have no added participant.
+            for caller, callee in itertools.product(set(callers) - {permissions.LAB, permissions.PARTICIPANT}, callees):
                 pairs.add((callee if caller == permissions.SAME else caller, callee))
     # The backups have the operator's identity, but may call only the services that store data.
     pairs |= {("backups", callee) for callee in SERVED["bookstore.v1.BackupService"]}

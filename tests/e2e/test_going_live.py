@@ -13,33 +13,11 @@ from bookstore.launcher.state import LIVE_MARKER
 from bookstore.shop.connection import Shop
 from bookstore.shop.settings import read_settings
 from bookstore.testing.running import RunningSystem
+from tests.e2e.quay_books import SETTINGS
 from tests.support.command import bookstore, output_of
 from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually
 from utils.api.sample_order import order_body
-
-SETTINGS = """
-name = "Quay Books"
-email = "orders@quay-books.example"
-address = "2 Quay Street\\nWhitby YO21 1AA\\nUnited Kingdom"
-url = "https://quay-books.example"
-currency = "GBP"
-
-[tax]
-percent = "0"
-
-[texts]
-terms = "We ship after your payment."
-
-[[delivery]]
-name = "Standard"
-countries = ["GB"]
-price = "0"
-
-[payment.prepayment]
-account_holder = "Quay Books"
-iban = "GB82WEST12345698765432"
-"""
 
 
 def open_to_anybody(system: RunningSystem) -> set[str]:

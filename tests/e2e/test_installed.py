@@ -1,7 +1,11 @@
-"""Installed from a wheel or a git URL, the package runs a shop from any directory, and sells an imported book."""
+"""Installed from a wheel or a git URL, the package runs a shop from any directory, and takes a participant."""
 
+import contextlib
 import os
+import re
 import shutil
+import signal
+import sqlite3
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -11,11 +15,15 @@ import httpx
 import pytest
 
 from bookstore.launcher import state
+from bookstore.launcher.ports import reserve_ports
 from bookstore.launcher.postgres_programs import VARIABLE, programs
+from tests.e2e.quay_books import SETTINGS
 from tests.support.model import model_files
+from tests.support.recipes import code_blocks
 from tests.support.waiting import eventually
 from utils.api.sample_order import order_body
 from utils.cluster.topology import HOST, ORCHESTRATOR
+from utils.source import PACKAGES
 
 # Not in CI: it ignores the lock file and installs the newest packages, so another project's release could fail CI.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
@@ -52,6 +60,19 @@ class Shopkeeper:
         output = process.communicate(timeout=60)[0].decode()
         assert process.returncode == 0, output
         return output
+
+    @contextlib.contextmanager
+    def terminal(self, script: str, folder: Path) -> Iterator[subprocess.Popen[bytes]]:
+        """Runs a script with the virtual environment activated, and ends it with Ctrl-C."""
+        environment = self._environment | {"PATH": f"{self.python.parent}:{os.environ['PATH']}"}
+        # The trap makes the shell outlast its command, which still gets the signal.
+        command = ["bash", "-c", f"trap : INT\n{script}"]
+        with subprocess.Popen(command, cwd=folder, env=environment, start_new_session=True) as shell:
+            try:
+                yield shell
+            finally:
+                with contextlib.suppress(ProcessLookupError):
+                    os.killpg(shell.pid, signal.SIGINT)
 
 
 @pytest.fixture(scope="module", params=["wheel", "wheel with the lowest dependencies", "git"])
@@ -110,3 +131,69 @@ def test_the_installed_packages_can_load_the_encoder(shopkeeper: Shopkeeper) -> 
     """Installing the package ignores the lock file, so users get other versions than the other tests use."""
     load = "import sys, suggestions.minilm as m; m.MiniLmEncoder(m.Path(sys.argv[1])).encode(['whales'])"
     subprocess.run([shopkeeper.python, "-I", "-c", load, model_files()], check=True, timeout=300)
+
+
+def test_every_installed_package_declares_its_types(shopkeeper: Shopkeeper) -> None:
+    markers = shopkeeper.python.parents[1].glob("lib/*/site-packages/*/py.typed")
+    assert {marker.parent.name for marker in markers} >= set(PACKAGES)
+
+
+@contextlib.contextmanager
+def shop_with_loyalty(shopkeeper: Shopkeeper, folder: Path) -> Iterator[httpx.Client]:
+    """Runs the manual's two commands on free ports, in a terminal that has run the exports of the guide to Raft."""
+    (port,) = reserve_ports(1)
+    up, participant = (block.replace("24620", str(port)) for block in code_blocks("Add a participant", "sh"))
+    exports = re.findall(r"^export .*\n", (ROOT / "docs/learn/raft.md").read_text(), re.MULTILINE)
+    assert exports
+    shutil.copy(ROOT / "examples/loyalty.py", folder)
+    with shopkeeper.terminal(f"{''.join(exports)}{up.strip()} --free-ports", folder) as shop:
+
+        def started_system() -> state.SystemState | None:
+            assert shop.poll() is None
+            system = state.read_state(folder / ".data")
+            return system if system is not None and system.processes else None
+
+        system = eventually(started_system, "the shop has its ports", READY_TIMEOUT_S)
+        executors = ",".join(system.addresses("order_executor"))
+        url = f"http://{HOST}:{system.process(ORCHESTRATOR).port}"
+        with (
+            shopkeeper.terminal(re.sub(r"(?<=ORDER_EXECUTOR=)\S+", executors, participant), folder),
+            httpx.Client(base_url=url, timeout=60, trust_env=False) as http,
+        ):
+            eventually(lambda: started_system().ready, "the shop is ready", READY_TIMEOUT_S)
+            yield http
+
+
+def assert_one_veto_and_one_approval(http: httpx.Client, *, is_live: bool) -> None:
+    def order(copies: int) -> dict:
+        body = order_body(("Harry Potter", copies))
+        if is_live:
+            del body["creditCard"]
+            body["paymentMethod"] = "prepayment"
+            body["billingAddress"]["country"] = "GB"
+        return http.post("/checkout", json=body).json()
+
+    approved, vetoed = order(1), order(10)
+    assert approved["status"] == "Order Approved", approved
+    assert "at most 100 points" in str(vetoed), vetoed
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("shopkeeper", ["wheel"], indirect=True)
+def test_the_manuals_participant_votes_goes_live_and_is_restored(shopkeeper: Shopkeeper, tmp_path: Path) -> None:
+    first, second, backup = tmp_path / "first", tmp_path / "second", str(tmp_path / "shop.backup")
+    first.mkdir()
+    second.mkdir()
+    (tmp_path / "shop.toml").write_text(SETTINGS)
+    of_first = ("--data-dir", str(first / ".data"))
+    with shop_with_loyalty(shopkeeper, first) as http:
+        assert_one_veto_and_one_approval(http, is_live=False)
+        shopkeeper.run(*of_first, "settings", "import", str(tmp_path / "shop.toml"), "--yes", "--confirm", "Quay Books")
+        eventually((first / ".data" / state.LIVE_MARKER).exists, "the shop switches to TLS", READY_TIMEOUT_S)
+        assert_one_veto_and_one_approval(http, is_live=True)
+        shopkeeper.run(*of_first, "backup", backup)
+    shopkeeper.run("--data-dir", str(second / ".data"), "restore", backup)
+    with shop_with_loyalty(shopkeeper, second) as http:
+        assert http.get("/readyz").json()["components"]["loyalty"]["ready"]
+    with contextlib.closing(sqlite3.connect(second / ".data/loyalty/loyalty.sqlite")) as journal:
+        assert journal.execute("SELECT count(*) FROM points").fetchone() == (2,)

@@ -1,4 +1,4 @@
-"""Makes the edits that a recipe in docs/develop/recipes.md shows as diffs."""
+"""Reads the recipes in docs/develop/recipes.md, and makes the edits that they show as diffs."""
 
 import re
 from pathlib import Path
@@ -16,10 +16,8 @@ def edited_files(heading: str) -> dict[str, str]:
 
     An edit that a reader has already made is left out.
     """
-    page = (ROOT / "docs/develop/recipes.md").read_text()
-    recipe = page.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
     files = {}
-    for step in _STEP.finditer(recipe):
+    for step in _STEP.finditer(_recipe(heading)):
         text = (ROOT / step["path"]).read_text()
         diff = re.sub(r"\bN\b", str(NEWEST_LEVEL + 1), dedent(step["diff"]))
         for hunk in diff.split("@@\n"):
@@ -30,6 +28,15 @@ def edited_files(heading: str) -> dict[str, str]:
             text = text.replace(before, after)
         files[step["path"]] = text
     return files
+
+
+def code_blocks(heading: str, language: str) -> list[str]:
+    return re.findall(rf"^```{language}\n(.*?)^```", _recipe(heading), re.MULTILINE | re.DOTALL)
+
+
+def _recipe(heading: str) -> str:
+    page = (ROOT / "docs/develop/recipes.md").read_text()
+    return page.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
 
 
 def _without(sign: str, hunk: str) -> str:

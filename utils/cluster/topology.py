@@ -11,12 +11,8 @@ HOST: Final = "127.0.0.1"
 ORCHESTRATOR: Final = "orchestrator"
 BACK_OFFICE: Final = permissions.BACK_OFFICE
 VERIFICATION_SERVICES: Final = ("transaction_verification", "fraud_detection", "suggestions")
+# Backups use this name, also where payment is a cluster.
 PAYMENT: Final = "payment-service"
-# The two-phase commit participants that keep a journal, as a map from process name to Python module. Backups use these
-# names, also where payment is a cluster.
-PARTICIPANTS: Final = {
-    PAYMENT if module == permissions.PAYMENT else module: module for module in permissions.PARTICIPANTS
-}
 # Maps each cluster to the prefix of its node names. A cluster has the same name as its Python module.
 NODE_PREFIXES: Final = {"db_node": "db-node", "order_queue": "order_queue_", "order_executor": "order_executor_"}
 CLUSTER_NODES: Final = 3

@@ -7,6 +7,7 @@ python -m utils.identity show DIR   shows the owner of the certificate in DIR an
 """
 
 import argparse
+import errno
 import signal
 import sys
 import threading
@@ -47,6 +48,10 @@ def main() -> None:
             _keep(authorities, config)
     except ConfigError as error:
         sys.exit(str(error))
+    except OSError as error:
+        if error.errno != errno.EROFS:
+            raise
+        sys.exit(f"{error.filename} cannot be written: mount a volume there")
 
 
 def _issue(authorities: Authorities, config: AuthorityConfig) -> None:

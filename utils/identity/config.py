@@ -30,6 +30,8 @@ class AuthorityConfig:
     granted_dir: str = variable("GRANTED_DIR")
     # A space-separated list of service/node or service/node=host,host.
     identities: str = variable("IDENTITIES")
+    # The added participants of two-phase commit, as name=host:port. Each gets a certificate too.
+    participants: dict[str, str] | None = variable("PARTICIPANTS", default=None)
     # The lifetime of a certificate.
     certificate_hours: float = variable("CERTIFICATE_HOURS", default=24.0, minimum=0.01, maximum=24 * 30)
     # A new CA is trusted for this long before it signs. The new ca.pem must reach every process within this time.
@@ -41,6 +43,14 @@ class AuthorityConfig:
         from utils.identity.distribution import CertificateOwner  # noqa: PLC0415 - slow, and no service needs it
 
         try:
-            return tuple(CertificateOwner.parse(text) for text in self.identities.split())
+            listed = [CertificateOwner.parse(text) for text in self.identities.split()]
         except ValueError as error:
             raise ConfigError(f"IDENTITIES: {error}") from None
+        participants = self.participants or {}
+        # The participant's files would replace those of that process.
+        if taken := participants.keys() & {owner.identity.node_id for owner in listed}:
+            raise ConfigError(f"PARTICIPANTS cannot have the name of one of the shop's processes: {min(taken)}")
+        try:
+            return (*listed, *CertificateOwner.of_participants(participants))
+        except ValueError as error:
+            raise ConfigError(f"PARTICIPANTS: {error}") from None

@@ -1,6 +1,6 @@
 """Writes and renews the TLS files of each process (see utils.identity.files)."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -8,6 +8,7 @@ from pathlib import Path
 from utils.config import ConfigError
 from utils.identity.authority import SKEW, Authorities
 from utils.identity.files import CERTIFICATE, KEY, TRUSTED, TlsFiles
+from utils.identity.permissions import PARTICIPANT
 from utils.identity.spiffe import Identity
 from utils.storage.durable_files import write_file
 
@@ -34,6 +35,12 @@ class CertificateOwner:
             raise ValueError(f"{text!r} is not service/node or service/node=host,host")
         hosts = [host.strip() for host in listed.split(",") if host.strip()] or [node_id]
         return cls(Identity(service, node_id), frozenset((*hosts, *LOOPBACK)))
+
+    @classmethod
+    def of_participants(cls, addresses: Mapping[str, str]) -> list["CertificateOwner"]:
+        """Takes the host:port of each added participant by its name. Raises ValueError if a name is malformed."""
+        hosts = {name: address.rpartition(":")[0].strip("[]") for name, address in addresses.items()}
+        return [cls.parse(f"{PARTICIPANT}/{name}={host}") for name, host in hosts.items()]
 
 
 class WallClockTimer:

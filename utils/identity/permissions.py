@@ -17,8 +17,8 @@ ORDER_QUEUE: Final = "order_queue"
 ORDER_EXECUTOR: Final = "order_executor"
 DB_NODE: Final = "db_node"
 PAYMENT: Final = "payment"
-# The two-phase commit participants other than the database. Add new participants here.
-PARTICIPANTS: Final = (PAYMENT,)
+# The identity of every participant of two-phase commit that a user adds with PARTICIPANTS.
+PARTICIPANT: Final = "participant"
 # The identity of people who run `python -m bookstore`.
 OPERATOR: Final = "operator"
 # The identity of the lab's container. It may call nothing in a shop that has been live (live_marker.py).
@@ -27,14 +27,15 @@ LAB: Final = "lab"
 BACK_OFFICE: Final = "back_office"
 SERVICES: Final = (
     ORCHESTRATOR, TRANSACTION_VERIFICATION, FRAUD_DETECTION, SUGGESTIONS, ORDER_QUEUE, ORDER_EXECUTOR, DB_NODE,
-    *PARTICIPANTS, OPERATOR, LAB, BACK_OFFICE,
+    PAYMENT, PARTICIPANT, OPERATOR, LAB, BACK_OFFICE,
 )  # fmt: skip
 SAME: Final = "the same service"
 
 _VERIFICATION_SERVICES = (TRANSACTION_VERIFICATION, FRAUD_DETECTION, SUGGESTIONS)
 _OWNER = (OPERATOR, BACK_OFFICE)
-_RELAYS = (ORDER_QUEUE, ORDER_EXECUTOR, DB_NODE, *PARTICIPANTS)
-_RELAYED = (ORCHESTRATOR, *_RELAYS)
+# Added participants share an identity, but are not peers. As a relay, one could forge a decision for another.
+_RELAYS = (ORDER_QUEUE, ORDER_EXECUTOR, DB_NODE, PAYMENT)
+_RELAYED = (ORCHESTRATOR, PARTICIPANT, *_RELAYS)
 _RELAYED_WITHIN_A_CLUSTER = ("/bookstore.v1.BullyService/Tell", "/bookstore.v1.LinkService/Ping")
 # A call has only one relay.
 _HOPS = ("/bookstore.v1.LinkService/Forward", "/bookstore.v1.LinkService/ServeForwarded")
@@ -112,7 +113,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "Compensate": (ORDER_EXECUTOR,),
     },
     # Participants call these methods to resolve transactions that are in doubt, and to rebuild a lost journal.
-    "bookstore.v1.CoordinatorService": {"Resolve": (DB_NODE, *PARTICIPANTS), "ListCommits": (PAYMENT,)},
+    "bookstore.v1.CoordinatorService": {"Resolve": (DB_NODE, PAYMENT, PARTICIPANT), "ListCommits": (PAYMENT,)},
     "bookstore.v1.OrderExecutorService": {"GetExecutorStatus": (ORCHESTRATOR, *_OWNER, LAB)},
     "bookstore.v1.PaymentService": {"GetPayment": (OPERATOR, LAB), "ListCaptures": (OPERATOR,)},
     "bookstore.v1.DatabaseService": {

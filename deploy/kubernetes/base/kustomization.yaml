@@ -30,6 +30,7 @@ configMapGenerator:
       - ORDER_EXECUTOR=order-executor-1.order-executor:50051,order-executor-2.order-executor:50051,order-executor-3.order-executor:50051
       - DB_NODES=db-node-1.db-node:50052,db-node-2.db-node:50052,db-node-3.db-node:50052
       - PAYMENT_SERVICE=payment-1.payment:50053,payment-2.payment:50053,payment-3.payment:50053
+      - PARTICIPANTS=
       - TRANSACTION_VERIFICATION=dns:///transaction-verification:50052
       - FRAUD_DETECTION=dns:///fraud-detection:50051
       - SUGGESTIONS=dns:///suggestions:50053

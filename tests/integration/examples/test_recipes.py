@@ -12,8 +12,7 @@ import yaml
 
 from bookstore.backup.target import Target
 from bookstore.cli import cluster
-from bookstore.cli.nodes import addressed_nodes
-from tests.support.recipes import ROOT, edited_files
+from tests.support.recipes import ROOT, code_blocks, edited_files
 from utils.domain.order import QueuedOrder
 from utils.storage.format_levels import NEWEST_LEVEL
 from utils.verification.events import Event
@@ -62,11 +61,6 @@ def python_output(folder: Path, *arguments: str) -> str:
     return subprocess.check_output([sys.executable, *arguments], cwd=folder, env=environment, text=True)
 
 
-@pytest.fixture(scope="module")
-def compose() -> dict:
-    return yaml.safe_load(edited_files("Add a participant")["docker-compose.yaml"])
-
-
 @pytest.mark.skipif("G" in Event.__members__, reason="the recipe was followed")
 def test_a_seventh_check_is_shown_everywhere_once_it_is_declared(tmp_path: Path) -> None:
     follow("Add a seventh check", tmp_path)
@@ -84,21 +78,19 @@ def test_a_new_field_of_the_checkout_reaches_the_queues_log_at_a_new_level(tmp_p
     assert python_output(tmp_path, "-c", CARRY_THE_NEW_FIELD) == f"True {NEWEST_LEVEL + 1}\n"
 
 
-def test_a_backup_finds_the_added_participant(compose: dict, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in ("REMOTE_SHOP", "PARTICIPANTS"):
-        monkeypatch.setenv(name, compose["services"]["backups"]["environment"][name])
-    assert addressed_nodes(tmp_path, argparse.Namespace(), "loyalty") == ["loyalty:50053"]
-    monkeypatch.setenv("LOYALTY", "127.0.0.1:1")
-    assert addressed_nodes(tmp_path, argparse.Namespace(), "loyalty") == ["127.0.0.1:1"]
-
-
-def test_a_restore_and_the_authority_fill_the_added_participants_volumes(compose: dict) -> None:
-    services = compose["services"]
-    data, identity, _ = (mount.partition(":")[0] for mount in services["loyalty"]["volumes"])
-    assert {data, identity} <= compose["volumes"].keys()
-    assert f"{data}:/shop/loyalty" in services["restore"]["volumes"]
-    assert f"{identity}:/granted/loyalty" in services["certificates"]["volumes"]
-    assert "loyalty/loyalty" in services["certificates"]["environment"]["IDENTITIES"].split()
+def test_the_override_file_mounts_the_participants_volumes_where_they_are_filled() -> None:
+    (override,) = map(yaml.safe_load, code_blocks("Add a participant", "yaml"))
+    ours = yaml.safe_load((ROOT / "docker-compose.yaml").read_text())["services"]
+    services = override["services"]
+    _, data, identity = (mount.partition(":")[0] for mount in services["loyalty"]["volumes"])
+    assert services.keys() - ours.keys() == {"loyalty"}
+    assert services["restore"]["volumes"] == [f"{data}:/shop/loyalty"]
+    for name in ("certificates", "authority"):
+        assert services[name]["volumes"] == [f"{identity}:{ours[name]['environment']['GRANTED_DIR']}/loyalty"]
+    for name in ("certificates", "authority", "order_executor_1", "orchestrator", "backups"):
+        assert ours[name]["environment"]["PARTICIPANTS"] == "${PARTICIPANTS:-}"
+    executors = ours["order_executor_1"]["environment"]["ORDER_EXECUTOR"]
+    assert services["loyalty"]["environment"]["ORDER_EXECUTOR"] == executors
 
 
 def test_a_restore_in_containers_notices_a_participant_without_a_volume(tmp_path: Path) -> None:

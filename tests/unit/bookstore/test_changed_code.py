@@ -15,7 +15,6 @@ from bookstore.launcher.ports import reserve_ports
 from bookstore.launcher.versions import version_by_process
 from tests.support.command import output_of
 from utils.cluster.topology import ProcessState
-from utils.identity.permissions import PARTICIPANTS
 from utils.rpc import server as rpc_server
 from utils.runtime.version import VERSION
 from utils.source import PACKAGES
@@ -84,7 +83,7 @@ def test_only_files_that_the_shop_loads_count(tmp_path: Path) -> None:
 
 
 def test_every_list_of_the_shops_packages_is_complete() -> None:
-    """The recipe "Add a participant" names these lists. None of their formats can refer to another list."""
+    """None of these lists has a format that can refer to another list."""
     tools = tomllib.loads((code.ROOT / "pyproject.toml").read_text())["tool"]
     contracts = {contract["type"]: contract for contract in tools["importlinter"]["contracts"]}
     lists = {
@@ -95,7 +94,6 @@ def test_every_list_of_the_shops_packages_is_complete() -> None:
     }
     for name, packages in lists.items():
         assert set(packages) == set(PACKAGES), name
-    assert set(PARTICIPANTS) <= set(PACKAGES)
     assert {f"!{package}" for package in PACKAGES} <= set((code.ROOT / ".dockerignore").read_text().splitlines())
 
 

@@ -70,3 +70,10 @@ def test_the_lab_may_call_only_a_shop_that_has_a_lab_and_has_never_been_live(tmp
     marker.touch()
     with pytest.raises(PermissionDenied, match="obeys no lab"):
         transfer_leadership()
+
+
+def test_an_added_participant_may_only_ask_for_decisions() -> None:
+    own, other = Identity("participant", "loyalty"), Identity("participant", "quota")
+    allowed = {method.rpartition("/")[2] for method in rows() if may_call(own, Identity("db_node", "a"), method)}
+    assert allowed == {"Resolve", "Ping", "Forward", "Exchange"}
+    assert not may_call(own, other, "/bookstore.v1.LinkService/ServeForwarded")

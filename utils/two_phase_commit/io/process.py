@@ -7,8 +7,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from utils.cluster.backup_service import BackupServicer
-from utils.cluster.topology import PARTICIPANTS
+from utils.cluster.topology import PAYMENT
 from utils.config import variable
+from utils.identity import permissions
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
@@ -57,7 +58,7 @@ async def start_participant(
     *parts: Callable[[], Coroutine[Any, Any, None]],
 ) -> None:
     """Like `serve_participant`, for a `Service`: everything runs until `stack` closes."""
-    name = PARTICIPANTS.get(config.node_id, config.node_id)
+    name = permissions.PAYMENT if config.node_id == PAYMENT else config.node_id
     ParticipantServicer(participant, name).add_to(server)
     server.report_problem(participant.disk_problem)
     captures = JournalCaptures(participant)
