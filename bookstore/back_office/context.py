@@ -16,7 +16,7 @@ from bookstore.back_office.database_store import DatabaseStore
 from bookstore.back_office.store import Store
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
-from bookstore.shop.settings import read_settings
+from bookstore.shop.storage import read_settings
 from shop_rules.settings.schema import DEMONSTRATION, ShopSettings
 from utils.observe.logging import get_logger
 

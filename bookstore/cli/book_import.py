@@ -16,7 +16,7 @@ from bookstore.cli.progress import progress_bar
 from bookstore.shop.books import imports
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError
-from bookstore.shop.settings import read_settings
+from bookstore.shop.storage import read_settings
 
 _HELD: Final = "Orders hold copies of these books, so their quantities could mean either:"
 

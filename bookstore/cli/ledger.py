@@ -22,7 +22,7 @@ from bookstore.cli.table import print_table, table_of
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError, ShopError
 from bookstore.shop.sales import accounts, ledger_export
-from bookstore.shop.settings import read_settings
+from bookstore.shop.storage import read_settings
 from shop_rules.settings.schema import ShopSettings
 from shop_rules.text.money_text import display_amount
 

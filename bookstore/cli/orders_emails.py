@@ -9,7 +9,7 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from bookstore.shop.fulfilment import delivery
 from bookstore.shop.sales import emails, orders
-from bookstore.shop.settings import read_settings
+from bookstore.shop.storage import read_settings
 from shop_rules.record.order_record import OrderRecord
 
 

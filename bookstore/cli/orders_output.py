@@ -27,7 +27,7 @@ from bookstore.shop.sales.order_facts import (
 )
 from bookstore.shop.sales.order_timeline import CLOSINGS
 from bookstore.shop.sales.withdrawals import refund_by_ms, unsettled
-from bookstore.shop.settings import read_settings
+from bookstore.shop.storage import read_settings
 from shop_rules.accounts.ledger import entries_of, paid_by
 from shop_rules.billing.lost_sales import is_restock_skipped
 from shop_rules.invoices.document import title_of

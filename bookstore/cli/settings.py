@@ -24,7 +24,7 @@ import httpx2
 from bookstore.cli import confirmation
 from bookstore.cli.book_output import console
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, parse_addresses, write_export
-from bookstore.shop import catching_up, settings
+from bookstore.shop import settings
 from bookstore.shop.books.publishers import books_by_publisher
 from bookstore.shop.checks import closed_shop, delivery_prices, duties
 from bookstore.shop.checks.settings_checklist import stripe_problem
@@ -91,7 +91,7 @@ def _test_mode(data_directory: Path, arguments: argparse.Namespace) -> None:
 
 def _reopen(data_directory: Path, arguments: argparse.Namespace) -> None:
     with _connect(data_directory, arguments, writes=True) as shop:
-        was_waiting = confirmation.confirmed(arguments, lambda typed: catching_up.reopen(shop, confirm=typed))
+        was_waiting = confirmation.confirmed(arguments, lambda typed: settings.reopen(shop, confirm=typed))
         console.print("The shop has reopened." if was_waiting else "The shop was not waiting, so nothing was changed.")
         for warning in _why_no_orders(settings.read_settings(shop)):
             console.print(warning, style="yellow")

@@ -6,11 +6,7 @@ shipments, payments, refunds and stock counts, because that is how they catch up
 
 from typing import Final
 
-from msgspec.structs import replace
-
-from bookstore.shop import settings
 from bookstore.shop.books.levels import DISPLAY_TIMEOUT_S
-from bookstore.shop.confirmation import require_confirmation
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import NotConfiguredError, NotFoundError, RefusedError, ShopError, is_unknown_method
 from shop_rules.settings import stored
@@ -60,15 +56,3 @@ def _may_lack_shipments(shop: Shop) -> bool:
         # A queue of release 1.5 cannot tell.
         return True
     return bool(response.may_be_incomplete)
-
-
-def reopen(shop: Shop, *, confirm: str = "") -> bool:
-    """Lets the shop sell and pack again. Returns False if it was not waiting. Raises UnconfirmedError."""
-    preview = settings.preview_change(shop, lambda current: replace(current, is_catching_up=False))
-    if not preview.before.is_catching_up:
-        return False
-    steps = (f"{number}. {step}" for number, step in enumerate(STEPS, 1))
-    consequence = "\n".join(("Confirm that the stock and the orders are right, and that you have done this:", *steps))
-    require_confirmation(confirm, name=preview.before.name, consequence=consequence)
-    settings.apply_settings(shop, preview)
-    return True

@@ -17,7 +17,7 @@ import msgspec
 from babel import Locale
 from msgspec.structs import replace
 
-from bookstore.shop import owner_money, storage
+from bookstore.shop import catching_up, owner_money, storage
 from bookstore.shop.books import catalogue_cache
 from bookstore.shop.confirmation import require_confirmation
 from bookstore.shop.connection import TIMEOUT_S, Shop
@@ -27,6 +27,7 @@ from bookstore.shop.settings_file.problems import problem
 from bookstore.shop.settings_file.reading import InvalidSettingsError, read_file
 from bookstore.shop.settings_file.writing import Difference, differences, export_settings
 from bookstore.shop.shop_book import ShopBook
+from bookstore.shop.storage import read_settings
 from shop_rules.settings import stored
 from shop_rules.settings.schema import EVERYWHERE, ShopSettings
 from utils.cluster.upgrades import require_active
@@ -38,7 +39,7 @@ from utils.storage.format_levels import Stored
 
 __all__ = [
     "SettingsPreview", "apply_settings", "check_settings", "export_settings", "preview_settings", "read_file",
-    "read_settings", "return_to_test_mode",
+    "read_settings", "reopen", "return_to_test_mode",
 ]  # fmt: skip
 
 
@@ -80,11 +81,6 @@ class SettingsPreview(msgspec.Struct, frozen=True):
         book = (self.own_books or self.sample_books)[0]
         old, new = (owner_money.amount(book.price_cents, each.currency) for each in (self.before, self.after))
         return f"{book.title}: {old} {verb} {new}"
-
-
-def read_settings(shop: Shop) -> ShopSettings:
-    """Returns the defaults if no settings were imported. Raises RefusedError if the stored ones cannot be read."""
-    return storage.read_stored_settings(shop).settings
 
 
 def preview_settings(shop: Shop, settings: ShopSettings) -> SettingsPreview:
@@ -246,3 +242,15 @@ def _version(shop: Shop) -> int:
 
 def _is_sample(book: ShopBook) -> bool:
     return bool(book.sample_id) and book.price_cents == storage.samples()[book.key].price_cents
+
+
+def reopen(shop: Shop, *, confirm: str = "") -> bool:
+    """Lets the shop sell and pack again. Returns False if it was not waiting. Raises UnconfirmedError."""
+    preview = preview_change(shop, lambda current: replace(current, is_catching_up=False))
+    if not preview.before.is_catching_up:
+        return False
+    steps = (f"{number}. {step}" for number, step in enumerate(catching_up.STEPS, 1))
+    consequence = "\n".join(("Confirm that the stock and the orders are right, and that you have done this:", *steps))
+    require_confirmation(confirm, name=preview.before.name, consequence=consequence)
+    apply_settings(shop, preview)
+    return True

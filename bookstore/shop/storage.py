@@ -1,7 +1,6 @@
 """Reads books and settings from the database, and writes transactions that cannot overwrite a concurrent change."""
 
 import asyncio
-import contextlib
 import functools
 import itertools
 import time
@@ -23,7 +22,7 @@ from utils.db_client.client import DatabaseEntry, Operation
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.movements import MovementCause, MovementKind
 from utils.domain.shop_identity import ShopIdentity
-from utils.rpc.errors import FailedPrecondition, NotFound, PermissionDenied
+from utils.rpc.errors import FailedPrecondition, PermissionDenied
 from utils.storage.formats import FormatTooNewError
 
 BOOK_PREFIXES: Final = (keys.DETAILS_PREFIX, keys.PRICE_PREFIX, keys.STOCK_PREFIX, keys.CURRENCY_PREFIX)
@@ -193,6 +192,11 @@ def read_stored_settings(shop: Shop, *, may_be_damaged: bool = False) -> StoredS
     return current
 
 
+def read_settings(shop: Shop) -> ShopSettings:
+    """Returns the defaults if no settings were imported. Raises RefusedError if the stored ones cannot be read."""
+    return read_stored_settings(shop).settings
+
+
 def read_inventory(shop: Shop, settings: StoredSettings | None = None) -> Inventory:
     """Reads the settings too, unless the caller has already read them."""
     # Read each version before the data that it guards. That way, if someone writes during this scan, any transaction
@@ -208,19 +212,10 @@ def read_inventory(shop: Shop, settings: StoredSettings | None = None) -> Invent
 
 def read_books(shop: Shop, book_keys: Collection[str]) -> BookEntries:
     """Reads the entries of a few books, in the order of `read_inventory`."""
-
-    async def read(key: str) -> DatabaseEntry | None:
-        with contextlib.suppress(NotFound):
-            return await shop.database.read(key, timeout_s=TIMEOUT_S)
-        return None
-
-    async def read_each(prefixes: Iterable[str]) -> list[DatabaseEntry | None]:
-        return await asyncio.gather(*(read(prefix + key) for prefix in prefixes for key in sorted(book_keys)))
-
     entries = BookEntries()
-    for prefixes in _READ_ORDER:
-        for entry in filter(None, shop.run(read_each, prefixes)):
-            entries.put(entry)
+    prefixes = itertools.chain(*_READ_ORDER)
+    for entry in read_entries(shop, (prefix + key for prefix in prefixes for key in sorted(book_keys))):
+        entries.put(entry)
     return entries
 
 

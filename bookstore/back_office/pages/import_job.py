@@ -24,7 +24,7 @@ from bookstore.shop import owner_money
 from bookstore.shop.books import imports
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
-from bookstore.shop.settings import read_settings
+from bookstore.shop.storage import read_settings
 from utils.observe import bugs
 from utils.observe.logging import get_logger
 

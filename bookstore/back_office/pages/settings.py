@@ -91,7 +91,7 @@ def catch_up() -> ResponseReturnValue:
 
 @blueprint.post("/catch-up")
 def reopen() -> ResponseReturnValue:
-    catching_up.reopen(shop(), confirm=forms.text("confirm"))
+    settings.reopen(shop(), confirm=forms.text("confirm"))
     return forms.done("Reopened the shop.", url_for("today.index"))
 
 

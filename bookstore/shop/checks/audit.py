@@ -25,7 +25,7 @@ from bookstore.shop.checks.audit_stock import StockAudit
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import UnavailableError
 from bookstore.shop.sales.orders import iter_orders
-from bookstore.shop.settings import read_settings
+from bookstore.shop.storage import read_settings
 from shop_rules.accounts import audit as rules
 from shop_rules.accounts.audit import AuditedSale, Broken, Rule
 from shop_rules.billing import bill_events, bill_rules

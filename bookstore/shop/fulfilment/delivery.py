@@ -7,7 +7,7 @@ from msgspec.structs import asdict, replace
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.sales.orders import get_order
-from bookstore.shop.settings import read_settings
+from bookstore.shop.storage import read_settings
 from shop_rules.changes.change import Change
 from shop_rules.changes.personal_data import CorrectAddress, CorrectContact, digest
 from shop_rules.record.order_record import OrderRecord

@@ -26,8 +26,8 @@ from bookstore.shop.catching_up import require_caught_up
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.sales import telephone
-from bookstore.shop.settings import read_settings
 from bookstore.shop.shop_book import ShopBook
+from bookstore.shop.storage import read_settings
 from shop_rules.billing.bill_terms import terms_for
 from shop_rules.catalogue.order_items import priced_item
 from shop_rules.record.order_record import OrderRecord

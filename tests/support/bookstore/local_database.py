@@ -63,6 +63,8 @@ class LocalDatabase:
                 self.prefixes_read.append(request.prefix)
             if method == "Read":
                 self.keys_read.append(request.key)
+            if method == "ReadMany":
+                self.keys_read += request.keys
             servicer = self.book_index if method == "FindBookKeys" else self._servicer
             fault = self.faults.pop(0) if method == "Transact" and self.faults else no_fault
             return await fault(lambda: getattr(servicer, method)(request, Context()))

@@ -6,10 +6,10 @@ from unittest import mock
 import pytest
 
 from bookstore.backup.restore import Restored, restored_database, restored_queue
-from bookstore.shop import catching_up
 from bookstore.shop.books import catalogue
 from bookstore.shop.fulfilment import packing
-from bookstore.shop.settings import read_settings
+from bookstore.shop.settings import reopen
+from bookstore.shop.storage import read_settings
 from order_queue.shop.commands import SetLive
 from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
 from shop_rules.settings.schema import ShopSettings
@@ -60,7 +60,7 @@ def test_a_restored_shop_packs_nothing_but_records_what_has_left(office: LocalOf
     asked = office.submit(office.get(f"/office/orders/{left}"), "Mark as shipped")
     assert ("only to record what you have done" in asked.text, office.queue.record(left).is_sent) == (True, False)
     office.submit(asked, "Confirm", confirm=left)
-    catching_up.reopen(office.shop, confirm=LIVE.name)
+    reopen(office.shop, confirm=LIVE.name)
     slips = office.get("/office/orders/slips").text
     assert (f"Your order {left}" in slips, f"Your order {waiting}" in slips) == (False, True)
 

@@ -26,7 +26,7 @@ def test_each_listed_command_has_its_own_help(name, monkeypatch, capsys):
     ("command", "needed", "unneeded"),
     [
         ("--help", "argparse", "asyncio grpc rich bookstore.shop"),
-        ("orders list", "grpc", f"{HEAVY} rich bookstore.cli.books bookstore.backup"),
+        ("orders list", "grpc", f"{HEAVY} PIL rich tomlkit bookstore.book_lists bookstore.backup"),
         ("books show Emma", "bookstore.shop.books.catalogue", f"{HEAVY} {NOT_FOR_BOOKS} bookstore.shop.books.imports"),
         ("books import a.csv", "bookstore.book_lists.encodings", HEAVY),
         ("down", "psutil", f"{HEAVY} {NOT_FOR_BOOKS} rich bookstore.shop.connection"),
