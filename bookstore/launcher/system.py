@@ -6,9 +6,10 @@ import shutil
 import sys
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
-from importlib.metadata import version
 from pathlib import Path
 from typing import Final, Literal
+
+import grpc
 
 from bookstore.launcher import etcd_keys
 from bookstore.launcher.environment import inherited_by, with_own
@@ -249,7 +250,7 @@ def _library_defaults() -> dict[str, str]:
 
 def _grpc_experiments() -> str:
     """Selects gRPC's older I/O poller, which uses a sixth less CPU time per call. Servers lost it in 1.86."""
-    has_older_poller = version("grpcio").startswith("1.85.")
+    has_older_poller = grpc.__version__.startswith("1.85.")
     return "-event_engine_client,-event_engine_listener" if has_older_poller else ""
 
 
