@@ -6,6 +6,7 @@ import shlex
 import shutil
 import signal
 import tempfile
+import time
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Literal, NamedTuple
@@ -20,6 +21,7 @@ from utils.storage.durable_files import write_durably
 # Clusters lose their leaders when the disk fills up.
 DISK_BYTES_MIN = 500 * 1024 * 1024
 STOP_TIMEOUT_S = 40
+_STOP_POLL_S = 0.02
 
 Cause = Literal["running", "sample_books", "cluster_size", "disk_space", "file_modes", "all_ports", "ports", "other"]
 
@@ -73,11 +75,21 @@ def stop(data_directory: Path) -> bool:
     os.kill(running.pid, signal.SIGTERM)
     # A supervisor that Ctrl-Z has suspended handles no signals until it is resumed.
     os.kill(running.pid, signal.SIGCONT)
-    try:
-        supervisor.wait(STOP_TIMEOUT_S)
-    except psutil.TimeoutExpired:
-        raise TimeoutError(f"the bookstore (pid {running.pid}) has not stopped within {STOP_TIMEOUT_S} s") from None
+    deadline = time.monotonic() + STOP_TIMEOUT_S
+    while not _has_exited(supervisor):
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"the bookstore (pid {running.pid}) has not stopped within {STOP_TIMEOUT_S} s")
+        time.sleep(_STOP_POLL_S)
     return True
+
+
+def _has_exited(process: psutil.Process) -> bool:
+    """A process stays a zombie until its parent collects it, and `psutil.Process.wait` would wait for that too."""
+    try:
+        # The first thread is a zombie as soon as it has exited, but the files stay open until the last one has.
+        return not process.is_running() or (process.status() == psutil.STATUS_ZOMBIE and process.num_threads() <= 1)
+    except psutil.NoSuchProcess:
+        return True
 
 
 def delete_data(data_directory: Path) -> bool:
