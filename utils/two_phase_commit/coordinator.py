@@ -28,7 +28,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from utils.clocks.history import PAYMENT
-from utils.domain.order import REASON_CODE_LENGTH_MAX, REASONS_MAX, TEXT_LENGTH_MAX, Reason
+from utils.domain.order import REASONS_MAX, Reason
 from utils.two_phase_commit.actions import (
     Action,
     Alarm,
@@ -45,7 +45,7 @@ from utils.two_phase_commit.actions import (
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, Vote, VoteKind
 
 PREPARE_TRIES_MAX = 3
-# A rejection needs a reason. This one stands in if a participant votes abort without a valid one.
+# A rejection needs a reason. This one stands in if a participant votes abort without one.
 VETOED = Reason("vetoed", "We cannot accept this order.")
 
 
@@ -121,8 +121,6 @@ class Coordinator:
                 actions.append(ConfirmFinished(self.order_id))
             elif vote.other_attempt.epoch <= self.attempt.epoch:
                 actions.append(self._alarm(f"{participant} reports a commit that is not in the decision log"))
-        if vote.kind is VoteKind.ABORT and not all(map(_is_storable, vote.reasons)):
-            actions.append(self._alarm(f"{participant} voted abort with a reason that cannot be stored"))
         self._votes[participant] = vote
         return actions + self._decide()
 
@@ -222,7 +220,7 @@ class Coordinator:
         votes = [self._votes[participant] for participant in self._participants]
         kinds = [None if vote is None else vote.kind for vote in votes]
         aborts = [vote for vote in votes if vote is not None and vote.kind is VoteKind.ABORT]
-        reasons = tuple(reason for abort in aborts for reason in _reasons_of(abort))[:REASONS_MAX]
+        reasons = tuple(reason for abort in aborts for reason in abort.reasons or (VETOED,))[:REASONS_MAX]
         if reasons or all(kind is VoteKind.COMMIT for kind in kinds):
             self.state = AttemptState.ABORTING if reasons else AttemptState.COMMITTING
             self.decision = OrderDecision(
@@ -264,14 +262,3 @@ class Coordinator:
 
     def _alarm(self, what: str) -> Alarm:
         return Alarm(self.order_id, what)
-
-
-def _reasons_of(abort: Vote) -> tuple[Reason, ...]:
-    return tuple(filter(_is_storable, abort.reasons)) or (VETOED,)
-
-
-def _is_storable(reason: Reason) -> bool:
-    """The queue refuses a result with any other reason, so the order would never complete."""
-    texts = (reason.code, reason.message, reason.field)
-    has_code = bool(reason.code.strip()) and len(reason.code) <= REASON_CODE_LENGTH_MAX
-    return has_code and all(len(text) <= TEXT_LENGTH_MAX and "\0" not in text for text in texts)

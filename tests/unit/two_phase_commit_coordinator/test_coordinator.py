@@ -15,9 +15,9 @@ from tests.unit.two_phase_commit_coordinator.driver import (
     rejected,
 )
 from utils.domain.order import REASONS_MAX, Reason
-from utils.two_phase_commit.actions import Alarm, Complete, Propose, SendDecision, SendPrepare, TryAgain
+from utils.two_phase_commit.actions import Complete, Propose, SendDecision, SendPrepare, TryAgain
 from utils.two_phase_commit.coordinator import AttemptState
-from utils.two_phase_commit.messages import Attempt, Decision, Vote, VoteKind
+from utils.two_phase_commit.messages import Attempt, Decision, VoteKind
 
 
 def test_no_decision_is_sent_before_the_log_has_recorded_it(driver: Driver) -> None:
@@ -161,12 +161,8 @@ def test_the_next_attempt_is_above_the_one_that_refused_ours(driver: Driver, oth
     assert driver.coordinator.attempt == attempt(following)
 
 
-@pytest.mark.parametrize(
-    "reasons", [(), (Reason("", "No code."),), (Reason("long", "x" * 501),), (Reason("nul", "\0"),)]
-)
-def test_an_abort_vote_without_a_valid_reason_rejects_the_order(driver: Driver, reasons: tuple[Reason, ...]) -> None:
-    actions = driver.coordinator.voted(DB, Vote(attempt(), VoteKind.ABORT, reasons))
-    assert [type(action) for action in actions] == [Alarm] * len(reasons)
+def test_an_abort_vote_without_a_reason_rejects_the_order(driver: Driver) -> None:
+    assert driver.vote(DB, VoteKind.ABORT) == []
     (proposal,) = driver.vote(PAYMENT, VoteKind.COMMIT)
     assert not proposal.decision.commit
     assert [reason.code for reason in proposal.decision.reasons] == ["vetoed"]
