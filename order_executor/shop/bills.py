@@ -26,7 +26,7 @@ from order_executor.failing_steps import FailingSteps
 from order_executor.retry_policy import REFUND_POLL_WAIT_S, step_timeout_s, until_answered
 from order_executor.shop.unread_events import UnreadEvents
 from shop_rules.billing.bill_events import PROVIDER_EVENTS_KEPT_MS, BillEvent, NotOpened, Restocked
-from shop_rules.billing.bill_steps import Step, StepKind
+from shop_rules.billing.bill_steps import BillStep, StepKind
 from shop_rules.billing.lost_sales import skipped_restock
 from shop_rules.convert import event_from_proto, event_to_proto, order_record_from_proto
 from shop_rules.record.order_record import OrderRecord
@@ -94,7 +94,7 @@ class Bills:
 
     async def _carry_out(self, task: pb.BillTask) -> None:
         record = order_record_from_proto(task.record)
-        step = struct_from_proto(task.step, Step)
+        step = struct_from_proto(task.step, BillStep)
         report = pb.ReportBillRequest(order_id=record.order_id, step=task.step)
         event: BillEvent | None = None
         try:

@@ -10,7 +10,7 @@ import msgspec
 
 from payment.shop.provider import SET_KEY, BilledOrder, FailureCause, ManualProvider, Provider, Unusable, in_time
 from shop_rules.billing.bill_events import Report
-from shop_rules.billing.bill_steps import Step, StepKind
+from shop_rules.billing.bill_steps import BillStep, StepKind
 from shop_rules.convert import event_to_proto, order_record_from_proto
 from utils.domain.order import PaymentMethod
 from utils.observe.logging import get_logger
@@ -33,7 +33,7 @@ class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
         self._has_logged_missing_key = False
 
     async def PerformStep(self, request: pb.PerformStepRequest, context: CallContext) -> pb.PerformStepResponse:
-        record, step = order_record_from_proto(request.task.record), struct_from_proto(request.task.step, Step)
+        record, step = order_record_from_proto(request.task.record), struct_from_proto(request.task.step, BillStep)
         if record.order is None or record.bill is None:
             raise InvalidArgument(f"order {record.order_id} has no bill")
         billed = BilledOrder(record.order, record.number, record.bill)
@@ -90,7 +90,7 @@ class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
         return self._stripe
 
 
-async def _perform(provider: Provider, billed: BilledOrder, step: Step) -> Report | None:
+async def _perform(provider: Provider, billed: BilledOrder, step: BillStep) -> Report | None:
     refund = next((refund for refund in billed.bill.refunds if refund.refund_id == step.refund_id), None)
     match step.kind:
         case StepKind.OPEN:

@@ -22,29 +22,29 @@ class StepKind(enum.StrEnum):
     RESTOCK = "restock"
 
 
-class Step(msgspec.Struct, frozen=True, omit_defaults=True):
+class BillStep(msgspec.Struct, frozen=True, omit_defaults=True):
     kind: StepKind
     refund_id: str = ""
 
 
-def next_step(bill: Bill) -> Step | None:
+def next_step(bill: Bill) -> BillStep | None:
     """Returns None if the bill is settled, or waits for the owner."""
     if bill.collecting and bill.closing:
-        return Step(StepKind.CLOSE)
+        return BillStep(StepKind.CLOSE)
     if bill.collecting:
-        return Step(StepKind.READ) if bill.session_id else None
+        return BillStep(StepKind.READ) if bill.session_id else None
     if not (bill.is_paid or bill.closing or bill.session_id):
-        return Step(StepKind.OPEN)
+        return BillStep(StepKind.OPEN)
     # Money is returned before copies, but a refund that is pending or owed does not hold up the copies.
     for refund in bill.refunds:
         if refund.state is RefundState.REQUESTED:
-            return Step(StepKind.REFUND, refund.refund_id)
+            return BillStep(StepKind.REFUND, refund.refund_id)
     if bill.closing and not bill.restocked:
-        return Step(StepKind.RESTOCK)
+        return BillStep(StepKind.RESTOCK)
     for refund in bill.refunds:
         if refund.awaits_restock:
-            return Step(StepKind.RESTOCK, refund.refund_id)
+            return BillStep(StepKind.RESTOCK, refund.refund_id)
     for refund in bill.refunds:
         if refund.state is RefundState.PENDING:
-            return Step(StepKind.READ_REFUND, refund.refund_id)
+            return BillStep(StepKind.READ_REFUND, refund.refund_id)
     return None

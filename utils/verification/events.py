@@ -26,7 +26,7 @@ class Event(enum.StrEnum):
 
 
 @dataclass(frozen=True)
-class VerificationStep:
+class Step:
     """The service that performs an event, and the event's words in ShiViz, in the lab and in an order's history."""
 
     service: str
@@ -38,37 +38,37 @@ class VerificationStep:
 CAUSAL_ORDER: Final = (Event.A, Event.B, Event.D, Event.C, Event.E, Event.F)
 
 STEPS: Final = {
-    Event.A: VerificationStep(
+    Event.A: Step(
         TRANSACTION_VERIFICATION,
         label="items checked",
         in_lab="the items are checked",
         in_history="the items were checked",
     ),
-    Event.B: VerificationStep(
+    Event.B: Step(
         TRANSACTION_VERIFICATION,
         label="user data checked",
         in_lab="the user data is checked",
         in_history="the customer's details were checked",
     ),
-    Event.C: VerificationStep(
+    Event.C: Step(
         TRANSACTION_VERIFICATION,
         label="means of payment checked",
         in_lab="the means of payment is checked",
         in_history="the payment method was checked",
     ),
-    Event.D: VerificationStep(
+    Event.D: Step(
         FRAUD_DETECTION,
         label="user checked for fraud",
         in_lab="the user is checked for fraud",
         in_history="the customer was checked for fraud",
     ),
-    Event.E: VerificationStep(
+    Event.E: Step(
         FRAUD_DETECTION,
         label="means of payment checked for fraud",
         in_lab="the means of payment is checked for fraud",
         in_history="the payment method was checked for fraud",
     ),
-    Event.F: VerificationStep(
+    Event.F: Step(
         SUGGESTIONS,
         label="books suggested",
         in_lab="books are suggested",

@@ -13,7 +13,7 @@ from order_queue.shop.schedule import JobSchedule
 from order_queue.shop.wakeups import BILLS
 from order_queue.wakeups import loop_time
 from shop_rules.billing import bill_events
-from shop_rules.billing.bill_steps import Step, StepKind
+from shop_rules.billing.bill_steps import BillStep, StepKind
 from shop_rules.changes.money import ReportOnBill
 from utils.etcd.config import OPEN_ETCD
 from utils.observe.counters import count
@@ -39,7 +39,7 @@ class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
         self._pace = ReadPace(read_interval_s)
         # For each recent reason why no page was opened: the order that has alerted the owner, and when.
         self._alerted: dict[str, tuple[str, float]] = {}
-        self._schedule: JobSchedule[tuple[str, Step]] = JobSchedule(
+        self._schedule: JobSchedule[tuple[str, BillStep]] = JobSchedule(
             self._wakeups, BILLS, lease_s=_LEASE_S, backoff_s_max=read_interval_s
         )
         # The queue's term and the executors' epoch that the schedule belongs to.
@@ -47,7 +47,7 @@ class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
 
     def check_soon(self, order_id: str) -> None:
         if (pause_s := self._pace.pause_after_look(order_id)) is not None:
-            self._schedule.pause((order_id, Step(StepKind.READ)), pause_s)
+            self._schedule.pause((order_id, BillStep(StepKind.READ)), pause_s)
 
     async def SetLive(self, request: pb.SetLiveRequest, context: CallContext) -> pb.SetLiveResponse:
         await self._replica.confirm_leadership(context)
@@ -68,7 +68,7 @@ class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
             self._scheduled_for = leaders
             self._schedule.clear()
 
-        def jobs() -> Iterable[tuple[str, Step]]:
+        def jobs() -> Iterable[tuple[str, BillStep]]:
             self._replica.leading_term()
             if self._wakeups.is_paused:
                 return ()
@@ -92,7 +92,7 @@ class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
                 if not request.HasField("step"):
                     raise
         if request.HasField("step"):
-            tried = struct_from_proto(request.step, Step)
+            tried = struct_from_proto(request.step, BillStep)
             needed = self._machine.work.steps.get(order_id)
             if needed != tried:
                 self._schedule.finish((order_id, tried))
@@ -112,7 +112,7 @@ class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
             await self._replica.confirm_leadership(context)
         return pb.MarkEventsReadResponse(read_to_ms=self._machine.events_read_to_ms)
 
-    def _read_again(self, order_id: str, step: Step, *, has_failed: bool) -> None:
+    def _read_again(self, order_id: str, step: BillStep, *, has_failed: bool) -> None:
         record = self._machine.record(order_id)
         assert record is not None, "an order with a step is not evicted"
         assert record.bill is not None
@@ -129,7 +129,7 @@ class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
         # A reason can quote the order's amount.
         return self._alerted.setdefault(re.sub(r"[\d.,]", "", reason), (order_id, now))[0] != order_id
 
-    def _task(self, order_id: str, step: Step) -> pb.BillTask:
+    def _task(self, order_id: str, step: BillStep) -> pb.BillTask:
         record = self._machine.record(order_id)
         assert record is not None, "an order with a step is not evicted"
         clock = onward_clock_to_proto(record.history)

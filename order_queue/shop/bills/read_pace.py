@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from order_queue.wakeups import loop_time
-from shop_rules.billing.bill_steps import Step, StepKind
+from shop_rules.billing.bill_steps import BillStep, StepKind
 
 _SHARE: Final = 0.1
 # An interval below this one shortens the longer pauses in proportion.
@@ -31,7 +31,7 @@ _ARRIVALS_MAX: Final = 10
 
 @dataclass
 class _Reads:
-    step: Step
+    step: BillStep
     began_at: float
     expires_at: float
     # The times of a page's latest read and of its next one.
@@ -50,7 +50,7 @@ class ReadPace:
         self._share = _SHARE * min(1.0, interval_s / _USUAL_INTERVAL_S)
         self._reads: dict[str, _Reads] = {}
 
-    def pause_after_read(self, order_id: str, due_at_ms: int, steps: Mapping[str, Step]) -> float:
+    def pause_after_read(self, order_id: str, due_at_ms: int, steps: Mapping[str, BillStep]) -> float:
         """`steps` has the current step of every bill, and this order's is a read."""
         self._reads = {key: reads for key, reads in self._reads.items() if steps.get(key) == reads.step}
         now = loop_time()

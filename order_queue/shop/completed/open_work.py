@@ -7,7 +7,7 @@ import itertools
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from shop_rules.billing.bill_steps import Step, next_step
+from shop_rules.billing.bill_steps import BillStep, next_step
 from shop_rules.record.mail import MailState
 from shop_rules.record.order_record import OrderRecord
 from utils.domain.order import QueuedOrder, UnpaidLimits
@@ -21,7 +21,7 @@ class OpenWork:
     """The work that keeps orders in memory, by order id."""
 
     def __init__(self) -> None:
-        self.steps: dict[str, Step] = {}
+        self.steps: dict[str, BillStep] = {}
         # For each order, the numbers of the messages that can be sent now.
         self.next_mails: dict[str, tuple[int, ...]] = {}
         self.unpaid: dict[str, QueuedOrder] = {}

@@ -7,7 +7,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from shop_rules.billing import bill_events as events, bill_rules
-from shop_rules.billing.bill_steps import Step, StepKind, next_step
+from shop_rules.billing.bill_steps import BillStep, StepKind, next_step
 from shop_rules.record.bill import Bill, Closing, RefundState
 from shop_rules.record.disputes import DisputeState
 from shop_rules.record.order_record import OrderRecord
@@ -96,11 +96,11 @@ def ignores_a_win(bill: Bill, event: events.Disputed, real: RealRule) -> Bill:
     return bill if event.state is DisputeState.WON else real(bill)
 
 
-def restocks_before_closing(bill: Bill) -> Step | None:
-    return Step(StepKind.RESTOCK) if bill.closing and not bill.restocked else next_step(bill)
+def restocks_before_closing(bill: Bill) -> BillStep | None:
+    return BillStep(StepKind.RESTOCK) if bill.closing and not bill.restocked else next_step(bill)
 
 
-def never_reads_a_pending_refund(bill: Bill) -> Step | None:
+def never_reads_a_pending_refund(bill: Bill) -> BillStep | None:
     return None if (step := next_step(bill)) and step.kind is StepKind.READ_REFUND else step
 
 

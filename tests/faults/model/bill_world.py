@@ -20,7 +20,7 @@ from typing import NamedTuple
 import msgspec
 
 from shop_rules.billing import bill_events as events, bill_rules, bill_steps
-from shop_rules.billing.bill_steps import Step, StepKind
+from shop_rules.billing.bill_steps import BillStep, StepKind
 from shop_rules.record.bill import OWED, Bill, BillState, RefundState
 from shop_rules.record.disputes import DisputeState
 from shop_rules.record.order_record import OrderRecord
@@ -53,7 +53,7 @@ class BillRules:
     """The code under test. A mutant replaces one part."""
 
     apply: Callable[[QueuedOrder, Bill, events.BillEvent, int], Bill] = bill_rules.apply
-    next_step: Callable[[Bill], Step | None] = bill_steps.next_step
+    next_step: Callable[[Bill], BillStep | None] = bill_steps.next_step
     is_to_be_sent: Callable[[OrderRecord], bool] = methodcaller("allows", Transition.HAND_OVER)
 
 
@@ -334,7 +334,7 @@ class BillWorld:
         return index
 
 
-def _task(bill: Bill, step: Step) -> Task:
+def _task(bill: Bill, step: BillStep) -> Task:
     refund = next((refund for refund in bill.refunds if refund.refund_id == step.refund_id), None)
     if step.kind is StepKind.RESTOCK:
         return Task(step.kind, step.refund_id, refund.copies[BOOK] if refund else COPIES)

@@ -15,7 +15,7 @@ from payment.shop import sandbox_check
 from payment.shop.provider import ManualProvider
 from payment.shop.provider_servicer import ProviderServicer
 from shop_rules.billing.bill_events import BillEvent, Expired, Opened
-from shop_rules.billing.bill_steps import Step, StepKind
+from shop_rules.billing.bill_steps import BillStep, StepKind
 from shop_rules.convert import event_from_proto, order_record_to_proto
 from shop_rules.record.bill import Bill, BillRefund, RefundState
 from shop_rules.record.order_record import OrderRecord
@@ -39,7 +39,7 @@ def step_request(method: PaymentMethod, kind: StepKind, refund_id: str = "") -> 
     order = QueuedOrder(order_id(1), (PricedItem("Book A", 1, 1_250),), 0, 1_250, PaymentInstrument(method, "", ""))
     bill = Bill(1_250, refunds=(REFUND,))
     record = OrderRecord(order_id(1), OrderState.APPROVED, 104, b"", order=replace(order, terms=terms), bill=bill)
-    task = pb.BillTask(record=order_record_to_proto(record), step=fields_of(Step(kind, refund_id)))
+    task = pb.BillTask(record=order_record_to_proto(record), step=fields_of(BillStep(kind, refund_id)))
     return pb.PerformStepRequest(task=task)
 
 

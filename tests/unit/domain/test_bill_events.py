@@ -25,7 +25,7 @@ from shop_rules.billing.bill_events import (
     refund_id_of,
 )
 from shop_rules.billing.bill_rules import apply, new_bill
-from shop_rules.billing.bill_steps import Step, StepKind, next_step
+from shop_rules.billing.bill_steps import BillStep, StepKind, next_step
 from shop_rules.convert import event_from_proto, event_to_proto
 from shop_rules.record.bill import Bill, BillState, Closing, RefundState
 from shop_rules.record.disputes import DisputeState
@@ -63,9 +63,9 @@ def test_a_free_order_is_paid_immediately() -> None:
 
 
 def test_copies_return_only_after_the_provider_has_closed_the_page() -> None:
-    assert next_step(after(OPENED, Cancel())) == Step(StepKind.CLOSE)
+    assert next_step(after(OPENED, Cancel())) == BillStep(StepKind.CLOSE)
     expired = after(OPENED, Cancel(), Expired("cs_1"))
-    assert (expired.state, next_step(expired)) == (BillState.CLOSING, Step(StepKind.RESTOCK))
+    assert (expired.state, next_step(expired)) == (BillState.CLOSING, BillStep(StepKind.RESTOCK))
     lapsed = after(OPENED, Cancel(), Expired("cs_1"), Restocked())
     assert (lapsed.state, lapsed.closing, next_step(lapsed)) == (BillState.LAPSED, Closing.CANCELLED, None)
 
@@ -124,8 +124,8 @@ def test_a_request_is_refused_with_its_cause(order: QueuedOrder, events: tuple[B
 
 def test_a_pending_refund_does_not_hold_up_its_copies() -> None:
     events = (OPENED, PAID, ONE_COPY, reported(RefundState.PENDING))
-    assert next_step(after(*events)) == Step(StepKind.RESTOCK, ONE)
-    assert next_step(after(*events, Restocked(ONE))) == Step(StepKind.READ_REFUND, ONE)
+    assert next_step(after(*events)) == BillStep(StepKind.RESTOCK, ONE)
+    assert next_step(after(*events, Restocked(ONE))) == BillStep(StepKind.READ_REFUND, ONE)
 
 
 def test_a_failed_refund_stays_owed_until_the_owner_repays_it() -> None:
