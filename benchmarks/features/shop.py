@@ -36,8 +36,8 @@ OPERATOR: Final = "benchmark"
 TIMEOUT_S: Final = 300
 _SETTINGS: Final = Path(__file__).with_name("shop.toml")
 _CUSTOMERS_AT_ONCE: Final = 16
-# All customers come from one address, which gives each order a fraud score of 60.
-_FRAUD_SCORES: Final = {"FRAUD_REVIEW_SCORE": "75", "FRAUD_REJECT_SCORE": "100"}
+# A random name then suffices for a fraud review.
+_REVIEW_SCORE: Final = {"FRAUD_REVIEW_SCORE": "30"}
 # The filled shop has this mix, so that even the small one has a full page of each list.
 _STATES: Final = ("paid",) * 5 + ("shipped",) * 3 + ("unpaid",) * 2
 
@@ -66,7 +66,7 @@ class FilledShop:
         """`servers` has the variables that name the mail server and the fake Stripe."""
         self.folder = folder
         self.data_directory = folder / "data"
-        self.environment = _FRAUD_SCORES | servers
+        self.environment = _REVIEW_SCORE | servers
         # Sending the emails of all the earlier orders would take longer than the whole benchmark.
         self.system = RunningSystem(self.data_directory, self.environment | {"SMTP_URL": "off"})
         # The shop speaks plain HTTP, so no certificates need to be loaded.
