@@ -1,6 +1,7 @@
 """Measures process memory as proportional set size (PSS), which counts shared pages only once."""
 
 import contextlib
+from collections import defaultdict
 
 import psutil
 
@@ -9,15 +10,19 @@ from bookstore.launcher.state import SystemState
 
 def memory_by_process(state: SystemState) -> dict[str, int]:
     """Returns the PSS in bytes by process name. Each figure includes the memory of the process's children."""
-    return {process.name: _family_pss(process.pid) for process in state.processes if process.pid is not None}
+    # psutil would read the whole process table for the children of each process.
+    children = defaultdict(list)
+    for each in psutil.process_iter(["ppid"]):
+        children[each.info["ppid"]].append(each.pid)
+    return {process.name: _family_pss(process.pid, children) for process in state.processes if process.pid is not None}
 
 
-def _family_pss(pid: int) -> int:
+def _family_pss(pid: int, children: dict[int, list[int]]) -> int:
     try:
-        process = psutil.Process(pid)
-        return sum(map(_pss, (process, *process.children(recursive=True))))
+        own = _pss(psutil.Process(pid))
     except psutil.NoSuchProcess:
         return 0
+    return own + sum(_family_pss(child, children) for child in children.get(pid, ()))
 
 
 def _pss(process: psutil.Process) -> int:
