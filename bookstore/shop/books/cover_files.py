@@ -7,6 +7,7 @@ from typing import Final
 
 import msgspec
 
+from bookstore.book_lists.names import sku_key
 from bookstore.shop.books.lookup import isbn_in
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.shop_book import ShopBook
@@ -43,6 +44,12 @@ def list_files(folder: Path) -> list[Path]:
     except OSError as error:
         raise InvalidInputError(f"the folder {folder} cannot be read: {error.strerror}") from error
     return [path for path in paths if not path.name.startswith(".") and path.name.lower() not in _SYSTEM_NAMES]
+
+
+def codes_of(path: Path) -> tuple[str, str]:
+    """Returns the SKU, in the form of `names.sku_key`, and the ISBN that the file's name can mean."""
+    name = spelling.line(path.stem)
+    return sku_key(name), isbn_in(name) or ""
 
 
 def match_files(paths: Sequence[Path], books: Sequence[ShopBook]) -> tuple[list[CoverFile], list[FileProblem]]:

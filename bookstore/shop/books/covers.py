@@ -11,8 +11,8 @@ from typing import IO, Final
 
 import msgspec
 
-from bookstore.shop.books import catalogue
-from bookstore.shop.books.cover_files import CoverFile, FileProblem, list_files, match_files
+from bookstore.shop.books import candidates, catalogue
+from bookstore.shop.books.cover_files import CoverFile, FileProblem, codes_of, list_files, match_files
 from bookstore.shop.books.cover_images import encode_cover
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
@@ -25,6 +25,8 @@ from utils.rpc.errors import PermissionDenied, Unimplemented
 _BATCH_FILES: Final = 50
 # Pillow releases the GIL while it works. Each thread may need several hundred megabytes for a large image.
 _THREADS_MAX: Final = 4
+# For more files, the whole catalogue is read. Each file has two names, and the database limits those of one request.
+_NAMED_FILES_MAX: Final = 10
 OnProgress = Callable[[int, int], None]
 
 
@@ -76,7 +78,8 @@ def apply_folder(shop: Shop, folder: Path, on_progress: OnProgress = lambda _don
 
 
 def _process_folder(shop: Shop, folder: Path, on_progress: OnProgress, *, writes: bool) -> FolderReport:
-    files, problems = match_files(list_files(folder), catalogue.list_books(shop))
+    paths = list_files(folder)
+    files, problems = match_files(paths, _books_for(shop, paths))
     changes: list[CoverChange] = []
     unchanged = 0
     with ThreadPoolExecutor(min(_THREADS_MAX, os.cpu_count() or 1)) as threads:
@@ -100,6 +103,14 @@ def _process_folder(shop: Shop, folder: Path, on_progress: OnProgress, *, writes
                 catalogue.set_covers(shop, covers)
     on_progress(len(files), len(files))
     return FolderReport(changes, unchanged, sorted(problems))
+
+
+def _books_for(shop: Shop, paths: Sequence[Path]) -> list[ShopBook]:
+    """Returns at least the books on sale that the files can mean, sorted by title."""
+    if len(paths) > _NAMED_FILES_MAX:
+        return catalogue.list_books(shop)
+    named = candidates.read_named(shop, (code for path in paths for code in codes_of(path))).books
+    return sorted((book for book in named if not book.details.removed), key=lambda book: book.title)
 
 
 def _convert(file: CoverFile) -> bytes | FileProblem:

@@ -1,9 +1,10 @@
 """An operation on one book reads only the books that its name could mean, and gets the same result as from all."""
 
 import pytest
+from stdnum import ean
 
 from bookstore.shop import storage
-from bookstore.shop.books import candidates, catalogue
+from bookstore.shop.books import candidates, catalogue, covers
 from bookstore.shop.books.lookup import find_book
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
 from db_node import book_index
@@ -13,6 +14,7 @@ from db_node.values import LoggedOperation
 from shop_rules.catalogue import load_catalogue
 from tests.support.back_office.stocking import HOBBIT, add
 from tests.support.bookstore.local_database import import_text, run
+from tests.support.logos import logo
 from utils.db_client.keys import details_key
 from utils.rpc.errors import PermissionDenied, Unimplemented
 
@@ -40,6 +42,32 @@ def test_a_command_reads_no_other_book(command, shop, database):
     run("books", *command.split())
     assert set(database.prefixes_read).isdisjoint(storage.BOOK_PREFIXES)
     assert not [key for key in database.keys_read if "Other" in key]
+
+
+def test_a_few_covers_are_matched_without_reading_the_catalogue(shop, database, tmp_path):
+    add(shop, "Kelp", sku="K-1")
+    add(shop, "The Hobbit", isbn=HOBBIT)
+    catalogue.remove_book(shop, add(shop, "Gone", sku="G-1"))
+    folder = tmp_path / "covers"
+    folder.mkdir()
+    for name in ("k-1", "0-261-10221-4", "G-1"):
+        (folder / f"{name}.png").write_bytes(logo())
+    database.prefixes_read.clear()
+    report = covers.preview_folder(shop, folder)
+    assert [change.book.title for change in report.changes] == ["The Hobbit", "Kelp"]
+    assert [problem.name for problem in report.problems] == ["G-1.png"]
+    assert set(database.prefixes_read).isdisjoint(storage.BOOK_PREFIXES)
+
+
+@pytest.mark.parametrize("files", [book_index.NAMES_MAX // 2, book_index.NAMES_MAX // 2 + 1])
+def test_covers_never_exceed_the_names_of_one_request(shop, tmp_path, files):
+    folder = tmp_path / "covers"
+    folder.mkdir()
+    for number in range(files):
+        # With its hyphen, the name differs from its ISBN, so it counts twice.
+        digits = f"9798{number:08}"
+        (folder / f"{digits}-{ean.calc_check_digit(digits)}.png").touch()
+    assert len(covers.preview_folder(shop, folder).problems) == files
 
 
 def _outcome(books, name, **options):
