@@ -9,6 +9,7 @@ from types import MappingProxyType
 from typing import Any
 
 from bookstore.launcher.ports import reserve_ports
+from db_node.book_index import BookIndexServicer
 from db_node.database_machine import DatabaseMachine
 from db_node.freshness import Freshness
 from db_node.replicated_participant import ReplicatedParticipant
@@ -19,6 +20,7 @@ from tests.support.raft_cluster import Member, RaftCluster
 from tests.support.released import NEW_CODE
 from tests.support.waiting import eventually_async
 from utils.pb import database_pb2, database_pb2_grpc, two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
+from utils.pb.servicers import add_servicers
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import NotLeader, ServiceError
@@ -40,7 +42,7 @@ async def database_cluster(directory: Path, engine: str = "raft") -> AsyncIterat
 
     def add_services(member: DatabaseMember) -> None:
         servicer = DatabaseServicer(member.node, member.machine, Freshness(member.node))
-        database_pb2_grpc.add_DatabaseServiceServicer_to_server(servicer, member.server)
+        add_servicers(member.server, servicer, BookIndexServicer(member.node, member.machine))
         ParticipantServicer(ReplicatedParticipant(member.node, member.machine)).add_to(member.server)
 
     async with cluster(

@@ -217,3 +217,12 @@ async def test_concurrent_decrements_never_take_more_than_the_stock(cluster: Dat
         results = await asyncio.gather(*decrements, return_exceptions=True)
         assert sorted(result for result in results if not isinstance(result, FailedPrecondition)) == [1, 4, 7]
         assert (await client.read("stock:Book A", timeout_s=TIMEOUT_S)).value == 1
+
+
+async def test_a_client_finds_a_book_that_was_just_written_whichever_node_it_calls_first(cluster: DatabaseCluster):
+    addresses = list(cluster.addresses)
+    for first in range(len(addresses)):
+        async with contextlib.aclosing(DatabaseClient(addresses[first:] + addresses[:first])) as client:
+            await (await cluster.leader()).node.propose(encode(Seed({f"price:Book {first}": 1})), timeout_s=TIMEOUT_S)
+            found = await client.find_book_keys([f"book {first}"], "", timeout_s=TIMEOUT_S)
+            assert list(found.book_keys) == [f"Book {first}"]
