@@ -7,11 +7,13 @@ import re
 import shlex
 from unittest import mock
 
+import httpx2
 import pytest
 
+from benchmarks.features import calls
 from benchmarks.features.meter import Cost
 from benchmarks.features.report import Costs, Yardsticks, widest_gap
-from benchmarks.features.rows import Command, Job, Request, Rest
+from benchmarks.features.rows import Command, Form, Job, Request, Rest
 from benchmarks.features.table import ROWS
 from bookstore.back_office.app import create_app
 from bookstore.back_office.config import BackOfficeConfig
@@ -97,3 +99,20 @@ def test_a_row_is_judged_by_the_goal_that_it_meets_least_well(row, small_ms, lar
     yardsticks = Yardsticks(import_grpc_ms=100, order_page_ms=50, exports_ms={Job.BOOKS_CSV: 1_000})
     costs = Costs(Cost(small_ms / 2, small_ms / 2), Cost(large_ms / 2, large_ms / 2))
     assert widest_gap(row, costs, yardsticks) == (pytest.approx(factor), goal)
+
+
+@pytest.mark.parametrize(
+    ("row", "response", "cause"),
+    [
+        (Request("/basket"), httpx2.Response(503), "503"),
+        (Request("/basket"), httpx2.Response(200, html="<main>A part of the shop is not responding."), "responding"),
+        (Request("/basket", shows="Kelp"), httpx2.Response(200, html="<main>Dulse"), "Kelp"),
+        (Form("/order"), httpx2.Response(200, html="<main>Closed"), "no form"),
+        (Command("status"), None, "No bookstore runs"),
+    ],
+)
+def test_a_row_that_does_not_do_its_job_fails(tmp_path, row, response, cause):
+    with httpx2.Client(transport=httpx2.MockTransport(lambda _: response)) as http:
+        shop = mock.MagicMock(http=http, page_url="http://shop.example", data_directory=tmp_path)
+        with pytest.raises(calls.FailedError, match=cause):
+            calls.run(shop, row)
