@@ -24,7 +24,7 @@ from order_queue.shop import commands, log_format
 from order_queue.shop.machine import ShopMachine
 from order_queue.witnesses import marks_store
 from shop_rules.billing.bill_rules import new_bill
-from shop_rules.billing.bill_steps import Step, StepKind, next_step
+from shop_rules.billing.bill_steps import BillStep, StepKind, next_step
 from shop_rules.changes.outbox import FinishMail
 from shop_rules.record.mail import MailState
 from shop_rules.record.order_record import OrderRecord
@@ -284,7 +284,7 @@ def _lapsing(record: OrderRecord, restored: Restored) -> OrderRecord:
     if order is None or order.terms is None:
         return record
     bill = new_bill(order) if record.state is OrderState.PENDING else record.bill
-    if bill is None or next_step(bill) != Step(StepKind.OPEN):
+    if bill is None or next_step(bill) != BillStep(StepKind.OPEN):
         return record
     restored.lapsed.append(record.number)
     # The email about a lapsed order says that the customer was not charged, which may be wrong here.
