@@ -1,13 +1,15 @@
 """An in-memory list of the books on sale, indexed by author and subject. It needs no PostgreSQL."""
 
 from collections import Counter
-from collections.abc import Collection, Container, Iterable
+from collections.abc import Collection, Container, Iterable, Iterator
 from itertools import filterfalse, islice, product
+from random import Random
 from typing import Final, NamedTuple
 
 import msgspec
 
 from shop_rules.catalogue import CatalogueBook, is_sample
+from shop_rules.catalogue.audience import is_for_children
 from shop_rules.catalogue.volumes import Volume, phrases_of, volumes_of
 from suggestions.people import Person, people_of, share_person
 from utils.domain.order import Book
@@ -19,6 +21,10 @@ SUBJECTS_COMPARED_MAX: Final = 12
 INDEXED_PER_AUTHOR_MAX: Final = 2_000
 COMPARED_PER_AUTHOR_MAX: Final = 50
 AUTHORS_COMPARED_MAX: Final = 6
+DRAWN_MAX: Final = 2_000
+DRAWN_IN_STOCK_MAX: Final = 100
+# Steps of a prime that exceeds the size of any catalogue visit each book once, and skip over neighbours.
+_STRIDE: Final = 1_000_003
 _LATER_VOLUMES: Final = 3
 # A shorter text, such as "Paperback, good condition", does not say what a book is about.
 DESCRIPTION_LENGTH_MIN: Final = 40
@@ -73,6 +79,9 @@ class Listings:
         self._by_subject: dict[str, list[str]] = {}
         # The garbage collector would traverse a list for each author, but skips tuples of strings.
         self._by_author: dict[str, tuple[str, ...]] = {}
+        # The keys of the books for children, and of the others. A key stays after an edit or a removal, because taking
+        # it out would need a scan.
+        self._by_audience: dict[bool, list[str]] = {True: [], False: []}
         for book in books:
             self.put(book)
 
@@ -83,9 +92,13 @@ class Listings:
     def put(self, book: CatalogueBook) -> bool:
         """Adds or replaces a book. Returns whether its listing has changed."""
         listing = listing_of(book)
-        if listing == self.get(book.key):
+        old = self.get(book.key)
+        if listing == old:
             return False
         self.remove(book.key)
+        for_children = is_for_children(listing.subjects)
+        if old is None or is_for_children(old.subjects) != for_children:
+            self._by_audience[for_children].append(book.key)
         # msgspec over-allocates its output buffer, so store an exact-size copy.
         self._encoded[book.key] = bytes(memoryview(msgspec.msgpack.encode(listing)))
         for subject in listing.subjects:
@@ -145,6 +158,13 @@ class Listings:
             if len(found) >= AUTHORS_COMPARED_MAX * COMPARED_PER_AUTHOR_MAX:
                 break
         return list(found.values())
+
+    def shuffled(self, dice: Random, sold_out: Container[str], *, for_children: bool) -> Iterator[Listing]:
+        """Yields some books in stock from anywhere in the catalogue. An edit may have changed their audience."""
+        keys = self._by_audience[for_children]
+        start = dice.randrange(_STRIDE)
+        drawn = (keys[(start + step * _STRIDE) % len(keys)] for step in range(min(len(keys), DRAWN_MAX)))
+        return islice(filter(None, map(self.get, filterfalse(sold_out.__contains__, drawn))), DRAWN_IN_STOCK_MAX)
 
     def on_same_subjects(self, books: Collection[Listing], sold_out: Container[str], limit: int) -> list[Candidate]:
         """Returns other books in stock. Their similarity is the share of the subjects of `books` that they have.

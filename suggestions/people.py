@@ -1,7 +1,6 @@
 """Recognises an author despite initials, middle names, titles and the order of the names."""
 
 import re
-from collections.abc import Collection, Iterable
 from difflib import SequenceMatcher
 from functools import lru_cache
 from typing import Final, NamedTuple
@@ -66,12 +65,14 @@ def writers_of(author: str) -> tuple[Person, ...]:
     return next(map(_readings, authors_of(author)), ())
 
 
+@lru_cache(maxsize=4_096)
 def have_same_author(author: str, other: str) -> bool:
     """Each book's writer must have a part in the other book, so a shared translator is not enough."""
     return share_person(writers_of(author), people_of(other)) and share_person(writers_of(other), people_of(author))
 
 
-def share_person(people: Iterable[Person], others: Collection[Person]) -> bool:
+@lru_cache(maxsize=4_096)
+def share_person(people: tuple[Person, ...], others: tuple[Person, ...]) -> bool:
     return any(person.is_same(other) for person in people for other in others)
 
 

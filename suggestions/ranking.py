@@ -49,7 +49,7 @@ def ranked(
     If the basket has a book for children, only such books and the basket's series remain.
     """
     books = [candidate.book for candidate in candidates]
-    places, later = places_in_series(books, basket, bought), later_volumes(books)
+    places = places_in_series(books, basket, bought)
     wants_childrens_books = any(is_for_children(book.subjects) for book in basket)
     authors, earlier_authors = _Authors(basket), _Authors(bought)
     subjects = _subjects_of(basket)
@@ -77,7 +77,6 @@ def ranked(
             continue
         score += BEST_SELLER_BONUS * sales.popularity_of(book)
         score += SUBJECT_BONUS * (not subjects.isdisjoint(_folded(book.subjects)))
-        score -= LATER_VOLUME_PENALTY * (book.key in later)
         group.append((score, book))
 
     in_series.sort(key=lambda pair: pair[0])
@@ -85,8 +84,10 @@ def ranked(
         book: SuggestionReason.NEXT_IN_SERIES if place.is_next else SuggestionReason.SAME_SERIES
         for place, book in in_series
     }
-    reasons |= dict.fromkeys(_best_first(by_author), SuggestionReason.SAME_AUTHOR)
-    return reasons | dict.fromkeys(_best_first(similar), SuggestionReason.SIMILAR)
+    scored_authors = {book.author for _, book in (*by_author, *similar)}
+    later = later_volumes(book for book in books if book.author in scored_authors)
+    reasons |= dict.fromkeys(_best_first(by_author, later), SuggestionReason.SAME_AUTHOR)
+    return reasons | dict.fromkeys(_best_first(similar, later), SuggestionReason.SIMILAR)
 
 
 def arranged(
@@ -102,8 +103,6 @@ def arranged(
     first: list[Listing] = []
     last: list[Listing] = []
     for book in candidates:
-        if len(first) == limit:
-            break
         if book.key in sold_out or works.edition_of(book) is not None:
             continue
         works.add(book)
@@ -113,6 +112,8 @@ def arranged(
         else:
             seen.update(authors)
             first.append(book)
+        if len(first) == limit:
+            break
     return (first + last)[:limit]
 
 
@@ -160,8 +161,9 @@ class _Topics:
         return self._has_description and book.has_description and similarity >= similarity_min
 
 
-def _best_first(scored: Sequence[tuple[float, Listing]]) -> list[Listing]:
-    return [book for _, book in sorted(scored, key=lambda pair: pair[0], reverse=True)]
+def _best_first(scored: Sequence[tuple[float, Listing]], later: Container[str]) -> list[Listing]:
+    by_score = sorted(scored, key=lambda pair: LATER_VOLUME_PENALTY * (pair[1].key in later) - pair[0])
+    return [book for _, book in by_score]
 
 
 def _subjects_of(books: Iterable[Listing]) -> set[str]:

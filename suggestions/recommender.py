@@ -2,7 +2,7 @@
 
 The candidates are the books by the same authors, and similar books: by vector, or by subject if PostgreSQL is
 unavailable. ranking.py keeps those for which there is a reason, and sorts them. If a generative model is configured, it
-chooses among the best.
+chooses among the best. If they are too few, fillers.py adds others.
 
 All work fits within the caller's deadline:
 
@@ -15,7 +15,7 @@ All work fits within the caller's deadline:
 
 import asyncio
 import math
-from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
@@ -24,14 +24,14 @@ from typing import Final, Literal
 
 from cachetools import LRUCache
 
-from shop_rules.catalogue import placeholders
 from suggestions.book_store import BookStore
 from suggestions.cache import ReadThroughCache
 from suggestions.chooser import Chooser
 from suggestions.listings import Candidate, Listing, Listings, are_samples
 from suggestions.postgres import StoreUnavailableError
-from suggestions.ranking import SuggestionReason, arranged, ranked
+from suggestions.ranking import SuggestionReason, ranked
 from suggestions.sales import WorkSales
+from suggestions.shortlist import Picks, Shortlist, Taste
 from utils.domain.order import Book
 from utils.generative_ai.config import AI_SHARE
 from utils.generative_ai.errors import GenerativeAiError
@@ -74,7 +74,8 @@ class Suggestions:
 
     books: tuple[Book, ...]
     source: Source
-    # Why each book is suggested. Only `recommend` gives reasons, because an order does not store them.
+    # Why each of the first books is suggested. The others fill the list. Only `recommend` gives reasons, because an
+    # order does not store them.
     reasons: tuple[SuggestionReason, ...] = field(default=(), compare=False)
 
     @classmethod
@@ -83,28 +84,16 @@ class Suggestions:
 
 
 @dataclass(frozen=True)
-class Taste:
-    """Holds the keys of the basket's books and of past purchases. Suggestions resemble these books but exclude them."""
-
-    basket: frozenset[str]
-    bought: frozenset[str] = frozenset()
-
-    @property
-    def keys(self) -> frozenset[str]:
-        return self.basket | self.bought
-
-
-@dataclass(frozen=True)
 class _Near:
-    """The ranked candidates of a query by vector. `is_complete` means that a larger query would find no more."""
+    """The candidates of a query by vector. `is_complete` means that a larger query would find no more with a reason."""
 
-    books: Mapping[Listing, SuggestionReason]
+    shortlist: Shortlist
     is_complete: bool
     has_vectors: bool
 
     def rules_out_all(self, sold_out: Container[str]) -> bool:
-        """Given that none of the books can be suggested, returns True unless vectors or stock are lacking."""
-        return self.has_vectors and self.is_complete and not any(book.key in sold_out for book in self.books)
+        """Given that no book has a reason, returns True unless stock or more candidates would help."""
+        return self.is_complete and not self.shortlist.sold_out_books(sold_out)
 
 
 class Recommender:
@@ -172,22 +161,22 @@ class Recommender:
         store_deadline = loop.time() + (wait_until - loop.time()) * store_share
         taste = Taste(frozenset(keys), await self._bought_by(customer_hash, store_deadline))
         if chooser is None:
-            near, source = await self._candidates(taste, limit, store_deadline)
-            return Suggestions.of(list(near), source)
+            picks, source = await self._candidates(taste, limit, store_deadline)
+            return Suggestions.of(picks.books, source)
         choices, sold_out = self._choices, self._sold_out()
         chosen, expires_at = choices.get((taste, limit), ((), -math.inf))
         if loop.time() >= expires_at or any(listing.key in sold_out for listing in chosen):
-            near, source = await self._candidates(taste, max(limit, CANDIDATES), store_deadline)
-            if not near:
-                return Suggestions((), source)
+            picks, source = await self._candidates(taste, max(limit, CANDIDATES), store_deadline)
+            if not picks.related:
+                return Suggestions.of(picks.books[:limit], source)
             # Each order makes its own model call. If calls were shared, stopping one order could cancel another's call.
-            by_book = {listing.book: listing for listing in near}
+            by_book = {listing.book: listing for listing in picks.related}
             titles = sorted(listing.title for listing in self._listings.of(taste.basket))
             try:
                 books = await chooser.choose(titles, list(by_book), limit, timeout_s=wait_until - loop.time())
             except GenerativeAiError:
-                return Suggestions.of(list(near)[:limit], source)
-            chosen = [by_book[book] for book in books]
+                return Suggestions.of(picks.books[:limit], source)
+            chosen = [*(by_book[book] for book in books), *picks.fillers][:limit]
             # If the model had to choose from fallback candidates, cache its choice only briefly, so that a better one
             # replaces it soon after PostgreSQL recovers.
             age_s_max = CHOICE_AGE_S_MAX if source == "vectors" else NEAR_AGE_S_MAX
@@ -196,8 +185,8 @@ class Recommender:
 
     async def recommend(self, keys: Collection[str], limit: int, *, deadline: float = math.inf) -> Suggestions:
         """Returns books for a basket before checkout, without calling the generative model. Never fails."""
-        near, source = await self._candidates(Taste(frozenset(keys)), limit, deadline - RESERVE_S)
-        return Suggestions(tuple(listing.book for listing in near), source, tuple(near.values()))
+        picks, source = await self._candidates(Taste(frozenset(keys)), limit, deadline - RESERVE_S)
+        return Suggestions(tuple(listing.book for listing in picks.books), source, tuple(picks.related.values()))
 
     async def _bought_by(self, customer_hash: str, deadline: float) -> frozenset[str]:
         """Returns the customer's past purchases, or an empty set if there is no hash or PostgreSQL is unavailable."""
@@ -206,38 +195,35 @@ class Recommender:
         except (StoreUnavailableError, TimeoutError):
             return frozenset()
 
-    async def _candidates(
-        self, taste: Taste, limit: int, deadline: float
-    ) -> tuple[dict[Listing, SuggestionReason], Source]:
-        keys = taste.keys
-        owned = self._listings.of(keys)
-        has_placeholder = any(listing.book in placeholders() for listing in self._listings.of(taste.basket))
-        hidden = frozenset() if has_placeholder else placeholders()
-
-        def best_of(found: Mapping[Listing, SuggestionReason]) -> dict[Listing, SuggestionReason]:
-            eligible = (listing for listing in found if listing.key not in keys and listing.book not in hidden)
-            return {listing: found[listing] for listing in arranged(eligible, owned, self._sold_out(), limit)}
-
-        books: dict[Listing, SuggestionReason] = {}
+    async def _candidates(self, taste: Taste, limit: int, deadline: float) -> tuple[Picks, Source]:
+        by_vector: Picks | None = None
         for cache in self._near.values():
             try:
                 near = await cache.get(taste, deadline=deadline)
             except (StoreUnavailableError, TimeoutError):
                 break
-            books = best_of(near.books)
-            # A search by subject would add only what the vectors have just ruled out.
-            if not books and near.rules_out_all(self._sold_out()):
-                return books, "vectors"
-            if len(books) >= limit or near.is_complete:
+            if not near.has_vectors:
                 break
-        if books:
-            return books, "vectors"
+            by_vector = near.shortlist.picks(limit, self._sold_out())
+            # A search by subject would add only what the vectors have just ruled out.
+            if not by_vector.related and near.rules_out_all(self._sold_out()):
+                return by_vector, "vectors"
+            if len(by_vector.related) >= limit or near.is_complete:
+                break
+        if by_vector and by_vector.related:
+            return by_vector, "vectors"
+        by_subject = self._by_subject(taste, limit)
+        return (by_vector, "vectors") if by_vector and not by_subject.related else (by_subject, "static")
+
+    def _by_subject(self, taste: Taste, limit: int) -> Picks:
+        owned = self._listings.of(taste.keys)
         for count in NEAR_COUNTS:
             similar = self._listings.on_same_subjects(owned, self._sold_out(), count)
-            books = best_of(self._ranked(taste, similar))
-            if len(books) >= limit or len(similar) < count:
+            shortlist = Shortlist(taste, self._ranked(taste, similar), (), self._listings, self._sales())
+            picks = shortlist.picks(limit, self._sold_out())
+            if len(picks.related) >= limit or len(similar) < count:
                 break
-        return books, "static"
+        return picks
 
     def _ranked(self, taste: Taste, similar: Sequence[Candidate]) -> dict[Listing, SuggestionReason]:
         """Ranks the similar books together with the other books by the same authors."""
@@ -264,7 +250,10 @@ class Recommender:
         related = sum(reason is SuggestionReason.SIMILAR for reason in books.values())
         is_exhausted = related < count // 2 and not are_samples(self._listings.of(taste.basket))
         is_complete = len(similar) < count or is_exhausted
-        return _Near(dict(islice(books.items(), 2 * count)), is_complete, has_vectors=bool(similar))
+        kept = dict(islice(books.items(), 2 * count))
+        unrelated = [candidate for candidate in similar if candidate.book not in books][: 2 * count - len(kept)]
+        shortlist = Shortlist(taste, kept, unrelated, self._listings, self._sales())
+        return _Near(shortlist, is_complete, has_vectors=bool(similar))
 
     async def _query_bought(self, customer_hash: str) -> frozenset[str]:
         with self._pause_after_failure():

@@ -44,7 +44,8 @@ class WorkSales:
                 self._works.add(book)
             self._orders[edition or book] += count
         self._orders_max = max((_POPULAR_ORDERS_MIN, *self._orders.values()))
-        self.best_sellers = [book for book, _ in self._orders.most_common(BEST_SELLERS)]
+        # Each best seller has its popularity.
+        self.best_sellers = {book: self.popularity_of(book) for book, _ in self._orders.most_common(BEST_SELLERS)}
 
     def popularity_of(self, book: Listing) -> float:
         """Ranges from 0 to 1. It is a square root, so that a few best sellers do not fill every list."""

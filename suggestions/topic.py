@@ -7,7 +7,7 @@ from utils.domain import spelling
 # Everything in the shop is a book, so these words select only the titles that happen to have them. The other lines have
 # the stop words of the storefront's languages, of which PostgreSQL drops only the English ones. A word that is also a
 # topic in English, such as "Roman", is not listed.
-_FILLERS: Final = frozenset(
+STOP_WORDS: Final = frozenset(
     """
     book books novel novels story stories buch bucher buecher romane livre livres libro libros novela novelas
     a about an on the
@@ -20,4 +20,4 @@ _FILLERS: Final = frozenset(
 
 def topic_of(text: str) -> str:
     """Returns "war" for "books about war". A text that has no other words stays as it is."""
-    return " ".join(word for word in text.split() if spelling.key(word) not in _FILLERS) or text
+    return " ".join(word for word in text.split() if spelling.key(word) not in STOP_WORDS) or text

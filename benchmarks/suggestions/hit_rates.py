@@ -18,6 +18,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections import Counter
 from collections.abc import Collection, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -48,6 +49,7 @@ _CLIENTS: Final = 4
 _INDEXING_S_MAX: Final = 3_600
 _TRIES_MAX: Final = 10
 _RANDOM_LISTS: Final = 25
+_FILLER: Final = "filler"
 _OURS: Final = "this shop"
 
 
@@ -65,7 +67,7 @@ class Shop:
         eventually(lambda: self._vectors() >= len(self.books), "every book has a vector", _INDEXING_S_MAX)
 
     def lists(self, books: Collection[str]) -> Lists:
-        return {book: self._suggestions(book) for book in books}
+        return {book: list(self.suggestions(book)) for book in books}
 
     def first_found(self, text: str) -> str:
         found = self._client.get("/books/search", params={"q": text, "limit": 1}).raise_for_status().json()["books"]
@@ -79,14 +81,15 @@ class Shop:
         time.sleep(REFRESH_INTERVAL_S + NEAR_AGE_S_MAX)
         return approved
 
-    def _suggestions(self, book: str) -> list[str]:
+    def suggestions(self, book: str) -> dict[str, str]:
+        """Returns the suggested books, best first, each with its reason."""
         query = {"id": self.books[book]["Book id"], "limit": SUGGESTIONS}
         for _ in range(_TRIES_MAX):
             response = self._client.get("/books/recommendations", params=query)
             # On a busy machine, the shop may fall back to subjects.
             found = response.json()
             if response.is_success and (found["source"] == "vectors" or not found["books"]):
-                return [self._sku_of[each["bookId"]] for each in found["books"]]
+                return {self._sku_of[each["bookId"]]: each.get("reason", _FILLER) for each in found["books"]}
         raise SystemExit(f"The shop does not use its vectors for {book}: {response.text}")
 
     def _order(self, basket: Sequence[str]) -> bool:
@@ -115,16 +118,25 @@ def measure_series(shop: Shop) -> None:
     _report_share("First volumes that a search for their title finds first", hits, len(titles))
 
 
+def measure_lists(shop: Shop) -> None:
+    lists = [shop.suggestions(book) for book in shop.books]
+    _report_share("Empty lists", sum(not each for each in lists), len(lists))
+    _report_share("Lists that have only fillers", sum({*each.values()} == {_FILLER} for each in lists), len(lists))
+    [(_, most)] = Counter(book for each in lists for book in each).most_common(1) or [("", 0)]
+    _report_share("Lists that have the most suggested book", most, len(lists))
+
+
 def print_random_lists(shop: Shop, seed: int) -> None:
-    """Only a reader can tell whether a list would embarrass the bookseller."""
+    """Only a reader can tell whether a reason is false."""
 
     def name(book: str) -> str:
         return f"{shop.books[book]['Title']} / {shop.books[book]['Author']}"
 
     books = Random(seed).sample(sorted(shop.books, key=name), min(_RANDOM_LISTS, len(shop.books)))
     print(f"\n{len(books)} random lists, with seed {seed}:")
-    for book, suggested in shop.lists(books).items():
-        print(name(book), *map(name, suggested), sep="\n    ")
+    for book in books:
+        suggested = (f"{reason}: {name(other)}" for other, reason in shop.suggestions(book).items())
+        print(name(book), *suggested, sep="\n    ")
     print(flush=True)
 
 
@@ -186,6 +198,7 @@ def main() -> None:
         ):
             shop = Shop(system, client, arguments.catalogue)
             measure_series(shop)
+            measure_lists(shop)
             print_random_lists(shop, arguments.seed)
             if arguments.baskets:
                 measure(shop, baskets, work_of, arguments.sales)

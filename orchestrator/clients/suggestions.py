@@ -28,7 +28,7 @@ class RecommendedBooks(msgspec.Struct, frozen=True):
 
     books: tuple[Book, ...]
     source: str
-    # Why each book is recommended. An older suggestions service gives no reasons.
+    # Why each of the first books is recommended. The others only fill the list.
     reasons: tuple[str, ...] = ()
 
     @property

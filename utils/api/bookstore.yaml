@@ -464,8 +464,8 @@ paths:
       summary: Recommendations for a basket
       description: |
         Recommends books in stock that are not in the basket: its series first, then its authors' books, then similar
-        ones. The list is shorter than `limit`, or empty, if too few books are related to the basket. Give from 1 to 100
-        values of `id` and `title` in total.
+        ones. If these are too few, other books without a `reason` fill the list. Show those under a heading such as
+        "Also in the shop". Give from 1 to 100 values of `id` and `title` in total.
       parameters:
         - name: id
           in: query
@@ -497,7 +497,7 @@ paths:
                         - type: object
                           properties:
                             reason:
-                              description: Why the book is recommended.
+                              description: Why the book is recommended. A book that only fills the list has none.
                               enum: [next_in_series, same_series, same_author, similar]
                   source:
                     description: "`vectors`: by meaning; `static`: by common subjects."
@@ -1168,7 +1168,8 @@ components:
         suggestedBooks:
           description: |
             Empty unless the order is approved. In a live shop, they depend only on the basket. A demonstration also
-            considers the contact's earlier simulated orders.
+            considers the contact's earlier simulated orders. Related books come first, and others fill the list, so
+            do not call them all similar. `GET /books/recommendations` gives the reasons.
           type: array
           items: {$ref: "#/components/schemas/Book"}
         reasons:

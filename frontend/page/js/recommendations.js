@@ -8,11 +8,13 @@ import { $, button, element, link } from "./messages.js";
 import { recommendBooks } from "./shop.js";
 import { bookPath, edition, nameOf } from "./text.js";
 
-const LIMIT = 3;
+const SHOWN_MAX = 3;
+// An order's response has this many suggestions, so the page asks for the reasons of as many.
+const LIMIT = 5;
 
 let requestedIds = "[]";
 let latestRequest = null;
-// Why each book was recommended for the latest basket, by its id. An order's response does not say.
+// Why each book was recommended for the latest basket, by its id. A filler has no reason. An order's response has none.
 let reasons = new Map();
 
 // Requests recommendations, unless the basket's books are unchanged since the last request.
@@ -28,7 +30,7 @@ export async function refreshRecommendations() {
   const load = async () => {
     const recommended = (await recommendBooks(bookIds, LIMIT, request.signal)).books;
     reasons = new Map(recommended.map((book) => [book.bookId, book.reason]));
-    return withDetails(recommended);
+    return withDetails(recommended.slice(0, SHOWN_MAX));
   };
   const suggested = bookIds.length ? await load().catch(() => null) : [];
   if (!request.signal.aborted) {
@@ -54,12 +56,23 @@ async function withDetails(suggested) {
 // Fills one of the two panels, and hides the other one if there are books to show.
 function show(panel, suggested, other) {
   const hadFocus = panel.contains(document.activeElement) || other.contains(document.activeElement);
-  panel.querySelector("ul").replaceChildren(...suggested.map(item));
+  fillPart(panel.querySelector(".with-reason"), suggested.filter(hasReason));
+  fillPart(panel.querySelector(".fillers"), suggested.filter((book) => !hasReason(book)));
   panel.hidden = suggested.length === 0;
   other.hidden ||= suggested.length > 0;
   if (hadFocus) {
     (panel.querySelector("button") ?? $("checkout")).focus();
   }
+}
+
+function fillPart(part, suggested) {
+  part.querySelector("ul").replaceChildren(...suggested.map(item));
+  part.hidden = suggested.length === 0;
+}
+
+// If the reason is unknown, "Also in the shop" is still true. Sample books need no reason to follow each other.
+function hasReason({ bookId }) {
+  return reasons.has(bookId) ? Boolean(reasons.get(bookId)) : !bookId.startsWith("own-");
 }
 
 // book_cards.html has the same words.

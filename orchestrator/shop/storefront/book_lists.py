@@ -20,6 +20,8 @@ class Suggested(msgspec.Struct, frozen=True):
     # See `Similar.state`.
     state: str = "ready"
     reasons: dict[str, str] = {}
+    # These books have no reason, so they stand under a heading that claims none.
+    fillers: list[dict[str, Any]] = []
 
 
 class ListPage(msgspec.Struct, frozen=True):
@@ -55,4 +57,7 @@ class BookLists:
         similar = self._similar.to_book(book["bookId"])
         shown = {each["bookId"] for each in (book, *book["editions"])}
         books = self._catalogue.in_stock([book_id for book_id in similar.book_ids if book_id not in shown])
-        return Suggested(books[:_SIMILAR_TO_BOOK_MAX], similar.state, similar.reasons)
+        first = books[:_SIMILAR_TO_BOOK_MAX]
+        related = [each for each in first if each["bookId"] in similar.reasons]
+        fillers = [each for each in first if each["bookId"] not in similar.reasons]
+        return Suggested(related, similar.state, similar.reasons, fillers)

@@ -9,6 +9,7 @@ from tests.browser.storefront.live_shop import SETTINGS
 from tests.browser.storefront.visit import load
 from tests.support.chromium import hook, needs_chromium, new_page, violations
 from tests.support.frontend.fake_orchestrator import FakeOrchestrator
+from tests.support.frontend.visit import order
 
 pytestmark = needs_chromium
 
@@ -158,6 +159,16 @@ def test_recommendations_follow_the_basket_and_exclude_its_books(page: Page, sho
         page.get_by_role("button", name=f"Remove {title}").click()
     expect(recommended(page)).to_be_hidden()
     assert shop.baskets[-3:] == [["the-great-gatsby"], ["the-great-gatsby", "foundation"], ["foundation"]]
+
+
+def test_fillers_have_their_own_heading_before_and_after_the_order(page: Page, shop: FakeOrchestrator) -> None:
+    shop.recommended, shop.reasons_max = ["Dune", "Foundation"], 1
+    page.get_by_role("button", name="Remove Pride and Prejudice").click()
+    expected = ["Recommended for you", "Dune", "Also in the shop", "Foundation"]
+    expect(recommended(page).locator("h2:visible, strong")).to_have_text(expected)
+    shop.may_complete.set()
+    order(page)
+    expect(hook(page, "suggested-books").locator("h2:visible, strong")).to_have_text(expected)
 
 
 def test_unavailable_recommendations_leave_no_gap_and_recover(tab: Page, url: str, shop: FakeOrchestrator) -> None:

@@ -39,6 +39,8 @@ class FakeCatalogue:
     # The fake recommends the books with these keys for any basket, and leaves out those already in the basket.
     recommended: list[str] = field(default_factory=list)
     reason: str = "similar"
+    # Any further books only fill the list.
+    reasons_max: int = 20
     searches: list[str] = field(default_factory=list)
     baskets: list[list[str]] = field(default_factory=list)
     # If True, the suggestions service is down.
@@ -89,7 +91,7 @@ class _Discovery(Discovery):
         self._fake.baskets.append(list(book_ids))
         books = tuple(book for book in self._books(self._fake.recommended) if book.book_id not in book_ids)
         books = books[: int(limits[0])]
-        return RecommendedBooks(books, "vectors", (self._fake.reason,) * len(books))
+        return RecommendedBooks(books, "vectors", (self._fake.reason,) * min(len(books), self._fake.reasons_max))
 
     def _books(self, keys: list[str]) -> tuple[Book, ...]:
         if self._fake.guide_unavailable:

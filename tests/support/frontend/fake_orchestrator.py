@@ -166,7 +166,10 @@ class FakeOrchestrator(FakeCatalogue):
             books = self.discovery.recommend(query["id"], [], query["limit"]).books
         except ComponentUnavailable as problem:
             return 503, refusal("unavailable", problem.message)
-        return 200, {"books": [book_response(book) | {"reason": self.reason} for book in books], "source": "vectors"}
+        found = list(map(book_response, books))
+        for book in found[: self.reasons_max]:
+            book["reason"] = self.reason
+        return 200, {"books": found, "source": "vectors"}
 
     def outcome(self, key: str) -> tuple[int, dict[str, Any]]:
         if self.outcome_unavailable:

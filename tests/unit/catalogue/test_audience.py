@@ -34,7 +34,8 @@ def test_these_subjects_mark_a_book_for_children(subject: str) -> None:
         "Children -- Nutrition", "Child psychology", "Children's literature -- History and criticism",
         "Kindererziehung", "Psicología infantil", "Ages 14+", "Erotik ab 18", "Geschichte ab 1945", "Jugendbücher",
         "PSYCHOLOGY / Developmental / Children", "Kinderheilkunde", "Droits des enfants", "Guerre de 30 ans",
-        "Middle Ages", "Novela juvenil", "Bücher ab 5 Euro", "Short stories", "Motion pictures", "Erotic bedtime stories",
+        "Middle Ages", "Novela juvenil", "Bücher ab 5 Euro",
+        "Short stories", "Motion pictures", "Erotic bedtime stories",
     ],
 )  # fmt: skip
 def test_books_about_children_or_for_teenagers_are_not_for_children(subject: str) -> None:

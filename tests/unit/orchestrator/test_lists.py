@@ -200,6 +200,15 @@ def test_a_book_s_page_says_why_it_suggests_another(visit: Visit) -> None:
     assert "Next in the series Moss" in text_of(visit.open("/book/kelp").element("similar-books"))
 
 
+@pytest.mark.parametrize("reasons", [0, 1])
+def test_a_book_without_a_reason_is_not_called_similar(reasons: int) -> None:
+    visit = Visit(KELP, MOSS, *BOOKS)
+    visit.shop.recommended, visit.shop.reasons_max = ["Moss", "Harry Potter"], reasons
+    related, _, others = text_of(visit.open("/book/kelp").element("similar")).partition("Also in the shop")
+    assert ("Similar books" in related, "Moss" in related) == (bool(reasons), bool(reasons))
+    assert "Harry Potter" in others
+
+
 def test_the_default_order_is_named_for_what_it_is() -> None:
     visit = Visit(replace(KELP, book_id="own-kelp"))
     assert text_of(visit.open("/").element("sort")).startswith("A–Z, in stock first Title")

@@ -15,6 +15,8 @@ from suggestions.recommender import NEAR_COUNTS, Recommender
 from suggestions.sales import SalesWatcher, WorkSales
 from utils.domain.order import Book
 
+pytestmark = pytest.mark.usefixtures("without_fillers")
+
 CUSTOMER = "c" * 32
 
 

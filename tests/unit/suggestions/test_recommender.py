@@ -23,6 +23,7 @@ LISTINGS = Listings(CATALOGUE)
 BOOK_A, BOOK_B, BOOK_C, DUNE = (book for book in CATALOGUE if book.title in {"Book A", "Book B", "Book C", "Dune"})
 NEAREST = (Book("x", "X", "Somebody"),)
 CUSTOMER = "0123456789abcdef" * 2
+without_fillers = pytest.mark.usefixtures("without_fillers")
 
 
 class FakeStore(BookStore):
@@ -80,6 +81,7 @@ def of(store: FakeStore, sold_out: Collection[str] = (), chooser: Chooser | None
     return Recommender(store, LISTINGS, lambda: sold_out, chooser)
 
 
+@without_fillers
 async def test_nearest_books_come_from_vectors_and_are_cached() -> None:
     store = FakeStore()
     recommender = of(store)
@@ -110,6 +112,7 @@ def soon() -> float:
     return asyncio.get_running_loop().time() + module.RESERVE_S + 0.01
 
 
+@without_fillers
 async def test_a_query_that_misses_the_deadline_is_no_outage_and_serves_the_next_order() -> None:
     store = FakeStore()
     store.may_respond.clear()
@@ -122,6 +125,7 @@ async def test_a_query_that_misses_the_deadline_is_no_outage_and_serves_the_next
     assert (len(store.customers), len(store.queries)) == (1, 1)
 
 
+@without_fillers
 async def test_an_expired_result_is_served_at_the_deadline(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "NEAR_AGE_S_MAX", 0.0)
     store = FakeStore()
@@ -167,6 +171,7 @@ async def test_a_cached_basket_is_served_during_an_outage() -> None:
     assert len(store.queries) == 1
 
 
+@without_fillers
 async def test_expired_results_are_served_throughout_an_outage(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -183,6 +188,7 @@ async def test_expired_results_are_served_throughout_an_outage(
 
 
 @pytest.mark.parametrize("books", [NEAREST, ()])
+@without_fillers
 async def test_new_vectors_invalidate_the_caches(books: tuple[Book, ...]) -> None:
     store = FakeStore(books)
     recommender = of(store)
@@ -192,6 +198,7 @@ async def test_new_vectors_invalidate_the_caches(books: tuple[Book, ...]) -> Non
     assert (await recommender.suggest(["Dune"], 3)).books == store.books
 
 
+@without_fillers
 async def test_a_choice_in_flight_during_invalidation_is_not_cached() -> None:
     store, chooser = FakeStore(), FakeChooser()
     recommender = of(store, chooser=chooser)
@@ -205,6 +212,7 @@ async def test_a_choice_in_flight_during_invalidation_is_not_cached() -> None:
     assert await recommender.suggest(["Dune"], 3) == Suggestions(store.books, "ai")
 
 
+@without_fillers
 async def test_a_choice_by_subject_is_replaced_soon_after_recovery(monkeypatch: pytest.MonkeyPatch) -> None:
     store = FakeStore()
     store.unavailable = True
@@ -232,6 +240,7 @@ async def test_a_limit_of_zero_makes_no_query() -> None:
     assert store.queries == []
 
 
+@without_fillers
 async def test_past_purchases_influence_suggestions_and_are_excluded() -> None:
     store = FakeStore((Book("y", "Dracula", "Bram Stoker"), *NEAREST), bought=["Dracula", "Dune"])
     recommender = of(store)
@@ -242,6 +251,7 @@ async def test_past_purchases_influence_suggestions_and_are_excluded() -> None:
     assert store.customers == [CUSTOMER]
 
 
+@without_fillers
 async def test_the_purchase_history_is_reloaded_after_it_expires(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "BOUGHT_AGE_S_MAX", 0.0)
     store = FakeStore((Book("y", "Dracula", "Bram Stoker"), *NEAREST))
@@ -273,6 +283,7 @@ async def test_books_on_the_same_subjects_are_suggested_if_all_near_books_are_so
     assert (result.source, len(result.books)) == ("static", 3)
 
 
+@without_fillers
 async def test_another_copy_of_a_book_in_the_basket_is_not_suggested() -> None:
     copy = Book("own-1", "DUNE", "Herbert, Frank")
     assert (await of(FakeStore((copy, *NEAREST))).recommend(["Dune"], 3)).books == NEAREST
@@ -297,11 +308,13 @@ async def test_placeholders_are_suggested_only_for_a_basket_that_has_one(source:
     assert BOOK_C.book in (await recommender.suggest(["Emma", "Book A"], 3)).books
 
 
+@without_fillers
 async def test_a_shop_s_own_book_with_the_title_of_a_placeholder_is_suggested() -> None:
     own = Book(own_book_id(BOOK_A.key), BOOK_A.title, BOOK_A.author)
     assert (await of(FakeStore((own,))).recommend(["Dune"], 3)).books == (own,)
 
 
+@without_fillers
 async def test_recommendations_use_no_customer_data() -> None:
     store = FakeStore()
     assert await of(store).recommend(["Dune"], 3) == Suggestions(NEAREST, "vectors")
