@@ -84,8 +84,8 @@ def ranked(
         book: SuggestionReason.NEXT_IN_SERIES if place.is_next else SuggestionReason.SAME_SERIES
         for place, book in in_series
     }
-    scored_authors = {book.author for _, book in (*by_author, *similar)}
-    later = later_volumes(book for book in books if book.author in scored_authors)
+    scored_authors = {people_of(book.author)[:1] for _, book in (*by_author, *similar)}
+    later = later_volumes(book for book in books if people_of(book.author)[:1] in scored_authors)
     reasons |= dict.fromkeys(_best_first(by_author, later), SuggestionReason.SAME_AUTHOR)
     return reasons | dict.fromkeys(_best_first(similar, later), SuggestionReason.SIMILAR)
 
