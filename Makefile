@@ -170,7 +170,7 @@ bench-pages: setup ## Loads the storefront on a slow connection, with 200,000 bo
 	@$(PYTHON) -m benchmarks.pages $(if $(BOOKS),--books $(BOOKS))
 
 bench-features: setup ## Times every command, route, page and form in a small and a large shop (ONLY=pattern, BOOKS=n, ROUNDS=n)
-	@$(PYTHON) -m benchmarks.features $(if $(ONLY),--only '$(ONLY)') $(if $(BOOKS),--books $(BOOKS)) $(if $(ROUNDS),--rounds $(ROUNDS))
+	@$(PYTHON) -m benchmarks.features $(if $(ONLY),--only '$(value ONLY)') $(if $(BOOKS),--books $(BOOKS)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 bench-orders: setup ## Compares lists of orders and a month's report in a small shop and in one with 200,000 orders
 	@$(PYTHON) -m benchmarks.order_lists
