@@ -110,7 +110,9 @@ class Samples:
 
     @cached_property
     def in_review(self) -> Order:
-        return self._shop.order_that_is("paid", user={"name": "7uicll 91vfmuv", "contact": f"{self.unique}@example.com"})
+        return self._shop.order_that_is(
+            "paid", user={"name": "7uicll 91vfmuv", "contact": f"{self.unique}@example.com"}
+        )
 
     @cached_property
     def by_card(self) -> Order:
