@@ -51,6 +51,7 @@ from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
 
 _BOOKS: Final = 2_000
+_BOOKS_MIN: Final = 400
 _ORDERS_PER_BOOK: Final = 0.15
 _READ_ROUNDS: Final = 5
 _CHANGE_ROUNDS: Final = 3
@@ -114,7 +115,7 @@ def measure_yardsticks(shops: Metered, rows: Sequence[Row]) -> Yardsticks:
         subprocess.run([sys.executable, "-c", "import grpc"], check=True)
         imports_ms.append(calls.children_cpu_ms() - before_ms)
     large, meter = shops[-1]
-    exports_ms = {}
+    exports_ms: dict[Job, float] = {}
     for job in dict.fromkeys(row.job for row in rows if row.job not in (Job.ONE, Job.ALL)):
         costs: list[Cost] = []
         with meter.timing(costs, lambda: 1_000 * time.process_time(), settles=False):
@@ -156,6 +157,8 @@ def main() -> None:
     parser.add_argument("--books", type=int, default=_BOOKS, help="the size of the small shop")
     parser.add_argument("--rounds", type=int, help="the number of rounds of every row")
     arguments = parser.parse_args()
+    if arguments.books < _BOOKS_MIN:
+        parser.error(f"--books must be at least {_BOOKS_MIN}, or the orders would use up the books")
     rows = [row for row in ROWS if arguments.only.search(row.name)]
     if not rows:
         parser.error(f"no row matches {arguments.only.pattern}")

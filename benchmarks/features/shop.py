@@ -115,7 +115,9 @@ class FilledShop:
 
     def unused_book(self) -> ShopBook:
         """Returns a book in stock that no order or row has used."""
-        return next(self._unused_books)
+        if (book := next(self._unused_books, None)) is None:
+            raise RuntimeError("the rows have used up the shop's books: choose more books, or fewer rows or rounds")
+        return book
 
     def checkout_body(self, **changes: Any) -> dict[str, Any]:
         """Returns the order of a new customer for one book. `changes` replace its top-level fields."""
