@@ -1,4 +1,4 @@
-"""Chooses the books that fill a list after those with a reason. The storefront shows them under "Also in the shop"."""
+"""Chooses the books that fill a list after the related ones. The storefront shows them under "Also in the shop"."""
 
 from collections.abc import Collection, Container, Iterable, Iterator, Sequence
 from functools import lru_cache

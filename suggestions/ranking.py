@@ -18,6 +18,8 @@ from suggestions.works import Works
 # Two descriptions are related from this cosine similarity on. Books on different subjects need more.
 _SIMILARITY_MIN: Final = 0.35
 _ACROSS_SUBJECTS_MIN: Final = 0.4
+# Below this, the match is weak: two novels often share only a word or a tone, and not their topic.
+_SAME_TOPIC_MIN: Final = 0.65
 # These are added to a candidate's similarity, which is at most 1. They order the books that have the same reason.
 EARLIER_AUTHOR_BONUS: Final = 0.3
 BEST_SELLER_BONUS: Final = 0.6
@@ -43,8 +45,8 @@ def ranked(
     bought: Collection[Listing],
     sales: WorkSales,
     is_broad: Callable[[str], bool],
-) -> dict[Listing, SuggestionReason]:
-    """Returns the candidates for which there is a reason, best first. Sales affect only their order.
+) -> dict[Listing, SuggestionReason | None]:
+    """Returns the related candidates, best first. Weak matches come last and have no reason. Sales only reorder.
 
     If the basket has a book for children, only such books and the basket's series remain.
     """
@@ -60,6 +62,7 @@ def ranked(
     in_series: list[tuple[Place, Listing]] = []
     by_author: list[tuple[float, Listing]] = []
     similar: list[tuple[float, Listing]] = []
+    weak: list[tuple[float, Listing]] = []
     for book, similarity in candidates:
         if place := places.get(book.key):
             in_series += [] if place.is_owned else [(place, book)]
@@ -71,8 +74,10 @@ def ranked(
             group, score = by_author, similarity
         elif bought and earlier_authors.have_written(book):
             group, score = similar, similarity + EARLIER_AUTHOR_BONUS
-        elif topics.include(book, similarity, is_for_child) or (is_demonstration and is_sample(book.book)):
+        elif is_demonstration and is_sample(book.book):
             group, score = similar, similarity
+        elif topics.include(book, similarity, is_for_child):
+            group, score = similar if topics.match_strongly(book, similarity) else weak, similarity
         else:
             continue
         score += BEST_SELLER_BONUS * sales.popularity_of(book)
@@ -80,14 +85,15 @@ def ranked(
         group.append((score, book))
 
     in_series.sort(key=lambda pair: pair[0])
-    reasons = {
+    reasons: dict[Listing, SuggestionReason | None] = {
         book: SuggestionReason.NEXT_IN_SERIES if place.is_next else SuggestionReason.SAME_SERIES
         for place, book in in_series
     }
-    scored_authors = {people_of(book.author)[:1] for _, book in (*by_author, *similar)}
+    scored_authors = {people_of(book.author)[:1] for _, book in (*by_author, *similar, *weak)}
     later = later_volumes(book for book in books if people_of(book.author)[:1] in scored_authors)
     reasons |= dict.fromkeys(_best_first(by_author, later), SuggestionReason.SAME_AUTHOR)
-    return reasons | dict.fromkeys(_best_first(similar, later), SuggestionReason.SIMILAR)
+    reasons |= dict.fromkeys(_best_first(similar, later), SuggestionReason.SIMILAR)
+    return reasons | dict.fromkeys(_best_first(weak, later), None)
 
 
 def arranged(
@@ -159,6 +165,10 @@ class _Topics:
         subjects_differ = subjects and self._subjects and subjects.isdisjoint(self._subjects)
         similarity_min = _ACROSS_SUBJECTS_MIN if subjects_differ else _SIMILARITY_MIN
         return self._has_description and book.has_description and similarity >= similarity_min
+
+    def match_strongly(self, book: Listing, similarity: float) -> bool:
+        """Given that the topics include the book, returns True if a customer can be told so."""
+        return similarity >= _SAME_TOPIC_MIN or not _folded(book.subjects).isdisjoint(self._narrow_subjects)
 
 
 def _best_first(scored: Sequence[tuple[float, Listing]], later: Container[str]) -> list[Listing]:

@@ -85,14 +85,14 @@ class Suggestions:
 
 @dataclass(frozen=True)
 class _Near:
-    """The candidates of a query by vector. `is_complete` means that a larger query would find no more with a reason."""
+    """The candidates of a query by vector. `is_complete` means that a larger query would find no more related books."""
 
     shortlist: Shortlist
     is_complete: bool
     has_vectors: bool
 
     def rules_out_all(self, sold_out: Container[str]) -> bool:
-        """Given that no book has a reason, returns True unless stock or more candidates would help."""
+        """Given that no book is related, returns True unless stock or more candidates would help."""
         return self.is_complete and not self.shortlist.sold_out_books(sold_out)
 
 
@@ -186,7 +186,7 @@ class Recommender:
     async def recommend(self, keys: Collection[str], limit: int, *, deadline: float = math.inf) -> Suggestions:
         """Returns books for a basket before checkout, without calling the generative model. Never fails."""
         picks, source = await self._candidates(Taste(frozenset(keys)), limit, deadline - RESERVE_S)
-        return Suggestions(tuple(listing.book for listing in picks.books), source, tuple(picks.related.values()))
+        return Suggestions(tuple(listing.book for listing in picks.books), source, picks.reasons)
 
     async def _bought_by(self, customer_hash: str, deadline: float) -> frozenset[str]:
         """Returns the customer's past purchases, or an empty set if there is no hash or PostgreSQL is unavailable."""
@@ -225,7 +225,7 @@ class Recommender:
                 break
         return picks
 
-    def _ranked(self, taste: Taste, similar: Sequence[Candidate]) -> dict[Listing, SuggestionReason]:
+    def _ranked(self, taste: Taste, similar: Sequence[Candidate]) -> dict[Listing, SuggestionReason | None]:
         """Ranks the similar books together with the other books by the same authors."""
         basket = self._listings.of(sorted(taste.basket))
         bought = self._listings.of(sorted(taste.bought))
@@ -247,7 +247,7 @@ class Recommender:
             similar = [candidate for candidate in similar if candidate.similarity >= least]
         books = self._ranked(taste, similar) if similar else {}
         # If most of the nearest books are unrelated, more distant ones will be too. Sample books need no relation.
-        related = sum(reason is SuggestionReason.SIMILAR for reason in books.values())
+        related = sum(reason in (SuggestionReason.SIMILAR, None) for reason in books.values())
         is_exhausted = related < count // 2 and not are_samples(self._listings.of(taste.basket))
         is_complete = len(similar) < count or is_exhausted
         kept = dict(islice(books.items(), 2 * count))

@@ -1,6 +1,7 @@
 """Makes the list of suggestions from the candidates of one basket and the current stock."""
 
 from collections.abc import Container, Iterable, Mapping, Sequence
+from itertools import takewhile
 from typing import NamedTuple
 
 from shop_rules.catalogue import placeholders
@@ -22,14 +23,19 @@ class Taste(NamedTuple):
 
 
 class Picks(NamedTuple):
-    """The books that have a reason, and those that follow them to fill the list."""
+    """The related books, and those that follow them to fill the list. A weak match is related, but has no reason."""
 
-    related: Mapping[Listing, SuggestionReason]
+    related: Mapping[Listing, SuggestionReason | None]
     fillers: Sequence[Listing]
 
     @property
     def books(self) -> list[Listing]:
         return [*self.related, *self.fillers]
+
+    @property
+    def reasons(self) -> tuple[SuggestionReason, ...]:
+        """The reasons of the first books, up to the first one that has none."""
+        return tuple(filter(None, takewhile(bool, self.related.values())))
 
 
 class Shortlist:
@@ -38,7 +44,7 @@ class Shortlist:
     def __init__(
         self,
         taste: Taste,
-        related: Mapping[Listing, SuggestionReason],
+        related: Mapping[Listing, SuggestionReason | None],
         unrelated: Sequence[Candidate],
         listings: Listings,
         sales: WorkSales,

@@ -8,5 +8,5 @@ os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
 @pytest.fixture
 def without_fillers(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Lists have only the books with a reason, because an order's suggestions do not say which those are."""
+    """Lists have only the related books, because an order's suggestions do not say which those are."""
     monkeypatch.setattr("suggestions.shortlist.fillers", lambda *_, **__: ())

@@ -226,6 +226,19 @@ async def test_a_best_seller_must_be_about_as_similar_as_the_nearest_books() -> 
     assert (await recommender.recommend([BASKET.key], 2)).books == (close.book, nearest[0].book)
 
 
+async def test_a_weak_match_has_no_reason_and_follows_the_strong_ones_even_if_it_sells_well() -> None:
+    basket = CatalogueBook("ebb", "Ebb", "Ada Marsh", 2000, 100, 1, ("Sailing",), BASKET.description)
+    close, weak, unrelated = OTHERS
+    same_subject = book("Knots", "Leo Fern", "Sailing")
+    found = [(close, 0.7), (weak, 0.6), (same_subject, 0.3), (unrelated, 0.2)]
+    store = Mock(nearest_to_taste=AsyncMock(return_value=[Candidate(listing_of(b), cosine) for b, cosine in found]))
+    sales = WorkSales({listing_of(weak): 30, listing_of(unrelated): 90})
+    listings = Listings([basket, same_subject, *OTHERS])
+    suggested = await Recommender(store, listings, frozenset, sales=lambda: sales).recommend([basket.key], 4)
+    assert suggested.books == (close.book, same_subject.book, weak.book)
+    assert suggested.reasons == ("similar", "similar")
+
+
 async def test_a_translator_is_not_the_author_but_a_coauthor_is(shop: RecommenderOnFakes) -> None:
     far = [bare("Kelp", "Ida Quill"), bare("Wrack", "Tom Reed, Ida Quill"), bare("Flood", "Ada Marsh, Leo Fern")]
     assert await shop.suggests([bare("Ebb", "Ada Marsh, Ida Quill")], far) == far[2:]

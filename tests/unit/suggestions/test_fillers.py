@@ -114,7 +114,7 @@ async def test_a_list_is_chosen_again_only_if_its_stock_changes(monkeypatch: pyt
     assert await titles(shop, HELP) == ["Calamity", "Kelp", "Wrack"]
 
 
-async def test_a_generative_model_chooses_only_among_the_books_with_a_reason() -> None:
+async def test_a_generative_model_chooses_only_among_the_related_books() -> None:
     own = book("Calamity", "Kathryn Stockett")
     chooser = Mock(choose=AsyncMock(return_value=(own.book,)))
     shop = recommender_of([HELP, own], [KELP, WRACK, DULSE], chooser=chooser)
