@@ -36,7 +36,7 @@ class _Details(msgspec.Struct):
     sku: str = ""
 
 
-class BookIndex:
+class NameIndex:
     """Maps normalized names to the keys of books."""
 
     def __init__(self) -> None:
@@ -75,7 +75,7 @@ class BookIndexServicer(book_index_pb2_grpc.BookIndexServiceServicer):
         self._node = node
         self._machine = machine
         self._samples = {book.key: book for book in load_catalogue()}
-        self._index = BookIndex()
+        self._index = NameIndex()
         # Every book that has changed up to this revision is either indexed or pending.
         self._revision = -1
         self._pending: set[str] = set()
@@ -112,7 +112,7 @@ class BookIndexServicer(book_index_pb2_grpc.BookIndexServiceServicer):
             keys, self._revision = changed
         else:
             keys, self._revision = list(self._machine.keyspace.stored), applied
-            self._index = BookIndex()
+            self._index = NameIndex()
         self._pending.update(key.partition(":")[2] for key in keys if key.startswith((DETAILS_PREFIX, PRICE_PREFIX)))
 
     def _put(self, key: str) -> None:

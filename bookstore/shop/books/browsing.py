@@ -10,7 +10,7 @@ import msgspec
 
 from bookstore.shop.books import catalogue_cache, lookup
 from bookstore.shop.books.catalogue_cache import OwnerCatalogueCache
-from bookstore.shop.books.listings import Listings, Row
+from bookstore.shop.books.listings import Row, SortedBooks
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotFoundError
 from bookstore.shop.shop_book import ShopBook
@@ -65,7 +65,7 @@ def low_stock(shop: Shop, *, copies_max: int = LOW_STOCK_COPIES, count: int = 10
         return _page(cache, itertools.islice(itertools.chain(*lists), count), lists)
 
 
-def _lists(listings: Listings, selection: Selection) -> Sequence[Collection[Row]]:
+def _lists(listings: SortedBooks, selection: Selection) -> Sequence[Collection[Row]]:
     """Returns sorted lists that have the selected books between them."""
     if selection == "low":
         return listings.running_low(LOW_STOCK_COPIES)

@@ -15,7 +15,7 @@ from typing import Final
 from bookstore.book_lists import names
 from bookstore.shop import storage
 from bookstore.shop.books import lookup
-from bookstore.shop.books.listings import Listings, Row
+from bookstore.shop.books.listings import Row, SortedBooks
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import UnavailableError
 from bookstore.shop.shop_book import ShopBook
@@ -33,7 +33,7 @@ class OwnerCatalogueCache:
 
     def _start_over(self) -> None:
         self.entries = storage.BookEntries()
-        self.listings = Listings()
+        self.listings = SortedBooks()
         self._rows_by_key: dict[str, Row] = {}
         self._books_by_id: dict[str, ShopBook] = {}
         # Several books can share an ISBN. An SKU is in the form of `names.sku_key`.

@@ -13,7 +13,7 @@ from shop_rules.catalogue import works
 Row = tuple[str, str, ShopBook]
 
 
-class Listings:
+class SortedBooks:
     def __init__(self) -> None:
         self.on_sale: SortedList[Row] = SortedList()
         self.removed: SortedList[Row] = SortedList()
