@@ -103,8 +103,8 @@ def test_the_index_reads_only_the_books_that_have_changed(shop, monkeypatch):
     add(shop)
     catalogue.add_book(shop, "Fern", price="1", copies="1", sku="old")
     catalogue.edit_book(shop, "Fern", sku="new")
-    indexed, put = [], book_index.BookIndex.put
-    monkeypatch.setattr(book_index.BookIndex, "put", lambda *arguments: (indexed.append(arguments[1]), put(*arguments)))
+    indexed, put = [], book_index.NameIndex.put
+    monkeypatch.setattr(book_index.NameIndex, "put", lambda *arguments: (indexed.append(arguments[1]), put(*arguments)))
     assert catalogue.get_book(shop, "new").title == "Fern"
     assert candidates.read_named(shop, ["old"]).books == []
     assert indexed == ["Fern"]
