@@ -39,8 +39,6 @@ TIMEOUT_S_DEFAULT = 30.0
 CALLS_RUNNING_MAX = 4_096
 # A gRPC method handler stores a streaming method in one of these attributes.
 _STREAMS = ("unary_stream", "stream_unary", "stream_stream")
-# How often a server with DeferredTls checks whether it must switch.
-_SWITCH_POLL_S = 0.2
 # The time that calls in flight get on their clear-text connections after the switch.
 _SWITCH_GRACE_S = 5.0
 
@@ -163,8 +161,7 @@ class RpcServer:
 
     async def _switch_to_tls(self, credentials: DeferredTls) -> None:
         """gRPC cannot change the credentials of a port, so a second server takes the port over."""
-        while not credentials.has_switched:  # noqa: ASYNC110 another process creates the file
-            await asyncio.sleep(_SWITCH_POLL_S)
+        await credentials.until_switched()
         self._identity = credentials.identity
         self._replaced_server = self._grpc_server
         self._tasks.start(self._replaced_server.stop(_SWITCH_GRACE_S))
@@ -228,15 +225,26 @@ class RpcServer:
 
         async def generate(request: Any, context: GrpcContext) -> Any:
             await check(context)
-            async with contextlib.aclosing(behaviour(request, context)) as responses:
-                async for response in responses:
-                    yield response
+            try:
+                async with contextlib.aclosing(behaviour(request, context)) as responses:
+                    async for response in responses:
+                        yield response
+            finally:
+                self._stream_ended()
 
         async def handle(request: Any, context: GrpcContext) -> Any:
             await check(context)
-            return await behaviour(request, context)
+            try:
+                return await behaviour(request, context)
+            finally:
+                self._stream_ended()
 
         return generate if inspect.isasyncgenfunction(behaviour) else handle
+
+    def _stream_ended(self) -> None:
+        """A caller closes its stream when it switches to TLS. Waiting for the poll would cause an election."""
+        if isinstance(self.credentials, DeferredTls):
+            self.credentials.look_for_switch()
 
 
 async def _abort(context: GrpcContext, error: errors.ServiceError) -> NoReturn:

@@ -1,10 +1,12 @@
 """Opens the gRPC channels and ports of every process, with their credentials and options."""
 
+import asyncio
 import contextlib
 import os
 import socket
 import time
 from collections.abc import Iterable, Iterator, Sequence
+from concurrent.futures import Future, InvalidStateError
 from pathlib import Path
 
 import grpc
@@ -21,6 +23,8 @@ MESSAGE_BYTES_MAX = 16 * 1024 * 1024
 CONNECT_TIMEOUT_S = 5.0
 # After the switch of a DeferredTls, calls wait for this long for a server that is not listening with TLS yet.
 SWITCH_S = 3.0
+# Every process of a demonstration polls for as long as it runs, so a shorter interval shows in the idle CPU time.
+_SWITCH_POLL_S = 1.0
 # Despite its name, this option is the connect timeout.
 _CONNECT_TIMEOUT_MS = "grpc.min_reconnect_backoff_ms"
 # After a failed call, gRPC keeps dialling the same address, which another node may have taken. Closing the channel does
@@ -157,6 +161,21 @@ class DeferredTls(Credentials):
         self._directory = directory
         self._switch = str(switch)
         self._tls: Credentials | None = None
+        self._switched: Future[None] = Future()
+        # A waiter that is cancelled must not cancel this future too.
+        self._switched.set_running_or_notify_cancel()
+        self._current()
+
+    async def until_switched(self) -> None:
+        """Returns as soon as a call or `look_for_switch` has noticed the file, in any thread, or else after a poll."""
+        noticed = asyncio.wrap_future(self._switched)
+        try:
+            while not self.has_switched:
+                await asyncio.wait([noticed], timeout=_SWITCH_POLL_S)
+        finally:
+            noticed.cancel()
+
+    def look_for_switch(self) -> None:
         self._current()
 
     @property
@@ -195,6 +214,9 @@ class DeferredTls(Credentials):
             tls = _mutual_tls(self._directory)
             self.identity = tls.identity
             self._tls = tls
+            # Two threads may notice the file concurrently.
+            with contextlib.suppress(InvalidStateError):
+                self._switched.set_result(None)
         return self._tls or CLEAR_TEXT
 
 

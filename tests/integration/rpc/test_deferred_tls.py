@@ -56,6 +56,18 @@ async def test_calls_during_the_switch_succeed_once_each(address: str, double: P
     assert double.calls == 2
 
 
+@pytest.fixture
+def without_poll(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(transport, "_SWITCH_POLL_S", 3_600)
+
+
+async def test_a_server_switches_as_soon_as_a_caller_has(without_poll: None, address: str, tmp_path: Path) -> None:
+    async with aclosing(Channel(address, deferred(tmp_path, OPERATOR))) as channel:
+        assert await call(channel) == "a"
+        (tmp_path / "switch").touch()
+        assert await call(channel) == "a"
+
+
 async def test_afterwards_neither_an_open_connection_nor_another_service_gets_in(address: str, tmp_path: Path) -> None:
     async with (
         aclosing(Channel(address, CLEAR_TEXT)) as stranger,
