@@ -242,7 +242,7 @@ class RpcServer:
         return generate if inspect.isasyncgenfunction(behaviour) else handle
 
     def _stream_ended(self) -> None:
-        """A caller closes its stream when it switches to TLS. Waiting for the poll would cause an election."""
+        """A caller closes its stream when it switches to TLS. Its calls must not wait for the next poll."""
         if isinstance(self.credentials, DeferredTls):
             self.credentials.look_for_switch()
 
