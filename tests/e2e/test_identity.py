@@ -18,7 +18,7 @@ from tests.support.identities import Identities
 from tests.support.shop import WITHOUT_MODEL, stock
 from utils.api.sample_order import order_body
 from utils.cluster.topology import BACK_OFFICE, ORCHESTRATOR
-from utils.identity.permissions import LAB, SERVICES, TABLE, may_call
+from utils.identity.permissions import SERVICES, TABLE, may_call
 from utils.identity.spiffe import Identity
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel
@@ -39,6 +39,8 @@ CLIENTS, ORDERS_EACH = 4, 5
 @pytest.fixture(scope="module")
 def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningSystem]:
     settings = {"MUTUAL_TLS": "on", "PAYMENT_CARD_SUCCESS_RATE": "1", **WITHOUT_MODEL}
+    # As under Compose. Without this, the services would refuse every call of the lab.
+    settings["LIVE_MARKER_PATH"] = str(tmp_path_factory.mktemp("live") / "marker")
     with RunningSystem(tmp_path_factory.mktemp("bookstore"), settings) as running:
         yield running
 
@@ -80,9 +82,8 @@ def test_each_service_may_call_what_the_table_names_and_nothing_else(
             await channel.close()
         return found
 
-    # Only the services of a Compose project accept the identity of its lab.
     expected = {
-        (callee.node_id, method): service != LAB and may_call(caller, callee, method)
+        (callee.node_id, method): may_call(caller, callee, method)
         for callee, method in itertools.product(callees, METHODS)
         if method not in STREAMS and method != WATCH
     }

@@ -44,12 +44,11 @@ def commands() -> list[str]:
 
 
 class Terminal(NamedTuple):
-    """Runs the README's commands on the shop whose files are in `folder`."""
+    """Runs commands on the shop whose files are in `folder`."""
 
     folder: Path
 
     def words_of(self, command: str) -> list[str]:
-        assert command in commands()
         program, *arguments = command.split()
         python = str(self.folder / "python")
         return (
@@ -67,6 +66,7 @@ def terminal(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Terminal]:
     (folder / "python").write_text(script)
     (folder / "python").chmod(0o700)
     terminal = Terminal(folder)
+    assert "make up" in commands()
     with make_up(terminal.words_of("make up"), ROOT, folder / "up.log"):
         yield terminal
 
@@ -79,7 +79,7 @@ def system(terminal: Terminal) -> RunningSystem:
 
 def test_every_make_target_exists() -> None:
     targets = [command for command in commands() if command.startswith("make ")]
-    assert {"make up", "make test", "make status"} <= set(targets)
+    assert {"make up", "make test"} <= set(targets)
     for command in targets:
         subprocess.run([*command.split(), "--dry-run"], cwd=ROOT, check=True, capture_output=True)
 

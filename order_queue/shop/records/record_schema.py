@@ -31,7 +31,7 @@ CREATE TABLE IF NOT EXISTS order_records (
     accepted_at        timestamptz,
     recorded_at        timestamptz NOT NULL DEFAULT now()
 );
--- Packed events (utils.clocks.history).
+-- Packed events (utils.clocks.story).
 ALTER TABLE order_records ADD COLUMN IF NOT EXISTS story bytea[] NOT NULL DEFAULT '{}';
 CREATE INDEX IF NOT EXISTS order_records_by_age ON order_records (recorded_at, ended_index);
 -- Suggestions ask for a customer's latest orders.

@@ -25,8 +25,8 @@ async def test_after_an_error_the_same_link_shows_the_lab_again(monkeypatch: pyt
         raise RuntimeError("a defect")
 
     monkeypatch.setattr(session, "run", run_until_it_fails)
-    names = (*session.CLUSTERS, ORCHESTRATOR, PAYMENT)
-    processes: Any = {name: SimpleNamespace(port=1) for name in names}
+    names = ("db-node1", "order_queue_1", ORCHESTRATOR, PAYMENT)
+    processes: Any = {name: SimpleNamespace(address="127.0.0.1:1") for name in names}
     lab = Lab(processes, on_free_port=True)
     running = asyncio.create_task(lab.run())
     async with asyncio.timeout(60):

@@ -8,6 +8,7 @@ import contextlib
 from collections.abc import Coroutine
 from types import SimpleNamespace
 from typing import Any, NamedTuple
+from unittest import mock
 
 from msgspec.structs import replace
 
@@ -68,7 +69,9 @@ class Nodes:
             for machine, journal, loaded in zip(self._machines, cluster.journals, self._loaded, strict=True):
                 if journal != loaded:
                     machine.restore(self._snapshots[journal])
-            response = _finished(self._call(cluster, node, request))
+            # The model has no event loop, by which a process would find its measured delay.
+            with mock.patch("utils.runtime.delays.this_process", lambda: self):
+                response = _finished(self._call(cluster, node, request))
             old, new = map(self._saved, self._machines)
             self._loaded = (old, new)
             self._outcomes[key] = Cluster(self._loaded, cluster.leader), response

@@ -153,8 +153,8 @@ REFUSED = {
     "entries with an index twice": (batch(append(2, 3, entry(3, 3), entry(3, 3))), "entry 3 follows 3"),
     "entries whose terms decrease": (batch(append(2, 3, entry(3, 2))), "of term 2, after 3"),
     "an entry of a later term": (batch(append(2, 3, entry(3, 4))), "of term 4, after 3 and in 3"),
-    "an entry of no kind": (batch(append(2, 3, entry(3, 3, kind=0))), "0 is not a valid EntryKind"),
-    "an entry of an unknown kind": (batch(append(2, 3, entry(3, 3, kind=99))), "99 is not a valid EntryKind"),
+    "an entry of no kind": (batch(append(2, 3, entry(3, 3, kind=0))), "0 is not a valid LogEntryKind"),
+    "an entry of an unknown kind": (batch(append(2, 3, entry(3, 3, kind=99))), "99 is not a valid LogEntryKind"),
     "a configuration that cannot be read": (
         batch(append(2, 3, entry(3, 3, pb.Entry.KIND_CONFIGURATION, b"\xff"))),
         "configuration cannot be read",

@@ -98,7 +98,12 @@ def _replace_network(system: System, patch: pytest.MonkeyPatch) -> None:
     async def ip_addresses(host: str, _port: int) -> list[str]:
         return [await network.resolve(host)]
 
-    patch.setattr("utils.runtime.delays.this_process", current_process)
+    simulating = threading.current_thread()
+    # Another test may have left a client on a thread of its own. Its errors would count as bugs of the simulated shop.
+    patch.setattr(
+        "utils.runtime.delays.this_process",
+        lambda: current_process() if threading.current_thread() is simulating else asyncio.get_running_loop(),
+    )
     for release in system.releases:
         patch.setattr(release.module("utils.rpc.names"), "_ip_addresses", ip_addresses)
     # An earlier run must not decide which refusals this one logs.
