@@ -70,7 +70,7 @@ class Nodes:
                 if journal != loaded:
                     machine.restore(self._snapshots[journal])
             # The model has no event loop, by which a process would find its measured delay.
-            with mock.patch("utils.runtime.delays.this_process", lambda: self):
+            with mock.patch("utils.runtime.delays.this_process", lambda: self):  # noqa: PT008 a Mock is slow
                 response = _finished(self._call(cluster, node, request))
             old, new = map(self._saved, self._machines)
             self._loaded = (old, new)
