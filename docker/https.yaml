@@ -5,7 +5,7 @@
 x-trusted: &trusted
   TRUSTED_PROXIES: ${PROXY_SUBNET:-10.254.80.0/28}
 
-# A shop on the internet has no lab. Without this file's name, no service has a supervisor or accepts the lab's calls.
+# A shop on the internet has no lab. If this variable is empty, no service has a supervisor or accepts the lab's calls.
 x-obeys-no-lab: &obeys-no-lab
   LIVE_MARKER_PATH: ""
 

@@ -140,7 +140,7 @@ class ContainerProcess:
 
 
 class ContainerLinks:
-    """Implements lab.faults.links.Links through the supervisors."""
+    """Implements lab.faults.links.LinkFaults through the supervisors."""
 
     def __init__(self, processes: Mapping[str, ContainerProcess]) -> None:
         self._processes = processes

@@ -20,7 +20,8 @@ The lab sends one command per line. Whenever the service's state changes, the su
 | Docker stops the container. | It ends all faults, and passes the signal on. |
 | It cannot create its files, or another supervisor has them. | It logs that, and COMMAND replaces it. |
 
-Each container has one, so it uses neither asyncio nor a package. It wakes only for a signal while no lab is connected.
+Every service has a supervisor, so this module saves memory by importing neither asyncio nor a third-party package.
+While no lab is connected, it has no timer.
 """
 
 import fcntl
@@ -234,7 +235,7 @@ def _node_id() -> str:
 
 
 def _warn(event: str, error: Exception) -> None:
-    """Writes a line like those of the services' JSON log, whose library would double this process's memory."""
+    """Writes a line like those of the services' JSON log, without loading its library."""
     timestamp = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
     entry = {"timestamp": timestamp, "level": "warning", "node_id": _node_id(), "event": event, "why": str(error)}
     print(json.dumps(entry), file=sys.stderr, flush=True)

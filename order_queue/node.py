@@ -198,7 +198,7 @@ class QueueNode(Service):
             yield self._eraser.run(config.personal_data_days)
 
     async def _mark_when_live(self, marker: Path) -> None:
-        """The queue goes live before the settings do, so the marker precedes the first real order."""
+        """Creates the marker once the queue has applied SetLive. The settings go live only after that command."""
         while not self.machine.test_below:
             await self.wakeups.wait(LIVE)
         # Each start creates it again, so it need not be synced.
