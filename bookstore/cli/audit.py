@@ -70,7 +70,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
                 health.accept_loss(shop, arguments.accept_lost_orders)
                 print("No lost order is reported any more. Make a backup now.")
                 return
-            shop.run(warnings.print_advice, data_directory)
+            shop.run(warnings.print_advice, data_directory, warnings.cluster_addresses(data_directory))
             compared = shop.run(replicas.compare, warnings.cluster_addresses(data_directory))
             # These lines come first, because a wrong replica may be why the rest fails.
             for finding in (*compared.mismatches, *compared.notes):

@@ -10,12 +10,10 @@ from collections import defaultdict
 from collections.abc import Mapping
 from typing import Final
 
-import httpx2
-
+from bookstore.cli import internal_pages
 from bookstore.launcher.state import SystemState
 from bookstore.launcher.system import PAGE, POSTGRES
 from bookstore.shop.checks.clusters import and_list
-from utils.api import launcher_token
 from utils.api.problem_list import TIMEOUTS_PATH
 from utils.cluster.node_status import ask_each
 from utils.cluster.topology import BACK_OFFICE, HOST, ORCHESTRATOR
@@ -53,7 +51,7 @@ def _lines(growths: Mapping[str, Growth], names: Mapping[str, str]) -> list[str]
 
 async def _growth_of(system: SystemState, name: str, address: str) -> Growth | None:
     if name == ORCHESTRATOR:
-        return await _ask_over_http(system, address)
+        return await _ask_orchestrator(system)
     (result,) = await ask_each([address], _ask)
     return result if isinstance(result, Growth) else None
 
@@ -65,14 +63,10 @@ async def _ask(process: StubChannel) -> Growth | None:
     return Growth(response.timeout_growth.seconds, response.timeout_growth.cause)
 
 
-async def _ask_over_http(system: SystemState, address: str) -> Growth | None:
+async def _ask_orchestrator(system: SystemState) -> Growth | None:
     try:
-        headers = launcher_token.header_from(system.token_file)
-        async with httpx2.AsyncClient(timeout=_TIMEOUT_S, trust_env=False) as http:
-            response = await http.get(f"http://{address}{TIMEOUTS_PATH}", headers=headers)
-        response.raise_for_status()
-    except (httpx2.HTTPError, OSError):
-        # The table shows a process that is down, and a warning names a token that cannot be read.
+        fields = await internal_pages.read(system, ORCHESTRATOR, TIMEOUTS_PATH)
+    except OSError:
+        # A warning names a token that cannot be read.
         return None
-    fields = response.json()
     return Growth(**fields) if fields else None

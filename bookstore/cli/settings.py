@@ -19,8 +19,6 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-import httpx2
-
 from bookstore.cli import confirmation
 from bookstore.cli.book_output import console
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, parse_addresses, write_export
@@ -28,12 +26,13 @@ from bookstore.shop import settings
 from bookstore.shop.books.publishers import books_by_publisher
 from bookstore.shop.checks import closed_shop, delivery_prices, duties
 from bookstore.shop.checks.settings_checklist import stripe_problem
-from bookstore.shop.connection import Shop
+from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.settings import SettingsPreview
 from bookstore.shop.settings_file.writing import Difference
 from bookstore.shop.storage import ConflictError
 from shop_rules.settings.schema import ShopSettings
+from utils.api import plain_http
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT
 
 STOREFRONT_TIMEOUT_S: Final = 15.0
@@ -220,10 +219,10 @@ def _about_omissions(before: ShopSettings, after: ShopSettings) -> Iterator[str]
 
 def _wait_for_storefront(address: str, version: int) -> bool:
     deadline = time.monotonic() + STOREFRONT_TIMEOUT_S
-    with httpx2.Client(base_url=f"http://{address}", trust_env=False) as orchestrator:
-        while time.monotonic() < deadline:
-            with contextlib.suppress(httpx2.HTTPError):
-                if int(orchestrator.get("/shop").headers.get("Settings-Version", 0)) >= version:
-                    return True
-            time.sleep(_POLL_INTERVAL_S)
+    while time.monotonic() < deadline:
+        with contextlib.suppress(ConnectionError):
+            reply = plain_http.get(address, "/shop", timeout_s=TIMEOUT_S)
+            if int(reply.headers.get("Settings-Version", 0)) >= version:
+                return True
+        time.sleep(_POLL_INTERVAL_S)
     return False

@@ -14,7 +14,9 @@ from bookstore.launcher.certificates import operator_credentials
 from bookstore.launcher.memory import memory_by_process
 from bookstore.launcher.system import disk_is_full
 from bookstore.launcher.versions import version_by_process
+from utils.cluster.topology import HOST
 from utils.config import ConfigError
+from utils.rpc.channel import Channel
 from utils.rpc.transport import use_credentials
 
 
@@ -32,11 +34,24 @@ def _status(data_directory: Path, _: argparse.Namespace) -> None:
 
 
 async def _show_status(data_directory: Path, system: state.SystemState) -> None:
-    # A launcher that recorded no code is older than this command. Under `make dev`, the services follow the code.
-    has_code_changed = system.code is None or (not system.dev_socket and system.code.has_changed())
-    # The table is useful even without the certificate, whose error is reported below.
+    # The table is useful even without the certificate.
     with contextlib.suppress(ConfigError):
         use_credentials(operator_credentials(data_directory))
+    async with contextlib.AsyncExitStack() as stack:
+        # The checks share these connections. Each would otherwise make its own TLS handshake with every process.
+        for process in system.processes:
+            stack.push_async_callback(Channel(f"{HOST}:{process.port}").close)
+        await _show_processes(data_directory, system)
+        # This raises the error that was suppressed above.
+        operator_credentials(data_directory)
+        for line in await grown_timeouts.describe(system):
+            print(line)
+        await _warn(data_directory, system)
+
+
+async def _show_processes(data_directory: Path, system: state.SystemState) -> None:
+    # A launcher that recorded no code is older than this command. Under `make dev`, the services follow the code.
+    has_code_changed = system.code is None or (not system.dev_socket and system.code.has_changed())
     versions = await version_by_process(system, has_code_changed=has_code_changed)
     print_table(process_table(system, memory_by_process(system), versions))
     for process in system.processes:
@@ -50,14 +65,10 @@ async def _show_status(data_directory: Path, system: state.SystemState) -> None:
             "Warning: The code has changed since the shop started, so pages and orders may fail. "
             f"Restart the shop: run `{down}`, and then `{up}`."
         )
-    use_credentials(operator_credentials(data_directory))
-    for line in await grown_timeouts.describe(system):
-        print(line)
-    await _warn(data_directory, system)
 
 
 async def _warn(data_directory: Path, system: state.SystemState) -> None:
-    await warnings.print_advice(data_directory)
+    await warnings.print_advice(data_directory, warnings.local_clusters(system))
     if system.ready:
         found, is_complete = await warnings.current_warnings(system, fresh=True)
         if not is_complete:

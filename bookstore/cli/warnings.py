@@ -8,9 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
 from typing import Final, NamedTuple
 
-import httpx2
-
-from bookstore.cli import hints
+from bookstore.cli import hints, internal_pages
 from bookstore.cli.nodes import addressed_nodes, is_remote
 from bookstore.launcher.state import SystemState
 from bookstore.launcher.system import PAGE, POSTGRES
@@ -18,7 +16,7 @@ from bookstore.shop.checks import closed_shop, providers
 from bookstore.shop.checks.advice import Advice, advise
 from bookstore.shop.checks.clusters import FormatCommand, plain_command
 from shop_rules.settings import stored
-from utils.api import launcher_token, problem_list
+from utils.api import problem_list
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT
 from utils.db_client.client import DatabaseClient
 from utils.etcd.config import OPEN_ETCD
@@ -62,8 +60,12 @@ def cluster_addresses(data_directory: Path) -> dict[str, list[str]]:
     return nodes
 
 
-async def print_advice(data_directory: Path) -> None:
-    for advice in await advise(cluster_addresses(data_directory), command_for(data_directory)):
+def local_clusters(system: SystemState) -> dict[str, list[str]]:
+    return {name: system.addresses(service) for name, service in SERVICES.items()}
+
+
+async def print_advice(data_directory: Path, clusters: dict[str, list[str]]) -> None:
+    for advice in await advise(clusters, command_for(data_directory)):
         print(f"Warning: {advice.text}")
 
 
@@ -86,7 +88,7 @@ async def lasting_advice(
                 while not changes.empty():
                     system = changes.get_nowait()
                 pause_s = 0
-        nodes = {name: system.addresses(service) for name, service in SERVICES.items()}
+        nodes = local_clusters(system)
         # While the shop starts, its nodes suspect the links to those that have started later.
         advised = await advise(nodes, command_for(data_directory), checks_links=system.ready, pings_links=False)
         found = [it for it in advised if system.ready or it.needs_owner]
@@ -136,18 +138,11 @@ async def current_warnings(system: SystemState, *, fresh: bool) -> Warnings:
 async def _own_problems(system: SystemState, name: str) -> list[str]:
     if name not in _HTTP_ONLY:
         return await providers.own_problems(name, system.addresses(name))
-    (address,) = system.addresses(name)
     try:
-        headers = launcher_token.header_from(system.token_file)
-        async with httpx2.AsyncClient(timeout=_TIMEOUT_S, trust_env=False) as http:
-            response = await http.get(f"http://{address}{problem_list.PATH}", headers=headers)
-        response.raise_for_status()
-    except httpx2.HTTPError:
-        # The process is down, which its health shows, or runs a release without this list.
-        return []
+        texts = await internal_pages.read(system, name, problem_list.PATH)
     except OSError as error:
         return [f"{name} cannot be asked for its problems: {error}"]
-    return [f"{name} {text}" for text in response.json()]
+    return [f"{name} {text}" for text in texts or ()]
 
 
 async def news(until_live: Callable[[], Awaitable[SystemState]]) -> AsyncIterator[str]:

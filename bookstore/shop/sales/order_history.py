@@ -1,6 +1,8 @@
 """Describes an order's event history in sentences that a customer understands."""
 
+import json
 from collections.abc import Mapping
+from http import HTTPStatus
 from typing import Any, Final
 from urllib.parse import quote
 
@@ -8,6 +10,7 @@ import msgspec
 
 from bookstore.shop.connection import TIMEOUT_S
 from bookstore.shop.errors import NotFoundError, RefusedError, UnavailableError
+from utils.api import plain_http
 from utils.verification.events import STEPS
 
 _RETRIED: Final = "The shop could not reserve both the copies and the payment, and retried."
@@ -54,18 +57,17 @@ def get_history(orchestrator: str, order_id: str) -> OrderHistory:
 
     Raises NotFoundError, UnavailableError, or RefusedError for a live shop, which publishes no histories.
     """
-    import httpx2  # noqa: PLC0415 - it would slow down every other `orders` command
-
-    url = f"http://{orchestrator}/v2/orders/{quote(order_id, safe='')}/trace"
+    path = f"/v2/orders/{quote(order_id, safe='')}/trace"
+    unavailable = f"The order's history is not available from the orchestrator: GET http://{orchestrator}{path}"
     try:
-        trace = httpx2.get(url, timeout=TIMEOUT_S, trust_env=False).raise_for_status().json()
-    except (httpx2.HTTPError, ValueError) as error:
-        is_unknown = isinstance(error, httpx2.HTTPStatusError) and error.response.status_code == 404
-        if isinstance(error, httpx2.HTTPStatusError) and '"not_public"' in error.response.text:
-            raise RefusedError("A live shop does not publish the history of an order.") from error
-        kind = NotFoundError if is_unknown else UnavailableError
-        raise kind(f"The order's history is not available from the orchestrator: GET {url}") from error
-    return describe(trace)
+        reply = plain_http.get(orchestrator, path, timeout_s=TIMEOUT_S)
+        if reply.status == HTTPStatus.OK:
+            return describe(json.loads(reply.body))
+    except (ConnectionError, ValueError) as error:
+        raise UnavailableError(unavailable) from error
+    if b'"not_public"' in reply.body:
+        raise RefusedError("A live shop does not publish the history of an order.")
+    raise (NotFoundError if reply.status == HTTPStatus.NOT_FOUND else UnavailableError)(unavailable)
 
 
 def describe(trace: Mapping[str, Any]) -> OrderHistory:

@@ -33,7 +33,11 @@ def status(directory: Path, started_with: Code | None, dev_socket: str = "") -> 
         ProcessState("orchestrator", 1, os.getpid(), healthy=True, restarts=0),
         ProcessState("frontend", 2, os.getpid(), healthy=True, restarts=1),
     )
-    with state.lock(directory), mock.patch.object(warnings, "print_advice"):
+    with (
+        state.lock(directory),
+        mock.patch.object(warnings, "print_advice"),
+        mock.patch.object(warnings, "local_clusters"),
+    ):
         system = state.SystemState(
             1, ready=False, page="", processes=processes, code=started_with, dev_socket=dev_socket
         )

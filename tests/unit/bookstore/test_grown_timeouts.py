@@ -44,6 +44,7 @@ def test_status_prints_one_line_for_each_cause_and_no_warning(
     monkeypatch.setattr(grown_timeouts, "_growth_of", mock.AsyncMock(side_effect=growths))
     monkeypatch.setattr(environment, "prepare", lambda: None)
     monkeypatch.setattr(warnings, "print_advice", mock.AsyncMock())
+    monkeypatch.setattr(warnings, "local_clusters", lambda _: {})
     monkeypatch.setattr(sys, "argv", ["bookstore", "--data-dir", str(tmp_path), "status"])
     with state.lock(tmp_path):
         state.write_state(tmp_path, system_of(**dict(zip("abcd", reserve_ports(4), strict=True))))

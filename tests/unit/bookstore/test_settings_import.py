@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-import httpx2
 import msgspec
 import pytest
 from msgspec.structs import replace
@@ -26,6 +25,7 @@ from tests.support.bookstore.local_database import LocalDatabase, lose_response,
 from tests.support.order_queue.in_memory import MemoryQueue
 from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import EXAMPLE, EXAMPLE_FILE, WORDMARK, read, store
+from utils.api import plain_http
 from utils.domain.shop_identity import ShopIdentity
 from utils.pb.billing_pb2_grpc import BillServiceStub
 from utils.rpc.errors import Unavailable
@@ -255,9 +255,9 @@ def test_a_shop_that_has_lost_its_settings_waits_through_imports_until_it_is_reo
 
 
 def test_the_command_waits_until_the_storefront_has_the_version(monkeypatch: pytest.MonkeyPatch) -> None:
-    versions = [httpx2.Response(200, headers={"Settings-Version": version}) for version in "12"]
-    get = mock.Mock(side_effect=[httpx2.ConnectError("down"), httpx2.Response(503), *versions])
-    monkeypatch.setattr(httpx2.Client, "get", get)
+    versions = [plain_http.Reply(200, {"Settings-Version": version}, b"") for version in "12"]
+    get = mock.Mock(side_effect=[ConnectionError("down"), plain_http.Reply(503, {}, b""), *versions])
+    monkeypatch.setattr(plain_http, "get", get)
     monkeypatch.setattr(command, "_POLL_INTERVAL_S", 0)
     assert command._wait_for_storefront("127.0.0.1:1", 2)
     assert get.call_count == 4
