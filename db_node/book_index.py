@@ -14,6 +14,7 @@ from db_node.database_machine import DatabaseMachine
 from db_node.keyspace import KEYS_MAX
 from shop_rules.catalogue import load_catalogue
 from shop_rules.catalogue.details import own_book_id
+from utils.db_client.client import BOOK_NAMES_MAX
 from utils.db_client.keys import DETAILS_PREFIX, PRICE_PREFIX, details_key, price_key, without_suffix
 from utils.domain import spelling
 from utils.pb import book_index_pb2 as pb, book_index_pb2_grpc
@@ -22,8 +23,7 @@ from utils.raft.io.service_errors import raft_errors
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument
 
-FOUND_MAX: Final = 100
-NAMES_MAX: Final = 20
+FOUND_MAX: Final = 500
 # Indexing blocks the event loop, so it pauses after this many books.
 _BATCH_BOOKS: Final = 500
 # A dictionary with an entry for each name would need three times the memory.
@@ -81,8 +81,8 @@ class BookIndexServicer(book_index_pb2_grpc.BookIndexServiceServicer):
         self._pending: set[str] = set()
 
     async def FindBookKeys(self, request: pb.FindBookKeysRequest, context: CallContext) -> pb.FindBookKeysResponse:
-        if len(request.names) > NAMES_MAX:
-            raise InvalidArgument(f"a request has at most {NAMES_MAX} names")
+        if len(request.names) > BOOK_NAMES_MAX:
+            raise InvalidArgument(f"a request has at most {BOOK_NAMES_MAX} names")
         with raft_errors():
             await self._node.read_barrier(timeout_s=context.time_remaining())
         await self._catch_up()

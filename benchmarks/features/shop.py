@@ -90,6 +90,8 @@ class FilledShop:
         self.stop()
         self.system = RunningSystem(self.data_directory, self.environment)
         self.start()
+        # The first lookup after an election builds the database's index of names. No row should pay for that.
+        catalogue.get_book(self.library, self.book.book_id)
 
     def start(self) -> None:
         self.system.start()

@@ -9,9 +9,9 @@ await client.close()
 import asyncio
 import itertools
 import secrets
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Protocol, TypeVar
+from typing import Final, Protocol, TypeVar
 
 import msgspec
 
@@ -30,6 +30,9 @@ from utils.rpc.errors import (
 )
 from utils.rpc.transport import Credentials
 from utils.runtime.delays import Delay, process_delay
+
+# One lookup in the index of books takes this many names, which suffices for a delivery note of 80 lines.
+BOOK_NAMES_MAX: Final = 500
 
 # A stale read tries the next node if the current node takes longer than this to return a response or a page. The limit
 # grows while the nodes or this process are late (utils/runtime/delays.py), up to the caller's timeout.
@@ -164,9 +167,11 @@ class DatabaseClient:
             request.after_book = page.next
 
     async def find_book_keys(
-        self, names: Iterable[str], title_part: str, *, timeout_s: float
+        self, names: Collection[str], title_part: str, *, timeout_s: float
     ) -> book_index_pb2.FindBookKeysResponse | None:
         """Looks books up in the primary's index. Returns None if the caller must read all books instead."""
+        if len(names) > BOOK_NAMES_MAX:
+            return None
         request = book_index_pb2.FindBookKeysRequest(names=names, title_part=title_part)
         try:
             found = await self._book_index.FindBookKeys(request, timeout=timeout_s)

@@ -8,7 +8,7 @@ from typing import Final, Literal
 
 import msgspec
 
-from bookstore.shop.books import catalogue_cache, lookup
+from bookstore.shop.books import candidates, catalogue_cache, lookup
 from bookstore.shop.books.catalogue_cache import OwnerCatalogueCache
 from bookstore.shop.books.listings import Row, SortedBooks
 from bookstore.shop.connection import Shop
@@ -101,9 +101,14 @@ def _work(book: ShopBook) -> tuple[str, str]:
 
 
 def book_with_id(shop: Shop, book_id: str) -> ShopBook:
-    """Returns the book, even if it has been removed. Unlike a name, an id never matches another book's title or SKU."""
-    with catalogue_cache.current(shop) as cache:
-        if book := cache.with_id(book_id):
+    """Returns the book, even if it has been removed. Unlike a name, an id never matches another book's title or SKU.
+
+    Commands call it too, so it does not load the cache.
+    """
+    if book := catalogue_cache.cached_book(shop, book_id):
+        return book
+    for book in candidates.read_named(shop, [book_id]).books:
+        if book.book_id == book_id:
             return book
     raise NotFoundError("the shop has no such book")
 

@@ -24,10 +24,12 @@ def read_for_name(shop: Shop, name: str, *, sku: str = "") -> storage.Inventory:
     return read_named(shop, names, title_part=name)
 
 
-def read_named(shop: Shop, names: Iterable[str], *, title_part: str = "", free_key: str = "") -> storage.Inventory:
+def read_named(
+    shop: Shop, names: Iterable[str], *, title_part: str = "", free_keys: Iterable[str] = ()
+) -> storage.Inventory:
     """Returns at least the books with one of these ids, SKUs, ISBNs or titles, or with `title_part` in their title.
 
-    An SKU must be in the form of `sku_key`. The result also shows whether `free_key` is available for a new book.
+    An SKU must be in the form of `sku_key`. The result also shows which `free_keys` are available for new books.
     """
     # As in `storage.read_inventory`, each version is read before the data that it guards.
     settings, identities = storage.read_stored_settings(shop), storage.read_entry(shop, keys.BOOK_IDENTITIES)
@@ -35,6 +37,6 @@ def read_named(shop: Shop, names: Iterable[str], *, title_part: str = "", free_k
     if found is None:
         return catalogue_cache.read_inventory(shop)
 
-    entries = storage.read_books(shop, {*found.book_keys, free_key} - {""})
+    entries = storage.read_books(shop, {*found.book_keys, *free_keys} - {""})
     books = entries.books(currency=settings.settings.currency, has_samples=found.has_samples)
     return entries.inventory(books, settings, identities, unread_max=found.priced_keys - len(found.book_keys))

@@ -5,6 +5,7 @@ raises InvalidInputError, whose message lists them.
 """
 
 import contextlib
+import itertools
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, TypedDict, Unpack
 
@@ -25,6 +26,7 @@ from bookstore.shop.shop_book import BookChange, ShopBook
 from bookstore.shop.storage import retry_conflicts
 from shop_rules.catalogue.attributes import DETAIL_FIELDS, TEXT_FIELDS
 from shop_rules.catalogue.details import BookDetails, own_book_id
+from utils.db_client.client import BOOK_NAMES_MAX
 from utils.domain.movements import MovementKind
 
 __all__ = [
@@ -85,10 +87,7 @@ def add_book(shop: Shop, title: str, *, operator: str = "", **fields: Unpack[Boo
     stated = replace(row, condition=row.condition or "New")
 
     def add() -> ShopBook:
-        inventory = candidates.read_named(shop, matching.names_of(row), free_key=row.title)
-        if len(inventory.books) + inventory.unread_max >= BOOKS_MAX:
-            # Only the whole catalogue shows whether it is really full.
-            inventory = catalogue_cache.read_inventory(shop)
+        inventory = read_for_rows(shop, [row])
         _check_currency(inventory, currency)
         # If the new book has an SKU, never match it to a book without one. An import would match the two and assign the
         # SKU to the existing book, but here the user wants a separate item.
@@ -197,6 +196,17 @@ def take_copies(shop: Shop, title: str, copies: int) -> int:
     with contextlib.suppress(NotFoundError):
         title = _find(shop, title).key
     return shop.run(shop.database.decrement_stock, title, copies, timeout_s=TIMEOUT_S)
+
+
+def read_for_rows(shop: Shop, rows: Sequence[BookRow], book_ids: Iterable[str] = ()) -> storage.Inventory:
+    """Returns at least the books with these ids, and those that Comparison and `check_limit` need for the rows."""
+    if len(rows) <= BOOK_NAMES_MAX:
+        wanted = itertools.chain(book_ids, *map(matching.names_of, rows))
+        inventory = candidates.read_named(shop, wanted, free_keys=(row.title for row in rows))
+        # Only the whole catalogue shows whether it is really full.
+        if not inventory.unread_max or len(inventory.books) + inventory.unread_max + len(rows) <= BOOKS_MAX:
+            return inventory
+    return catalogue_cache.read_inventory(shop)
 
 
 def check_limit(books: Sequence[ShopBook], changes: Sequence[BookChange]) -> None:

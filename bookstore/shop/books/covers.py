@@ -25,8 +25,6 @@ from utils.rpc.errors import PermissionDenied, Unimplemented
 _BATCH_FILES: Final = 50
 # Pillow releases the GIL while it works. Each thread may need several hundred megabytes for a large image.
 _THREADS_MAX: Final = 4
-# For more files, the whole catalogue is read. Each file has two names, and the database limits those of one request.
-_NAMED_FILES_MAX: Final = 10
 OnProgress = Callable[[int, int], None]
 
 
@@ -107,8 +105,6 @@ def _process_folder(shop: Shop, folder: Path, on_progress: OnProgress, *, writes
 
 def _books_for(shop: Shop, paths: Sequence[Path]) -> list[ShopBook]:
     """Returns at least the books on sale that the files can mean, sorted by title."""
-    if len(paths) > _NAMED_FILES_MAX:
-        return catalogue.list_books(shop)
     named = candidates.read_named(shop, (code for path in paths for code in codes_of(path))).books
     return sorted((book for book in named if not book.details.removed), key=lambda book: book.title)
 

@@ -11,7 +11,7 @@ from bookstore.book_lists.problems import RowProblem
 from bookstore.book_lists.questions import Question
 from bookstore.book_lists.rows import BookRows
 from bookstore.shop import storage
-from bookstore.shop.books import catalogue, catalogue_cache, deliveries, totals
+from bookstore.shop.books import catalogue, deliveries, totals
 from bookstore.shop.books.comparison import Comparison
 from bookstore.shop.books.deliveries import StockDelivery
 from bookstore.shop.books.import_progress import (
@@ -127,7 +127,7 @@ def preview_import(
     counts = start.progress.counts
     if counts is Counts.ON_HAND or any(row.copies_on_hand is not None for row in rows.rows):
         totals.require_queue(shop)
-    inventory = catalogue_cache.read_inventory(shop)
+    inventory = catalogue.read_for_rows(shop, start.rows, delivery.copies)
     _check_currency(rows, inventory.currency)
 
     has_counts = shop.has_queue and _states_copies_on_hand(rows)

@@ -18,7 +18,7 @@ from bookstore.book_lists.rows import BookRows, read_rows
 from bookstore.book_lists.shop_time import dates_in
 from bookstore.book_lists.tables import read_tables
 from bookstore.shop import storage
-from bookstore.shop.books import catalogue_cache, deliveries, totals
+from bookstore.shop.books import candidates, deliveries, totals
 from bookstore.shop.books.import_preview import (
     ImportPlan,
     ImportPreview,
@@ -187,7 +187,7 @@ def shortages_after(shop: Shop, preview: ImportPreview) -> Sequence[str]:
     if not counted:
         return ()
     try:
-        books = catalogue_cache.read_inventory(shop).books
+        books = candidates.read_named(shop, counted).books
     except ShopError:
         return preview.shortages
     return totals.describe_shortages(shop, [book for book in books if book.key in counted])

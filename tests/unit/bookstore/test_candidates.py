@@ -1,21 +1,23 @@
 """An operation on one book reads only the books that its name could mean, and gets the same result as from all."""
 
 import pytest
-from stdnum import ean
 
+from bookstore.book_lists.rows import BookRow
 from bookstore.shop import storage
-from bookstore.shop.books import candidates, catalogue, covers
+from bookstore.shop.books import browsing, candidates, catalogue, comparison, covers
 from bookstore.shop.books.lookup import find_book
-from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
+from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, ShopError
 from db_node import book_index
 from db_node.database_machine import Transact
 from db_node.remembered_requests import RequestId
 from db_node.values import LoggedOperation
 from shop_rules.catalogue import load_catalogue
+from shop_rules.catalogue.details import own_book_id
 from tests.support.back_office.stocking import HOBBIT, add
 from tests.support.bookstore.local_database import import_text, run
 from tests.support.logos import logo
-from utils.db_client.keys import details_key
+from utils.db_client.client import BOOK_NAMES_MAX
+from utils.db_client.keys import details_key, stock_key
 from utils.rpc.errors import PermissionDenied, Unimplemented
 
 TITLES = ("C", "C++", "C#", "…", "!", "Éclair", "eclair", "Straße", "It", "Little Men", "snake_case", "三体", HOBBIT)
@@ -31,15 +33,17 @@ TITLES = ("C", "C++", "C#", "…", "!", "Éclair", "eclair", "Straße", "It", "L
         f"remove {HOBBIT}",
         "restore Gone",
         "add Fern --price 3 --copies 1",
+        "import {folder}/list.csv --yes",
     ],
 )
-def test_a_command_reads_no_other_book(command, shop, database):
+def test_a_command_reads_no_other_book(command, shop, database, tmp_path):
+    (tmp_path / "list.csv").write_text("Title,SKU,Price,Copies\nKelp,K-1,4,2\nFern,F-1,3,1\n")
     import_text(shop, "Title,Price,Copies\n" + "".join(f"Other {number},5,1\n" for number in range(20)))
     add(shop, sku="K-1", isbn=HOBBIT)
     catalogue.remove_book(shop, catalogue.add_book(shop, "Gone", price="1", copies="1").book_id)
     database.prefixes_read.clear()
     database.keys_read.clear()
-    run("books", *command.split())
+    run("books", *command.format(folder=tmp_path).split())
     assert set(database.prefixes_read).isdisjoint(storage.BOOK_PREFIXES)
     assert not [key for key in database.keys_read if "Other" in key]
 
@@ -59,15 +63,20 @@ def test_a_few_covers_are_matched_without_reading_the_catalogue(shop, database, 
     assert set(database.prefixes_read).isdisjoint(storage.BOOK_PREFIXES)
 
 
-@pytest.mark.parametrize("files", [book_index.NAMES_MAX // 2, book_index.NAMES_MAX // 2 + 1])
-def test_covers_never_exceed_the_names_of_one_request(shop, tmp_path, files):
-    folder = tmp_path / "covers"
-    folder.mkdir()
-    for number in range(files):
-        # With its hyphen, the name differs from its ISBN, so it counts twice.
-        digits = f"9798{number:08}"
-        (folder / f"{digits}-{ean.calc_check_digit(digits)}.png").touch()
-    assert len(covers.preview_folder(shop, folder).problems) == files
+def test_all_books_are_read_for_more_names_than_one_request_takes(shop):
+    add(shop)
+    names = [f"Other {number}" for number in range(BOOK_NAMES_MAX + 1)]
+    assert candidates.read_named(shop, names[1:]).books == []
+    assert [book.title for book in candidates.read_named(shop, names).books] == ["Kelp"]
+
+
+def test_a_book_is_found_by_its_id_without_reading_the_catalogue(shop, database):
+    book_id = add(shop)
+    database.prefixes_read.clear()
+    assert browsing.book_with_id(shop, book_id).title == "Kelp"
+    assert set(database.prefixes_read).isdisjoint(storage.BOOK_PREFIXES)
+    with pytest.raises(NotFoundError):
+        browsing.book_with_id(shop, "Kelp")
 
 
 def _outcome(books, name, **options):
@@ -97,6 +106,26 @@ def test_every_name_means_the_same_among_its_candidates_as_in_the_whole_catalogu
         some = candidates.read_for_name(shop, name).books
         for options in ({}, {"partial": True}, {"prefer_removed": True}):
             assert _outcome(some, name, **options) == _outcome(everything, name, **options), name
+
+
+def test_every_row_has_the_same_outcome_among_its_candidates_as_in_the_whole_catalogue(shop, database, monkeypatch):
+    monkeypatch.setattr(comparison, "suffixed_key", lambda title: f"{title} [0]")
+    for number, title in enumerate(TITLES):
+        catalogue.add_book(shop, title, price="1", copies="1", sku=f"ᾳ-{number}" if number % 2 else "S" * (number == 6))
+    catalogue.edit_book(shop, add(shop, isbn=HOBBIT), title="Kelps")
+    catalogue.add_book(shop, "Moss (Ann Vale)", price="1", copies="1", author="Ann Vale")
+    database.apply(Transact((LoggedOperation(stock_key("Only stock"), 1),), RequestId("test", 1)))
+
+    def outcome(row, inventory):
+        compared = comparison.Comparison([row], inventory.books, other_keys=inventory.other_keys)
+        return compared.writes, compared.problems, compared.notes
+
+    everything = storage.read_inventory(shop)
+    titles = {"", "Kelp", "Kelps", "Moss", "Only stock", "STRASSE", *TITLES, *map(str.upper, TITLES)}
+    for title in titles:
+        for more in ({}, {"author": "Ann Vale"}, {"isbn": HOBBIT}, {"sku": "ᾼ-1"}, {"book_id": own_book_id("It")}):
+            row = BookRow(2, title=title, price_cents=500, copies=2, **more)
+            assert outcome(row, catalogue.read_for_rows(shop, [row])) == outcome(row, everything), row
 
 
 def test_the_index_reads_only_the_books_that_have_changed(shop, monkeypatch):
