@@ -17,7 +17,7 @@ import sys
 from collections.abc import Sequence
 from typing import Any, Final
 
-from benchmarks.against import ROOT, code_of
+from benchmarks.against import code_of
 from benchmarks.links import between_nodes, etcd, from_afar
 from benchmarks.links.transfer import SENT_PER_PAYLOAD_BYTE_MAX, Transfer, ideal_s, limit_s
 from tests.support.environment import isolate
@@ -73,10 +73,8 @@ async def _measure(names: Sequence[str], rates: Sequence[float]) -> int:
 
 
 def _measure_commit(commit: str, names: Sequence[str], rates: Sequence[float]) -> int:
-    """Runs this checkout's benchmark on the code of the commit, and returns the exit status."""
+    """Runs the commit's own benchmark, and returns the exit status."""
     with code_of(commit) as code:
-        shutil.copytree(ROOT / "benchmarks/links", code / "benchmarks/links", dirs_exist_ok=True)
-        shutil.copy(ROOT / "tests/support/relay.py", code / "tests/support")
         command = [sys.executable, "-m", "benchmarks.links", *names, "--rates", *map(str, rates)]
         return subprocess.run(command, cwd=code, check=False).returncode
 
@@ -85,7 +83,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.links", description=__doc__.splitlines()[0])
     parser.add_argument("names", nargs="*", metavar="TRANSFER", help=f"by default, all of {', '.join(_TRANSFERS)}")
     parser.add_argument("--rates", nargs="+", type=float, default=_RATES, metavar="MBIT_PER_S")
-    parser.add_argument("--commit", help="measure this commit, from release 1.4 on, instead of the checkout")
+    parser.add_argument("--commit", help="measure this commit, from release 1.5 on, instead of the checkout")
     arguments = parser.parse_args()
     names = arguments.names or list(_TRANSFERS)
     if unknown := [name for name in names if name not in _TRANSFERS]:
