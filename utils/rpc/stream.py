@@ -38,6 +38,7 @@ LATE_S = 0.2
 LINGER_CALLS_MIN = 4
 # An older call is a long poll, or waits for a failed peer. It does not show that the caller is busy.
 LINGER_CALL_AGE_S_MAX = 0.5
+# Completed calls with this many bytes in all show a busy link. The long polls of a swallowing connection have fewer.
 _TRANSFER_BYTES_MIN = 4 * 1024
 CLOSED = "the channel was closed"
 
@@ -67,6 +68,9 @@ class Stream:
         self._ids = itertools.count(1)
         self._pending: dict[int, asyncio.Future[bytes]] = {}
         self._timeouts: dict[int, asyncio.TimerHandle] = {}
+        self._request_bytes: dict[int, int] = {}
+        # The size of the requests and responses that have completed since the last sign of life.
+        self._transferred_bytes = 0
         self._fragment_arrived_at = -math.inf
         self._outbox: Outbox[CallBatch] = Outbox()
         self._outbox.put(CallBatch(reads_fragments=True))
@@ -108,6 +112,7 @@ class Stream:
         else:
             self._may_write.set()
         future = self._pending[call_id] = self._loop.create_future()
+        self._request_bytes[call_id] = len(request)
         calls.began_at[future] = self._loop.time()
         self._timeouts[call_id] = self._loop.call_later(timeout_s, self._time_out, call_id, method, timeout_s)
         try:
@@ -115,7 +120,7 @@ class Stream:
             return response
         finally:
             self._timeouts.pop(call_id).cancel()
-            del calls.began_at[future]
+            del calls.began_at[future], self._request_bytes[call_id]
             # If the call is still pending, it timed out or was cancelled: tell the peer to cancel it too.
             if self._pending.pop(call_id, None) is not None:
                 self._outbox.put(CallBatch(cancelled=[call_id]))
@@ -278,10 +283,11 @@ class Stream:
         elif batch.HasField("pong"):
             self._health.delay.add(now - min(self._pinged_at.values()))
             self._pinged_at = {number: at for number, at in self._pinged_at.items() if number > batch.pong}
-        elif not _is_part_of_transfer(batch):
+        elif not self._continues_transfer(batch):
             # This shows only that the stream worked before the first unanswered ping.
             self._silent_since = max(self._silent_since, min(self._pinged_at.values()))
             return
+        self._transferred_bytes = 0
         self._is_unanswered = False
         self._silent_since = self._health.responded_at = now
         self._health.failed_at = now if self._is_peer_stopping else None
@@ -295,10 +301,12 @@ class Stream:
             self._watch = None
             self._health.is_late = False
 
-
-def _is_part_of_transfer(batch: OutcomeBatch) -> bool:
-    """On a slow link, a ping or its pong may wait for long behind such batches."""
-    return batch.acknowledges_fragment or batch.HasField("fragment") or batch.ByteSize() >= _TRANSFER_BYTES_MIN
+    def _continues_transfer(self, batch: OutcomeBatch) -> bool:
+        """On a slow link, a ping or its pong may wait for long behind one large message, or behind many small ones."""
+        request_bytes = sum(self._request_bytes.get(outcome.id, 0) for outcome in batch.outcomes)
+        self._transferred_bytes += request_bytes + batch.ByteSize()
+        is_fragmented = batch.acknowledges_fragment or batch.HasField("fragment")
+        return is_fragmented or self._transferred_bytes >= _TRANSFER_BYTES_MIN
 
 
 def unreachable(address: str, why: str, *, outcome_unknown: bool, timed_out: bool = False) -> Unreachable:

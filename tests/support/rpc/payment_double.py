@@ -9,6 +9,8 @@ from utils.pb import payment_pb2, payment_pb2_grpc
 class PaymentDouble(payment_pb2_grpc.PaymentServiceServicer):
     def __init__(self) -> None:
         self.error: Exception | None = None
+        # If set, responses have this instead of the request's order id.
+        self.respond_with = ""
         self.calls = 0
         self.entered = asyncio.Event()
         self.cancelled = asyncio.Event()
@@ -44,7 +46,7 @@ class PaymentDouble(payment_pb2_grpc.PaymentServiceServicer):
             except asyncio.CancelledError:
                 self.cancelled.set()
                 raise
-        return payment_pb2.GetPaymentResponse(order_id=request.order_id)
+        return payment_pb2.GetPaymentResponse(order_id=self.respond_with or request.order_id)
 
     async def ListCaptures(
         self, request: payment_pb2.ListCapturesRequest, context: Any

@@ -51,6 +51,21 @@ async def test_a_large_call_and_one_behind_it_outlast_their_timeouts(network: Me
     assert network.doubles["payment"].calls == 2
 
 
+@pytest.mark.parametrize("direction", ["requests", "responses"])
+async def test_a_burst_of_small_messages_outlasts_the_ping_behind_it(
+    network: MemoryNetwork, channel: Channel, direction: str
+) -> None:
+    network.bandwidth = TWO_MBIT_PER_S / 8
+    request, response = (LARGE[:3_000], "a") if direction == "requests" else ("a", LARGE[:3_000])
+    network.doubles["payment"].respond_with = response
+    calls = []
+    for _ in range(50):
+        calls.append(asyncio.create_task(echo(channel, request, timeout_s=60)))
+        await asyncio.sleep(0.005)
+    assert await asyncio.gather(*calls) == [response] * 50
+    assert now() > 2 * SILENCE_S_MAX
+
+
 async def test_the_transfers_of_others_do_not_prolong_a_stuck_call(network: MemoryNetwork, channel: Channel) -> None:
     network.doubles["payment"].block("stuck")
     stuck = asyncio.create_task(echo(channel, "stuck"))
