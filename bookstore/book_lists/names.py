@@ -10,7 +10,7 @@ from utils.domain import spelling
 
 # Titles are compared without punctuation, except + and #: C, C++ and C# are different books.
 _PUNCTUATION: Final = re.compile(r"[^\w+#]+")
-_SUBTITLE: Final = re.compile(r"\s*[:;(\[]|\s[-–—/]\s|[.,]\s")
+_SUBTITLE: Final = re.compile(r"\s*[:;(\[]|\s[-–—/]\s|[.,?!]\s")
 _ARTICLE: Final = re.compile(r"^(the|an?)\s|,\s*(the|an?)$", re.IGNORECASE)
 # These parts of a title distinguish the volumes of a series. A difference in these parts is never a typo.
 _NUMBERING: Final = re.compile(
