@@ -14,6 +14,7 @@ from bookstore.book_lists.columns import (
     Column,
     Header,
     have_different_isbns,
+    identifies_rows,
     isbn_columns,
     layout_columns,
     meaning_of_column,
@@ -290,7 +291,7 @@ def _best(role: str, found: _Found, body: Sequence[Row]) -> list[Column]:
 
 
 def _with_isbns(header: Header, body: Sequence[Row], ask: Ask) -> Header:
-    """Finds the ISBNs by their values if no heading names them. Asks if columns are about different editions."""
+    """Finds the ISBNs by their values if no heading names them. Asks if they may be of other books or editions."""
     named = header.columns_of("isbn", "barcode")
     unknown = [column for column in header.unused()[:COLUMNS_MAX] if not header.layout.ignores(column.name)]
     by_values = [] if isbn_columns(named, body) else isbn_columns(unknown, body)
@@ -299,9 +300,12 @@ def _with_isbns(header: Header, body: Sequence[Row], ask: Ask) -> Header:
         ask(Question("isbn", f"the columns {quoted(rivals)} have different ISBNs", rivals))
         others = {role: columns for role, columns in header.columns.items() if role not in ("isbn", "barcode")}
         return replace(header, columns={**others, "isbn": rivals[:1]})
-    if by_values:
-        return replace(header, columns={**header.columns, "isbn": header.columns_of("isbn") + by_values})
-    return header
+    if not by_values:
+        return header
+    is_only_identifier = IDENTIFIERS.isdisjoint(map(field_of, header.columns))
+    if not is_only_identifier and ("isbn" in header.columns or not identifies_rows(by_values[0], body)):
+        ask(Question("isbn", f"the ISBNs in {quoted(by_values)} may be those of other books", by_values))
+    return replace(header, columns={**header.columns, "isbn": header.columns_of("isbn") + by_values})
 
 
 def _with_identifier(header: Header, body: Sequence[Row], ask: Ask) -> Header:

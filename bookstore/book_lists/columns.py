@@ -120,6 +120,12 @@ def isbn_columns(columns: Iterable[Column], body: Sequence[Row]) -> list[Column]
     return [column for column, each in values.items() if each and 2 * sum(map(is_isbn, each)) >= len(each)]
 
 
+def identifies_rows(column: Column, body: Sequence[Row]) -> bool:
+    """Returns whether the column has a different value in at least half of the first rows."""
+    sample = body[:_ROWS_SAMPLED]
+    return 2 * len(values_of(column, sample)) >= len(sample)
+
+
 def have_different_isbns(columns: Sequence[Column], body: Sequence[Row]) -> bool:
     """Returns whether the columns disagree in most of the first rows that have several ISBNs."""
     compared = different = 0

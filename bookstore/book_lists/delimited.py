@@ -24,13 +24,18 @@ _QUOTED: Final = re.compile(r'"((?:[^"]|"")*)"')
 
 
 def separators_of(start: str) -> list[str]:
-    """Returns the usual separators, and any other sign that stands between known headings at the start of a file."""
-    separators = list(SEPARATORS)
+    """Returns the usual separators. If none stands between known headings, adds any other sign that does."""
+    others: list[str] = []
     for line in _LINE.findall(start)[:_LINES_SEARCHED]:
+        if len(line) > _HEADER_LENGTH_MAX:
+            continue
         signs = dict.fromkeys(_SIGN.findall(line))
-        if signs.keys().isdisjoint(SEPARATORS) and len(line) <= _HEADER_LENGTH_MAX:
-            separators += [sign for sign in signs if sign not in separators and _is_header(line.split(sign))]
-    return separators
+        if signs.keys().isdisjoint(SEPARATORS):
+            others += [sign for sign in signs if sign not in others and _is_header(line.split(sign))]
+        elif others and any(_is_header(line.split(separator)) for separator in SEPARATORS):
+            # The earlier line was the list's caption.
+            return list(SEPARATORS)
+    return [*SEPARATORS, *others]
 
 
 def _is_header(cells: Sequence[str]) -> bool:

@@ -75,6 +75,15 @@ def test_each_subtitle_is_a_book(headings: str, columns: dict[str, str]) -> None
     assert new_books(found) == [("Knots: For sailors", 1), ("Knots: For climbers", 2)]
 
 
+@pytest.mark.parametrize("title", ["Knots", "Why Knots?", "Knots!"])
+def test_a_book_that_was_imported_without_its_subtitle_is_found_by_its_isbn(title: str) -> None:
+    lines = ("Title,Subtitle,ISBN,Price,Qty", f"{title},A guide for sailors,{KELP},9,1")
+    (added,) = Comparison(read(*lines, columns={"subtitle": ""}).rows, []).changes
+    compared = Comparison(read(*lines).rows, [added.after])
+    assert not compared.problems
+    assert all(change.before for change in compared.changes)
+
+
 def test_the_owner_can_leave_out_the_subtitles() -> None:
     found = read("Title,Subtitle,Price", "Knots,For sailors,9", columns={"subtitle": ""})
     assert values(found, "title") == [("Knots",)]
@@ -91,6 +100,22 @@ def test_a_subtitle_is_not_taken_for_the_title() -> None:
 def test_a_column_of_isbns_is_recognised_by_its_values(heading: str, is_strict: bool) -> None:
     found = read(f"Titre;{heading};Prix", f"Kelp;{KELP_10};9", "Dulse;;7", f"Salt;{SALT};8", is_strict=is_strict)
     assert values(found, "isbn") == [(KELP,), ("",), (SALT,)]
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [
+        ("Title,ISBN,E-book", f"Kelp,,{KELP_EBOOK}", f"Salt,,{SALT_EBOOK}"),
+        ("Title,Price,See also", f"Kelp,9,{SALT}", "Dulse,7,", "Wrack,8,"),
+        ("Title,Price,Account", f"Kelp,9,{KELP_10}", f"Dulse,7,{KELP_10}", f"Wrack,8,{KELP_10}"),
+    ],
+    ids=["beside a column for ISBNs", "in few rows", "always the same"],
+)
+def test_isbns_that_may_be_of_other_books_are_a_question(lines: tuple[str, ...]) -> None:
+    (question,) = still_open(unclear(*lines).questions)
+    taken, declined = (read(*lines, choices=answer).rows[0].isbn for answer in question.answers())
+    assert taken
+    assert not declined
 
 
 @pytest.mark.parametrize("headings", ["ISBN (print),ISBN (e-book)", "ISBN,EAN", "Paper,Digital"])
@@ -114,6 +139,11 @@ def test_any_sign_between_known_headings_is_the_separator(separator: str) -> Non
     lines = ("Our books", "Title#Author#Price#Qty", "Kelp, Salt#Reed, Ann#9,50#2")
     found = read(*(line.replace("#", separator) for line in lines))
     assert values(found, "title", "author", "price_cents", "copies") == [("Kelp, Salt", "Reed, Ann", 950, 2)]
+
+
+def test_a_line_above_the_header_does_not_change_the_separator() -> None:
+    found = read("Title / Author / Price", "", "Title,Price", "Kelp,9")
+    assert values(found, "title", "price_cents") == [("Kelp", 900)]
 
 
 @pytest.mark.parametrize("text", ["Kelp#Ann Reed#9#2", "Title Author Price\nKelp Reed 9"])
