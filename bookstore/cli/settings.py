@@ -199,11 +199,11 @@ def _about_live_mode(preview: SettingsPreview) -> Iterator[str]:
             "Earlier orders with simulated payments become test orders for good, and are never packed or counted. "
             "`orders refund` returns their copies to the stock."
         )
-        if preview.sample_books:
-            yield (
-                f"Sample books are still on sale ({len(preview.sample_books):,}), so going live needs a confirmation. "
-                "`books remove` takes a book off sale, and `up --empty` starts a new shop without them."
-            )
+    if preview.starts_real_payments and preview.sample_books:
+        yield (
+            f"Sample books are still on sale ({len(preview.sample_books):,}), so real payments need a confirmation. "
+            "`books remove` takes a book off sale, and `up --empty` starts a new shop without them."
+        )
 
 
 def _about_omissions(before: ShopSettings, after: ShopSettings) -> Iterator[str]:

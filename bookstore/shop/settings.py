@@ -47,7 +47,7 @@ class SettingsPreview(msgspec.Struct, frozen=True):
     before: ShopSettings
     after: ShopSettings
     changes: Sequence[Difference]
-    # The books on sale are read only if the currency changes or the shop goes live. A sample book whose price was
+    # The books on sale are read only if the currency changes or real payments start. A sample book whose price was
     # edited counts as one of the shop's own.
     own_books: Sequence[ShopBook]
     sample_books: Sequence[ShopBook]
@@ -66,6 +66,11 @@ class SettingsPreview(msgspec.Struct, frozen=True):
         return self.after.is_live and not self.before.is_live
 
     @property
+    def starts_real_payments(self) -> bool:
+        """Also true for a shop that is live without a payment method, as after a loss of its database."""
+        return _starts_real_payments(self.before, self.after)
+
+    @property
     def needs_stripe_check(self) -> bool:
         """Whether Stripe will be asked for payment pages of a kind that it has not yet made for this shop."""
         return bool(self.after.stripe) and (not self.before.stripe or self.changes_currency)
@@ -73,8 +78,8 @@ class SettingsPreview(msgspec.Struct, frozen=True):
     @property
     def lacks_tax_rate(self) -> bool:
         """An invoice cannot be corrected, so no rate is guessed. A shop that already sells without one may go on."""
-        opens = bool(self.after.real_payment_methods) and not self.before.real_payment_methods
-        return self.after.is_live and not self.after.tax.percent and (opens or bool(self.before.tax.percent))
+        needs_rate = self.starts_real_payments or bool(self.before.tax.percent)
+        return self.after.is_live and needs_rate and not self.after.tax.percent
 
     def price_example(self, verb: str) -> str:
         """Returns, for example, "Dune: €12.50 would become ¥1,250". There must be a book on sale."""
@@ -118,7 +123,7 @@ def _preview(shop: Shop, current: storage.StoredSettings, settings: ShopSettings
         for key, value in entries.items()
     ]
     before, books = current.settings, []
-    if before.currency != settings.currency or (settings.is_live and not before.is_live):
+    if before.currency != settings.currency or _starts_real_payments(before, settings):
         published = storage.read_entry(shop, keys.DETAILS_CHANGED)
         inventory = storage.read_inventory(shop, current)
         books = [book for book in inventory.books if not book.details.removed]
@@ -131,6 +136,10 @@ def _preview(shop: Shop, current: storage.StoredSettings, settings: ShopSettings
     own, samples = [book for book in books if not _is_sample(book)], list(filter(_is_sample, books))
     changes = [_with_titles(each, titles) for each in differences(before, settings)]
     return SettingsPreview(before, settings, changes, own, samples, current.is_damaged, current.version, operations)
+
+
+def _starts_real_payments(before: ShopSettings, after: ShopSettings) -> bool:
+    return bool(after.real_payment_methods) and not before.real_payment_methods
 
 
 def check_settings(preview: SettingsPreview, *, keep_prices: bool = False) -> None:
@@ -150,11 +159,11 @@ def apply_settings(shop: Shop, preview: SettingsPreview, *, keep_prices: bool = 
     """Stores the settings, and returns their version. The Shop needs both `database_nodes` and `queue_nodes`.
 
     With `keep_prices`, a new currency is accepted although the prices of the shop's own books keep their digits.
-    Going live with sample books on sale raises UnconfirmedError unless `confirm` is the shop's new name.
+    Starting real payments with sample books on sale raises UnconfirmedError unless `confirm` is the shop's new name.
     After UnavailableError, repeat the import. It also repairs an import that was interrupted.
     """
     check_settings(preview, keep_prices=keep_prices)
-    if preview.goes_live and preview.sample_books:
+    if preview.starts_real_payments and preview.sample_books:
         consequence = (
             f"Sample books are still on sale ({len(preview.sample_books):,}), so customers would pay real money for "
             "books that you may not have. Remove them first, or start a new shop without them."

@@ -101,6 +101,20 @@ def test_sample_books_are_sold_for_real_money_only_after_a_confirmation(
     assert read_settings(shop).is_live
 
 
+def test_sample_books_that_return_with_an_empty_database_need_the_confirmation_too(
+    shop: Shop, database: LocalDatabase, capsys: Output
+) -> None:
+    database.seed("Book A", price_cents=samples()["Book A"].price_cents)
+    overwrite(database, {key: str(value) for key, value in stored.after_loss(None).items()})
+    run("settings", "import", EXAMPLE_FILE)
+    assert "Sample books are still on sale (1)" in capsys.readouterr().out
+    with pytest.raises(SystemExit, match=r"(?s)Sample books are still on sale \(1\).*--confirm 'Heron & Quill'"):
+        run("settings", "import", EXAMPLE_FILE, *APPLY)
+    assert not read_settings(shop).payment_methods
+    run("settings", "import", EXAMPLE_FILE, *APPLY, "--confirm", "Heron & Quill")
+    assert read_settings(shop).payment_methods
+
+
 def test_a_logo_beside_the_file_is_imported_and_survives_an_export(shop: Shop, capsys: Output, tmp_path: Path) -> None:
     file = tmp_path / "shop.toml"
     file.write_text('logo = "logo.png"')
