@@ -19,6 +19,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from utils.config import ConfigError
 from utils.identity.spiffe import TRUST_DOMAIN, Identity
 from utils.storage.durable_files import write_file
 
@@ -189,12 +190,21 @@ class Authorities:
         return [each for each in self.trusted() if each.certificate.not_valid_before_utc <= now]
 
     def _all(self) -> list[Authority]:
-        found = []
-        for path in self._directory.glob("authority-*.pem"):
-            key = serialization.load_pem_private_key(path.with_suffix(".key").read_bytes(), password=None)
-            assert isinstance(key, ec.EllipticCurvePrivateKey)
-            found.append(Authority(path, x509.load_pem_x509_certificate(path.read_bytes()), key))
-        return sorted(found, key=lambda each: each.number)
+        return sorted(map(_read_authority, self._directory.glob("authority-*.pem")), key=lambda each: each.number)
+
+
+def _read_authority(path: Path) -> Authority:
+    """Raises ConfigError or OSError."""
+    try:
+        certificate = x509.load_pem_x509_certificate(path.read_bytes())
+        key = serialization.load_pem_private_key(path.with_suffix(".key").read_bytes(), password=None)
+    except (ValueError, FileNotFoundError):
+        raise ConfigError(
+            f"The certificate authority is damaged. Stop the shop, and delete {path}. "
+            "The next start issues new certificates, and loses no data."
+        ) from None
+    assert isinstance(key, ec.EllipticCurvePrivateKey)
+    return Authority(path, certificate, key)
 
 
 def _builder(

@@ -8,6 +8,7 @@ import pytest
 from cryptography import x509
 from cryptography.x509.verification import PolicyBuilder, Store, VerificationError
 
+from utils.config import ConfigError
 from utils.identity.authority import AUTHORITY_LIFETIME, LIFETIME, OVERLAP, Authorities
 from utils.identity.certificate import read_certificate
 from utils.identity.distribution import CertificateOwner, distribute
@@ -195,3 +196,16 @@ def test_a_clock_that_is_behind_does_not_cost_the_authority(
         clock.time += timedelta(days=days)
         distribute(authorities, MEMBERS, granted)
     assert authorities.signer.certificate == first
+
+
+@pytest.mark.parametrize("name", ["authority-1.key", "authority-1.pem"])
+def test_a_damaged_authority_names_a_remedy_that_works(
+    authorities: Authorities, granted: Path, clock: Clock, tmp_path: Path, name: str
+) -> None:
+    distribute(authorities, MEMBERS, granted)
+    (tmp_path / "authority" / name).write_bytes(b"")
+    with pytest.raises(ConfigError, match=r"delete .*authority-1\.pem"):
+        distribute(authorities, MEMBERS, granted)
+    (tmp_path / "authority" / "authority-1.pem").unlink()
+    distribute(authorities, MEMBERS, granted)
+    assert accepts(granted / QUEUE.identity.node_id, granted / PAYMENT.identity.node_id, clock())
