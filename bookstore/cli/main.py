@@ -43,6 +43,7 @@ COMMANDS: Final = {
 
 def main(words: Sequence[str] | None = None) -> None:
     """Runs the command in `words`, which are the process's arguments by default."""
+    _replace_closed_streams()
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
             # Print unencodable characters as question marks instead of failing.
@@ -75,6 +76,14 @@ def main(words: Sequence[str] | None = None) -> None:
         is_ours = str(error.filename).startswith(str(data_directory))
         hint = ": use the account that owns it, or name another folder with --data-dir" if is_ours else ""
         sys.exit(f"{error.filename}: {error.strerror}{hint}")
+
+
+def _replace_closed_streams() -> None:
+    """Otherwise the event loop takes the free descriptor, and libuv aborts the process when it closes that."""
+    # A new file gets the lowest free descriptor, so the order matters.
+    for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
+        if getattr(sys, name) is None:
+            setattr(sys, name, Path(os.devnull).open(mode))  # noqa: SIM115 - it stays open until the process exits
 
 
 class _Commands(argparse._SubParsersAction):  # type: ignore[type-arg]  # noqa: SLF001
