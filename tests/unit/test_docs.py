@@ -2,6 +2,7 @@
 
 import re
 import runpy
+import subprocess
 from textwrap import indent
 
 import pytest
@@ -12,6 +13,7 @@ from docs.builder import python, source_links, variables
 from docs.builder.pages import HOME, INDEX, PROJECT, ROOT, navigation, read, written_pages
 from shop_rules.record.disputes import DisputeStatus
 from shop_rules.record.order_states import TRANSITIONS, FulfilmentState, PaymentState
+from tests.support import demonstration
 from tests.support.manual import build
 
 FOLDERS = sorted({path.parent.name for path in ROOT.glob("*/__init__.py")} | {"docs", "docker"})
@@ -180,3 +182,14 @@ def test_the_site_fails_on_each_kind_of_broken_link():
     warnings = re.findall(r"WARNING: .*: '?([\w./-]+)", result.stderr)
     assert sorted(warnings) == sorted(target.split("#")[-1] for target in [*broken, "absent.png"]), result.stderr
     assert result.returncode == 1
+
+
+def test_the_demonstration_shows_the_logs_of_containers_in_the_order_of_their_events():
+    """Services write their logs in batches, so Docker can receive a decision before the vote that led to it."""
+    docker = """docker() {
+        case "$*" in *--timestamps*) first="12:00:00.3 " second="12:00:00.4 ";; esac
+        echo "${first}12:00:00.2 decision"; echo "${second}12:00:00.1 vote"
+    }
+    """
+    shown = subprocess.check_output(["bash", "-c", f"{docker}{demonstration.COMPOSE}logs"], text=True)
+    assert shown.splitlines() == ["12:00:00.1 vote", "12:00:00.2 decision"]
