@@ -87,7 +87,7 @@ def _open_the_shop(owner: Bookseller, system: RunningSystem, folder: Path) -> No
     owner.fill({"Password": password, "Your name (optional)": "Helen"})
     owner.press("Log in", "Low stock")
     owner.open("Settings")
-    _save(owner.page, folder / "setup.png", 632)
+    _save(owner.page, folder / "setup.png", 654)
 
     owner.open("Books", "Import")
     owner.page.get_by_label("File").set_input_files(_book_list())
