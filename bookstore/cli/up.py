@@ -290,7 +290,7 @@ def _report_restart(process: Supervised, shown: Counter[str]) -> None:
     name = process.name
     if process.restarts > shown[name]:
         shown[name] = process.restarts * 2 - 1
-        _say(f"[yellow]{name} exited (status {process.exit_status}), {process.restarts} times so far; restarting")
+        _say(f"[yellow]{name} exited (status {process.exit_status}); restarting it (restart {process.restarts})")
 
 
 def _report_problem(process: Supervised, shown: dict[str, str]) -> None:

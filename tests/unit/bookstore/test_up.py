@@ -5,6 +5,7 @@ import errno
 import io
 import os
 import re
+from collections import Counter
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -140,3 +141,11 @@ def test_each_secret_reaches_only_the_process_that_uses_it(monkeypatch: pytest.M
         (BACK_OFFICE, "SMTP_URL"),
         (BACK_OFFICE, "SMTP_URL_FILE"),
     }
+
+
+def test_a_restart_is_reported_with_its_number(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(up, "_say", say := Mock())
+    process = Mock(exit_status=-9, restarts=1)
+    process.name = PAYMENT
+    up._report_restart(process, Counter())
+    say.assert_called_once_with(f"[yellow]{PAYMENT} exited (status -9); restarting it (restart 1)")
