@@ -171,6 +171,7 @@ class _PeerLink:
         # When the latest request was written, and the first one since the peer's latest response.
         self._requested_at = -math.inf
         self._unanswered_since: float | None = None
+        self._responded_at = -math.inf
         self._may_swallow = False
         self._write_timeout: asyncio.Timeout | None = None
         self._delay = Delay(f"{peer} responds late")
@@ -208,16 +209,19 @@ class _PeerLink:
             log.info("this node can reach a peer again", peer=self._peer)
 
     def peer_has_reconnected(self) -> None:
-        """Has the next write replace the connection, unless that is new or a response can show that it works."""
-        if self._connection is not None and not self._is_requesting():
-            age_s = asyncio.get_running_loop().time() - self._connection.opened_at
-            self._may_swallow = age_s > _SILENCE_S_MAX
+        """Has the next write replace the connection, unless that is new or a recent response shows that it works.
+
+        A candidate's requests can be too far apart for `_check_silence`, so it needs this as much as a follower does.
+        """
+        now = asyncio.get_running_loop().time()
+        if self._connection is not None and now - self._responded_at > self._silence_s_max:
+            self._may_swallow = now - self._connection.opened_at > _SILENCE_S_MAX
 
     async def close(self) -> None:
         await self._tasks.close()
 
     def _responded(self) -> None:
-        now = asyncio.get_running_loop().time()
+        now = self._responded_at = asyncio.get_running_loop().time()
         if self._unanswered_since is not None:
             self._delay.add(now - self._unanswered_since)
             self._unanswered_since = None

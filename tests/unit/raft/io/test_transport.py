@@ -250,6 +250,27 @@ async def test_a_stream_that_swallows_small_messages_is_replaced_although_the_pe
         assert await inbox.next() == message
 
 
+async def test_a_candidate_replaces_a_stream_without_responses_when_its_peer_reconnects(pause: Any) -> None:
+    """Its requests are an election timeout apart, so none of them finds the peer silent for long enough."""
+    inbox = Inbox()
+    response = RaftMessage("node_1", "node_2", _RESPONSE.body)
+    async with (
+        _served(_servicer(inbox)) as port,
+        Relay(port) as relay,
+        _transport(int(relay.address.rpartition(":")[2])) as transport,
+    ):
+        transport.send([response])
+        await inbox.next()
+        relay.move()
+        for message in [response] * 5 + [_message(1)]:
+            await pause(transport, 50)
+            transport.send([message])
+        await pause(transport, 10)
+        transport.stream_ended("node_2")
+        transport.send([response])
+        assert await inbox.next() == response
+
+
 async def test_the_first_vote_request_arrives_although_the_idle_connection_has_died_silently(pause: Any) -> None:
     """The peer must not be reported as unresponsive just because its stream was idle."""
     inbox = Inbox()
