@@ -14,6 +14,9 @@ from tests.faults.system.world.cpu import CpuQuota
 # Each node adds this share of a core. With fixed timeouts, a shop needs 0.008 for each.
 _SHARES_PER_NODE: Final = (0.004, 0.004, 0.006, 0.01, 0.02)
 _SHARES_OF_ONE_HOST: Final = (0.005, 0.01, 0.03)
+# With less, every response of a host comes too late to be measured, so it counts as failed. The system model promises
+# progress then only if its cluster can do without it.
+_SHARE_OF_NEEDED_HOST_MIN: Final = 0.01
 _PERIODS_S: Final = (0.01, 0.1, 0.1, 0.5)
 _SALES: Final = 4
 _SALE_S_MAX: Final = 90.0
@@ -35,8 +38,11 @@ async def starve_all_hosts(shop: SimulatedShop, quota: CpuQuota | None = None) -
 
 
 async def starve_one_host(shop: SimulatedShop) -> None:
-    quota = CpuQuota(share=shop.rng.choice(_SHARES_OF_ONE_HOST), period_s=shop.rng.choice(_PERIODS_S))
-    await _starve(shop, faults.starved(shop, [victim(shop, list(shop.clusters))], quota), restarts=False)
+    share, period_s = shop.rng.choice(_SHARES_OF_ONE_HOST), shop.rng.choice(_PERIODS_S)
+    host = victim(shop, list(shop.clusters))
+    if not any(host in shop.clusters[cluster] for cluster in _clusters_with_failover(shop)):
+        share = max(share, _SHARE_OF_NEEDED_HOST_MIN)
+    await _starve(shop, faults.starved(shop, [host], CpuQuota(share=share, period_s=period_s)), restarts=False)
 
 
 async def _starve(shop: SimulatedShop, fault: faults.Fault, *, restarts: bool) -> None:
