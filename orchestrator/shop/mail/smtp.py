@@ -6,7 +6,7 @@ import socket
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
-from typing import Final
+from typing import Final, cast
 
 import aiosmtplib
 
@@ -157,6 +157,9 @@ class SmtpClient:
             with suppress(aiosmtplib.SMTPException, OSError):
                 await smtp.quit(timeout=_QUIT_TIMEOUT_S)
         finally:
+            # A TLS connection that is only closed stays open until the server agrees, which may outlast the event loop.
+            if smtp.transport is not None:
+                cast("asyncio.WriteTransport", smtp.transport).abort()
             smtp.close()
 
     @contextmanager
