@@ -31,6 +31,9 @@ class FakeDatabase(DatabaseClient):
     async def read_all(self, prefix: str, *, timeout_s: float) -> tuple[DatabaseEntry, ...]:
         return ()
 
+    async def find_book_keys(self, names: object, title_part: str, *, timeout_s: float) -> None:
+        """Both sizes then take the way of a long list."""
+
     async def transact(self, operations: Sequence[Operation], *, timeout_s: float, cause: object) -> None:
         self.calls += 1
         self.values += sum(operation.key.startswith(("book:", "price:", "stock:")) for operation in operations)

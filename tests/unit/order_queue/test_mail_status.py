@@ -54,6 +54,7 @@ class Server:
         self.rcpt_s = self.accepting_s = 0.0
         self.contents = 0
         self.protocol = self
+        self.transport = None
 
     async def connect(self) -> None:
         await asyncio.wait_for(asyncio.sleep(self.greeting_s), COMMAND_TIMEOUT_S)
