@@ -209,10 +209,7 @@ class _PeerLink:
             log.info("this node can reach a peer again", peer=self._peer)
 
     def peer_has_reconnected(self) -> None:
-        """Has the next write replace the connection, unless that is new or a recent response shows that it works.
-
-        A candidate's requests can be too far apart for `_check_silence`, so it needs this as much as a follower does.
-        """
+        """Has the next write replace the connection, unless that is new or a recent response shows that it works."""
         now = asyncio.get_running_loop().time()
         if self._connection is not None and now - self._responded_at > self._silence_s_max:
             self._may_swallow = now - self._connection.opened_at > _SILENCE_S_MAX
@@ -263,6 +260,9 @@ class _PeerLink:
 
     async def _write(self, messages: Sequence[RaftMessage]) -> None:
         now = asyncio.get_running_loop().time()
+        # A candidate's requests can be too far apart for `_check_silence`.
+        if self._unanswered_since is not None and not self._is_requesting() and _needs_response(messages):
+            self._may_swallow = True
         connection = self._connection
         if connection is not None and connection.stream.done():
             # The messages go to the next stream. They may be a vote request to a peer that has restarted.
@@ -272,7 +272,7 @@ class _PeerLink:
             connection = await self._connect()
         elif not self._is_connected() or self._may_swallow or now - self._written_at > self._silence_s_max:
             connection, messages = await self._replace(connection, messages)
-        if any(isinstance(message.body, NEEDS_RESPONSE) for message in messages):
+        if _needs_response(messages):
             self._check_silence()
         await self._write_to(connection, messages)
         self._written_at = asyncio.get_running_loop().time()
@@ -406,6 +406,10 @@ class _PeerLink:
         return raft_pb2.MessageBatch(
             cluster_id=self._cluster_id, sender_address=self._addresses.own, reads_fragments=True
         )
+
+
+def _needs_response(messages: Sequence[RaftMessage]) -> bool:
+    return any(isinstance(message.body, NEEDS_RESPONSE) for message in messages)
 
 
 def _is_flow_controlled(message: RaftMessage) -> bool:

@@ -271,6 +271,26 @@ async def test_a_candidate_replaces_a_stream_without_responses_when_its_peer_rec
         assert await inbox.next() == response
 
 
+async def test_a_request_uses_a_new_stream_if_an_earlier_one_has_long_been_without_a_response(pause: Any) -> None:
+    inbox = Inbox()
+    response = RaftMessage("node_1", "node_2", _RESPONSE.body)
+    async with (
+        _served(_servicer(inbox)) as port,
+        Relay(port) as relay,
+        _transport(int(relay.address.rpartition(":")[2])) as transport,
+    ):
+        transport.send([_message(1)])
+        await inbox.next()
+        relay.move()
+        # These keep the stream from being idle.
+        for _ in range(6):
+            await pause(transport, 50)
+            transport.send([response])
+        await pause(transport, 10)
+        transport.send([_message(2)])
+        assert await inbox.next() == _message(2)
+
+
 async def test_the_first_vote_request_arrives_although_the_idle_connection_has_died_silently(pause: Any) -> None:
     """The peer must not be reported as unresponsive just because its stream was idle."""
     inbox = Inbox()
