@@ -32,7 +32,7 @@ class FakeDatabase(DatabaseClient):
         return ()
 
     async def find_book_keys(self, names: object, title_part: str, *, timeout_s: float) -> None:
-        """Both sizes then take the way of a long list."""
+        """Has no index, so that imports of both sizes read the whole catalogue."""
 
     async def transact(self, operations: Sequence[Operation], *, timeout_s: float, cause: object) -> None:
         self.calls += 1
