@@ -198,8 +198,6 @@ class Simulation:
                 if self._end == "unaided" and self._operators.unblock_promoted_learner():
                     self._end = "by a removal"
                     return self._wait_for_recoveries(extra_us)
-                if self._end == "unaided" and self._has_stopped_while_founding():
-                    return False
                 doubts = {node.node_id: node.witness.hard_state.doubt for node in self.nodes.values() if node.raft}
                 lost = [node for node in self._initial_nodes() if node.core and node.core.doubt >= Doubt.EMPTY]
                 may_stop = self.disks is Disks.MAJORITY and self._end == "unaided"
@@ -208,13 +206,6 @@ class Simulation:
                 return False
             self.world.run_for(LIVENESS_PHASE_US // 10)
         return True
-
-    def _has_stopped_while_founding(self) -> bool:
-        """A replaced node cannot know that it is a member, so it does not campaign, even with the only first entry."""
-        nodes = self._initial_nodes()
-        is_any_replaced = any(node.has_lost_data and node.core and node.core.last_index for node in nodes)
-        are_all_in_doubt = all(node.core and node.core.doubt for node in nodes)
-        return not self.invariants.committed_index and is_any_replaced and are_all_in_doubt
 
     def _has_recovered(self) -> bool:
         if len(self.world.ready_leaders) != 1 or self.invariants.membership.removals.total():

@@ -60,6 +60,10 @@ class VoteTally:
     def has_damaged_voter(self) -> bool:
         return Doubt.DAMAGED in self._granted.values()
 
+    @property
+    def voters_with_data(self) -> set[str]:
+        return {voter for voter, doubt in self._granted.items() if doubt <= Doubt.UNCONFIRMED}
+
 
 class Campaign:
     """Runs this node's elections and casts its votes. A True result means that this node has won the election."""
@@ -72,6 +76,8 @@ class Campaign:
         self._recovery_ids: dict[str, int] = {}
         # The last pre-vote that this node has ended as a non-voter.
         self._timed_out_request: PreVoteRequest | None = None
+        # The voters that have asked this node for a pre-vote, and so count it as a voter too.
+        self._asked_by: set[str] = set()
 
     # The election of the paper (section 5.2)
 
@@ -171,6 +177,8 @@ class Campaign:
             candidate_recovery_id=request.recovery_id,
         )
         state.send(sender, response)
+        if sender in state.voters:
+            self._asked_by.add(sender)
         if self._blocks_an_election(request):
             self._start_pre_vote("it is not a voter, but its log blocks an election")
 
@@ -237,9 +245,15 @@ class Campaign:
         return response.candidate_recovery_id != self._state.recovery_id
 
     def _may_be_non_member(self) -> bool:
-        """Peers also vote for a non-member, which would then lead with a configuration that only it has."""
+        """Peers also vote for a non-member, which would then lead with a configuration that only it has.
+
+        But a replaced initial voter may have the best log, and be the only node that can win. It knows itself by a peer
+        that counts it as a voter, has its data, and grants the pre-vote. If this node had been added later, that peer
+        would have the committed entry which added it, and would refuse.
+        """
         log = self._state.log
-        return self._may_be_new and log.configuration is log.bootstrap and self._state.doubt >= Doubt.EMPTY
+        lists_itself = self._may_be_new and log.configuration is log.bootstrap and self._state.doubt >= Doubt.EMPTY
+        return lists_itself and self._asked_by.isdisjoint(self._tally.voters_with_data)
 
     def _start_election_with_excuses(self) -> bool:
         """A unanimous pre-vote shows that no voter has a better log than this node."""

@@ -128,6 +128,18 @@ def test_a_joining_node_campaigns_only_if_its_log_lists_it_or_it_has_recovered_b
     assert (bench.role() is RaftRole.CANDIDATE) == wins
 
 
+@pytest.mark.parametrize(("doubt", "campaigns"), [(NONE, True), (UNCONFIRMED, True), (EMPTY, False), (DAMAGED, False)])
+def test_a_joining_node_campaigns_if_a_peer_with_data_has_asked_for_its_pre_vote(doubt, campaigns) -> None:
+    """A peer without data may be joining too, with the same wrong list of voters."""
+    bench = in_doubt(DAMAGED, term=1, voters=FIVE)
+    bench.snapshot = RaftSnapshot(5, 1, b"", b"")
+    bench.base = LogBase(5, 1)
+    bench.start(may_be_new=True)
+    bench.receive("b", PreVoteRequest(2, 1, 1))
+    pre_vote(bench, b=doubt, c=NONE, d=NONE, e=NONE)
+    assert (bench.role() is RaftRole.CANDIDATE) == campaigns
+
+
 def test_a_node_in_doubt_takes_over_no_leadership() -> None:
     bench = in_doubt(UNCONFIRMED, term=1)
     bench.follow("b")
