@@ -1,12 +1,14 @@
 """The simulator replays a seed exactly, and each of its checks can fail."""
 
 import asyncio
+import gc
 import os
 import pkgutil
 import re
 import subprocess
 import sys
 import time
+import weakref
 from dataclasses import fields, replace
 from pathlib import Path
 
@@ -51,6 +53,18 @@ def test_every_threshold_that_a_seed_may_shrink_exists() -> None:
 def test_a_run_fails_if_its_threshold_does_not_exist() -> None:
     with pytest.raises(AttributeError, match="RENAMED"):
         simulate(check_guarantees, Setup(constants={"order_queue.servicer.RENAMED": 1}))
+
+
+def test_a_finished_run_leaves_the_memory() -> None:
+    """Otherwise the garbage collector's pauses grow to seconds, and time out the real servers of later tests."""
+    loops = weakref.WeakSet()
+
+    async def scenario(shop: SimulatedShop) -> None:
+        loops.add(shop.loop)
+
+    simulate(scenario)
+    gc.collect()
+    assert not loops
 
 
 def test_each_node_has_its_own_clocks_and_settings() -> None:

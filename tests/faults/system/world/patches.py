@@ -10,6 +10,7 @@ import sqlite3
 import sys
 import threading
 import time
+import weakref
 from collections.abc import Callable
 from contextvars import ContextVar
 from pathlib import Path
@@ -106,6 +107,8 @@ def _replace_network(system: System, patch: pytest.MonkeyPatch) -> None:
     )
     for release in system.releases:
         patch.setattr(release.module("utils.rpc.names"), "_ip_addresses", ip_addresses)
+        # A killed process releases no peer, and the key of each one would keep the whole run in memory.
+        patch.setattr(release.module("utils.rpc.peer"), "_peers", weakref.WeakValueDictionary())
     # An earlier run must not decide which refusals this one logs.
     patch.setattr("utils.rpc.gate._logged_at", {})
     library = Grpc(network)
