@@ -10,9 +10,6 @@ import json
 import sys
 from typing import Any
 
-from google.protobuf.empty_pb2 import Empty
-from google.protobuf.unknown_fields import UnknownFieldSet
-
 from utils.cluster.node_status import ask_status
 from utils.config import from_environment
 from utils.identity.config import TlsConfig
@@ -24,8 +21,6 @@ from utils.rpc.transport import credentials_from, use_credentials
 _TIMEOUT_S = 3.0
 # Under load, a follower is always a little behind. It has caught up if it is behind by less than this.
 _LAG_S_MAX = 1.0
-# The number of GetRaftStatusResponse.doubt. An older version lacks that field, but keeps its bytes.
-_DOUBT = 12
 
 
 async def probe(address: str) -> dict[str, Any]:
@@ -47,9 +42,8 @@ async def _describe(channel: Channel) -> dict[str, Any]:
         node = await ask_status(channel, timeout_s=_TIMEOUT_S)
         return {"leads": node.ready, "term": node.term, "votes": True, "committed": 0, "applied": 0}
     status = cluster.status
-    fields: Any = UnknownFieldSet(Empty.FromString(status.SerializeToString()))
     return {
-        "in_doubt": any(field.field_number == _DOUBT for field in fields),
+        "in_doubt": status.doubt != raft_pb2.DOUBT_NONE,
         "leads": status.ready,
         "term": status.term,
         "votes": any(member.voter for member in cluster.members if member.node_id == status.node_id),

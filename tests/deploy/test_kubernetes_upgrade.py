@@ -21,7 +21,7 @@ from tests.deploy.fake_kubernetes import CRASHING, HANGING, LEADERLESS, NEW, OLD
 from tests.deploy.manifests import CLUSTERS, PRODUCTION, own_overlay
 from tests.support.journal import Journal
 from tests.support.raft_cluster import RaftCluster, raft_cluster
-from tests.support.released import released_code
+from tests.support.released import PREVIOUS_RELEASE, released_code
 
 ORDER = """
     authority postgres-1 db-node-1 db-node-3 db-node-2 order-queue-1 order-queue-3 order-queue-2
@@ -239,8 +239,8 @@ async def test_the_probe_tells_a_whole_raft_cluster_from_one_with_a_lagging_or_s
             await check()
 
 
-async def test_the_probe_sees_doubt_in_a_pod_whose_version_lacks_the_field(tmp_path: Path) -> None:
-    code = released_code(tmp_path, "utils", commit="62656be")
+async def test_the_probe_sees_doubt_when_it_runs_on_the_previous_release(tmp_path: Path) -> None:
+    code = released_code(tmp_path, "utils", commit=PREVIOUS_RELEASE)
     cluster = RaftCluster(tmp_path, Journal, ("node_1", "node_2"), lambda _: None)
     # Without its peer, an empty node stays in doubt.
     cluster.configs["node_1"] = dataclasses.replace(cluster.configs["node_1"], recovery="on")
@@ -251,4 +251,5 @@ async def test_the_probe_sees_doubt_in_a_pod_whose_version_lacks_the_field(tmp_p
         states = await asyncio.to_thread(subprocess.check_output, command, input=script, cwd=code)
     finally:
         await cluster.stop(member)
-    assert [state["in_doubt"] for state in json.loads(states)] == [True]
+    [state] = json.loads(states)
+    assert state.get("in_doubt") is True, state
