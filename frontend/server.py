@@ -17,7 +17,7 @@ from starlette.staticfiles import StaticFiles
 from frontend.proxy import Proxy
 from utils.api.http_server import http_server
 from utils.api.problem_list import with_problem_list
-from utils.api.web_page import HOST, PageHeaders
+from utils.api.web_page import PageHeaders
 from utils.observe.logging import get_logger
 from utils.rpc.transport import listen
 from utils.runtime.retries import retry
@@ -34,29 +34,15 @@ _START_S_MAX: Final = 60.0
 _LOOPBACK: Final = {"0.0.0.0": "127.0.0.1", "::": "localhost"}
 
 
-def page_app(orchestrator_port: int, proxy: Proxy) -> Starlette:
-    """Serves the static files, the proxy's paths, and a config.json with the orchestrator's port.
-
-    A page calls that port only during an upgrade, if its scripts or another web server are older.
-    """
+def page_app(proxy: Proxy) -> Starlette:
+    """Serves the static files and the proxy's paths."""
     routes = [
-        Route("/config.json", lambda _: JSONResponse({"orchestratorPort": orchestrator_port})),
         Route("/healthz", lambda _: JSONResponse({"status": "ok"})),
         *proxy.routes(),
         Mount("/", StaticFiles(directory=PAGE, follow_symlink=True)),
     ]
-    headers = Middleware(PageHeaders, connect_to=lambda host: talks_to(host, orchestrator_port), form_action="'self'")
-    middleware = [headers, Middleware(GZipMiddleware, compresslevel=5)]
+    middleware = [Middleware(PageHeaders, form_action="'self'"), Middleware(GZipMiddleware, compresslevel=5)]
     return Starlette(routes=routes, middleware=middleware, exception_handlers={404: proxy.not_found})
-
-
-def talks_to(host: str, orchestrator_port: int) -> str:
-    """Returns the CSP connect-src value: the page's origin and the orchestrator. `host` is the Host header."""
-    if not (named := HOST.fullmatch(host)):
-        return "'self'"
-    # A Content-Security-Policy cannot contain an IPv6 address.
-    name = "*" if named[1].startswith("[") else named[1].lower()
-    return f"'self' {name}:{orchestrator_port}"
 
 
 class PageServer(Service):
@@ -67,7 +53,7 @@ class PageServer(Service):
         self.port = _usable_port(host, port)
         self._proxy = Proxy(_LOOPBACK.get(host, host), orchestrator_port, PAGE / "unavailable.html", launcher_token)
         self._server = http_server(
-            with_problem_list(page_app(orchestrator_port, self._proxy), launcher_token),
+            with_problem_list(page_app(self._proxy), launcher_token),
             address=host,
             port=self.port,
             http1_settings=HTTP1Settings(header_read_timeout=HEADER_TIMEOUT_MS),

@@ -146,7 +146,7 @@ def lab_app(token: str, views: Views) -> Starlette:
 
     return Starlette(
         routes=[Mount(f"/{token}", routes=routes)],
-        middleware=[Middleware(SameSiteOnly), Middleware(PageHeaders, connect_to=lambda _: "'self'")],
+        middleware=[Middleware(SameSiteOnly), Middleware(PageHeaders)],
         exception_handlers={
             404: not_found,
             ValueError: _refuse,

@@ -24,7 +24,7 @@ from utils.api.web_page import HOST, security_headers
 FORM_BYTES_MAX: Final = 4_000_000
 _FORM_FIELDS_MAX: Final = 10_000
 _LOOPBACK: Final = ("localhost", "127.0.0.1", "[::1]")
-_HEADERS: Final = security_headers("'self'", form_action="'self'")
+_HEADERS: Final = security_headers(form_action="'self'")
 
 
 class _Request(Request):

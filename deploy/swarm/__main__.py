@@ -37,7 +37,7 @@ def main() -> None:
         "--etcd", action=argparse.BooleanOptionalAction, help="also start an etcd, and store the replicated logs in it"
     )
     parser.add_argument("--page-port", type=int)
-    parser.add_argument("--orchestrator-port", type=int, help="the storefront expects 8081")
+    parser.add_argument("--orchestrator-port", type=int)
     parser.add_argument("--wave-timeout", type=float, default=600, metavar="SECONDS", help="the wait limit per group")
     arguments = parser.parse_args()
     directory = arguments.directory.resolve()

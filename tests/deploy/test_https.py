@@ -62,7 +62,7 @@ class Site:
 
     def has_certificate(self) -> bool:
         try:
-            return self.request("/config.json").is_success
+            return self.request("/icon.svg").is_success
         except httpx.ConnectError:
             return False
 
@@ -193,7 +193,7 @@ def site(caddy: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site
         running_authority(home, lifetime_s=86_400) as authority,
         serving(api) as orchestrator,
         serving(PlainTextResponse("back office")) as back_office,
-        serving(compressing(page_app(8081, Proxy("127.0.0.1", unused, PAGE / "unavailable.html")))) as frontend,
+        serving(compressing(page_app(Proxy("127.0.0.1", unused, PAGE / "unavailable.html")))) as frontend,
         running_site(
             caddy, CADDYFILE, home, authority, ORCHESTRATOR=orchestrator, BACK_OFFICE=back_office, FRONTEND=frontend
         ) as site,
@@ -224,9 +224,8 @@ async def api(scope: dict[str, Any], receive: Any, send: Any) -> None:
 def test_the_page_is_served_with_a_certificate_from_acme_and_may_call_only_its_own_origin(site: Site) -> None:
     response = site.request("/unavailable.html")
     assert response.content == (PAGE / "unavailable.html").read_bytes()
-    expected = {**security_headers("'self'", "'self'"), "Strict-Transport-Security": "max-age=31536000"}
+    expected = {**security_headers(form_action="'self'"), "Strict-Transport-Security": "max-age=31536000"}
     assert {name: response.headers.get(name) for name in expected} == expected
-    assert site.request("/config.json").json() == {"orchestratorPort": site.https_port}
 
 
 def test_responses_are_compressed(site: Site) -> None:

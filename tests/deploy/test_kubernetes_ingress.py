@@ -1,9 +1,6 @@
 """The production overlay serves the whole shop at one HTTPS address, with the routes of docker/Caddyfile."""
 
-import json
-import os
 import re
-import subprocess
 from pathlib import Path
 
 import pytest
@@ -40,7 +37,7 @@ def ingress_sends(path: str) -> str:
 def test_the_ingress_has_the_routes_of_caddy() -> None:
     routed = " ".join(re.findall(r"@\w+ path (.*)", CADDYFILE)).replace("*", "x").split()
     assert len(routed) >= 10
-    for path in (*routed, "/", "/config.json", "/book/dune", "/book.css", "/checkout/x", "/healthz/x"):
+    for path in (*routed, "/", "/style.css", "/book/dune", "/book.css", "/checkout/x", "/healthz/x"):
         assert ingress_sends(path) == caddy_sends(path), path
 
 
@@ -75,26 +72,3 @@ def test_the_domain_is_declared_once(tmp_path: Path) -> None:
     urls = (("orchestrator", "SHOP_URL"), ("orchestrator", "CORS_ORIGINS"), ("back-office", "BACK_OFFICE_URL"))
     assert {settings[workload][name] for workload, name in urls} == {"https://books.test"}
     assert all(settings[workload]["TRUSTED_PROXIES"] for workload in ("frontend", "orchestrator", "back-office"))
-    assert settings["frontend"]["ORCHESTRATOR_PORT"] == "443"
-
-
-def start_frontend(folder: Path, port: str) -> subprocess.CompletedProcess[str]:
-    """Runs docker/frontend.sh up to the start of nginx, with `folder` in place of /tmp."""
-    script, _ = (ROOT / "docker/frontend.sh").read_text().replace("/tmp/", f"{folder}/").split("exec nginx")
-    environment = {"PATH": os.environ["PATH"], "ORCHESTRATOR_PORT": port}
-    return subprocess.run(["sh", "-c", script], env=environment, capture_output=True, text=True, check=False)
-
-
-@pytest.mark.parametrize(("setting", "port"), [("", 8081), ("443", 443)])
-def test_the_page_and_its_security_policy_get_the_port_of_the_api(tmp_path: Path, setting: str, port: int) -> None:
-    assert start_frontend(tmp_path, setting).returncode == 0
-    assert json.loads((tmp_path / "config.json").read_text()) == {"orchestratorPort": port}
-    assert (tmp_path / "port.conf").read_text() == f"map $host $orchestrator_port {{ default {port}; }}\n"
-    assert "8081" not in (ROOT / "frontend/nginx.conf").read_text()
-
-
-@pytest.mark.parametrize("setting", ["0", "65536", "https", "443;"])
-def test_the_frontend_refuses_to_start_with_an_invalid_port(tmp_path: Path, setting: str) -> None:
-    done = start_frontend(tmp_path, setting)
-    assert done.returncode == 1
-    assert "ORCHESTRATOR_PORT must be a number" in done.stderr

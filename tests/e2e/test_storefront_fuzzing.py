@@ -22,7 +22,7 @@ pytestmark = pytest.mark.system
 REQUESTS = 1_500
 # Each * stands for a value.
 PAGES = (
-    "/", "/*", "/*/*", "/index.html", "/config.json", "/unavailable.html", "/js/shop.js", "/js/*", "/basket",
+    "/", "/*", "/*/*", "/index.html", "/unavailable.html", "/js/shop.js", "/js/*", "/basket",
     "/book/*", "/brand/*", "/brand/logo.png", "/brand/theme.css", "/covers/*.webp", "/covers/generated/*.svg",
     "/covers/generated/*.png", "/info/*", "/invoices/*/*/*", "/sitemap.xml", "/sitemap-*.xml", "/robots.txt",
     "/books?id=*", "/books?originalTitle=*", "/books/recommendations?id=*", "/v2/shop", "/v2/orders/*", "/order/*/*",

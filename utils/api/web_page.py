@@ -2,10 +2,10 @@
 
 import mimetypes
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import Final
 
-from starlette.datastructures import Headers, MutableHeaders
+from starlette.datastructures import MutableHeaders
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 # Only a Host header of this form is copied into a response. The first group is the host without its port.
@@ -16,15 +16,11 @@ mimetypes.add_type("text/javascript", ".js")
 
 
 class PageHeaders:
-    """ASGI middleware that adds the security headers to each response.
+    """ASGI middleware that adds the security headers to each response."""
 
-    `connect_to` takes a request's Host header and returns the origins that the page may connect to.
-    """
-
-    def __init__(self, app: ASGIApp, connect_to: Callable[[str], str], form_action: str = "'none'") -> None:
+    def __init__(self, app: ASGIApp, form_action: str = "'none'") -> None:
         self._app = app
-        self._form_action = form_action
-        self._connect_to = connect_to
+        self._headers = security_headers(form_action=form_action)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         async def send_with_headers(message: Message) -> None:
@@ -32,24 +28,23 @@ class PageHeaders:
                 headers = MutableHeaders(scope=message)
                 # File names contain no content hash, so browsers must revalidate each file (usually a 304).
                 headers.setdefault("Cache-Control", "no-cache")
-                connect_to = self._connect_to(Headers(scope=scope).get("Host", ""))
-                headers.update(security_headers(connect_to, self._form_action))
+                headers.update(self._headers)
             await send(message)
 
         await self._app(scope, receive, send_with_headers)
 
 
-def security_headers(connect_to: str, form_action: str = "'none'") -> Mapping[str, str]:
-    """Returns headers that restrict the page to loading its own files and connecting to `connect_to`.
+def security_headers(*, form_action: str = "'none'") -> Mapping[str, str]:
+    """Returns headers that restrict the page to its own origin.
 
-    Both arguments are Content-Security-Policy source lists. Forms may be sent to `form_action`.
+    Forms may be sent to `form_action`, which is a Content-Security-Policy source list.
     """
     policy = (
         "default-src 'none'",
         "script-src 'self'",
         "style-src 'self'",
         "img-src 'self'",
-        f"connect-src {connect_to}",
+        "connect-src 'self'",
         "base-uri 'none'",
         f"form-action {form_action}",
         "frame-ancestors 'none'",

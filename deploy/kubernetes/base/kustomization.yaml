@@ -57,7 +57,6 @@ configMapGenerator:
       - CORS_ORIGINS=http://localhost:8080,http://127.0.0.1:8080
       - SHOP_URL=
       - BACK_OFFICE_URL=
-      - ORCHESTRATOR_PORT=8081
       - TRUSTED_PROXIES=
   - name: backups
     literals:

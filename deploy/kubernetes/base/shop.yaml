@@ -1,6 +1,6 @@
-# This Service is the shop's address for plain HTTP. The storefront calls the REST API on port 8081 of its own host, so one
-# Service has both ports. Each port routes only to the pods that declare a port of that name. ../components/https makes
-# the Service private, and puts an Ingress in front of it.
+# This Service is the shop's address for plain HTTP, with one port for the storefront and one for the REST API. Each port
+# routes only to the pods that declare a port of that name. ../components/https makes the Service private, and puts an
+# Ingress in front of it.
 apiVersion: v1
 kind: Service
 metadata: {name: shop}

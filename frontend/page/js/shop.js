@@ -106,7 +106,7 @@ async function request(path, { signal, ...options } = {}) {
   let response;
   let body;
   try {
-    response = await send(path, { ...options, signal: timeout(TIMEOUT_MS, signal), cache: "no-store" });
+    response = await fetch(path, { ...options, signal: timeout(TIMEOUT_MS, signal), cache: "no-store" });
     body = await response.json();
   } catch (error) {
     throw new ShopError("unreachable", `No response from the shop: ${error.message}`);
@@ -118,15 +118,4 @@ async function request(path, { signal, ...options } = {}) {
     throw new ShopError(code, message, { status: response.status, reasons, orderId, totalCents, retryAfterS });
   }
   return body;
-}
-
-// During a rolling upgrade, a call may reach an older web server, which forwards none. Its config.json names the
-// orchestrator's own port.
-async function send(path, options) {
-  const response = await fetch(path, options);
-  if (![404, 405].includes(response.status) || response.headers.get("Content-Type") === "application/json") {
-    return response;
-  }
-  const { orchestratorPort } = await (await fetch("/config.json", { signal: options.signal })).json();
-  return fetch(`${location.protocol}//${location.hostname}:${orchestratorPort}${path}`, options);
 }

@@ -50,7 +50,7 @@ def invoice_pages(site: Site, queue: BlockingOrderQueue, links: OrderLinks, seal
         shop = site.shop
         logo = Logo.of(shop, f"/brand/logo.png?v={shop.brand_version}")
         html = rendering.render_page(document.title, [document], _STYLESHEET, logo=logo, language=document.language)
-        return Response(html, headers=dict(security_headers("'self'")), mimetype="text/html")
+        return Response(html, headers=dict(security_headers()), mimetype="text/html")
 
     def not_found() -> Response:
         text = _("There is no document at this address. Please check that you have the whole link from our email.")

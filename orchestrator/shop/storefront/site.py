@@ -78,7 +78,7 @@ class Site:
             html = self.templates.get_template(template).render(values, shop=self.shop)
         # The storefront's web server overrides these security headers, because only it knows the REST API's public
         # port. Avoid "no-store", which would keep the page out of the browser's back-forward cache.
-        headers = {**security_headers("'self'", "'self'"), "Cache-Control": "no-cache"}
+        headers = {**security_headers(form_action="'self'"), "Cache-Control": "no-cache"}
         return Response(html, status, headers, mimetype="text/html")
 
     def problem_page(self, problem: Problem) -> Response:

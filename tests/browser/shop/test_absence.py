@@ -134,13 +134,10 @@ def test_one_forwarded_port_is_enough_to_order(browser: Browser, system: Running
     order_through_one_port(browser, system)
 
 
-def test_page_calls_the_orchestrator_s_port_if_an_older_web_server_forwards_nothing(
-    browser: Browser, system: RunningSystem
-) -> None:
-    url = f"http://{OWN_NAME}:{system.state.process(PAGE).port}"
+def test_page_works_under_a_name_of_the_local_network(browser: Browser, system: RunningSystem) -> None:
+    """Unlike localhost, such a name is no secure context, so some of the browser's APIs are missing."""
     page = new_page(browser)
-    page.route(re.compile(f"{url}/(books|v2)"), lambda route: route.fulfill(status=404, content_type="text/html"))
-    page.goto(url)
+    page.goto(f"http://{OWN_NAME}:{system.state.process(PAGE).port}")
     order(page)
     expect_approved(page)
     page.context.close()

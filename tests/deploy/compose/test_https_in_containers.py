@@ -120,7 +120,7 @@ def test_the_health_check_and_the_back_office_see_the_certificate(compose: Compo
 def refusals(shell: list[str], server: str, visitors: list[str]) -> int:
     """Sends one request for each visitor, pipelined so that they arrive at once. Returns the number of 429s."""
     # nginx serves this file itself. Requests for a page wait for the orchestrator, and could stay below the limit.
-    head = "HEAD /config.json HTTP/1.1\r\nHost: shop\r\n"
+    head = "HEAD /icon.svg HTTP/1.1\r\nHost: shop\r\n"
     requests = "".join(f"{head}X-Forwarded-For: {each}\r\n\r\n" for each in visitors)
     requests += "HEAD /healthz HTTP/1.1\r\nHost: shop\r\nConnection: close\r\n\r\n"
     command = [*shell, "-c", f"exec 3<>/dev/tcp/{server}; cat <&3 & cat >&3; wait"]

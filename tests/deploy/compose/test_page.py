@@ -9,7 +9,7 @@ import httpx
 import pytest
 from playwright.sync_api import Browser, expect
 
-from frontend.server import PAGE, talks_to
+from frontend.server import PAGE
 from orchestrator.shop.storefront.order_forms import BURST
 from tests.support.chromium import hook, needs_chromium, save_screenshot
 from tests.support.compose import Compose, docker
@@ -60,7 +60,7 @@ def test_the_page_shows_the_reason_for_a_rejection(compose: Compose, browser: Br
 def test_nginx_sends_the_same_security_headers_as_the_local_server(compose: Compose, path: str) -> None:
     response = httpx.get(compose.page_url + path, timeout=10, trust_env=False)
     assert response.status_code == (404 if path == "/nowhere" else 200)
-    expected = security_headers(talks_to("127.0.0.1:8080", 8081), "'self'")
+    expected = security_headers(form_action="'self'")
     assert {name: response.headers.get(name) for name in expected} == expected
     assert response.headers["Cache-Control"] == "no-cache"
 
@@ -103,12 +103,6 @@ def test_nginx_starts_without_the_orchestrator_and_finds_it_later(compose: Compo
     eventually(lambda: status_of_a_book() == 200, "nginx reaches the orchestrator", 180)
 
 
-@pytest.mark.parametrize("host", ["shop.example:8080", "Shop", "[::1]:8080", "*", "shop;script-src", "shop'quoted'"])
-def test_nginx_lets_the_page_call_the_same_orchestrator_as_the_local_server(compose: Compose, host: str) -> None:
-    received = on_the_wire(compose, f"GET / HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n".encode())
-    assert f"connect-src {talks_to(host, 8081)};".encode() in received
-
-
 FLOOD = 2_000
 
 
@@ -142,7 +136,7 @@ def test_a_client_that_never_completes_its_headers_is_disconnected(compose: Comp
 
 
 def test_a_flood_is_rate_limited_and_the_page_recovers(compose: Compose) -> None:
-    one = b"GET /config.json HTTP/1.1\r\nHost: shop\r\n"
+    one = b"GET /icon.svg HTTP/1.1\r\nHost: shop\r\n"
     received = on_the_wire(compose, (one + b"\r\n") * FLOOD + one + b"Connection: close\r\n\r\n")
     _, _, refused = received.partition(b"HTTP/1.1 429 ")
     assert b"\r\nRetry-After: 1\r\n" in refused

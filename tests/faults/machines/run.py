@@ -132,7 +132,6 @@ class _Run:
         """Sells a few books with simulated payments, so that payment has captures to keep, and then goes live."""
         with visitors.browser() as browser:
             eventually(lambda: browser.get("/books").is_success, "the Ingress serves the shop", 120, pause_s_max=1.0)
-            assert browser.get("/config.json").json() == {"orchestratorPort": 443}
             assert "components" not in browser.get("/readyz").text, "the clusters' state is not public"
             for _ in range(SIMULATED_ORDERS):
                 response = browser.post("/checkout", json=order_body(("Book B", 1)))

@@ -16,7 +16,7 @@ import pytest
 
 from frontend import server as module
 from frontend.proxy import FORM_BYTES_MAX
-from frontend.server import PAGE, PageServer, talks_to
+from frontend.server import PAGE, PageServer
 from tests.support.frontend.fake_orchestrator import FakeOrchestrator
 from tests.support.frontend.serving import served
 from tests.support.plain_socket import answered
@@ -47,41 +47,22 @@ def http(server: PageServer) -> Iterator[httpx.Client]:
         ("/style.css", "text/css; charset=utf-8"),
         ("/icon.svg", "image/svg+xml"),
         ("/js/main.js", "text/javascript; charset=utf-8"),
-        ("/config.json", "application/json"),
     ],
 )
-def test_files_have_their_content_type_and_security_headers(
-    http: httpx.Client, shop: FakeOrchestrator, path: str, content_type: str
-) -> None:
+def test_files_have_their_content_type_and_security_headers(http: httpx.Client, path: str, content_type: str) -> None:
     response = http.get(path)
     assert response.status_code == 200
     assert response.headers["Content-Type"] == content_type
     assert response.headers["Cache-Control"] == "no-cache"
-    guards = security_headers(talks_to(http.base_url.host, shop.port), "'self'")
+    guards = security_headers(form_action="'self'")
     assert {name: response.headers.get(name) for name in guards} == guards
 
 
-@pytest.mark.parametrize(
-    ("host", "reached"),
-    [
-        ("localhost:8080", "'self' localhost:18081"),
-        ("192.0.2.7:8080", "'self' 192.0.2.7:18081"),
-        ("Shop.example", "'self' shop.example:18081"),
-        ("[::1]:8080", "'self' *:18081"),
-        ("*", "'self'"),
-        ("shop;script-src", "'self'"),
-        ("shop 'unsafe-inline'", "'self'"),
-        ("", "'self'"),
-    ],
-)
-def test_page_may_talk_to_itself_and_the_orchestrator_only(
-    http: httpx.Client, shop: FakeOrchestrator, host: str, reached: str
-) -> None:
-    sent = http.get("/", headers={"Host": host}).headers["Content-Security-Policy"]
+def test_page_may_talk_to_its_own_origin_only(http: httpx.Client) -> None:
+    sent = http.get("/").headers["Content-Security-Policy"]
     policy = dict(part.split(" ", 1) for part in sent.split("; "))
     assert policy["default-src"] == "'none'"
-    assert policy["script-src"] == policy["style-src"] == "'self'"
-    assert policy["connect-src"] == reached.replace("18081", str(shop.port))
+    assert policy["script-src"] == policy["style-src"] == policy["connect-src"] == "'self'"
     assert len(policy) == 8
 
 
@@ -90,19 +71,12 @@ def test_page_uses_nothing_that_its_policy_forbids(http: httpx.Client) -> None:
     assert not re.search(forbidden, http.get("/").text)
 
 
-def test_config_json_has_the_orchestrator_s_port(http: httpx.Client, shop: FakeOrchestrator) -> None:
-    assert http.get("/config.json").json() == {"orchestratorPort": shop.port}
-
-
 def test_container_serves_the_same_page_with_the_same_security_headers() -> None:
-    assert json.loads((PAGE / "config.json").read_text()) == {"orchestratorPort": 8081}
     sent = dict(re.findall(r'add_header (\S+) "(.*)" always;', NGINX.read_text()))
-    # nginx derives connect-src from the request's Host header, in the variable $talks_to.
-    assert {name: sent[name] for name in sent.keys() - {"Cache-Control"}} == security_headers("$talks_to", "'self'")
-    # nginx must hide the orchestrator's security headers, because a second Content-Security-Policy would block the
-    # page's calls to the REST API.
+    assert {name: sent[name] for name in sent.keys() - {"Cache-Control"}} == security_headers(form_action="'self'")
+    # nginx would otherwise send these headers twice.
     hidden = set(re.findall(r"proxy_hide_header (\S+);", NGINX.read_text()))
-    assert hidden == {*security_headers(""), "Access-Control-Allow-Origin"}
+    assert hidden == {*security_headers(), "Access-Control-Allow-Origin"}
 
 
 def test_book_pages_and_covers_come_from_the_orchestrator(url: str, shop: FakeOrchestrator) -> None:
@@ -114,7 +88,7 @@ def test_book_pages_and_covers_come_from_the_orchestrator(url: str, shop: FakeOr
             http.head(path).status_code for path in ("/sitemap.xml", "/sitemap-1.xml", "/robots.txt", "/book/x")
         ]
     assert '<link rel="canonical" href="https://shop.example/book/dune">' in page.text
-    guards = security_headers(talks_to("shop.example", shop.port), "'self'")
+    guards = security_headers(form_action="'self'")
     assert {name: page.headers[name] for name in guards} == guards
     assert (cover.content, cover.headers["Content-Type"]) == (b"image", "image/webp")
     assert cover.headers["Cache-Control"] == "max-age=60"

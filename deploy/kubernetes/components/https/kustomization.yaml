@@ -12,7 +12,6 @@ configMapGenerator:
       - SHOP_URL=https://SHOP_DOMAIN
       - BACK_OFFICE_URL=https://SHOP_DOMAIN
       - CORS_ORIGINS=https://SHOP_DOMAIN
-      - ORCHESTRATOR_PORT=443
 patches:
   - target: {kind: Service, name: shop}
     patch: |-
