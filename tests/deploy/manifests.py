@@ -14,7 +14,6 @@ KUBERNETES = ROOT / "deploy" / "kubernetes"
 BASE = KUBERNETES / "base"
 OVERLAYS = tuple(sorted(path.parent for path in (KUBERNETES / "overlays").glob("*/kustomization.yaml")))
 PRODUCTION = KUBERNETES / "overlays" / "production"
-JOINING = KUBERNETES / "joining.yaml"
 CLUSTERS = ("order-queue", "order-executor", "db-node", "payment")
 VERIFICATION_SERVICES = ("transaction-verification", "fraud-detection", "suggestions")
 _REFERENCE = re.compile(r"\$\((\w+)\)")

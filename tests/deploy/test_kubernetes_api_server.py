@@ -16,7 +16,7 @@ from deploy.kubernetes import health, kubectl as product, upgrade
 from deploy.kubernetes.certificates import TLS_SECRETS
 from tests.deploy.api_server import Kubectl, KubectlError, api_server, needs_kubernetes
 from tests.deploy.kustomization import Object
-from tests.deploy.manifests import BASE, CLUSTERS, JOINING, KUBERNETES, OVERLAYS, PRODUCTION, of_kind, own_overlay
+from tests.deploy.manifests import BASE, CLUSTERS, KUBERNETES, OVERLAYS, PRODUCTION, of_kind, own_overlay
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.slow, needs_kubernetes]
 
@@ -63,7 +63,6 @@ def test_the_manifests_apply_and_their_pods_are_admitted(kubectl: Kubectl, direc
     for _ in range(2):
         kubectl("apply", "--filename=-", stdin=secrets)
         kubectl("apply", "--kustomize", directory)
-        kubectl("apply", "--filename", JOINING)
 
     # Create actual Pods, because Kubernetes does not enforce pod security on the templates in workloads.
     workloads = stored(kubectl, "statefulsets,deployments")

@@ -90,11 +90,10 @@ def test_a_rollout_keeps_a_replica_serving_and_progresses_on_two_machines(direct
 
 
 @everywhere
-def test_every_node_recovers_from_its_peers_and_ignores_the_config_map_of_earlier_releases(directory: Path) -> None:
+def test_every_node_recovers_from_its_peers(directory: Path) -> None:
     for cluster in CLUSTERS:
         for pod in replicas(cluster, directory):
             assert pod.environment["RAFT_RECOVERY"] == "on"
-            assert "joining" not in str(pod.spec)
 
 
 def probes(pod: Pod) -> dict[str, Object]:
