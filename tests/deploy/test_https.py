@@ -61,10 +61,12 @@ class Site:
             return http.request(method, url, headers={"Host": DOMAIN, **headers}, extensions={"sni_hostname": DOMAIN})
 
     def has_certificate(self) -> bool:
+        """Any response shows that the handshake has succeeded, also that of a site without a storefront."""
         try:
-            return self.request("/icon.svg").is_success
+            self.request("/icon.svg")
         except httpx.ConnectError:
             return False
+        return True
 
 
 @contextmanager
