@@ -61,7 +61,7 @@ class Site:
             return http.request(method, url, headers={"Host": DOMAIN, **headers}, extensions={"sni_hostname": DOMAIN})
 
     def has_certificate(self) -> bool:
-        """Any response shows that the handshake has succeeded, also that of a site without a storefront."""
+        """Any response proves the handshake. A site without a storefront responds with 502."""
         try:
             self.request("/icon.svg")
         except httpx.ConnectError:

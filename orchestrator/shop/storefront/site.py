@@ -76,8 +76,7 @@ class Site:
         """Renders a template, which also gets the settings as `shop`."""
         with translation.use_locale(self.shop.locale):
             html = self.templates.get_template(template).render(values, shop=self.shop)
-        # The storefront's web server overrides these security headers, because only it knows the REST API's public
-        # port. Avoid "no-store", which would keep the page out of the browser's back-forward cache.
+        # Avoid "no-store", which would keep the page out of the browser's back-forward cache.
         headers = {**security_headers(form_action="'self'"), "Cache-Control": "no-cache"}
         return Response(html, status, headers, mimetype="text/html")
 

@@ -247,13 +247,13 @@ class Campaign:
     def _may_be_non_member(self) -> bool:
         """Peers also vote for a non-member, which would then lead with a configuration that only it has.
 
-        But a replaced initial voter may have the best log, and be the only node that can win. It knows itself by a peer
-        that counts it as a voter, has its data, and grants the pre-vote. If this node had been added later, that peer
-        would have the committed entry which added it, and would refuse.
+        But a replaced initial voter may have the best log, and be the only node that can win. This node is one if a
+        peer with data counts it as a voter and grants its pre-vote. If this node had been added later, that peer would
+        have the committed entry that added it, and would refuse.
         """
         log = self._state.log
-        lists_itself = self._may_be_new and log.configuration is log.bootstrap and self._state.doubt >= Doubt.EMPTY
-        return lists_itself and self._asked_by.isdisjoint(self._tally.voters_with_data)
+        is_unproven = self._may_be_new and log.configuration is log.bootstrap and self._state.doubt >= Doubt.EMPTY
+        return is_unproven and self._asked_by.isdisjoint(self._tally.voters_with_data)
 
     def _start_election_with_excuses(self) -> bool:
         """A unanimous pre-vote shows that no voter has a better log than this node."""
