@@ -7,6 +7,7 @@ from typing import Final, TypeVar
 from bookstore.book_lists import texts
 from bookstore.book_lists.cells import BrokenCell, Cell, Row
 from bookstore.book_lists.columns import Column, Header
+from bookstore.book_lists.garbled import is_garbled, with_windows_characters
 from bookstore.book_lists.layouts import TITLE_PARTS
 from bookstore.book_lists.problems import CellError, Notes, RowProblem
 from shop_rules.catalogue.attributes import DETAIL_FIELDS
@@ -17,8 +18,6 @@ _T = TypeVar("_T")
 # copies.
 _PLACEHOLDERS: Final = frozenset({"-", "--", "–", "—", "?", "n/a", "#n/a", "nan", "null", "[]"})
 _WITH_PLACEHOLDERS: Final = frozenset({*DETAIL_FIELDS, "barcode", "sold_on", "first_name", "last_name", *TITLE_PARTS})
-# Matches text such as "BrontÃ«", which a spreadsheet saves after it has opened a UTF-8 file in another encoding.
-_GARBLED: Final = re.compile("Ã[¡-º¼-¿‰Ÿœ]|â€")
 
 Entry = tuple[Column, Cell]
 
@@ -107,11 +106,12 @@ class RecordMaker:
     def _cleaned(self, role: str, text: str) -> Cell:
         """Strips markup. Returns "" for a placeholder that means "no value"."""
         if not self._is_literal:
-            if not text.isascii() and _GARBLED.search(text):
-                return BrokenCell(text, "has garbled accents: type it again")
             # Except in a description, an unclosed tag is probably literal text, as in "The <br> Element".
             is_html = role == "description" or "</" in text
             text = texts.without_html(text) if is_html else texts.without_entities(text)
+            text = with_windows_characters(text)
+            if is_garbled(text):
+                return BrokenCell(text, "has garbled accents: type it again")
         stripped = text.strip(" \0\t\n\xa0\u200b\ufeff")
         is_placeholder = len(stripped) < 5 and role in _WITH_PLACEHOLDERS and stripped.casefold() in _PLACEHOLDERS
         return "" if is_placeholder or not stripped else text

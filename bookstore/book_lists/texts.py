@@ -92,9 +92,16 @@ def line(cell: Cell) -> str:
 
 
 def paragraphs(cell: Cell) -> str:
-    """Returns the cell as lines of normalized text, with at most one empty line between them."""
-    lines = map(_normalized, _without_escape(plain(cell)).splitlines())
+    """Returns the cell as lines of normalized text, with at most one empty line between them.
+
+    Control characters are dropped, because one stray character is no reason to lose a whole description.
+    """
+    lines = (_normalized(_without_controls(each)) for each in _without_escape(plain(cell)).splitlines())
     return _EMPTY_LINES.sub("\n\n", "\n".join(lines)).strip()
+
+
+def _without_controls(text: str) -> str:
+    return text if text.isprintable() else _CONTROL.sub("", text.replace("\t", " "))
 
 
 def _without_escape(text: str) -> str:

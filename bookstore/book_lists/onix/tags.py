@@ -5,6 +5,8 @@ from collections.abc import Iterable
 from typing import Final
 from xml.etree.ElementTree import Element
 
+from bookstore.book_lists.garbled import with_windows_characters
+
 # The short tag of an ONIX composite element is its reference name in lower case.
 _COMPOSITES: Final = """
     ONIXMessage Header Product ProductIdentifier DescriptiveDetail TitleDetail TitleElement Contributor Language Subject
@@ -41,7 +43,8 @@ def reference_name(tag: str) -> str:
 
 def text(element: Element, path: str) -> str:
     """Returns the text of the first element at the path as one line, or "" if there is no such element."""
-    return " ".join(element.findtext(path, "").split())
+    # Python takes U+0085 for a space, but in a list it stands for an ellipsis.
+    return " ".join(with_windows_characters(element.findtext(path, "")).split())
 
 
 def texts(element: Element, path: str) -> list[str]:

@@ -83,3 +83,44 @@ def test_accents_that_are_garbled_in_the_file_do_not_go_on_sale() -> None:
     assert [(row.title, row.author) for row in found.rows] == [("Jane Eyre", "")]
     assert list(map(str, found.problems)) == [Containing("row 2, Title", "garbled")]
     assert found.notes == [Containing("Row 3, Author", "garbled")]
+
+
+@pytest.mark.parametrize(
+    "title",
+    [
+        "Ã–l und Salz",
+        "Ã„pfel",
+        "Le goÃ»t",
+        "Ã  la carte",
+        "Å\x81Ã³dÅº",
+        "Ð’Ð¾Ð¹Ð½Ð°",
+        "Gr√ºne M√§rchen",
+        "Only Â£5",
+        "Café – Les MisÃ©rables",
+        "Mis&Atilde;&copy;rables",
+        "Ã\x96l und Salz",
+    ],
+)
+def test_a_garbled_title_is_rejected_whatever_its_letters(title: str) -> None:
+    found = read("Title,Price", f"{title},9")
+    assert not found.rows
+    assert list(map(str, found.problems)) == [Containing("row 2, Title", "garbled")]
+
+
+@pytest.mark.parametrize("title", ["«A IRMÃ»", "“A IRMÃ”", "A MAÇÃ VERDE", "»Viel Spaß«", "L’ÉTÉ…", "МОЯ СІМ’Я"])
+def test_correct_accents_beside_punctuation_are_not_taken_for_garbled_ones(title: str) -> None:
+    assert values(read("Title,Price", f"{title},9"), "title") == [(title,)]
+
+
+def test_control_characters_that_stand_for_windows_characters_are_read_as_those() -> None:
+    found = read("Title,Author,Price", "Ma s\x9cur\x85,Ann O\x92Hara,9")
+    assert values(found, "title", "author") == [("Ma sœur…", "Ann O’Hara")]
+
+
+def test_the_marks_around_an_article_in_a_library_record_do_not_become_letters() -> None:
+    assert not read("Title,Price", "\x98Der\x9c Hafen,9").rows
+
+
+def test_a_stray_control_character_does_not_cost_the_description() -> None:
+    found = read("Title,Price,Description", "Kelp,9,A sea\x02weed\tguide.\x9d")
+    assert values(found, "description") == [("A seaweed guide.",)]

@@ -8,7 +8,7 @@ import pytest
 from bookstore.cli import main
 from bookstore.launcher import environment
 
-HEAVY = "chardet flask httpx2 jinja2 numpy openpyxl psycopg structlog utils.rpc.server"
+HEAVY = "chardet flask ftfy httpx2 jinja2 numpy openpyxl psycopg structlog utils.rpc.server"
 NOT_FOR_BOOKS = "PIL phonenumbers pycountry rich.progress tomlkit"
 
 
