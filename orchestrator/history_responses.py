@@ -77,15 +77,28 @@ def _attempts(history: CollectedHistory) -> list[AttemptKey]:
 
 def _attempt(history: CollectedHistory, attempt: AttemptKey) -> dict[str, Any]:
     events = [event for event in history.events if attempt_of(event) == attempt]
-    if history.decided is not None and attempt == attempt_of(history.decided):
-        state = DECISIONS[history.decided.name]
-    else:
-        state = "under way" if attempt == history.under_way else "given up"
     return {
         **_number(attempt),
-        "state": state,
+        "state": _state(history, attempt),
         "votes": {event.host: VOTES[event.name] for event in events if event.name in VOTES},
     }
+
+
+def _state(history: CollectedHistory, attempt: AttemptKey) -> str:
+    """Returns "unknown" unless a service's report proves another state."""
+    if history.decided is not None:
+        return DECISIONS[history.decided.name] if attempt == attempt_of(history.decided) else "given up"
+    names = {event.name for event in history.events if attempt_of(event) == attempt}
+    if "committed" in names:
+        return "committed"
+    if attempt == history.under_way:
+        return "under way"
+    # A later attempt begins only if this one has no decision. An abort can name an attempt that never began.
+    begun = [attempt_of(event) for event in history.events if event.name in VOTES]
+    is_superseded = max([*begun, history.under_way or attempt]) > attempt
+    # An abort may belong to a rejection, unless the executors have said that there is no decision.
+    is_abandoned = "aborted" in names and ORDER_EXECUTOR not in history.missing
+    return "given up" if is_superseded or is_abandoned or history.record.state is OrderState.REJECTED else "unknown"
 
 
 def _pending(history: CollectedHistory) -> list[str]:

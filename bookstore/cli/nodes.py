@@ -12,6 +12,7 @@ from typing import Final, TypeAlias
 
 from bookstore.cli import hints
 from bookstore.cli.export_file import export_file
+from bookstore.launcher import participants
 from bookstore.launcher.certificates import operator_credentials
 from bookstore.launcher.state import read_state
 from bookstore.shop.errors import ShopError
@@ -97,6 +98,14 @@ def addressed_nodes(data_directory: Path, arguments: argparse.Namespace, cluster
             sys.exit("The bookstore is starting: try again in a moment.")
         use_credentials(operator_credentials(data_directory))
     return system.addresses(cluster)
+
+
+def added_participants(data_directory: Path, arguments: argparse.Namespace) -> dict[str, str]:
+    """Returns the address of each participant that the user has added, by its name. Exits on failure."""
+    with exit_on(ConfigError):
+        if getattr(arguments, "nodes", None) or is_remote():
+            return participants.from_variable()
+        return participants.remembered(data_directory)
 
 
 def _remote_addresses(cluster: str) -> list[str]:

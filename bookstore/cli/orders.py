@@ -3,6 +3,7 @@
     python -m bookstore orders list --day 2026-12-23 --unsent
     python -m bookstore orders list --attention
     python -m bookstore orders list --customer "Ada Lovelace"
+    python -m bookstore orders in-doubt
     python -m bookstore orders export orders.csv --from 2026-10-01 --to 2026-12-31
     python -m bookstore orders payment ORDER --amount 12.50 --method transfer
     python -m bookstore orders reverse ORDER 1
@@ -37,7 +38,7 @@ same page without marking them. Both leave out a card order whose payment Stripe
 
 The command connects to the local shop, or to the order_queue nodes given by --nodes. Under Compose, the nodes are at
 127.0.0.1:50071 to 50073. With --nodes, add --database-nodes to use the shop's time zone, name and address, and
-set PAYMENT_SERVICE to pack card orders.
+set PAYMENT_SERVICE to pack card orders. `in-doubt` then needs both, and PARTICIPANTS if you have added any.
 """
 
 import argparse
@@ -86,6 +87,8 @@ def add_parser(commands: Commands) -> None:
     show = actions.add_parser("show", help="show an order, its entries, its address, its note and its history")
     show.add_argument("order_id", metavar="ORDER")
     orders_lists.add_parsers(actions)
+    in_doubt = actions.add_parser("in-doubt", help="list the orders for which a participant waits for a decision")
+    in_doubt.add_argument("--json", action="store_true", help="print JSON")
     pack = actions.add_parser("pack", help="write packing slips, and mark the orders as shipped or ready")
     pack.add_argument("order_id", nargs="*", metavar="ORDER", help="pack only these orders")
     pack.add_argument("--again", metavar="PACKING_LIST", help="only reprint the slips of this packing list")
@@ -107,6 +110,11 @@ def add_parser(commands: Commands) -> None:
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
+    if arguments.action == "in-doubt":
+        from bookstore.cli import orders_in_doubt  # noqa: PLC0415 - the other actions start faster without it
+
+        orders_in_doubt.run(data_directory, arguments)
+        return
     nodes = addressed_nodes(data_directory, arguments, "order_queue")
     database = getattr(arguments, "database_nodes", None) or ()
     if not (database or arguments.nodes):
@@ -245,5 +253,6 @@ def _show_history(data_directory: Path, arguments: argparse.Namespace) -> None:
         return
     lines = [f"{number:3}. {event}" for number, event in enumerate(history.events, 1)]
     lines += [f"   Pending: {step}." for step in history.pending]
-    lines += [f"   {service} is unavailable, so its events are missing." for service in history.unavailable]
+    lines += [f"   The outcome of attempt {attempt} is unknown." for attempt in history.unknown_attempts]
+    lines += [f"   {service} did not respond, so its events are missing." for service in history.unavailable]
     print("  History:", *lines, sep="\n  ")

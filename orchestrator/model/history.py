@@ -42,9 +42,11 @@ class CollectedHistory(msgspec.Struct, frozen=True):
         return tuple(dict.fromkeys((DATABASE, PAYMENT, *voted)))
 
     def delivered(self, participant: str) -> str:
-        """Returns "committed" or "aborted", or "" if the participant has not applied the decision yet."""
+        """Returns "committed" or "aborted", or "" if the participant is not known to have applied the decision."""
         if (decided := self.decided) is None:
-            return ""
+            # Without the executors' report, only a commit proves a decision. An abandoned attempt is aborted too.
+            has_committed = any(event.host == participant and event.name == "committed" for event in self.events)
+            return "committed" if has_committed else ""
         ends = [event for event in self.events if event.host == participant and event.name == DECISIONS[decided.name]]
         # Aborting an attempt also aborts all earlier ones, so an abort of a later attempt applies this decision too.
         return ends[-1].name if ends and attempt_of(ends[-1]) >= attempt_of(decided) else ""

@@ -1367,7 +1367,7 @@ components:
       type: object
       required: [part, why]
       properties:
-        part: {enum: [order_executor, database, payment]}
+        part: {type: string, description: "`order_executor`, `database`, `payment`, or an added participant."}
         why: {type: string}
     OrderClock:
       allOf: [{$ref: "#/components/schemas/Events"}]
@@ -1402,7 +1402,9 @@ components:
                   - type: object
                     required: [state, votes]
                     properties:
-                      state: {enum: [under way, given up, committed, aborted]}
+                      state:
+                        description: It is `unknown` if no service that responded has reported how the attempt stands.
+                        enum: [under way, given up, committed, aborted, unknown]
                       votes:
                         description: The vote of each participant.
                         type: object

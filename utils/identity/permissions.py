@@ -112,6 +112,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "Decide": (ORDER_EXECUTOR,),
         "Compensate": (ORDER_EXECUTOR,),
     },
+    "bookstore.v1.InDoubtService": {"ListInDoubt": (OPERATOR, LAB)},
     # Participants call these methods to resolve transactions that are in doubt, and to rebuild a lost journal.
     "bookstore.v1.CoordinatorService": {"Resolve": (DB_NODE, PAYMENT, PARTICIPANT), "ListCommits": (PAYMENT,)},
     "bookstore.v1.OrderExecutorService": {"GetExecutorStatus": (ORCHESTRATOR, *_OWNER, LAB)},

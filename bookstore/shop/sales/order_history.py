@@ -13,7 +13,7 @@ from bookstore.shop.errors import NotFoundError, RefusedError, UnavailableError
 from utils.api import plain_http
 from utils.verification.events import STEPS
 
-_RETRIED: Final = "The shop could not reserve both the copies and the payment, and retried."
+_GIVEN_UP: Final = "The shop gave up an attempt to reserve the copies and the payment."
 # The keys are "<event>" or "<host> <event>". docs/learn/clocks.md lists the events.
 _SENTENCES: Final = {
     "received": "The shop received the order.",
@@ -50,6 +50,8 @@ class OrderHistory(msgspec.Struct, frozen=True):
     events: list[str]
     pending: list[str]
     unavailable: list[str]
+    # The attempts whose outcome no service has reported, such as "1.1".
+    unknown_attempts: list[str] = []
 
 
 def get_history(orchestrator: str, order_id: str) -> OrderHistory:
@@ -84,6 +86,7 @@ def describe(trace: Mapping[str, Any]) -> OrderHistory:
         if event.get("attempt") not in abandoned:
             sentence = _SENTENCES.get(f"{host} {name}") or _SENTENCES.get(name) or f"{{host}}: {name}."
             events.append(sentence.format(host=host.capitalize()))
-        elif _RETRIED not in events:
-            events.append(_RETRIED)
-    return OrderHistory(events, trace["pending"], [part["part"] for part in trace["missing"]])
+        elif _GIVEN_UP not in events:
+            events.append(_GIVEN_UP)
+    unknown = [f"{it['epoch']}.{it['number']}" for it in trace["attempts"] if it["state"] == "unknown"]
+    return OrderHistory(events, trace["pending"], [part["part"] for part in trace["missing"]], unknown)

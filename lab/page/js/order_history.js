@@ -8,6 +8,7 @@ import { saved } from "./saved.js";
 import { spaceTimeDiagram } from "./space_time.js";
 
 const VOTES = { commit: "✓ yes", abort: "✕ no", busy: "busy, retry" };
+const MISSING_VOTES = { "under way": "not yet", unknown: "unknown" };
 const REFRESH_MS = 1000;
 let view = null;
 
@@ -101,7 +102,7 @@ function attemptsTable({ attempts, nameOf }) {
   const row = (attempt) =>
     make("tr", {},
       make("th", { scope: "row" }, nameOf(attempt), attempt.leader ? `, led by ${attempt.leader}` : ""),
-      ...voters.map((name) => make("td", {}, VOTES[attempt.votes[name]] ?? (attempt.state === "under way" ? "not yet" : "no vote"))),
+      ...voters.map((name) => make("td", {}, VOTES[attempt.votes[name]] ?? MISSING_VOTES[attempt.state] ?? "no vote")),
       make("td", {}, attempt.state));
   return make("table", { class: "order-attempts" },
     make("thead", {}, make("tr", {}, ...["Two-phase commit", ...voters.map((name) => `Vote of ${name}`), "Outcome"].map((text) => make("th", { scope: "col" }, text)))),

@@ -14,6 +14,7 @@ from bookstore.backup.cut import download
 from bookstore.cli import cluster as cluster_command
 from bookstore.launcher.ports import reserve_ports
 from bookstore.shop.checks.audit_sources import SimulatedPayments, read_journal
+from bookstore.shop.checks.in_doubt import orders_in_doubt
 from bookstore.shop.connection import Shop
 from payment.payments import CardPaymentState
 from payment.simulated_gateway import SimulatedGateway
@@ -102,6 +103,8 @@ async def test_each_order_is_captured_once_when_leaders_die_and_freeze_between_p
     await cluster.prepare(1)
     killed = await cluster.leader()
     await killed.kill()
+    (held,) = (await orders_in_doubt({"payment": cluster.addresses})).orders
+    assert (held.order_id, held.holds["amount_cents"], held.is_age_lower_bound) == (order_id(1), CENTS, True)
     codes = {order_id(1): await cluster.commit(1)}
     await killed.start()
 

@@ -11,9 +11,17 @@ def test_attempts_that_were_abandoned_share_one_sentence() -> None:
     for attempt in attempts:
         response["events"].append({"host": "database", "event": "prepared", "clock": {}, "attempt": attempt})
     assert describe(response).events[before:] == [
-        "The shop could not reserve both the copies and the payment, and retried.",
+        "The shop gave up an attempt to reserve the copies and the payment.",
         "The copies were reserved.",
     ]
+
+
+def test_an_attempt_whose_outcome_is_unknown_keeps_its_events() -> None:
+    attempt = {"epoch": 1, "number": 1}
+    response = trace() | {"attempts": [{**attempt, "state": "unknown"}]}
+    response["events"].append({"host": "database", "event": "prepared", "clock": {}, "attempt": attempt})
+    history = describe(response)
+    assert (history.events[-1], history.unknown_attempts) == ("The copies were reserved.", ["1.1"])
 
 
 def test_events_are_described_in_causal_order() -> None:

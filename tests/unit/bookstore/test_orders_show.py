@@ -55,7 +55,7 @@ def test_the_history_comes_from_the_host_of_the_nodes(capsys: pytest.CaptureFixt
     show(tmp_path, "def")
     output = capsys.readouterr().out
     assert "  1. The shop received the order.\n" in output
-    assert output.endswith("Pending: payment.\n     database is unavailable, so its events are missing.\n")
+    assert output.endswith("Pending: payment.\n     database did not respond, so its events are missing.\n")
 
 
 def test_a_missing_history_is_reported_with_its_url(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:

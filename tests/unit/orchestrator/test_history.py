@@ -150,6 +150,32 @@ def test_an_unavailable_service_is_named_and_an_incomplete_shiviz_log_is_refused
     assert "order_executor, payment" in refused.get_json()["error"]["message"]
 
 
+SILENT = {"order_executor": "no leader answered", "payment": "gone"}
+ABORTED = event("database", "aborted", 2, order_executor=EXECUTOR_COUNTS + 1, database=3)
+
+
+@pytest.mark.parametrize(
+    ("events", "missing", "states"),
+    [
+        pytest.param(VOTES[1:2], SILENT, ["unknown"], id="it holds the copies, and may still commit"),
+        pytest.param(VOTES[:2], SILENT, ["given up", "unknown"], id="a later attempt has begun"),
+        pytest.param((VOTES[1], COMMITTED), SILENT, ["committed"], id="a participant has committed"),
+        pytest.param((VOTES[1], ABORTED), SILENT, ["unknown"], id="the abort may be a rejection"),
+        pytest.param((VOTES[1], ABORTED), {}, ["given up"], id="the executors have no decision for the abort"),
+        pytest.param(VOTES[1:], {}, ["unknown"], id="the executors responded before they took the order"),
+    ],
+)
+def test_an_attempt_is_unknown_unless_a_report_proves_its_state(shop, events, missing, states) -> None:
+    payload = trace(shop, msgspec.structs.replace(PENDING, events=(*PENDING.events, *events), missing=missing))
+    assert [each["state"] for each in payload["attempts"]] == states
+    assert payload["deliveries"] == ({"database": "committed"} if COMMITTED in events else {})
+
+
+def test_an_added_participant_that_does_not_respond_is_named(shop: AppOnFakes) -> None:
+    payload = trace(shop, msgspec.structs.replace(PENDING, missing={"loyalty": "gone"}))
+    assert payload["missing"] == [{"part": "loyalty", "why": "gone"}]
+
+
 def test_the_clocks_count_the_listed_events_in_json_and_shiviz_format(shop: AppOnFakes) -> None:
     shop.histories.known[ORDER_ID] = COMMITTING
     response = shop.get(f"/v2/orders/{ORDER_ID}/clock?format=json", "/v2/orders/{orderId}/clock")

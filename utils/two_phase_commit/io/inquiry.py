@@ -12,6 +12,7 @@ from utils.rpc.errors import ServiceError
 from utils.runtime.delays import grown_s
 from utils.runtime.retries import repeat
 from utils.two_phase_commit.convert import attempt_to_proto, resolution_from_proto
+from utils.two_phase_commit.io.in_doubt import Ages
 from utils.two_phase_commit.io.participant_service import LocalParticipant, carry_out
 from utils.two_phase_commit.io.recorder import record_received, record_resolved, record_sent
 from utils.two_phase_commit.messages import Attempt, Decision, ResolutionKind
@@ -38,6 +39,7 @@ class InDoubtInquiry:
         self._in_doubt_s = in_doubt_s
         # When the coordinator was last asked about each in-doubt attempt. Initially, when the attempt was first seen.
         self._since: dict[Attempt, float] = {}
+        self.ages = Ages()
         metrics.watch("bookstore.orders.held", lambda: len(self._since))
 
     async def run(self) -> None:
@@ -47,10 +49,12 @@ class InDoubtInquiry:
         finally:
             # A former leader must not count its attempts in the metric.
             self._since = {}
+            self.ages.reset()
 
     async def _resolve(self) -> None:
         now = asyncio.get_running_loop().time()
         self._since = {attempt: self._since.get(attempt, now) for attempt in await self._participant.in_doubt()}
+        self.ages.observe(self._since, now)
         due = [attempt for attempt, since in self._since.items() if now - since >= self._in_doubt_s]
         due = sorted(due, key=self._since.__getitem__)[:ATTEMPTS_MAX]
         if not due:

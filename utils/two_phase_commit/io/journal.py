@@ -256,6 +256,9 @@ class JournalledParticipant(Generic[Work]):
     async def in_doubt(self) -> Sequence[Attempt]:
         return await self.ask(self.records.in_doubt)
 
+    async def prepared_records(self) -> Sequence[Record[Work]]:
+        return await self.ask(lambda: [it for at in self.records.in_doubt() if (it := self.records.get(at.order_id))])
+
     async def history(self, order_id: str) -> EventHistory:
         record = await self.ask(lambda: self.records.get(order_id))
         return record.history if record is not None else ()

@@ -2,9 +2,9 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
-from typing import Protocol, TypeVar
+from typing import Any, Protocol, TypeVar
 
-from utils.clocks.history import EventHistory
+from utils.clocks.history import EventHistory, last_clock, unpack_clock
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import story_pb2, story_pb2_grpc, two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
@@ -27,6 +27,7 @@ from utils.two_phase_commit.messages import (
     Transaction,
     Vote,
 )
+from utils.two_phase_commit.participant import Record
 
 log = get_logger()
 
@@ -59,6 +60,9 @@ class LocalParticipant(Participant, Protocol):
 
         The result is empty if this process cannot currently apply decisions.
         """
+
+    async def prepared_records(self) -> Sequence[Record[Any]]:
+        """Returns the records of the prepared attempts. Unlike `in_doubt`, it raises an error if it cannot know."""
 
     async def history(self, order_id: str) -> EventHistory:
         """Returns the part of the order's event history that this participant still stores."""
@@ -136,7 +140,8 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
             count(f"participant.votes.{vote.kind}")
             reasons = [reason.code for reason in vote.reasons]
             stock = _stock_field(self._participant, (item.book_key for item in transaction.items))
-            log.info("answered a prepare", **vote.attempt.log_fields, vote=str(vote.kind), reasons=reasons, **stock)
+            fields = {**vote.attempt.log_fields, "vote": str(vote.kind), "reasons": reasons, **stock}
+            log.info("answered a prepare", **fields, clock=unpack_clock(vote.clock).counts)
         record_sent(self._name, votes)
         return pb.PrepareResponse(votes=[convert.vote_to_proto(vote) for vote in votes])
 
@@ -153,7 +158,8 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
         compensation = convert.compensation_from_proto(request)
         compensated = await self._participant.compensate(compensation)
         stock = _stock_field(self._participant, (item.book_key for item in compensation.items))
-        log.info("compensated", order_id=request.order_id, refund_code=compensated.refund_code, **stock)
+        clock = last_clock(compensated.history).counts
+        log.info("compensated", order_id=request.order_id, refund_code=compensated.refund_code, **stock, clock=clock)
         return pb.CompensateResponse(refund_code=compensated.refund_code, story=compensated.history)
 
     async def GetStory(self, request: story_pb2.GetStoryRequest, context: CallContext) -> story_pb2.GetStoryResponse:
@@ -173,7 +179,8 @@ async def carry_out(participant: Participant, decisions: Sequence[Decision]) -> 
         annotate_decision(decision.attempt, decision.clock, commit=decision.commit)
         fields = decision.attempt.log_fields | {"commit": decision.commit}
         if acknowledgement.done:
-            log.info("carried out a decision", **fields, **_stock_field(participant, book_keys))
+            clock = last_clock(acknowledgement.history).counts
+            log.info("carried out a decision", **fields, **_stock_field(participant, book_keys), clock=clock)
         else:
             count("participant.alarms")
             log.error("alarm: a decision contradicts this participant's record", **fields)

@@ -10,10 +10,12 @@ from utils.cluster.backup_service import BackupServicer
 from utils.cluster.topology import PAYMENT
 from utils.config import variable
 from utils.identity import permissions
+from utils.pb.servicers import add_servicers
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
 from utils.runtime.tasks import background
+from utils.two_phase_commit.io.in_doubt import InDoubtServicer
 from utils.two_phase_commit.io.inquiry import InDoubtInquiry
 from utils.two_phase_commit.io.journal import JournalledParticipant
 from utils.two_phase_commit.io.journal_capture import JournalCaptures
@@ -66,6 +68,7 @@ async def start_participant(
     links = Links(server, peers={}, callees=config.order_executor)
     executors = ClusterChannel(config.order_executor, origin=links.origin)
     inquiry = InDoubtInquiry(executors, participant, in_doubt_s=config.in_doubt_s, name=name)
+    add_servicers(server, InDoubtServicer(participant.prepared_records, inquiry.ages))
     stack.callback(captures.close)
     stack.push_async_callback(participant.close)
     stack.push_async_callback(links.close)

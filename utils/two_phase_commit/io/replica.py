@@ -16,6 +16,7 @@ from typing import Any, Final, Generic, TypeVar
 
 from utils.clocks.history import EventHistory
 from utils.cluster.leadership import whenever_leading
+from utils.pb.servicers import add_servicers
 from utils.raft.consensus import Consensus, ConsensusNode
 from utils.raft.io.service_errors import raft_errors
 from utils.rpc.cluster import ClusterChannel
@@ -23,10 +24,11 @@ from utils.rpc.detours import Origin
 from utils.rpc.server import RpcServer
 from utils.runtime.delays import grown_s
 from utils.runtime.tasks import background
+from utils.two_phase_commit.io.in_doubt import Ages, InDoubtServicer
 from utils.two_phase_commit.io.inquiry import InDoubtInquiry
 from utils.two_phase_commit.io.participant_service import LocalParticipant, ParticipantServicer
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decide, Decision
-from utils.two_phase_commit.participant import Records, Work
+from utils.two_phase_commit.participant import Record, Records, Work
 
 TIMEOUT_S: Final = 5.0
 
@@ -54,6 +56,10 @@ class ReplicatedRecords(Generic[Work]):
     async def in_doubt(self) -> Sequence[Attempt]:
         """A follower returns no attempts, because only the leader resolves them."""
         return self._prepared() if self._node.status.ready else ()
+
+    async def prepared_records(self) -> Sequence[Record[Work]]:
+        """Unlike `in_doubt`, this is a linearizable read."""
+        return await self.ask(lambda: [it for at in self._prepared() if (it := self.records.get(at.order_id))])
 
     async def history(self, order_id: str) -> EventHistory:
         record = await self.ask(lambda: self.records.get(order_id))
@@ -101,9 +107,12 @@ class ParticipantReplica:
         ParticipantServicer(participant, name, lambda: node.status.leader_id == node.status.node_id).add_to(server)
         self.executors = ClusterChannel(executors, origin=origin) if executors else None
         self._parts = [lambda: server.report_health(lambda: node.status.leader_id is not None, node.changed)]
+        ages = Ages()
         if self.executors is not None:
             inquiry = InDoubtInquiry(self.executors, participant, in_doubt_s=in_doubt_s, name=name)
             self._parts.append(partial(whenever_leading, node, inquiry.run))
+            ages = inquiry.ages
+        add_servicers(server, InDoubtServicer(participant.prepared_records, ages))
 
     async def run(self, stopping: asyncio.Event, *parts: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Runs the node and `parts` until `stopping` is set.
