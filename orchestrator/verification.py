@@ -87,7 +87,11 @@ class Verification:
             findings = _findings(order.order_id, calls)
         duration_s = time.monotonic() - began_at
         metrics.record("bookstore.verification.duration", duration_s)
-        log.info("verification ended", order_id=order.order_id, run=run.run, duration_ms=round(duration_s * 1_000, 1))
+        duration_ms = round(duration_s * 1_000, 1)
+        clocks = {"received": run.clock.counts}
+        log.info(
+            "verification ended", order_id=order.order_id, run=run.run, duration_ms=duration_ms, event_clocks=clocks
+        )
 
         received = HistoryEvent(self._node_id, "received", run.clock)
         verdict = _verdict(received, findings, retract=self._client.retraction(run))

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import msgspec
 
 from order_executor.failing_steps import FailingSteps
-from order_executor.order_clock import OrderClock
+from order_executor.order_clock import OrderClock, logged_clocks
 from order_executor.ports import BackgroundWork, Claimed, Election, OrderQueue
 from order_executor.recorder import record_decision
 from order_executor.retry_policy import BACKOFF, DRAIN_TIMEOUT_S, POLL_WAIT_S, until_answered
@@ -281,7 +281,8 @@ class LeaderEpoch:
     async def _carry_out(self, order: _Order, action: actions.Request | actions.TryAgain) -> None:
         """Executes the action, passes the response to the coordinator, and schedules the resulting actions."""
         if isinstance(action, actions.TryAgain):
-            log.info("attempt abandoned", **action.attempt.log_fields, why=action.why)
+            clocks = logged_clocks(order.clock.history)
+            log.info("attempt abandoned", **action.attempt.log_fields, why=action.why, event_clocks=clocks)
         if action.tries:
             metrics.record("bookstore.retries")
             await asyncio.sleep(BACKOFF.delay_s(action.tries))
@@ -330,7 +331,8 @@ class LeaderEpoch:
                 recorded = await self._propose(clock.decide(decision))
                 if recorded is None:
                     return coordinator.confirmed(self._decisions.finished_below)
-                log.info("decided", **recorded.attempt.log_fields, commit=recorded.commit)
+                clocks = logged_clocks(recorded.history)
+                log.info("decided", **recorded.attempt.log_fields, commit=recorded.commit, event_clocks=clocks)
                 annotate_decision(recorded.attempt, commit=recorded.commit)
                 return coordinator.recorded(recorded)
             case actions.SendDecision(participant, message):

@@ -14,6 +14,7 @@ from utils.clocks.history import (
     append_event,
     last_clock,
     pack_clock,
+    unpack,
     unpack_clock,
 )
 from utils.clocks.vector_clock import VectorClock
@@ -82,3 +83,9 @@ class OrderClock:
         )
         self._history = history[-EVENTS_MAX:]
         self._clock = last_clock(history)
+
+
+def logged_clocks(history: EventHistory) -> dict[str, dict[str, int]]:
+    """Returns the clocks of the executors' latest "prepare" and "decided". A Prepare has no log line of its own."""
+    own = (event for event in map(unpack, history) if event.host == ORDER_EXECUTOR)
+    return {"prepare" if event.name == "prepare" else "decided": event.clock.counts for event in own}

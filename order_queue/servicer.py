@@ -16,6 +16,7 @@ from order_queue.starvation import starvation
 from order_queue.status_servicer import StatusServicer
 from order_queue.wakeups import WORK, completion_of
 from shop_rules.record.order_record import OrderRecord
+from utils.clocks.history import last_clock
 from utils.domain.order_result import OrderState
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
@@ -260,6 +261,7 @@ def _log_fields(record: OrderRecord) -> dict[str, object]:
         "order_number": record.number,
         "state": record.state,
         "position": record.position,
+        "clock": last_clock(record.history).counts,
     }
 
 

@@ -18,6 +18,7 @@ from shop_rules.changes.change import CallerRole, Cause, Change, changed
 from shop_rules.changes.personal_data import Erase, EraseAll
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import ChangeRefusedError
+from utils.clocks.history import last_clock
 from utils.identity.permissions import BACK_OFFICE, OPERATOR, ORCHESTRATOR
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
@@ -77,7 +78,8 @@ class OrderChanger:
                     raise _refusal(known(order_id, refused), why)
                 case commands.Changed() as result:
                     if result.is_new:
-                        log.info("order changed", order_id=order_id, change=change.name, operator=operator)
+                        clock = _clock_field(record, result.record)
+                        log.info("order changed", order_id=order_id, change=change.name, operator=operator, **clock)
                     return result
             # The order was evicted after it was read, so the next command must carry its record.
 
@@ -166,3 +168,8 @@ def _rule_errors(record: OrderRecord, change: Change) -> Iterator[None]:
 
 def _refusal(record: OrderRecord, cause: str) -> FailedPrecondition:
     return FailedPrecondition(f"order {record.number}: {cause}")
+
+
+def _clock_field(before: OrderRecord, after: OrderRecord) -> dict[str, dict[str, int]]:
+    """Most changes add no event to the order's history, and so have no clock."""
+    return {"clock": last_clock(after.history).counts} if len(after.history) > len(before.history) else {}

@@ -115,6 +115,11 @@ def last_clock(history: EventHistory) -> VectorClock:
     return unpack(history[-1]).clock if history else VectorClock()
 
 
+def host_order(host: str) -> tuple[int, str]:
+    """A sort key that lists hosts along an order's path, and then any added participants."""
+    return _NUMBERS.get(host, len(_NUMBERED)), host
+
+
 def append_event(
     history: EventHistory, host: str, name: str, heard: VectorClock, *, epoch: int = 0, number: int = 0
 ) -> EventHistory:

@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from utils.clocks.history import VERIFYING_HOSTS
+from utils.clocks.history import VERIFYING_HOSTS, host_order
 
 _NODE_WIDTH: Final = len("transaction_verification")
 ORDER_WIDTH: Final = 8
@@ -86,6 +86,8 @@ def _listed_fields(entry: Mapping[str, Any]) -> dict[str, Any]:
         if isinstance(clock, Mapping) and clock.keys() <= set(VERIFYING_HOSTS):
             fields[name] = [clock.get(host, 0) for host in VERIFYING_HOSTS]
             fields["hosts"] = VERIFYING_HOSTS
+        elif isinstance(clock, Mapping):
+            fields[name] = {host: clock[host] for host in sorted(clock, key=host_order)}
     return fields
 
 

@@ -34,7 +34,7 @@ def test_clocks_are_vectors_with_a_legend_unless_they_count_other_processes() ->
     ended = line(events="DE", event_clocks={"D": at_d, "E": at_e}, clock=at_e)
     assert ended.endswith(f"  D=[1,2,1,0] E=[1,3,2,0] {hosts}\n")
     assert line(events="", event_clocks={}, clock=at_d).endswith(f"  clock=[1,2,1,0] {hosts}\n")
-    assert line(clock={"orchestrator": 1, "payment": 2}).endswith("  clock={orchestrator=1 payment=2}\n")
+    assert line(clock={"payment": 2, "orchestrator": 1}).endswith("  clock={orchestrator=1 payment=2}\n")
 
 
 @pytest.mark.parametrize(
