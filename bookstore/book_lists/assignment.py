@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from bookstore.book_lists.cells import FileTable, Row
+from bookstore.book_lists.cells import FileTable, Row, is_empty
 from bookstore.book_lists.choices import QUANTITIES, Choices
 from bookstore.book_lists.columns import (
     COLUMNS_MAX,
@@ -20,11 +20,12 @@ from bookstore.book_lists.columns import (
     meaning_of_column,
     named_column,
     suggestions,
+    system_columns,
     values_of,
 )
 from bookstore.book_lists.counts import is_recount, may_be_counts
 from bookstore.book_lists.currencies import foreign_currency, shop_currency
-from bookstore.book_lists.headings import Fit, Meaning, currency_of, meaning_of
+from bookstore.book_lists.headings import Fit, Meaning, currency_of, meaning_of, names_own_number
 from bookstore.book_lists.layouts import (
     DATA,
     FIELDS,
@@ -47,6 +48,8 @@ _UNIQUE: Final = frozenset({"title", "price", "copies", "received"})
 # A list with one of these fields is a catalogue, and not just a list of counts.
 _OF_A_CATALOGUE: Final = frozenset({"price", "year", "subjects", "description", "publisher"})
 _NOTHING: Final = re.compile(r"[-0.,%€£$¥ ]+")
+_RARE_SEPARATORS: Final = "#~^§¦*:"
+_ROWS_EXAMINED: Final = 20
 
 _Found = Sequence[tuple[Meaning, Column]]
 
@@ -293,18 +296,28 @@ def _best(role: str, found: _Found, body: Sequence[Row]) -> list[Column]:
 def _with_isbns(header: Header, body: Sequence[Row], ask: Ask) -> Header:
     """Finds the ISBNs by their values if no heading names them. Asks if they may be of other books or editions."""
     named = header.columns_of("isbn", "barcode")
+    of_system = system_columns(header.layout, header.headings)
     unknown = [column for column in header.unused()[:COLUMNS_MAX] if not header.layout.ignores(column.name)]
+    unknown = [column for column in unknown if column.index not in of_system or names_own_number(column.name)]
     by_values = [] if isbn_columns(named, body) else isbn_columns(unknown, body)
     rivals = named + by_values
     if have_different_isbns(rivals, body):
         ask(Question("isbn", f"the columns {quoted(rivals)} have different ISBNs", rivals))
         others = {role: columns for role, columns in header.columns.items() if role not in ("isbn", "barcode")}
         return replace(header, columns={**others, "isbn": rivals[:1]})
+    doubtful = [
+        column
+        for column in isbn_columns(rivals, body)
+        if column.index not in of_system and not names_own_number(header.headings[column.index])
+    ]
+    is_only_identifier = IDENTIFIERS.isdisjoint(map(field_of, header.columns))
+    if by_values and not is_only_identifier and ("isbn" in header.columns or not identifies_rows(by_values[0], body)):
+        doubtful = doubtful or by_values
+    if doubtful:
+        offered = sorted(isbn_columns(rivals, body), key=doubtful.__contains__)
+        ask(Question("isbn", f"the ISBNs in {quoted(doubtful)} may be those of other books", offered))
     if not by_values:
         return header
-    is_only_identifier = IDENTIFIERS.isdisjoint(map(field_of, header.columns))
-    if not is_only_identifier and ("isbn" in header.columns or not identifies_rows(by_values[0], body)):
-        ask(Question("isbn", f"the ISBNs in {quoted(by_values)} may be those of other books", by_values))
     return replace(header, columns={**header.columns, "isbn": header.columns_of("isbn") + by_values})
 
 
@@ -313,11 +326,17 @@ def _with_identifier(header: Header, body: Sequence[Row], ask: Ask) -> Header:
     if IDENTIFIERS.intersection(map(field_of, header.columns)):
         return header
     reason = "no header row names a column of titles, ISBNs or SKUs"
-    if len(header.headings) == 1:
+    if len(header.headings) == 1 or _has_other_separator(body):
         reason += ". If the file should have several columns, save it with commas, semicolons or tabs as the separator"
     titles = suggestions("title", header.unused(), body)[:3]
     ask(Question("title", reason, titles, others=()))
     return replace(header, columns={**header.columns, "title": titles[:1]}) if titles else header
+
+
+def _has_other_separator(body: Sequence[Row]) -> bool:
+    """True for rows such as "Kelp#Ann Reed#9,50", which have been split at the wrong sign."""
+    lines = ["".join(map(str, row)) for row in body[:_ROWS_EXAMINED] if not is_empty(row)]
+    return any(all(line.count(sign) > 1 for line in lines) for sign in _RARE_SEPARATORS)
 
 
 def _with_numbers(header: Header, body: Sequence[Row], choices: Choices, ask: Ask) -> Header:

@@ -1,19 +1,32 @@
 """Reads the attributes that identify and describe a book from a record."""
 
-from bookstore.book_lists import texts, titles
+from bookstore.book_lists import former_titles, texts, titles
 from bookstore.book_lists.identifiers import ISBN_PREFIXES, NoIsbnError, read_barcode, read_isbn, read_sku
 from bookstore.book_lists.problems import CellError, RowProblem, TooLongError
 from bookstore.book_lists.records import Entry, RowRecord, column_names, parsed
+from utils.domain import spelling
 
 
-def title(record: RowRecord, *, may_shorten: bool) -> str:
+def title(record: RowRecord, *, may_shorten: bool) -> tuple[str, str]:
+    """Returns the title, and the value for `BookRow.former_title`."""
     text = record.first("title", texts.name)
-    if text and (volume := record.first("volume", texts.line)):
-        column, _ = record.cells["volume"][0]
-        text = titles.with_volume(text, volume, column.name)
-    if text and (subtitle := record.first("subtitle", texts.name)):
-        text, may_shorten = titles.with_subtitle(text, subtitle), True
-    return _limited(record, "title", text, may_shorten=may_shorten)
+    if not text:
+        return "", ""
+    former = " ".join(record.text("former_title").split())
+    volume = record.first("volume", texts.line) or ""
+    subtitle = record.first("subtitle", texts.name) or ""
+    if volume or subtitle:
+        heading = record.cells["volume"][0][0].name if volume else ""
+        former = former_titles.joined(former or text, volume, heading, subtitle)
+        text = titles.joined(text, volume, heading, subtitle)
+    text = _limited(record, "title", text, may_shorten=may_shorten or bool(subtitle))
+    former = texts.shortened(spelling.line(former), texts.LENGTHS_MAX["title"])
+    return text, "" if former == text else former
+
+
+def title_parts(record: RowRecord) -> tuple[str, str]:
+    """Returns the volume and the subtitle in a form for comparison. A title may lack them, if it was shortened."""
+    return titles.plain_volume(record.text("volume")), spelling.key(record.text("subtitle"))
 
 
 def author(record: RowRecord) -> str:

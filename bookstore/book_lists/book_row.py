@@ -1,5 +1,7 @@
 """What one row of a book list says about a book."""
 
+from msgspec.structs import replace
+
 from bookstore.book_lists.counts import Counts
 from shop_rules.catalogue.attributes import AddedAttributes
 
@@ -36,3 +38,9 @@ class BookRow(AddedAttributes, frozen=True):
     counts: Counts | None = None
     # The count in the On hand column of this shop's export. It takes the place of `copies`.
     copies_on_hand: int | None = None
+    # The title that release 2.0 gave this row, if it differs. `former_titles` says why it is needed.
+    former_title: str = ""
+
+    def as_former(self) -> "BookRow":
+        """Returns the row as release 2.0 read it."""
+        return replace(self, title=self.former_title, former_title="") if self.former_title else self

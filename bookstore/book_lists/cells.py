@@ -1,7 +1,7 @@
 """Defines the cells and tables that the readers of all file formats produce."""
 
 import datetime as dt
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from decimal import Decimal
 from typing import Final
 
@@ -38,6 +38,8 @@ class FileTable(msgspec.Struct, frozen=True):
 
     rows: Sequence[Row]
     name: str = ""
+    # The titles that release 2.0 gave the rows of an ONIX file, by row number, where they differ.
+    former_titles: Mapping[int, str] = {}
 
 
 class GuessedEncoding(msgspec.Struct, frozen=True):
@@ -45,6 +47,8 @@ class GuessedEncoding(msgspec.Struct, frozen=True):
 
     name: str
     words: tuple[str, ...]
+    # The whole file, so that it can be read in another encoding.
+    data: bytes
 
 
 class FileTables(msgspec.Struct, frozen=True):

@@ -101,6 +101,22 @@ def layout_columns(layout: ExportLayout, headings: Sequence[str], place: str = "
     return columns
 
 
+def system_columns(layout: ExportLayout, headings: Sequence[str]) -> set[int]:
+    """Returns the indexes of the columns that another shop system has written, as opposed to its owner or a plugin."""
+    if not layout.is_foreign:
+        return set()
+    names = listed(", ".join((*layout.columns.values(), layout.ignored)))
+    untranslated = _indexes_of(names, headings)
+    known = _indexes_of(listed(layout.translated(", ".join(names))), headings)
+    # Translations change with the system's versions, but its columns stay together.
+    return set(range(min(known), max(known) + 1)) if known - untranslated else known
+
+
+def _indexes_of(names: Sequence[str], headings: Sequence[str]) -> set[int]:
+    first = enumerate(headings[:COLUMNS_MAX])
+    return {index for index, heading in first if any(has_name(heading, name) for name in names)}
+
+
 def values_of(column: Column, body: Sequence[Row]) -> set[str]:
     cells = {row[column.index] for row in body if column.index < len(row)}
     return {texts.plain(cell).strip() for cell in cells} - {""}

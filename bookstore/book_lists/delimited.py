@@ -20,22 +20,32 @@ _LINES_SEARCHED: Final = 30
 _HEADER_LENGTH_MAX: Final = 2_000
 _LINE: Final = re.compile(r"[^\r\n]+")
 _SIGN: Final = re.compile(r'[^\w "]')
+_BESIDE_QUOTE: Final = re.compile(r'(?<=").|.(?=")')
 _QUOTED: Final = re.compile(r'"((?:[^"]|"")*)"')
 
 
 def separators_of(start: str) -> list[str]:
-    """Returns the usual separators. If none stands between known headings, adds any other sign that does."""
+    """Returns the usual separators, and any other sign that stands between known headings or beside quoted cells."""
     others: list[str] = []
     for line in _LINE.findall(start)[:_LINES_SEARCHED]:
         if len(line) > _HEADER_LENGTH_MAX:
             continue
         signs = dict.fromkeys(_SIGN.findall(line))
-        if signs.keys().isdisjoint(SEPARATORS):
+        if (sign := _sign_beside_quotes(line)) and sign not in (*SEPARATORS, *others):
+            others.append(sign)
+        elif signs.keys().isdisjoint(SEPARATORS):
             others += [sign for sign in signs if sign not in others and _is_header(line.split(sign))]
         elif others and any(_is_header(line.split(separator)) for separator in SEPARATORS):
             # The earlier line was the list's caption.
             return list(SEPARATORS)
     return [*SEPARATORS, *others]
+
+
+def _sign_beside_quotes(line: str) -> str:
+    """Returns the sign that stands between each quoted cell of the line and its neighbours, or ""."""
+    outside = _QUOTED.sub('"', line.strip())
+    signs = set(_BESIDE_QUOTE.findall(outside))
+    return signs.pop() if len(signs) == 1 and _SIGN.fullmatch(*signs) else ""
 
 
 def _is_header(cells: Sequence[str]) -> bool:
@@ -100,7 +110,8 @@ class DelimitedRows(Sequence[Row]):
                 if self._separator != "\t":
                     raise InvalidInputError(
                         f"row {number} cannot be read ({error}): does it have an unmatched quotation mark? "
-                        'Write "" for a quotation mark within quotation marks'
+                        'Write "" for a quotation mark within quotation marks, '
+                        "and use commas, semicolons or tabs as the separator"
                     ) from error
                 # Many programs write tab-separated files without quoting, so a quotation mark can be ordinary text.
                 row = _literal_cells(lines.keep_first())

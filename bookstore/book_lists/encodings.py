@@ -2,19 +2,40 @@
 
 import codecs
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final
 
 from bookstore.book_lists.cells import GuessedEncoding
+from bookstore.book_lists.garbled import is_garbled
 from bookstore.errors import InvalidInputError
 
 # These are the encodings in which spreadsheets save lists. More candidates give more wrong guesses, and UTF-7 would
 # change plain ASCII. Without Latin-1, chardet takes many Windows files for DOS or Mac files.
-_CANDIDATES: Final = (
-    "ascii", "utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "utf-32-le", "utf-32-be",
+LEGACY: Final = (
     "latin-1", "cp1250", "cp1251", "cp1252", "cp1253", "cp1254", "cp1255", "cp1256", "cp1257",
     "cp850", "cp866", "koi8-r", "mac-roman", "cp932", "gb18030", "big5", "cp949",
 )  # fmt: skip
+_UNICODE: Final = (
+    "ascii",
+    "utf-8",
+    "utf-8-sig",
+    "utf-16",
+    "utf-16-le",
+    "utf-16-be",
+    "utf-32",
+    "utf-32-le",
+    "utf-32-be",
+)
+# A passage has non-ASCII bytes, and at most this many ASCII bytes between and around them.
+_CONTEXT_BYTES: Final = 30
+_PASSAGE: Final = re.compile(rb"[\x80-\xff](?:[\x00-\x7f]{0,%d}+[\x80-\xff])*+" % _CONTEXT_BYTES)
+_PASSAGES_PER_BYTE: Final = 5
+# All Windows code pages have these at the same bytes, so one passage for each is enough.
+_PUNCTUATION: Final = "‘’“”–—…".encode("cp1252")
+# With a few accents, several encodings score nearly the same. Those with this share of the best score count as equal.
+_LIKELY_SHARE: Final = 0.9
+_COMMONEST: Final = "cp1252"
 _NON_ASCII: Final = re.compile(r"[^\x00-\x7f]")
 _WORD: Final = re.compile(r"(?:\w|[^\x00-\x7f]){1,30}")
 _WORDS_SHOWN: Final = 12
@@ -23,15 +44,25 @@ _CHUNK_BYTES: Final = 1024 * 1024
 
 def detect(data: bytes) -> str:
     """Returns the likeliest encoding. Unless it is Unicode, it is only a guess."""
-    # The import is slow, and most commands read no file.
-    import chardet  # noqa: PLC0415
-
-    # By default, chardet would miss an accent that comes late in a large file.
-    found = chardet.detect(
-        data, max_bytes=len(data) + 1, include_encodings=_CANDIDATES, prefer_superset=True, compat_names=False
-    )
     # chardet names no encoding for data with many control characters, such as cells that are padded with NUL.
-    return found["encoding"] or "utf-8"
+    encoding = next(iter(_likely(data, (*_UNICODE, *LEGACY))), "utf-8")
+    if _is_unicode(encoding) or data.isascii():
+        return encoding
+    likely = _likely(_passages(data), LEGACY) or [encoding]
+    return _COMMONEST if _COMMONEST in likely else likely[0]
+
+
+def is_plausible(data: bytes, encoding: str) -> bool:
+    """Returns whether the encoding reads data that is not in Unicode about as well as the likeliest one does."""
+    sample = _passages(data)
+    try:
+        text = sample.decode(encoding)
+        likely = _likely(sample, (*LEGACY, encoding))
+    except (LookupError, ValueError):
+        # Either the data is not valid in this encoding, or chardet cannot judge the encoding.
+        return False
+    # A UTF-8 file with one damaged byte is not in Unicode either.
+    return any(sample.decode(each, "replace") == text for each in likely) and not is_garbled(text)
 
 
 def unicode_encoding(data: bytes) -> str:
@@ -52,7 +83,7 @@ def encoding_of(data: bytes, named: str | None) -> tuple[str, GuessedEncoding | 
     for text in decoded_chunks(chunks, encoding):
         if not is_certain:
             _add_sample_words(text, words)
-    return encoding, GuessedEncoding(encoding, tuple(dict.fromkeys(words.values()))) if words else None
+    return encoding, GuessedEncoding(encoding, tuple(dict.fromkeys(words.values())), data) if words else None
 
 
 def decoded_chunks(chunks: Iterable[bytes], encoding: str) -> Iterator[str]:
@@ -76,6 +107,41 @@ def decoded_chunks(chunks: Iterable[bytes], encoding: str) -> Iterator[str]:
             line += error.object.count(b"\n", 0, error.start)
         message = f"line {line:,} is not valid {encoding}: save the file as UTF-8, or specify its encoding"
         raise InvalidInputError(message, argument="encoding") from None
+
+
+def _likely(data: bytes, candidates: Iterable[str]) -> list[str]:
+    """Returns the encoding that chardet prefers, and then those that it finds nearly as good."""
+    # The import is slow, and most commands read no file.
+    import chardet  # noqa: PLC0415
+
+    # By default, chardet would miss an accent that comes late in a large file.
+    found = chardet.detect_all(
+        data,
+        ignore_threshold=True,
+        max_bytes=len(data) + 1,
+        include_encodings=candidates,
+        prefer_superset=True,
+        compat_names=False,
+        empty_input_encoding=None,
+    )
+    least = _LIKELY_SHARE * found[0]["confidence"]
+    return [each["encoding"] for each in found if each["encoding"] and each["confidence"] >= least]
+
+
+def _passages(data: bytes) -> bytes:
+    """Returns a few passages for each non-ASCII byte, from anywhere in the data.
+
+    chardet scores only the first 256 KiB, and even there, many English rows outweigh a few Russian ones.
+    """
+    passages = []
+    counts = Counter(dict.fromkeys(_PUNCTUATION, _PASSAGES_PER_BYTE - 1))
+    common = bytes(range(0x80))
+    for found in _PASSAGE.finditer(data):
+        if rare := set(found[0].translate(None, common)):
+            passages.append(data[max(0, found.start() - _CONTEXT_BYTES) : found.end() + _CONTEXT_BYTES])
+            counts.update(rare)
+            common += bytes(byte for byte in rare if counts[byte] == _PASSAGES_PER_BYTE)
+    return b"\n".join(passages)
 
 
 def _is_unicode(encoding: str) -> bool:

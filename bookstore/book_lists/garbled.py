@@ -8,8 +8,8 @@ from typing import Final
 _CONTROL: Final = re.compile(r"[\x80-\x97\x99-\x9f]")
 # A garbled letter becomes at least two characters. The second half of "à" may have become a plain space.
 _SUSPECT: Final = re.compile(r"[^\x00-\x7f]{2}|Ã ")
-_CHARACTERS_BEFORE: Final = 20
-_CHARACTERS_AFTER: Final = 100
+_CHARACTERS_BEFORE: Final = 10
+_CHARACTERS_AFTER: Final = 40
 # ftfy takes the end of a quoted Portuguese word in capitals, such as «IRMÃ», for a garbled letter.
 _CLOSING_QUOTE: Final = re.compile(r"(?<=[A-ZÇ]Ã)[»”](?!\w)")
 

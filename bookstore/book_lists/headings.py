@@ -19,6 +19,7 @@ _TAX_RATE: Final = re.compile(r"\d+([.,]\d+)? ?%")
 _WORD: Final = re.compile(r"[^\W_]+|[%+]")
 # German and Estonian join a qualifier to the name, as in "Nettopreis" and "omahind".
 _COMPOUND: Final = re.compile(r"(?<=\w{3})(?=(?:preis|hind|menge|bestand|kogus)\b)")
+_ISBN_LENGTH: Final = re.compile(r"1[034]|#")
 _CENTS: Final = "cents, cent, centimes, senti, sentides"
 
 
@@ -83,6 +84,12 @@ def is_in_cents(heading: str) -> bool:
 def is_certain(heading: str) -> bool:
     """Returns whether the heading says that its column holds the stock or the selling price."""
     return has_phrase(words_of(heading), DATA.documents.certain)
+
+
+def names_own_number(heading: str) -> bool:
+    """Returns False if ISBNs under this heading may be those of other books. An empty heading suggests no other."""
+    words = words_of(_ISBN_LENGTH.sub(" ", heading))
+    return name_key(heading) in _MEANINGS or not _pattern(DATA.own_number).sub("", words).strip()
 
 
 def words_of(text: str) -> str:

@@ -43,6 +43,8 @@ class ExportLayout(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     columns: Mapping[str, str] = {}
     # The system's own headers that hold no field. In other files they would be read, or be a question.
     ignored: str = ""
+    # The headers that plugins and owners add. They hold no field either, but they remain a question.
+    custom: str = ""
     # In headers, this prefix comes before the name of a stock location.
     places: str = ""
     # The next three mappings are keyed by role. `values` translates coded values, `blanks` says what an empty cell
@@ -60,7 +62,7 @@ class ExportLayout(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return ", ".join(f"{name}, {self.translations.get(name, '')}" for name in listed(names))
 
     def ignores(self, heading: str) -> bool:
-        return any(has_name(heading, name) for name in listed(self.translated(self.ignored)))
+        return any(has_name(heading, name) for name in listed(self.translated(f"{self.ignored}, {self.custom}")))
 
     @property
     def is_foreign(self) -> bool:
@@ -100,6 +102,7 @@ class _Flags(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class _Data(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     withdrawing_remarks: str
     doubtful_remarks: str
+    own_number: str
     documents: _Documents
     flags: _Flags
     names: Mapping[str, str]

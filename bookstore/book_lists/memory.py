@@ -79,7 +79,7 @@ class Memory(msgspec.Struct, frozen=True, omit_defaults=True):
         # Without this default, the answer that leaves out a supplier's stock would reject the next file's new books.
         starts_empty = choices.columns.get("copies") == "" and choices.defaults.get("copies") == "0"
         defaults = {"copies": "0"} if starts_empty else {}
-        lasting = replace(choices, defaults=defaults, counts=counts, corrects=None, encoding=None)
+        lasting = replace(choices, defaults=defaults, counts=counts, corrects=None)
         return Memory(choices=lasting, seen=seen)
 
 

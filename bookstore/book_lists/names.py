@@ -6,6 +6,7 @@ import re
 from typing import Final
 
 from shop_rules.catalogue import works
+from shop_rules.catalogue.volumes import volumes_of
 from utils.domain import spelling
 
 # Titles are compared without punctuation, except + and #: C, C++ and C# are different books.
@@ -16,6 +17,7 @@ _ARTICLE: Final = re.compile(r"^(the|an?)\s|,\s*(the|an?)$", re.IGNORECASE)
 _NUMBERING: Final = re.compile(
     r"\d+|[+#]|(?<![\w'’])(?:[ivxl]+|\w|one|two|three|four|five|six|seven|eight|nine|ten|first|second|third|fourth)\b"
 )
+_DIGITS: Final = re.compile(r"\d+")
 _TYPO_LENGTH_MIN: Final = 4
 _LETTERS_PER_TYPO: Final = 12
 _TYPOS_MAX: Final = 3
@@ -32,6 +34,18 @@ def is_same_work(title: str, other: str) -> bool:
     shorter, longer = sorted((title, other), key=lambda text: len(_without_article(text)))
     starts = (longer, *(longer[: mark.start()] for mark in _SUBTITLE.finditer(longer)))
     return _without_article(shorter) in map(_without_article, starts)
+
+
+def lacks_series(title: str, whole: str) -> bool:
+    """True for "Workbook" and "Tidal Physics: Workbook"."""
+    return any(is_same_work(title, whole[colon.end() :]) for colon in re.finditer(": ", whole))
+
+
+def are_other_volumes(title: str, other: str) -> bool:
+    """True for "Vol. 2.5" and "Vol. 25", or "Vol. 1-3" and "Vol. 13", although they have the same key."""
+    if _DIGITS.findall(title) == _DIGITS.findall(other) or title_key(title) != title_key(other):
+        return False
+    return bool(volumes_of(title) and volumes_of(other))
 
 
 def is_typo(title: str, other: str) -> bool:

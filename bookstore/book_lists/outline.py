@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from bookstore.book_lists import texts
 from bookstore.book_lists.cells import FileTables, Row
@@ -16,12 +17,13 @@ from bookstore.book_lists.columns import (
     Header,
     filled_columns,
     selector,
+    system_columns,
     values_of,
 )
 from bookstore.book_lists.counts import Counts, counts_of
 from bookstore.book_lists.headers import ROWS_SEARCHED, likely_header
 from bookstore.book_lists.layouts import QUALIFYING, field_of
-from bookstore.book_lists.remarks import hint_examples, hints_in, is_for_remarks, is_withdrawing
+from bookstore.book_lists.remarks import hint_examples, hints_in, is_for_remarks, is_withdrawing, may_withdraw
 from bookstore.errors import InvalidInputError
 
 # These roles belong to a field, but do not hold its value.
@@ -49,6 +51,11 @@ class OutlineColumn(msgspec.Struct, frozen=True):
     @property
     def has_few_values(self) -> bool:
         return len(self.values) <= VALUES_MAX
+
+    @property
+    def may_matter(self) -> bool:
+        """Whether an open column is read in part, or has a value with a word such as "sold" or "reserved"."""
+        return bool(self.field) or any(map(may_withdraw, self.doubtful_values))
 
     @property
     def listing(self) -> str:
@@ -97,11 +104,15 @@ def describe(header: Header, body: Sequence[Row], unseen: Mapping[str, Sequence[
     """Returns the columns that are read or have data. `unseen` has the new values of columns that were ignored."""
     fields = _fields_by_index(header)
     filled = {index for index in filled_columns(body) if index < len(header.headings)}
+    of_system = system_columns(header.layout, header.headings)
     described = []
     for index in sorted(filled.union(fields)):
         values = _distinct(index, body)
         if any(values) or index in fields:
-            described.append(_describe_column(header, body, index, values, field=fields.get(index, ""), unseen=unseen))
+            column = _describe_column(header, body, index, values, field=fields.get(index, ""), unseen=unseen)
+            if index in of_system and not column.may_matter:
+                column = replace(column, is_open=False, new_values=(), doubtful_values=())
+            described.append(column)
     return described
 
 

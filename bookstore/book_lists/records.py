@@ -1,7 +1,7 @@
 """Turns the rows of a table into records, which hold each row's non-empty cells by role."""
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final, TypeVar
 
 from bookstore.book_lists import texts
@@ -72,7 +72,10 @@ class RowRecord:
 
 
 class RecordMaker:
-    def __init__(self, header: Header, notes: Notes, *, is_strict: bool = False) -> None:
+    def __init__(
+        self, header: Header, notes: Notes, *, is_strict: bool = False, former_titles: Mapping[int, str] = {}
+    ) -> None:
+        self._former_titles = former_titles
         self._columns = [(role, column) for role, columns in header.columns.items() for column in columns]
         self._layout = layout = header.layout
         self._notes = notes
@@ -90,6 +93,8 @@ class RecordMaker:
                 cell = self._cleaned(role, cell)
             if cell != "" or (cell := self._layout.blanks.get(role, "")):
                 cells.setdefault(role, []).append((column, cell))
+        if "title" in cells and (former := self._former_titles.get(number)):
+            cells["former_title"] = [(cells["title"][0][0], self._cleaned("title", former))]
         return RowRecord(number, cells, self._notes, is_strict=self._is_strict)
 
     def _decoded(self, role: str, cell: Cell) -> Cell:

@@ -1,7 +1,7 @@
 """Parses and validates the rows of a book list."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 from msgspec.structs import replace
@@ -26,7 +26,6 @@ from bookstore.book_lists.outline import OutlineColumn, describe
 from bookstore.book_lists.problems import FieldsError, Notes, RowProblem
 from bookstore.book_lists.questions import Question, encoding_question, merged, still_open
 from bookstore.book_lists.records import RecordMaker, RowRecord
-from bookstore.book_lists.remarks import may_withdraw
 from bookstore.book_lists.repeated_rows import RepeatedRow, added_up
 from bookstore.book_lists.statuses import ask_about_attributes
 from bookstore.book_lists.surroundings import check_surroundings, context_of
@@ -70,7 +69,7 @@ class BookRows(msgspec.Struct, frozen=True):
         """
         asked = {column.name for question in still_open(self.questions) for column in question.columns}
         columns = [each for each in self.columns if each.is_open and each.name not in asked]
-        return [each for each in columns if is_strict or each.field or any(map(may_withdraw, each.doubtful_values))]
+        return [each for each in columns if is_strict or each.may_matter]
 
     def asking_for_titles(self) -> "BookRows":
         """Adds a question that offers the likeliest unknown column as the titles. Use it if new books lack a title."""
@@ -135,7 +134,7 @@ def read_rows(
         if len(outline) > COLUMNS_MAX:
             raise InvalidInputError(f"the file has data in more than {COLUMNS_MAX} columns: delete the unused ones")
         questions = [each for each in questions if not each.is_guess]
-    rows, problems, sources = _rows(header, body, choices, default_values, notes)
+    rows, problems, sources = _rows(header, body, choices, default_values, notes, former_titles=table.former_titles)
     found = BookRows(
         rows=sorted(rows, key=lambda book: book.row),
         problems=sorted(misaligned + problems, key=lambda problem: problem.row),
@@ -171,14 +170,20 @@ def _rivals(header: Header, chosen: Mapping[str, str]) -> Iterator[Column]:
 
 
 def _rows(
-    header: Header, body: Sequence[tuple[int, Row]], choices: Choices, defaults: Mapping[str, object], notes: Notes
+    header: Header,
+    body: Sequence[tuple[int, Row]],
+    choices: Choices,
+    defaults: Mapping[str, object],
+    notes: Notes,
+    *,
+    former_titles: Mapping[int, str],
 ) -> tuple[list[BookRow], list[RowProblem], dict[str, str]]:
     """Returns the valid rows, the problems of the others, and the source of each field. Adds to `notes`."""
     mark = decimal_mark(_numeric_cells(header, body))
     offers = OfferReader(header, mark, ignores_copies=choices.columns.get("copies") == "")
-    variants = Variants(header, RecordMaker(header, notes), choices.columns.keys())
+    variants = Variants(header, RecordMaker(header, notes, former_titles=former_titles), choices.columns.keys())
 
-    parts_by_item: dict[tuple[str, BookRow], list[RepeatedRow]] = {}
+    parts_by_item: dict[Hashable, list[RepeatedRow]] = {}
     problems: list[RowProblem] = []
     for record in variants.records(body):
         book = _book(record, header, offers)
@@ -189,7 +194,7 @@ def _rows(
             record.problems.append(RowProblem(book.row, "", "has no title, ISBN or SKU: add one, or delete the row"))
         problems += record.problems
         part = RepeatedRow(book, place=record.text("place") or book.location, is_valid=not record.problems)
-        item = (record.text("key"), _without_stock(book))
+        item = (record.text("key"), attributes.title_parts(record), _without_stock(book))
         parts_by_item.setdefault(item, []).append(part)
 
     is_delivery = "received" in header.columns
@@ -209,7 +214,7 @@ def _numeric_cells(header: Header, body: Sequence[tuple[int, Row]]) -> Iterator[
 
 def _without_stock(book: BookRow) -> BookRow:
     """Clears the fields in which two rows of the same item may differ."""
-    return replace(book, row=0, copies=None, copies_added=None, counts=None, location="", defaulted=())
+    return replace(book, row=0, copies=None, copies_added=None, counts=None, location="", defaulted=(), former_title="")
 
 
 def read_fields(fields: Mapping[str, object]) -> BookRow:
@@ -226,11 +231,12 @@ def read_fields(fields: Mapping[str, object]) -> BookRow:
 
 def _book(record: RowRecord, header: Header, offers: OfferReader) -> BookRow:
     # Marketplaces allow longer titles than this shop does. Shorten those, so that their exports can be imported as is.
-    title = attributes.title(record, may_shorten=header.layout.is_foreign)
+    title, former_title = attributes.title(record, may_shorten=header.layout.is_foreign)
     offer = msgspec.structs.asdict(offers.read(record))
     book = BookRow(
         row=record.number,
         title=title,
+        former_title=former_title,
         author=attributes.author(record),
         isbn=attributes.isbn(record),
         year=record.first("year", texts.year, is_optional=True),

@@ -33,6 +33,11 @@ def read_tables(file: IO[bytes] | Path, encoding: str | None = None) -> FileTabl
     return replace(_read(file, encoding), file_name=Path(name).name if isinstance(name, str) else "")
 
 
+def reread(tables: FileTables, data: bytes, encoding: str) -> FileTables:
+    """Returns the tables of the same file in another encoding. Raises InvalidInputError."""
+    return replace(_read(io.BytesIO(data), encoding), file_name=tables.file_name)
+
+
 def _read(file: IO[bytes], encoding: str | None) -> FileTables:
     head = file.read(_CHUNK_BYTES)
     if is_xml(head):

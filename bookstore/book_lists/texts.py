@@ -120,8 +120,12 @@ def limited(text: str, field: str) -> str:
     """Returns the text if it fits the field. Raises TooLongError."""
     length = LENGTHS_MAX[field]
     if len(text) > length:
-        raise TooLongError(f"has more than {length:,} characters", text[: length - 1].rstrip() + "…")
+        raise TooLongError(f"has more than {length:,} characters", shortened(text, length))
     return text
+
+
+def shortened(text: str, length_max: int) -> str:
+    return text if len(text) <= length_max else text[: length_max - 1].rstrip() + "…"
 
 
 def name(cell: Cell) -> str:

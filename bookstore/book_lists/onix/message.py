@@ -60,7 +60,7 @@ def read_onix(chunks: Iterable[bytes], encoding: str) -> FileTables:
     if not table.has_price_without_tax:
         for row in table.rows:
             del row[len(COLUMNS) :]
-    return FileTables([FileTable(table.rows)], layout="ONIX", notes=table.notes())
+    return FileTables([FileTable(table.rows, former_titles=table.former_titles)], layout="ONIX", notes=table.notes())
 
 
 def _records(chunks: Iterable[str]) -> Iterator[Element]:
@@ -104,6 +104,7 @@ def _check_release(root: Element) -> None:
 class _Table:
     def __init__(self) -> None:
         self.rows: list[list[Cell]] = [[*COLUMNS, _ANY_PRICE]]
+        self.former_titles: dict[int, str] = {}
         self.has_price_without_tax = False
         self._header = Element("Header")
         self._today = f"{shop_today():%Y%m%d}"
@@ -119,6 +120,8 @@ class _Table:
             is_test = text(record, "NotificationType") in _TEST_RECORDS
             self._tests += is_test
             self.rows.append([] if is_test else self._row(record))
+            if not is_test and (former := product.former_title(record)) != self.rows[-1][COLUMNS.index("Title")]:
+                self.former_titles[len(self.rows)] = former
 
     def _row(self, record: Element) -> list[Cell]:
         status, copies = supply.status(record, self._today), supply.copies(record)

@@ -9,8 +9,7 @@ from xml.etree.ElementTree import Element, tostring
 import pycountry
 
 from bookstore.book_lists.onix.tags import text, texts, with_code
-from bookstore.book_lists.titles import with_subtitle
-from utils.domain.order import TITLE_LENGTH_MAX
+from bookstore.book_lists.onix.title import former_title_of, title_of
 
 # ONIX code list 5 uses these codes for ISBN-13, GTIN-13 and ISBN-10.
 _ISBN_TYPES: Final = ("15", "03", "02")
@@ -42,7 +41,7 @@ def description(record: Element, header: Element) -> dict[str, str]:
     detail, publishing = _block(record, "DescriptiveDetail"), _block(record, "PublishingDetail")
     form = text(detail, "ProductForm")
     return {
-        "Title": _title(detail),
+        "Title": title_of(detail),
         "Author": _authors(detail),
         "ISBN": isbn,
         "SKU": sku,
@@ -53,6 +52,10 @@ def description(record: Element, header: Element) -> dict[str, str]:
         "Publisher": _publisher(publishing),
         "Language": _language(detail, header),
     }
+
+
+def former_title(record: Element) -> str:
+    return former_title_of(_block(record, "DescriptiveDetail"))
 
 
 def _block(record: Element, name: str) -> Element:
@@ -71,28 +74,6 @@ def _identifiers(record: Element) -> tuple[str, str]:
     # A sender's proprietary identifier may refer to a work or a contract, so it must not replace the shop's SKU.
     named = [each for each in proprietary if "sku" in text(each, "IDTypeName").casefold()]
     return isbn, _first(named if isbn else named or proprietary, "IDValue")
-
-
-def _title(detail: Element) -> str:
-    titles = detail.findall("TitleDetail")
-    # Code 01 means "distinctive title" in ONIX code list 15, and "product level" in code list 149.
-    distinctive = with_code(titles, "TitleType", "01") or titles
-    elements = distinctive[0].findall("TitleElement") if distinctive else []
-    if not elements:
-        return ""
-    own = (with_code(elements, "TitleElementLevel", "01") or elements)[0]
-    # A volume without a title of its own is known by the title of its collection.
-    title = _title_text(own) or next(filter(None, map(_title_text, elements)), "")
-    if title and (part := text(own, "PartNumber")) and not title.endswith(part):
-        title = f"{title}, {part}"
-    whole = with_subtitle(title, text(own, "Subtitle"))
-    return whole if title and len(whole) <= TITLE_LENGTH_MAX else title
-
-
-def _title_text(element: Element) -> str:
-    prefix, rest = text(element, "TitlePrefix"), text(element, "TitleWithoutPrefix")
-    space = " " if prefix and not prefix.endswith(("'", "’", "-")) else ""
-    return f"{prefix}{space}{rest}" if rest else text(element, "TitleText")
 
 
 def _authors(detail: Element) -> str:

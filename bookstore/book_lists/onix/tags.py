@@ -11,14 +11,15 @@ from bookstore.book_lists.garbled import with_windows_characters
 _COMPOSITES: Final = """
     ONIXMessage Header Product ProductIdentifier DescriptiveDetail TitleDetail TitleElement Contributor Language Subject
     CollateralDetail TextContent PublishingDetail Imprint Publisher PublishingDate ProductSupply SupplyDetail SupplyDate
-    Stock Price PriceCondition PriceDate
+    Stock Price PriceCondition PriceDate Collection CollectionSequence
 """
 _SHORT_TAGS: Final = {
     "m184": "DefaultLanguageOfText", "x310": "DefaultPriceType", "m186": "DefaultCurrencyCode",
     "a001": "RecordReference", "a002": "NotificationType",
     "b221": "ProductIDType", "b233": "IDTypeName", "b244": "IDValue", "b012": "ProductForm",
     "b202": "TitleType", "x409": "TitleElementLevel", "x410": "PartNumber", "b203": "TitleText", "b030": "TitlePrefix",
-    "b031": "TitleWithoutPrefix", "b029": "Subtitle",
+    "b031": "TitleWithoutPrefix", "b029": "Subtitle", "b020": "YearOfAnnual",
+    "x329": "CollectionType", "x479": "CollectionSequenceType", "x481": "CollectionSequenceNumber",
     "b034": "SequenceNumber", "b035": "ContributorRole", "b036": "PersonName", "b037": "PersonNameInverted",
     "b039": "NamesBeforeKey", "b247": "PrefixToKey", "b040": "KeyNames", "b041": "NamesAfterKey", "b248": "SuffixToKey",
     "b047": "CorporateName", "x443": "CorporateNameInverted",

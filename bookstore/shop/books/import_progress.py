@@ -6,7 +6,7 @@ and a repeated import is recognised.
 """
 
 import hashlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 import msgspec
@@ -56,14 +56,13 @@ def find_start(shop: Shop, rows: Sequence[BookRow], requested: ImportProgress, *
 
     A correction is never a repeat, because it applies only what the delivery's record lacks.
     """
-    if is_delivery(rows):
-        # A delivery is identified by its books and quantities, not by the order of its rows. Sort the rows, so that an
-        # interrupted import resumes at the right place even if the file has been reordered.
-        rows = sorted(rows, key=_delivered)
-        key = _progress_key(map(_delivered, rows))
-    else:
-        key = _progress_key(map(_cells, rows))
+    rows, key = _identified(rows, lambda row: row)
     stored, version = storage.read_json(shop, key, ImportProgress)
+    if not version and any(row.former_title for row in rows):
+        former_rows, former_key = _identified(rows, BookRow.as_former)
+        former, former_version = storage.read_json(shop, former_key, ImportProgress)
+        if former_version:
+            rows, key, stored, version = former_rows, former_key, former, former_version
 
     progress = requested
     is_repeat = False
@@ -102,6 +101,16 @@ def export_is_old(shop: Shop) -> bool:
     return bool(entry and entry.value)
 
 
+def _identified(rows: Sequence[BookRow], as_read: Callable[[BookRow], BookRow]) -> tuple[Sequence[BookRow], str]:
+    """Returns the rows in the order that their progress refers to, and the key of that progress."""
+    if not is_delivery(rows):
+        return rows, _progress_key(_cells(as_read(row)) for row in rows)
+    # A delivery is identified by its books and quantities, not by the order of its rows. Sort the rows, so that an
+    # interrupted import resumes at the right place even if the file has been reordered.
+    rows = sorted(rows, key=lambda row: _delivered(as_read(row)))
+    return rows, _progress_key(_delivered(as_read(row)) for row in rows)
+
+
 def _resumed(stored: ImportProgress, requested: ImportProgress) -> ImportProgress:
     return ImportProgress(
         rows_done=stored.rows_done,
@@ -119,8 +128,9 @@ def _delivered(row: BookRow) -> tuple[str, int]:
 def _cells(row: BookRow) -> dict[str, object]:
     """Returns the row's non-empty fields without its row number, so that the list's digest ignores the file format."""
     cells = msgspec.structs.asdict(row).items()
-    # Earlier releases had no `counts`, and the lists that they imported must keep their digests.
-    return {name: value for name, value in cells if name not in ("row", "counts") and value not in (None, "", ())}
+    # Earlier releases lacked the last two fields, and the lists that they imported must keep their digests.
+    left_out = ("row", "counts", "former_title")
+    return {name: value for name, value in cells if name not in left_out and value not in (None, "", ())}
 
 
 def _progress_key(rows: Iterable[object]) -> str:

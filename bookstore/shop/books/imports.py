@@ -14,6 +14,7 @@ from bookstore.book_lists.choices import Choices
 from bookstore.book_lists.currencies import prices_in
 from bookstore.book_lists.memory import Memory, Recall
 from bookstore.book_lists.outline import Outline, outline_of
+from bookstore.book_lists.remembered_encoding import in_remembered_encoding
 from bookstore.book_lists.rows import BookRows, read_rows
 from bookstore.book_lists.shop_time import dates_in
 from bookstore.book_lists.tables import read_tables
@@ -75,12 +76,15 @@ def read_list(
     must be the shop's: `read_settings(shop).currency`. `on_outline` receives the file's sheets and columns, even if
     the columns are then refused as unclear. `rows.read_rows` explains the other arguments.
 
-    Without an `encoding`, a text file that is not in Unicode is a question. The shop's `time_zone` decides which dated
-    prices apply today.
+    Without an `encoding`, a text file that is not in Unicode is a question, unless `recall` has an encoding that
+    fits it. The shop's `time_zone` decides which dated prices apply today.
     """
     given = choices or Choices(columns=columns or {}, defaults=defaults or {})
+    given = msgspec.structs.replace(given, encoding=encoding or given.encoding)
     with prices_in(currency), dates_in(time_zone):
-        tables = read_tables(file, encoding or given.encoding)
+        tables = read_tables(file, given.encoding)
+        if recall:
+            tables = in_remembered_encoding(tables, given, recall)
         if on_outline:
             on_outline(outline_of(tables, sheet))
         return read_rows(tables, sheet, choices=given, recall=recall, is_strict=is_strict)

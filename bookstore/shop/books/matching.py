@@ -32,6 +32,9 @@ class MatchIndex:
         self._buckets: dict[str, list[ShopBook]] = {}
         for book in books:
             self.put(book)
+        # Several rows can have one former title, so each book that is found by it goes to the rows of one title.
+        self._titles_by_key = self._claims(rows)
+        self._stored_keys = set(self.by_key) if any(row.former_title for row in rows) else set()
 
     def put(self, book: ShopBook) -> None:
         """Adds the book, or replaces the book that has the same key."""
@@ -75,6 +78,8 @@ class MatchIndex:
         """Unlike an id or an SKU, an ISBN or a title can belong to several items, such as a new and a used copy."""
         self._check_title_of_isbn(row)
         closest = _closest(row, self._possible_matches(row))
+        if closest and row.former_title:
+            self._titles_by_key.setdefault(closest.key, names.title_key(row.title))
         if closest and not _has_condition(row, closest) and _may_be_new_copy(row, closest):
             raise MatchError(
                 f"could be a new copy, or {closest.describe()}: add the condition “New”, or that copy's condition"
@@ -92,7 +97,7 @@ class MatchIndex:
         by_isbn = self._matches_by_isbn(row)
         if not row.title or any(_has_condition(row, book) for book in by_isbn):
             return by_isbn
-        by_title = self._matches_by_title(row)
+        by_title = self._matches_by_title(row) or self._matches_by_former_title(row)
         in_same_condition = [book for book in by_title if _has_condition(row, book)]
         return in_same_condition or by_isbn or by_title
 
@@ -102,7 +107,24 @@ class MatchIndex:
 
     def _matches_by_title(self, row: BookRow) -> list[ShopBook]:
         books = self._books(_title_keys(row), without_sku=bool(row.sku), without_isbn=bool(row.isbn))
-        return [book for book in books if self._may_be(row, book) and _fits_author(row, book)]
+        fitting = (book for book in books if self._may_be(row, book) and _fits_author(row, book))
+        return [book for book in fitting if not names.are_other_volumes(row.title, book.title)]
+
+    def _matches_by_former_title(self, row: BookRow) -> list[ShopBook]:
+        if not row.former_title:
+            return []
+        title = names.title_key(row.title)
+        stored = (book for book in self._matches_by_title(row.as_former()) if book.key in self._stored_keys)
+        return [book for book in stored if self._titles_by_key.get(book.key, title) == title]
+
+    def _claims(self, rows: Sequence[BookRow]) -> dict[str, str]:
+        """Returns the normalized title by book key, for the books that one row names and another row used to name."""
+        former = {names.title_key(row.former_title) for row in rows if row.former_title}
+        claims: dict[str, str] = {}
+        for row in rows if former else ():
+            if (title := names.title_key(row.title)) in former:
+                claims |= {book.key: title for book in self._matches_by_title(row)}
+        return claims
 
     def _may_be(self, row: BookRow, book: ShopBook) -> bool:
         if not _agree(names.format_key(row.format), names.format_key(book.details.format)):
@@ -120,7 +142,7 @@ class MatchIndex:
 
 def names_of(row: BookRow) -> list[str]:
     """Returns every name by which MatchIndex may find a book for the row."""
-    return [row.book_id, names.sku_key(row.sku), row.isbn, *_titles(row)]
+    return [row.book_id, names.sku_key(row.sku), row.isbn, *_titles(row), *_titles(row.as_former())]
 
 
 def corrected_title(row: BookRow, book: ShopBook) -> str:
@@ -128,7 +150,8 @@ def corrected_title(row: BookRow, book: ShopBook) -> str:
     if row.title and row.book_id == book.book_id:
         return row.title
     # A row with the book's original title comes from before the title was corrected, so keep the corrected title.
-    is_known = not row.title or names.title_key(row.title) in _past_and_present_titles(book)
+    known_titles = _past_and_present_titles(book)
+    is_known = not row.title or any(names.title_key(title) in known_titles for title in (row.title, row.former_title))
     return row.title if not is_known and names.is_typo(row.title, book.title) else book.title
 
 
@@ -168,7 +191,9 @@ def _contradiction(identifier: str, book: ShopBook) -> MatchError:
 def _fits_title(row: BookRow, book: ShopBook) -> bool:
     if row.title == book.title or not _past_and_present_titles(book).isdisjoint(_title_keys(row)):
         return True
-    return names.is_same_work(row.title, book.title) or names.is_typo(row.title, book.title)
+    if row.former_title and _fits_title(row.as_former(), book):
+        return True
+    return any(fits(row.title, book.title) for fits in (names.is_same_work, names.lacks_series, names.is_typo))
 
 
 def _fits_author(row: BookRow, book: ShopBook) -> bool:

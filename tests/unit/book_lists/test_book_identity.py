@@ -5,9 +5,12 @@ import io
 import pytest
 
 from bookstore.book_lists.questions import still_open
-from bookstore.book_lists.rows import BookRows, UnclearListError
+from bookstore.book_lists.rows import BookRow, BookRows, UnclearListError
+from bookstore.errors import InvalidInputError
 from bookstore.shop.books.comparison import Comparison
 from bookstore.shop.books.imports import read_list
+from bookstore.shop.shop_book import ShopBook
+from tests.support.wording import Containing
 from tests.unit.book_lists.reading import values
 
 KELP, KELP_10, KELP_EBOOK = "9780141441146", "0141441143", "9781999900113"
@@ -56,6 +59,18 @@ def test_each_volume_is_a_book(heading: str, marker: str) -> None:
         ("Tides: North;;north", "Tides: North"),
         ("Northern Tides;;North", "Northern Tides: North"),
         ("Why Salt?;;An Answer", "Why Salt? An Answer"),
+        ("Tides;2.0;", "Tides, Vol. 2"),
+        ("Tides;10,0;", "Tides, Vol. 10"),
+        ("Tides;2.5;", "Tides, Vol. 2.5"),
+        ("Tides;0.0;", "Tides"),
+        ("Tides;Tome 0;", "Tides, Tome 0"),
+        ("Tides, Vol. 2;2.0;", "Tides, Vol. 2"),
+        ("Tides IV;IV;", "Tides IV"),
+        ("Tides 2;Tome 2;", "Tides 2"),
+        ("7 Habits;7;", "7 Habits, Vol. 7"),
+        ("Tides: North (Paperback);;North", "Tides: North (Paperback)"),
+        ("Tides: North;2;North", "Tides: North, Vol. 2"),
+        ("Poems and Letters;;Letters", "Poems and Letters: Letters"),
     ],
 )
 def test_a_title_has_its_volume_and_its_subtitle_once(cells: str, title: str) -> None:
@@ -73,6 +88,80 @@ def test_another_kind_of_volume_is_an_unknown_column(heading: str, value: str) -
 def test_each_subtitle_is_a_book(headings: str, columns: dict[str, str]) -> None:
     found = read(f"{headings},Price,Qty", "Knots,For sailors,9,1", "Knots,For climbers,8,2", columns=columns)
     assert new_books(found) == [("Knots: For sailors", 1), ("Knots: For climbers", 2)]
+
+
+def listed(title: str, *parts: str, isbn: str = "") -> BookRows:
+    """Each part is a volume and a subtitle, with a semicolon between them."""
+    rows = (f"{title};{part};{isbn};9;1" for part in parts)
+    return read("Title;Volume;Subtitle;ISBN;Price;Copies", *rows, columns={"volume": "Volume"})
+
+
+@pytest.mark.parametrize(
+    ("title", "parts"),
+    [
+        ("Poems and Letters", (";Poems", ";Letters", ";")),
+        ("Poems, Letters", (";Poems", ";Letters")),
+        ("Poems and Letters", ("Poems;", "Letters;")),
+        ("Year 1, Term 2", ("1;", "2;")),
+        ("Tides 2", ("Book 2;", "Workbook 2;")),
+        ("Tides", ("2.5;", "25;", "1-3;", "13;")),
+    ],
+)
+def test_rows_that_differ_only_in_a_part_of_the_title_are_different_books(title: str, parts: tuple[str, ...]) -> None:
+    assert [copies for _, copies in new_books(listed(title, *parts))] == [1] * len(parts)
+
+
+@pytest.mark.parametrize("parts", [("0;", ";"), (f";{'long ' * 50}one", f";{'long ' * 50}two")])
+def test_rows_whose_titles_lose_their_difference_are_not_added_up(parts: tuple[str, ...]) -> None:
+    compared = Comparison(listed("Tides", *parts).rows, [])
+    assert [change.after.copies for change in compared.changes] == [1]
+    assert list(map(str, compared.problems)) == [Containing("row 3", "same book", "SKU")]
+
+
+def stocked(*titles: str, isbn: str = "") -> list[ShopBook]:
+    rows = [BookRow(2, title, isbn=isbn, price_cents=900, copies=1) for title in titles]
+    return [change.after for change in Comparison(rows, []).changes]
+
+
+@pytest.mark.parametrize("isbn", ["", KELP])
+@pytest.mark.parametrize(
+    ("title", "part", "former"),
+    [
+        ("Tides", "2.0;", "Tides, Vol. 2.0"),
+        ("Tides", "0.0;North", "Tides, Vol. 0.0: North"),
+        ("Tides", "Tome 0;", "Tides"),
+        ("Tides 2", "2.0;", "Tides 2, Vol. 2.0"),
+        ("7 Habits", "7;", "7 Habits"),
+        ("Poems and Letters", ";Poems", "Poems and Letters"),
+    ],
+)
+def test_a_book_is_found_under_the_title_that_release_2_0_gave_it(
+    title: str, part: str, former: str, isbn: str
+) -> None:
+    compared = Comparison(listed(title, part, isbn=isbn).rows, stocked(former, isbn=isbn))
+    assert (compared.changes, compared.problems, compared.unchanged) == ([], [], 1)
+
+
+@pytest.mark.parametrize(
+    ("title", "parts", "former", "added"),
+    [
+        ("Poems and Letters", (";Poems", ";Letters"), "Poems and Letters", "Poems and Letters: Letters"),
+        ("Poems and Letters", (";Poems", ";"), "Poems and Letters", "Poems and Letters: Poems"),
+        ("Tides", ("20.0;", "2.0;"), "Tides, Vol. 2.0", "Tides, Vol. 20"),
+    ],
+)
+def test_a_book_of_release_2_0_goes_to_one_row(title: str, parts: tuple[str, ...], former: str, added: str) -> None:
+    rows, books = listed(title, *parts).rows, stocked(former)
+    compared = Comparison(rows, books)
+    assert not compared.problems
+    assert [(change.before, change.after.title) for change in compared.changes] == [(None, added)]
+    again = Comparison(rows[::-1], [*books, compared.changes[0].after])
+    assert (again.changes, again.problems) == ([], [])
+
+
+def test_a_row_without_the_series_is_found_by_its_isbn() -> None:
+    compared = Comparison(listed("Workbook", ";", isbn=KELP).rows, stocked("Tidal Physics: Workbook", isbn=KELP))
+    assert (compared.changes, compared.problems, compared.unchanged) == ([], [], 1)
 
 
 @pytest.mark.parametrize("title", ["Knots", "Why Knots?", "Knots!"])
@@ -96,7 +185,7 @@ def test_a_subtitle_is_not_taken_for_the_title() -> None:
 
 
 @pytest.mark.parametrize("is_strict", [True, False])
-@pytest.mark.parametrize("heading", ["N° ISBN", "Référence", ""])
+@pytest.mark.parametrize("heading", ["N° ISBN", "Référence", "", "Code EAN13", "Product code", "ISBN (10 digits)"])
 def test_a_column_of_isbns_is_recognised_by_its_values(heading: str, is_strict: bool) -> None:
     found = read(f"Titre;{heading};Prix", f"Kelp;{KELP_10};9", "Dulse;;7", f"Salt;{SALT};8", is_strict=is_strict)
     assert values(found, "isbn") == [(KELP,), ("",), (SALT,)]
@@ -116,6 +205,23 @@ def test_isbns_that_may_be_of_other_books_are_a_question(lines: tuple[str, ...])
     taken, declined = (read(*lines, choices=answer).rows[0].isbn for answer in question.answers())
     assert taken
     assert not declined
+
+
+@pytest.mark.parametrize("is_strict", [True, False])
+@pytest.mark.parametrize(
+    "heading",
+    ["Replaced by", "Ersetzt durch", "Original ISBN", "ISBN of the e-book", "ISBN (replacement)", "EAN (set)"],
+)
+def test_isbns_are_a_question_unless_the_heading_names_the_books_own_number(heading: str, is_strict: bool) -> None:
+    lines = (f"Title,Author,Price,Qty,{heading}", f"Kelp,Ann Reed,9,1,{KELP}", f"Salt,Ann Reed,8,1,{SALT}")
+    with pytest.raises(UnclearListError) as raised:
+        read(*lines, is_strict=is_strict)
+    (question,) = still_open(raised.value.guessed.questions)
+    assert [read(*lines, choices=answer).rows[0].isbn for answer in question.answers()] == [KELP, ""]
+
+
+def test_isbns_under_an_unknown_heading_are_a_question_even_if_nothing_else_names_the_books() -> None:
+    assert [each.field for each in still_open(unclear("Replaced by,Qty", f"{KELP},1").questions)] == ["isbn"]
 
 
 @pytest.mark.parametrize("headings", ["ISBN (print),ISBN (e-book)", "ISBN,EAN", "Paper,Digital"])
@@ -146,7 +252,22 @@ def test_a_line_above_the_header_does_not_change_the_separator() -> None:
     assert values(found, "title", "price_cents") == [("Kelp", 900)]
 
 
-@pytest.mark.parametrize("text", ["Kelp#Ann Reed#9#2", "Title Author Price\nKelp Reed 9"])
+@pytest.mark.parametrize("text", ["Kelp#Ann Reed#9#2", "Kelp#Reed, Ann#9,50#2", "Title Author Price\nKelp Reed 9"])
 def test_a_list_that_cannot_be_split_names_the_separator(text: str) -> None:
     with pytest.raises(UnclearListError, match="separator"):
+        read(text)
+
+
+@pytest.mark.parametrize("separator", ["#", "~", "^", ":", "\x1f"])
+@pytest.mark.parametrize(
+    "line", ['"N1"#"Oak"#"Ann Roe"#9.00', '"N1"#"Oak"#"Roe, Ann; ""Al"""#9,00', 'N1#Oak#"Roe, Ann"#9,00']
+)
+def test_a_sign_beside_quoted_cells_is_the_separator(line: str, separator: str) -> None:
+    found = read(line.replace("#", separator), columns={"sku": "#1", "title": "#2", "author": "#3", "price": "#4"})
+    assert values(found, "sku", "title", "price_cents") == [("N1", "Oak", 900)]
+
+
+@pytest.mark.parametrize("text", ['"N1" "Oak" 9.00', '"N1"->"Oak"->9.00'])
+def test_quoted_cells_that_cannot_be_split_name_the_separator(text: str) -> None:
+    with pytest.raises(InvalidInputError, match="separator"):
         read(text)

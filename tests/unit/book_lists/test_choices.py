@@ -26,8 +26,10 @@ class Owner:
     def __init__(self) -> None:
         self.stored: dict[str, bytes] = {}
 
-    def read(self, *lines: str, name: str = "list.csv", is_strict: bool = True, **choices: Any) -> BookRows:
-        file = io.BytesIO("\n".join(lines).encode())
+    def read(
+        self, *lines: str, name: str = "list.csv", saved_as: str = "utf-8", is_strict: bool = True, **choices: Any
+    ) -> BookRows:
+        file = io.BytesIO("\n".join(lines).encode(saved_as, "surrogateescape"))
         file.name = name
         rows = read_list(file, choices=Choices(**choices), recall=self._recall, is_strict=is_strict)
         self.stored[rows.memory_key] = msgspec.json.encode(rows.memory)
@@ -63,7 +65,8 @@ def column(*cells: str, heading: str = "Vitrine") -> list[str]:
         ("Title,Price,Cost price\nKelp,9,4", {"Cost price": ("4",)}),
         ("Title,Price,Stage\nKelp,9,draft", {"Stage": ("draft",)}),
         ("Title,Qty,Found\nKelp,9,8", {"Found": ("8",)}),
-        ("Handle,Title,Variant Price,HS Code\nk,Kelp,9,490", {"HS Code": ("490",)}),
+        ("Handle,Title,Variant Price,HS Code,Vitrine\nk,Kelp,9,490,oui", {"Vitrine": ("oui",)}),
+        ("Title,Price,Series,Book number\nKelp,9,Tides,2", {"Series": ("Tides",), "Book number": ("2",)}),
         ("Title,Price,A\x1b[2J\nKelp,9,b\x1b[2J", {"A\\x1b[2J": ("b\\x1b[2J",)}),
     ],
 )
@@ -263,3 +266,91 @@ def test_a_total_is_not_guessed_after_the_choice_of_a_delivery_was_forgotten(own
 def test_a_total_overrides_a_remembered_delivery(owner: Owner) -> None:
     owner.read("SKU,Stück", "k1,5", columns={"received": "Stück"})
     assert values(owner.read("SKU,Stück", "k1,2", counts=Counts.ON_HAND), "copies", "copies_added") == [(2, None)]
+
+
+@pytest.mark.parametrize(
+    ("header", "encoding", "first", "later"),
+    [
+        ("Title,Price", "cp1252", "Les Misérables", "El niño y el mar"),
+        ("Titre,Quantité", "cp1252", "Les Misérables", "Sœur Anne"),
+        ("Title,Price", "cp1251", "Война и мир", "Тихий Дон"),
+        ("Title,Price", "iso-8859-2", "Śledztwo i księgi", "Pożegnanie z świętą łąką"),
+    ],
+)
+def test_a_confirmed_encoding_is_remembered(owner: Owner, header: str, encoding: str, first: str, later: str) -> None:
+    assert owner.unclear(header, f"{first},9", saved_as=encoding).questions[0].field == "encoding"
+    owner.read(header, f"{first},9", saved_as=encoding, encoding=encoding)
+    for saved_as in (encoding, "utf-8", encoding):
+        found = owner.read(header, f"{later},9", saved_as=saved_as)
+        assert values(found, "title") == [(later,)]
+        assert found.notes == ([] if saved_as == "utf-8" else [Containing(encoding)])
+
+
+def test_an_encoding_is_remembered_although_the_guess_garbles_the_header(owner: Owner) -> None:
+    lines = ("Title,Price,Başlık", "Kelp,9,a")
+    owner.read(*lines, saved_as="cp1254", encoding="cp1254", ignored=("Başlık",))
+    assert "Başlık" in [column.heading for column in owner.read(*lines, saved_as="cp1254").columns]
+
+
+@pytest.mark.parametrize(
+    ("title", "saved_as"),
+    [("Война и мир", "cp1251"), ("Księgi Jakubowe i Śledztwo", "cp1250"), ("Récit d'été de la F\udcc3e", "utf-8")],
+    ids=["Russian", "Polish", "damaged UTF-8"],
+)
+def test_a_remembered_encoding_that_does_not_fit_is_a_question(owner: Owner, title: str, saved_as: str) -> None:
+    owner.read("Title,Price", "Les Misérables,9", saved_as="cp1252", encoding="cp1252")
+    assert owner.unclear("Title,Price", f"{title},9", saved_as=saved_as).questions[0].field == "encoding"
+
+
+WOOCOMMERCE = {
+    "English": (
+        "ID;Type;SKU;Name;Published;Is featured?;Visibility in catalog;Tax status;Tax class;In stock?;Stock;"
+        "Backorders allowed?;Sold individually?;Weight (kg);Allow customer reviews?;Regular price;Images;"
+        "Download limit;Upsells;Position;Attribute 1 name;Attribute 1 value(s);Attribute 1 visible;Attribute 1 global"
+    ),
+    "German": (
+        "ID;Typ;Artikelnummer;Name;Veröffentlicht;Ist hervorgehoben?;Sichtbarkeit im Katalog;Steuerstatus;Steuerklasse;"
+        "Vorrätig?;Bestand;Lieferrückstände erlaubt?;Nur einzeln verkaufen?;Gewicht (kg);Kundenrezensionen erlauben?;"
+        "Regulärer Preis;Bilder;Downloadlimit;Zusatzverkäufe;Position;Attribut 1 Name;Attribut 1 Wert(e);"
+        "Attribut 1 Sichtbar;Attribut 1 Global"
+    ),
+}
+WOOCOMMERCE_ROW = (
+    "1;simple;k1;Kelp;1;0;visible;taxable;reduced;1;3;0;0;0.4;1;9;k.jpg;-1;9780140444308;0;Author;Ann Reed;1;1"
+)
+
+
+@pytest.mark.parametrize("language", WOOCOMMERCE)
+def test_woocommerces_own_columns_are_no_question(owner: Owner, language: str) -> None:
+    header = WOOCOMMERCE[language]
+    found = owner.read(header, WOOCOMMERCE_ROW)
+    assert values(found, "title", "author", "isbn", "copies", "for_sale") == [("Kelp", "Ann Reed", "", 3, True)]
+    asked = owner.asked(f"{header};Meta: _signed;Vitrine", f"{WOOCOMMERCE_ROW};yes;oui")
+    assert list(asked) == ["Meta: _signed", "Vitrine"]
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [
+        (
+            (
+                "Handle,Title,Variant Grams,Variant Inventory Policy,Variant Fulfillment Service,Variant Price,"
+                "Variant Compare At Price,Variant Requires Shipping,Variant Taxable,Image Position,Variant Weight Unit"
+            ),
+            "k,Kelp,400,deny,manual,9,12,true,true,1,kg",
+        ),
+        ("Token,Item Name,Price,Item Type,Shipping Enabled,Default Unit Cost", "T,Kelp,9,Physical good,N,4"),
+        ("item-name,seller-sku,price,open-date,fulfillment-channel", "Kelp,k,9,2001-01-31,DEFAULT"),
+        ("Item number,Title,Custom label (SKU),Format,Sold quantity,Watchers", "1,Kelp,k,FIXED_PRICE,4,2"),
+        ("Title,Author l-f,My Rating,Date Added,Exclusive Shelf,Price", 'Kelp,"Reed, Ann",4,2001/01/31,read,9'),
+        ("Title,Sort Character,Primary Author,ISBN,Entry Date,Work id", "Kelp,1,Ann Reed,,2001-01-31,17"),
+    ],
+    ids=["Shopify", "Square", "Amazon", "eBay", "Goodreads", "LibraryThing"],
+)
+def test_another_systems_own_columns_are_no_question(owner: Owner, lines: tuple[str, ...]) -> None:
+    assert values(owner.read(*lines), "title") == [("Kelp",)]
+
+
+def test_a_systems_own_column_is_a_question_if_it_may_withdraw_a_book(owner: Owner) -> None:
+    asked = owner.asked("Type,Name,Published,Regular price,Purchase note", "simple,Kelp,1,9,reserved for Ann")
+    assert list(asked) == ["Purchase note"]

@@ -124,3 +124,11 @@ def test_the_marks_around_an_article_in_a_library_record_do_not_become_letters()
 def test_a_stray_control_character_does_not_cost_the_description() -> None:
     found = read("Title,Price,Description", "Kelp,9,A sea\x02weed\tguide.\x9d")
     assert values(found, "description") == [("A seaweed guide.",)]
+
+
+@pytest.mark.parametrize("english", ["Kelp and the Sea,9\n", "The Sailor’s Kelp and the Open Sea in the Winter,9\n"])
+@pytest.mark.parametrize(("title", "encoding"), [("Война и мир", "cp1251"), ("Księgi Jakubowe i Śledztwo", "cp1250")])
+def test_a_few_late_rows_decide_the_encoding(english: str, title: str, encoding: str) -> None:
+    text = "Title,Price\n" + english * 20_000 + f"{title},9\n" * 3
+    found = read_tables(io.BytesIO(text.encode(encoding)))
+    assert found.tables[0].rows[-1] == [title, "9"]

@@ -104,7 +104,8 @@ SHORT_TAGS = """
     SequenceNumber b034 ContributorRole b035 PersonName b036 PersonNameInverted b037 NamesBeforeKey b039 KeyNames b040
     LanguageRole b253 LanguageCode b252 MainSubject x425 SubjectSchemeIdentifier b067 SubjectHeadingText b070
     TextType x426 ContentAudience x427 Text d104 PublishingRole b291 PublisherName b081 PublishingDateRole x448
-    Date b306 PublishingStatus b394 OnHand j350 PriceAmount j151
+    Date b306 PublishingStatus b394 OnHand j350 PriceAmount j151 PartNumber x410 CollectionType x329
+    CollectionSequenceType x479 CollectionSequenceNumber x481
 """
 
 
@@ -130,7 +131,7 @@ VARIANTS = {
 def test_every_variant_of_a_message_gives_the_same_row(variant: str) -> None:
     assert read(VARIANTS[variant]).layout == "ONIX"
     assert first_row(VARIANTS[variant]) == {
-        "Title": "The Salt: A Log",
+        "Title": "Tales: The Salt: A Log (Harbour Tales)",
         "Author": "Mara Quill; Ann Brontë",
         "ISBN": "9781999900113",
         "SKU": "00123",
@@ -153,11 +154,75 @@ def test_every_variant_of_a_message_gives_the_same_row(variant: str) -> None:
         (element(TitlePrefix="L'", TitleWithoutPrefix="Étang"), "L'Étang"),
         (element("02", TitleText="Harbour Tales") + element(PartNumber="Volume 2"), "Harbour Tales, Volume 2"),
         (element(TitleText="Why Salt?", Subtitle="An Answer"), "Why Salt? An Answer"),
-        (element(TitleText="Kelp", Subtitle="long " * 50), "Kelp"),
+        (element(TitleText="Kelp", Subtitle="long " * 50), f"Kelp: {'long ' * 38}lon…"),
+        (element("02", TitleText="Tidal Physics") + element(TitleText="Workbook"), "Tidal Physics: Workbook"),
+        (element(TitleText="Ebb") + element("02", TitleText="Tides", PartNumber="2"), "Tides, 2: Ebb"),
+        (element("02", TitleText="Tides") + element(TitleText="Ebb", PartNumber="Book 2"), "Tides, Book 2: Ebb"),
+        (element("02", TitleText="Tides", PartNumber="2") + element(PartNumber="Part 1"), "Tides, 2: Part 1"),
+        (element("02", TitleText="Tides", PartNumber="2", Subtitle="North"), "Tides, 2: North"),
+        (element("02", TitleText="Tides", PartNumber="2") + element(TitleText="Tides"), "Tides, 2"),
+        (element("02", TitleText="Tides", PartNumber="2") + element(TitleText="Tides 02"), "Tides 02"),
+        (element("02", TitleText="Tides") + element(TitleText="Tides Workbook"), "Tides Workbook"),
+        (element("02", TitleText="Tides") + element("03", PartNumber="4") + element(TitleText="Ebb"), "Tides, 4: Ebb"),
+        (
+            element("02", TitleText="Tides") + element("03", TitleText="Level 1") + element(TitleText="Ebb"),
+            "Tides: Level 1: Ebb",
+        ),
+        (element(TitleText="Tides 12", PartNumber="2"), "Tides 12, 2"),
+        (element(TitleText="Tide Tables", YearOfAnnual="2031"), "Tide Tables, 2031"),
+        (element(TitleText="Poems and Letters", Subtitle="Letters"), "Poems and Letters: Letters"),
     ],
 )
 def test_a_title_is_joined_from_its_parts(elements: str, expected: str) -> None:
     assert product(tag("DescriptiveDetail", title(elements)))["Title"] == expected
+
+
+def collection(*children: str, kind: str = "10", **fields: str) -> str:
+    return tag("Collection", title(element("02", TitleText="Tides", **fields)), *children, CollectionType=kind)
+
+
+SECOND = tag("CollectionSequence", CollectionSequenceType="03", CollectionSequenceNumber="2")
+
+
+@pytest.mark.parametrize(
+    ("collections", "own", "expected"),
+    [
+        (collection(), element(TitleText="Ebb"), "Ebb (Tides)"),
+        (collection(PartNumber="2"), element(TitleText="Ebb", Subtitle="A Log"), "Ebb: A Log (Tides, 2)"),
+        (collection(SECOND), element(TitleText="Ebb"), "Ebb (Tides, 2)"),
+        (collection() + collection(PartNumber="2"), element(TitleText="Ebb", PartNumber="2"), "Ebb (Tides, 2)"),
+        (collection(PartNumber="2"), element(TitleText="Tides"), "Tides, 2"),
+        (collection(PartNumber="2"), element(TitleText="Tides, Vol. 2"), "Tides, Vol. 2"),
+        (collection(), element(PartNumber="Volume 2"), "Tides, Volume 2"),
+        (collection(kind="11", PartNumber="940"), element(TitleText="Ebb"), "Ebb"),
+    ],
+)
+@pytest.mark.parametrize("with_tags", [str, shortened])
+def test_a_title_has_its_collection(collections: str, own: str, expected: str, with_tags) -> None:
+    assert product(with_tags(tag("DescriptiveDetail", collections, title(own))))["Title"] == expected
+
+
+@pytest.mark.parametrize(
+    ("detail", "former"),
+    [
+        (title(element("02", TitleText="Tidal Physics"), element(TitleText="Workbook")), "Workbook"),
+        (collection(PartNumber="2") + title(element(TitleText="Ebb &amp;amp; Flow")), "Ebb & Flow"),
+        (title(element(TitleText="Kelp", Subtitle="long " * 50)), "Kelp"),
+        (title(element(TitleText="Tides 12", PartNumber="2")), "Tides 12"),
+        (title(element(TitleText="Poems and Letters", Subtitle="Letters")), "Poems and Letters"),
+    ],
+)
+def test_a_row_knows_the_title_that_release_2_0_gave_it(detail: str, former: str) -> None:
+    found = reading.read(message(tag("Product", tag("DescriptiveDetail", detail))))
+    assert reading.values(found, "former_title") == [(former,)]
+
+
+@pytest.mark.parametrize("written", ["s&#156;ur&#133; ", "s&amp;#156;ur&amp;#133; ", "s\x9cur\x85 "])
+def test_a_control_character_is_read_as_the_windows_character_that_it_stands_for(written: str) -> None:
+    detail = tag("DescriptiveDetail", title(element(TitleText=f"Ma {written}Anne")))
+    blurb = tag("CollateralDetail", tag("TextContent", TextType="03", Text=f"Une {written}Anne."))
+    found = reading.read(message(tag("Product", detail, blurb)))
+    assert reading.values(found, "title", "description") == [("Ma sœur… Anne", "Une sœur… Anne.")]
 
 
 def test_a_book_without_an_author_is_credited_to_its_editor() -> None:

@@ -277,14 +277,12 @@ def test_an_unknown_delivery_cannot_be_corrected(script: Script) -> None:
         script.run(note(Kelp=4), "--corrects", "2")
 
 
-def test_a_guessed_encoding_must_be_confirmed_for_each_file(
-    shop: Shop, script: Script, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_guessed_encoding_must_be_confirmed_once(shop: Shop, script: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     script.file.write_text("Title,Price,Copies\nLes Misérables,9,1\n", encoding="cp1252")
     with pytest.raises(SystemExit, match=r"(?s)Misérables.*--encoding cp1252 "):
         run("books", "import", script.file, "--yes", "--ignore-rest")
     assert stock(shop) == {}
-    run("books", "import", script.file, "--yes", "--strict", "--encoding", "cp1252")
+    run("books", "import", script.file, "--yes", "--encoding", "cp1252")
     assert stock(shop) == {"Les Misérables": 1}
 
     script.file.write_text("Title,Price,Copies\nLes Misérables,9,1\nLe Père Goriot,8,2\n", encoding="cp1252")
@@ -293,3 +291,7 @@ def test_a_guessed_encoding_must_be_confirmed_for_each_file(
     type_in_terminal(monkeypatch, "1\n")
     run("books", "import", script.file, "--yes")
     assert stock(shop) == {"Les Misérables": 1, "Le Père Goriot": 2}
+
+    script.file.write_text("Title,Price,Copies\nSœur Anne,7,3\n", encoding="cp1252")
+    run("books", "import", script.file, "--yes")
+    assert stock(shop)["Sœur Anne"] == 3

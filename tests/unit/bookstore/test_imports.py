@@ -79,6 +79,17 @@ def test_a_second_delivery_resumes_without_the_flag(shop: Shop, database: LocalD
     assert stock(shop) == {"Eden": 11, "Fiasco": 9}
 
 
+@pytest.mark.parametrize("quantity", ["Copies", "Received"])
+def test_a_list_that_release_2_0_imported_under_other_titles_is_a_repeat(
+    shop: Shop, database: LocalDatabase, quantity: str
+) -> None:
+    import_text(shop, f'Title,Price,{quantity}\n"Tides, Vol. 2.0",9,3')
+    database.sell("Tides, Vol. 2.0")
+    with pytest.raises(RefusedError, match="already imported"):
+        import_text(shop, f"Title,Volume,Price,{quantity}\nTides,2.0,9,3")
+    assert stock(shop) == {"Tides, Vol. 2.0": 2}
+
+
 def test_a_repeated_file_puts_sold_copies_back_only_with_a_flag(
     shop: Shop, database: LocalDatabase, file: Path, capsys: Output
 ) -> None:
