@@ -7,7 +7,9 @@ from orchestrator.model.problems import NotOffered, OrdersPaused
 from orchestrator.shop.customer_messages import advice
 from orchestrator.shop.schemas import CheckoutDraft, read_checkout
 from shop_rules.settings.schema import ShopSettings
-from utils.domain.order import OrderItem, Reason
+from shop_rules.settings.territories import separate_territory
+from utils.domain.order import Address, OrderItem, Reason
+from utils.i18n.countries import translated_country_name
 from utils.i18n.translation import _, use_locale
 from utils.verification import rules
 from utils.verification.address_rules import address_rules
@@ -28,7 +30,7 @@ def check_checkout(body: Mapping[str, Any], settings: ShopSettings) -> list[Reas
     with use_locale(settings.locale):
         # The most basic mistake comes first and wins. A malformed country, for example, also counts as missing.
         for reason in (*_malformed(draft), *_broken_rules(draft), *_not_offered(draft)):
-            translated = Reason(reason.code, _message(reason, draft), reason.field)
+            translated = Reason(reason.code, _message(reason, draft, settings), reason.field)
             by_field.setdefault(reason.field, translated)
     return sorted(by_field.values(), key=_position)
 
@@ -46,7 +48,7 @@ def _not_offered(draft: CheckoutDraft) -> list[Reason]:
             reasons += error.reasons
     if "shipping" in draft.addresses:
         # While the shipping address is still empty, the checkout mistakes the billing address for the destination.
-        return [reason for reason in reasons if reason.field != "/billingAddress/country"]
+        return [reason for reason in reasons if not reason.field.startswith("/billingAddress/")]
     return reasons
 
 
@@ -60,12 +62,21 @@ def _broken_rules(draft: CheckoutDraft) -> Iterator[Reason]:
     yield from rules.check_terms(accepted=request.terms_accepted)
 
 
-def _message(reason: Reason, draft: CheckoutDraft) -> str:
+def _message(reason: Reason, draft: CheckoutDraft, settings: ShopSettings) -> str:
     for kind, address in draft.addresses.items():
         if (reason.code, reason.field) == ("zip_invalid", f"/{kind}Address/zip"):
-            example = address_rules(address.country).example
-            return _("Enter a valid postal code for this country, for example %(example)s.", example=example)
+            return _postal_code_advice(address, settings)
     return advice(reason)
+
+
+def _postal_code_advice(address: Address, settings: ShopSettings) -> str:
+    expected = address_rules(address.country)
+    if other := expected.foreign_country_of(address.zip) or separate_territory(address, settings):
+        return _(
+            "This postal code belongs to another country or territory: %(country)s. Choose that, or correct the code.",
+            country=translated_country_name(other),
+        )
+    return _("Enter a valid postal code for this country, for example %(example)s.", example=expected.example)
 
 
 def _position(reason: Reason) -> list[int]:

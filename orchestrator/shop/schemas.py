@@ -15,6 +15,7 @@ from orchestrator.model.problems import NotOffered, RequestInvalid
 from orchestrator.model.stages import CheckoutRequest, RequestedItem, payment_method_of
 from shop_rules.settings.charges import options_named, options_serving, preferred_options
 from shop_rules.settings.schema import DEMONSTRATION, ShopSettings
+from shop_rules.settings.territories import separate_territory
 from utils.domain import spelling
 from utils.domain.delivery import ADDRESS_SPELLING, Delivery, DeliveryOption
 from utils.domain.order import (
@@ -29,6 +30,7 @@ from utils.domain.order import (
     PaymentMethod,
 )
 from utils.i18n.countries import country_code
+from utils.verification.rules import wrong_country
 
 _NUMBER_LENGTH_MAX: Final = 64
 _PREFERENCES_MAX: Final = 20
@@ -163,11 +165,14 @@ def read_checkout(body: Mapping[str, Any], settings: ShopSettings) -> CheckoutDr
     card, bank_account = _payment_details(checkout, payment_method)
 
     country = _destination(address.country, settings)
-    country_field = "/shippingAddress/country" if shipping_address else "/billingAddress/country"
-    option = _option(checkout, settings, payment_method, country, country_field)
+    kind: Literal["billing", "shipping"] = "shipping" if shipping_address else "billing"
+    option = _option(checkout, settings, payment_method, country, f"/{kind}Address/country")
     if option.collect:
         address = billing_address
         country = ""
+    elif country and (territory := separate_territory(address, settings)):
+        reason = wrong_country(kind, territory)
+        checkout.errors.append(NotOffered.about(reason.field, reason.code, reason.message))
 
     request = CheckoutRequest(
         customer=customer,

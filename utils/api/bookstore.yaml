@@ -726,8 +726,9 @@ components:
         or the total exceeds the limit for a single payment. `idempotency_key_invalid`: the key is malformed.
 
         `request_invalid` also refuses what the shop does not offer. Its reason is then `country_not_served`,
-        `country_unknown`, `collection_required`, `amount_not_accepted` (by Stripe), or `field_invalid` for an unknown
-        delivery option or payment method.
+        `country_unknown`, `collection_required`, `amount_not_accepted` (by Stripe), `zip_invalid` for a postal code
+        in a territory with other charges than the named country's, or `field_invalid` for an unknown delivery option or
+        payment method.
       content: *error
     QueryInvalid:
       description: "`query_invalid`: a parameter of the query string is missing, or has a value that is not allowed."

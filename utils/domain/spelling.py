@@ -12,6 +12,12 @@ from typing import Final
 # scripts need them.
 _INVISIBLE: Final = re.compile("[\u00ad\u061c\u180e\u200b\u200e\u200f\u202a-\u202e\u2060-\u206f\ufeff]")
 _JOINERS: Final = re.compile("[\u200c\u200d]")
+# Words may need these, but a number or an address never does: joiners, variation selectors, tags, fillers and the rest
+# of Unicode's default ignorable code points, and the frame that turns a digit into an emoji.
+_IGNORABLE: Final = re.compile(
+    "[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u200c\u200d\u20e3\u3164\ufe00-\ufe0f\uffa0\ufff0-\ufff8"
+    "\U0001bca0-\U0001bca3\U0001d173-\U0001d17a\U000e0000-\U000e0fff]"
+)
 # Lookalikes of ASCII punctuation. They are listed explicitly because they cannot be recognized by Unicode category.
 _SIGNS: Final = str.maketrans({"−": "-", "ー": "-", "⁄": "/", "∕": "/", "‘": "'", "’": "'", "ʼ": "'"})
 # Maps letters that Unicode does not decompose to their usual ASCII spellings.
@@ -41,7 +47,7 @@ def code(text: str) -> str:
     """Replaces characters by their ASCII equivalents, so "４１１１ – ١" becomes "4111 - 1"."""
     if text.isascii():
         return text.strip()
-    text = unicodedata.normalize("NFKC", _JOINERS.sub("", _INVISIBLE.sub("", text)).translate(_SIGNS))
+    text = unicodedata.normalize("NFKC", _IGNORABLE.sub("", _INVISIBLE.sub("", text)).translate(_SIGNS))
     return "".join(map(_in_ascii, text)).strip()
 
 

@@ -104,6 +104,16 @@ def country_code(text: str) -> str | None:
     return _with_remark(text[: last.start()] + text[last.end() :], last[1])
 
 
+def country_with_code(letters: str) -> str | None:
+    """Returns one of CODES for an alpha-2 or alpha-3 code of ISO 3166, in upper case."""
+    return letters if letters in CODES else _BY_ALPHA_3.get(letters)
+
+
+def is_region(code: str, text: str) -> bool:
+    """Returns whether the text is the name or the code of a state, province or other region of the country."""
+    return _english_key(text) in _regions(code)
+
+
 def country_of_address(address: str) -> str | None:
     """Returns the country whose name ends a postal address. A code does not count, because "CA" may be a state."""
     ending = address.replace(",", "\n").strip().rpartition("\n")[2]
@@ -134,8 +144,7 @@ def _as_code(text: str) -> str | None:
     has_accent = any(map(unicodedata.combining, unicodedata.normalize("NFD", text)))
     if has_accent or "/" in text:
         return None
-    written = _english_key(text).upper()
-    return written if written in CODES else _BY_ALPHA_3.get(written)
+    return country_with_code(_english_key(text).upper())
 
 
 def _with_remark(name: str, remark: str) -> str | None:
@@ -171,7 +180,7 @@ def _describes(code: str, remark: str) -> bool:
     written = _english_key(remark)
     if _NEUTRAL.fullmatch(written) or written == _calling_code(code):
         return True
-    return written in _regions(code)
+    return is_region(code, remark)
 
 
 @cache

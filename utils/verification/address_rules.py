@@ -7,12 +7,32 @@ from functools import cache
 from i18naddress import load_validation_data
 
 from utils.domain.spelling import key
-from utils.i18n.countries import country_code
+from utils.i18n.countries import country_code, country_with_code, is_region
 
 # Google's data requires a city for Monaco and the Vatican, but customers there need not enter one.
 _CITY_STATES = frozenset({"MC", "VA"})
 # Some people write a country prefix before a postal code, as in D-10115 and LT01103.
-_COUNTRY_LETTERS = re.compile(r"\A[A-Z]{1,3}(-| *(?=[0-9]))")
+_COUNTRY_LETTERS = re.compile(r"\A(?P<letters>[A-Z]{1,3})(?: *(?P<hyphen>-)| *(?=[0-9]))")
+# Many of these prefixes are the codes on vehicles, and not those of ISO 3166.
+_VEHICLE_CODES = {
+    "A": "AT", "B": "BE", "D": "DE", "E": "ES", "F": "FR", "FL": "LI", "H": "HU", "I": "IT", "L": "LU", "M": "MT",
+    "N": "NO", "P": "PT", "RSM": "SM", "S": "SE", "SF": "FI", "SLO": "SI", "UK": "GB", "V": "VA",
+}  # fmt: skip
+# These places have their own country codes, but their postal codes also fit another country. The first match counts.
+_TERRITORIES = {
+    "AU": ("CC", "CX", "NF"),
+    "CH": ("LI",),
+    "DK": ("GL",),
+    "FI": ("AX",),
+    "FR": ("MC", "BL", "MF", "GP", "GF", "MQ", "NC", "PF", "PM", "RE", "WF", "YT"),
+    "GB": ("GG", "IM", "JE"),
+    "GP": ("BL", "MF"),
+    "IT": ("SM", "VA"),
+    "NO": ("SJ",),
+    "US": ("AS", "FM", "GU", "MH", "MP", "PR", "PW", "VI"),
+}
+# Google's data gives these places the whole range of Guadeloupe or Norway.
+_OWN_RANGES = {"BL": "97133", "MF": "97150", "SJ": r"917\d|8099"}
 # These old postal code formats are still used, but are missing from Google's data. Portugal added three digits in 1998.
 _ALSO_IN_USE = {"PT": r"\d{4}"}
 
@@ -30,15 +50,36 @@ class AddressRules:
 
     def fits(self, postal_code: str) -> bool:
         """Returns whether the postal code matches the country's format, ignoring spaces and punctuation."""
+        if self.foreign_country_of(postal_code):
+            return False
+        bare = _without_prefix(postal_code)
+        return self.form is None or any(_matches(self.form, code) for code in (postal_code, bare, self.country + bare))
+
+    def foreign_country_of(self, postal_code: str) -> str:
+        """Returns "IT" for "I-00184", unless this country is Italy. Returns "" if no prefix names another country."""
+        prefix = _COUNTRY_LETTERS.match(postal_code.strip().upper())
+        if not self.country or prefix is None:
+            return ""
+        # The letters may be part of the code itself, as in the British "E1 6AN" and the Irish "D02 X285".
         if self.form is None:
-            return True
-        written = postal_code.strip().upper()
-        bare = key(_COUNTRY_LETTERS.sub("", written)).upper()
-        for code in (key(written).upper(), bare, f"{self.country}{bare}"):
-            separated = (code[:at] + sign + code[at:] for at in range(1, len(code)) for sign in (" ", "-"))
-            if self.form.fullmatch(code) or any(map(self.form.fullmatch, separated)):
-                return True
-        return False
+            may_be_own = not prefix["hyphen"] or not _without_prefix(postal_code).isdecimal()
+        else:
+            may_be_own = _matches(self.form, postal_code)
+        if may_be_own:
+            return ""
+        # Without a hyphen, they may also be a state's, as in "CA 94105".
+        if not prefix["hyphen"] and is_region(self.country, prefix["letters"]):
+            return ""
+        named = _VEHICLE_CODES.get(prefix["letters"]) or country_with_code(prefix["letters"]) or self.country
+        shares_codes = named in _TERRITORIES.get(self.country, ()) or self.country in _TERRITORIES.get(named, ())
+        return "" if named == self.country or shares_codes else named
+
+    def territory_of(self, postal_code: str) -> str:
+        """Returns "RE" for France's 97400, which is in Réunion. Returns "" for a code of the country proper."""
+        for territory in _TERRITORIES.get(self.country, ()):
+            if any(_matches(_range_of(territory), code) for code in (postal_code, _without_prefix(postal_code))):
+                return territory
+        return ""
 
 
 _UNKNOWN = AddressRules("", needs_city=True, needs_postal_code=False, form=None, example="")
@@ -69,3 +110,18 @@ def _rules(code: str) -> AddressRules:
         form=re.compile("|".join(forms)) if needs_postal_code and forms else None,
         example=data.get("zipex", "").partition(",")[0],
     )
+
+
+@cache
+def _range_of(territory: str) -> re.Pattern[str]:
+    return re.compile(_OWN_RANGES.get(territory) or load_validation_data(territory)[territory]["zip"])
+
+
+def _without_prefix(postal_code: str) -> str:
+    return _COUNTRY_LETTERS.sub("", postal_code.strip().upper()).strip()
+
+
+def _matches(form: re.Pattern[str], postal_code: str) -> bool:
+    code = key(postal_code).upper()
+    separated = (code[:at] + sign + code[at:] for at in range(1, len(code)) for sign in (" ", "-"))
+    return bool(form.fullmatch(code)) or any(map(form.fullmatch, separated))

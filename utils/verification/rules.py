@@ -97,9 +97,17 @@ def check_address(address: Address, kind: Literal["billing", "shipping"]) -> Ite
     if not address.zip.strip():
         if rules.needs_postal_code or not has_country:
             yield _missing(kind, "zip", "postal code")
+    elif other := rules.foreign_country_of(address.zip):
+        yield wrong_country(kind, other)
     elif not rules.fits(address.zip):
         message = f"Enter a valid postal code for {country_name(rules.country)}, for example {rules.example}."
         yield Reason("zip_invalid", message, f"/{kind}Address/zip")
+
+
+def wrong_country(kind: Literal["billing", "shipping"], country: str) -> Reason:
+    """Returns the reason for a postal code that belongs to `country`, in an address that names another country."""
+    message = f"This postal code belongs to {country_name(country)}. Choose that country, or correct the postal code."
+    return Reason("zip_invalid", message, f"/{kind}Address/zip")
 
 
 def _missing(kind: str, name: str, words: str) -> Reason:

@@ -12,12 +12,13 @@ from shop_rules.changes.change import Change
 from shop_rules.changes.personal_data import CorrectAddress, CorrectContact, digest
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.settings.charges import charges_for, options_named, options_serving
+from shop_rules.settings.territories import separate_territory
 from utils.domain import spelling
 from utils.domain.delivery import ADDRESS_SPELLING, Delivery
 from utils.domain.order import TEXT_LENGTH_MAX, Address, QueuedOrder
 from utils.domain.order_result import OrderState
 from utils.i18n.countries import country_code
-from utils.verification.rules import check_address, is_contact
+from utils.verification.rules import check_address, is_contact, wrong_country
 
 _FIELD_NAMES: Final = {"recipient": "name", "zip": "postal code", "street2": "second address line"}
 _STALE: Final = "the order was changed in the meantime. Check it, and try again"
@@ -45,6 +46,7 @@ def correct_address(
         raise _refused(record, "it is already shipped. Mark it as not shipped first")
     if record.delivery != before:
         raise _refused(record, _STALE)
+    _check_territory(shop, address, old.address)
     if country_code(address.country) != country_code(old.address.country):
         assert record.order is not None, "an order with an address has its content"
         _check_charges(shop, record.order, old.shipping_method, address.country)
@@ -98,6 +100,14 @@ def _readable(record: OrderRecord, delivery: Delivery | None, what: str) -> Deli
     if delivery is None:
         raise _refused(record, "it was encrypted with another key", what)
     return delivery
+
+
+def _check_territory(shop: Shop, address: Address, old: Address) -> None:
+    """A new postal code can change the charges, as a new country can. An accepted order may stay where it is."""
+    settings = read_settings(shop)
+    territory = separate_territory(address, settings)
+    if territory and territory != separate_territory(old, settings):
+        raise InvalidInputError(wrong_country("shipping", territory).message, argument="zip")
 
 
 def _check_charges(shop: Shop, order: QueuedOrder, shipping_method: str, typed_country: str) -> None:

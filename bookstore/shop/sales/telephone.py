@@ -8,11 +8,12 @@ from msgspec.structs import asdict, replace
 from bookstore.shop.errors import InvalidInputError
 from shop_rules.settings.charges import options_named, options_serving
 from shop_rules.settings.schema import Prepayment, ShopSettings
+from shop_rules.settings.territories import separate_territory
 from utils.domain import spelling
 from utils.domain.delivery import ADDRESS_SPELLING, Delivery, DeliveryOption
 from utils.domain.order import IN_SHOP, TEXT_LENGTH_MAX, Address, Confidential, Customer, PaymentMethod
 from utils.i18n.countries import country_code
-from utils.verification.rules import check_address, is_contact
+from utils.verification.rules import check_address, is_contact, wrong_country
 
 COLLECTION: Final = DeliveryOption("Collection in the shop", collect=True)
 _NO_ADDRESS: Final = Address("", "", "", "", "")
@@ -69,6 +70,8 @@ def check(caller: Caller, settings: ShopSettings) -> Checked:
         country = IN_SHOP
     else:
         mistakes.update(_parcel_mistakes(address, option, caller.payment))
+        if territory := separate_territory(address, settings):
+            mistakes["zip"] = wrong_country("shipping", territory).message
     if caller.payment not in (PaymentMethod.ON_COLLECTION, offered.prepayment and PaymentMethod.PREPAYMENT):
         mistakes["payment"] = "Choose payment on collection, or a bank transfer if the settings have your account."
     for field, text in (asdict(customer) | asdict(address)).items():

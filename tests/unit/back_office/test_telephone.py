@@ -55,6 +55,12 @@ def test_an_order_is_placed_only_in_the_shown_currency(
     assert not executors.records
 
 
+def test_a_territory_with_its_own_price_must_be_named(office: LocalOffice, form: Page) -> None:
+    options = DeliveryOption("Post", ("US",), 300), DeliveryOption("Post", ("PR",), 900)
+    store(office.shop, replace(LIVE, delivery=options))
+    assert "belongs to Puerto Rico" in office.submit(form, "Show total", **PARCEL | {"zip": "00901"}).text
+
+
 def test_a_collection_needs_no_address(office: LocalOffice, form: Page, executors: LocalExecutors) -> None:
     office.submit(office.submit(form, "Show total", name="Ada", contact="020 7946 0000"), "Place order")
     assert [(it.allows(Transition.MARK_READY), country_of(it)) for it in executors.records] == [(True, "shop")]

@@ -21,7 +21,7 @@ from utils.domain.delivery import Delivery, DeliveryOption
 from utils.domain.order import Address
 
 SETTINGS = ShopSettings(
-    tax=Tax("0", {"DE": "7"}),
+    tax=Tax("0", {"DE": "7", "PR": "10"}),
     delivery=(DeliveryOption("Standard", ("US", "CA", "DE"), 290), DeliveryOption("Standard", ("AU",), 900)),
 )
 MOVED = replace(ADA.address, street="2 Elm St")
@@ -79,6 +79,8 @@ def test_a_correction_can_be_repeated_but_a_stale_one_is_refused(order: Order) -
         ({"city": "x" * 501}, "city", "The city should have at most 500 characters."),
         ({"zip": "\0"}, "zip", "The postal code should be one line"),
         ({"zip": "ABC"}, "zip", "Enter a valid postal code for United States"),
+        ({"zip": "I-00184"}, "zip", "belongs to Italy"),
+        ({"zip": "00901"}, "zip", "belongs to Puerto Rico"),
         ({"country": "France", "zip": "75001"}, "country", "The shop does not offer Standard delivery to this"),
         ({"country": "Australia", "zip": "2000"}, "country", "The delivery price is different for this country."),
         ({"country": "Germany", "zip": "10115"}, "country", "The tax is different for this country."),
@@ -97,6 +99,12 @@ def test_a_parcel_can_go_to_another_country_that_costs_the_same(order: Order) ->
     toronto = Address("1 King St", "Toronto", "ON", "M5H 1A1", "Canada")
     order.correct(toronto)
     assert order.delivery.address == toronto
+
+
+def test_an_order_that_was_accepted_for_a_territory_can_stay_there(order: Order) -> None:
+    order.place(replace(ADA, address=replace(ADA.address, zip="00901")))
+    order.correct(replace(MOVED, zip="00902"))
+    assert order.delivery.address.zip == "00902"
 
 
 def test_an_order_that_needs_no_address_says_why(order: Order) -> None:

@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from orchestrator.model.problems import NotOffered
+from orchestrator.shop.checkout_check import check_checkout
 from orchestrator.shop.schemas import parse_checkout
 from shop_rules.settings.charges import charges_for
 from shop_rules.settings.schema import OnCollection, Prepayment, ShopSettings, Tax
@@ -167,3 +168,75 @@ def test_a_single_address_serves_for_both(addresses: dict[str, Any]) -> None:
 def test_collection_keeps_no_shipping_address() -> None:
     delivery = parse_checkout(request(shippingMethod="Collection", shippingAddress=BERLIN), SETTINGS).delivery
     assert (delivery.collect, delivery.address.country, delivery.billing_address) == (True, "UK", None)
+
+
+def parcel(country: str, postal_code: str, **changes: Any) -> dict[str, Any]:
+    return request(billingAddress=BERLIN | {"country": country, "zip": postal_code}, **changes)
+
+
+@pytest.mark.parametrize("difference", ["delivery", "tax"])
+@pytest.mark.parametrize(
+    ("country", "postal_code", "territory", "name"),
+    [
+        ("FR", "97400", "RE", "Réunion"),
+        ("FR", "F-97 400", "RE", "Réunion"),
+        ("FR", "97110", "GP", "Guadeloupe"),
+        ("FR", "97150", "MF", "St. Martin"),
+        ("FR", "98000", "MC", "Monaco"),
+        ("FR", "98800", "NC", "New Caledonia"),
+        ("GB", "je2 3ab", "JE", "Jersey"),
+        ("FI", "22100", "AX", "Åland"),
+        ("DK", "3900", "GL", "Greenland"),
+        ("NO", "9170", "SJ", "Svalbard"),
+        ("IT", "47890", "SM", "San Marino"),
+        ("CH", "9490", "LI", "Liechtenstein"),
+        ("US", "00901-1234", "PR", "Puerto Rico"),
+    ],
+)
+def test_a_territory_with_its_own_charges_must_be_named(
+    country: str, postal_code: str, territory: str, name: str, difference: str
+) -> None:
+    if difference == "tax":
+        settings = replace(SETTINGS, delivery=(WORLD,), tax=Tax("20", {territory: "2.1"}))
+    else:
+        settings = replace(SETTINGS, delivery=(WORLD, DeliveryOption("Standard", (territory,), 2500)), tax=Tax("20"))
+    with pytest.raises(NotOffered, match=name):
+        parse_checkout(parcel(country, postal_code), settings)
+    [reason] = check_checkout(parcel(country, postal_code), settings)
+    assert (reason.field, name in reason.message) == ("/billingAddress/zip", True)
+    assert not check_checkout(parcel(territory, postal_code), settings)
+
+
+OVERSEAS = DeliveryOption("Standard", ("RE",), 2500)
+
+
+@pytest.mark.parametrize(
+    ("given", "delivery"),
+    [
+        (parcel("FR", "75001"), (EUROPE, OVERSEAS)),
+        (parcel("FR", "97400"), (EUROPE,)),
+        (parcel("FR", "97400"), (DeliveryOption("Standard", ("FR", "RE"), 750),)),
+        (parcel("FR", "97400", shippingAddress=BERLIN), (EUROPE, OVERSEAS)),
+        (parcel("FR", "97400", shippingMethod="Collection"), (COLLECTION, EUROPE, OVERSEAS)),
+    ],
+    ids=["the mainland", "unknown to the shop", "the same charges", "only the billing address", "collected"],
+)
+def test_a_territory_need_not_be_named_if_it_changes_no_charge(
+    given: dict[str, Any], delivery: tuple[DeliveryOption, ...]
+) -> None:
+    assert not check_checkout(given, replace(SETTINGS, delivery=delivery, tax=Tax("20")))
+
+
+def test_the_form_names_the_country_of_a_foreign_postal_code_in_the_shops_language() -> None:
+    [reason] = check_checkout(parcel("DE", "I-00184"), replace(SETTINGS, locale="de-DE"))
+    assert "Italien" in reason.message
+
+
+@pytest.mark.parametrize(
+    "pasted",
+    ["+49 30 123456\ufe0d", "+49\ufe0f 30\u034f 123456", "\u3164+49 30 123456\U000e0001", "+49 30 123456\ufe0f\u20e3"],
+)
+def test_invisible_characters_in_a_pasted_phone_number_are_dropped(pasted: str) -> None:
+    given = parcel("DE", "10119", user={"name": "Ann Reed", "contact": pasted})
+    assert not check_checkout(given, SETTINGS)
+    assert parse_checkout(given, SETTINGS).customer.contact == "+49 30 123456"

@@ -110,6 +110,8 @@ def test_no_contact_crashes(contact: str) -> None:
         ("1000", "Portugal"), ("2725-079", "PT"), ("100-0001", "日本"), ("", "Uganda"), ("", "UAE"), ("", "Macau"),
         ("", "Hong Kong SAR"), ("", "Republic of Ireland"), ("", "The Bahamas"), ("Dublin 4", "IE"),
         ("〒060-0001", "Japan"), ("LT01103", "Lietuva"), ("D10115", "Germany"), ("CEP 01310-100", "Brasil"),
+        ("CA 94105", "US"), ("RM 00184", "IT"), ("PLZ 10115", "DE"), ("D - 10115", "DE"), ("E1 6AN", "GB"),
+        ("D02 X285", "IE"), ("B1636", "AR"), ("F-97400", "RE"), ("FL-9490", "CH"), ("I-47890", "SM"), ("L-1234", "LU"),
     ],
 )  # fmt: skip
 def test_postal_codes_of_their_country_pass(postal_code: str, country: str) -> None:
@@ -128,6 +130,21 @@ def test_postal_codes_of_their_country_pass(postal_code: str, country: str) -> N
 def test_impossible_postal_codes_are_refused(postal_code: str, country: str, code: str) -> None:
     reasons = user_reasons(address=Address("1 High St", "Town", "", postal_code, country))
     assert reasons == ([(code, "/billingAddress/zip")] if code else [])
+
+
+@pytest.mark.parametrize(
+    ("postal_code", "country", "named"),
+    [
+        ("I-00184", "DE", "Italy"), ("it 00184", "DE", "Italy"), ("ITA-00184", "FR", "Italy"),
+        ("F75001", "DE", "France"),
+        ("A-1010", "CH", "Austria"), ("CH - 8001", "AT", "Switzerland"), ("L-1234", "BE", "Luxembourg"),
+        ("FR-75001", "IT", "France"), ("LT01103", "EE", "Lithuania"), ("D-10115", "IE", "Germany"),
+    ],
+)  # fmt: skip
+def test_a_postal_code_with_another_countrys_prefix_is_refused(postal_code: str, country: str, named: str) -> None:
+    [reason] = check_user(CUSTOMER, Address("1 High St", "Town", "", postal_code, country), terms_accepted=True)
+    assert (reason.code, reason.field) == ("zip_invalid", "/billingAddress/zip")
+    assert named in reason.message
 
 
 def test_a_refused_postal_code_comes_with_an_example() -> None:
