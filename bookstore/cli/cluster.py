@@ -1,4 +1,4 @@
-"""`python -m bookstore cluster`: shows and changes the membership of a Raft cluster.
+"""`python -m bookstore cluster`: shows and changes the membership of a Raft cluster, and shows its log.
 
     python -m bookstore cluster status order_queue
     python -m bookstore cluster add order_queue order_queue_4 127.0.0.1:15079
@@ -7,6 +7,8 @@
     python -m bookstore cluster recover order_queue
     python -m bookstore cluster transfer order_queue order_queue_3
     python -m bookstore cluster snapshot order_queue
+    python -m bookstore cluster log order_queue --order 001-041
+    python -m bookstore cluster log db_node --folder .data/db-node1 --from 120 --to 125
 
 The command connects to the local shop, or to the nodes given by --nodes. Under Compose, the nodes are on 127.0.0.1:
 order_queue uses ports 50071 to 50073, order_executor uses 50061 to 50063, and db_node uses 50066 to 50068.
@@ -25,7 +27,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequen
 from pathlib import Path
 from typing import TypeVar
 
-from bookstore.cli import cluster_loss, hints, warnings
+from bookstore.cli import cluster_loss, hints, order_argument, warnings
 from bookstore.cli.cluster_table import print_members
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes
 from bookstore.cli.table import print_table, table_of
@@ -76,14 +78,34 @@ def add_parser(commands: Commands) -> None:
         )
     action("transfer", "transfer leadership").add_argument("node", nargs="?", default="", help="default: any")
     action("snapshot", "make nodes take a snapshot").add_argument("node", nargs="?", help="default: all")
+    log = action("log", "show decoded entries of a node's log, by default the last 20")
+    log.add_argument("node", nargs="?", help="default: the leader")
+    log.add_argument("--folder", dest="node_folder", type=Path, metavar="DATA_DIR", help="read a stopped node's folder")
+    log.add_argument("--from", dest="first", type=_index, metavar="INDEX", help="the first entry to show")
+    log.add_argument("--to", dest="last", type=_index, metavar="INDEX", help="the last entry to show")
+    order_argument.add_to(log)
+    log.add_argument("--json", action="store_true", help="print JSON")
+
+
+def _index(text: str) -> int:
+    if not (text.isascii() and text.isdigit() and int(text) > 0):
+        raise argparse.ArgumentTypeError(f"{text!r} is not an index: the first entry has the index 1")
+    return int(text)
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     name = arguments.cluster
-    if name not in CLUSTERS and not arguments.nodes:
+    if name not in CLUSTERS and not (arguments.nodes or getattr(arguments, "node_folder", None)):
         example = _with_nodes(["HOST:PORT"], "cluster", "status", name)
         sys.exit(f"The shop's clusters are {', '.join(CLUSTERS)}. For another one, give its nodes: `{example}`")
-    addresses = addressed_nodes(data_directory, arguments, warnings.SERVICES.get(name, name))
+    service = warnings.SERVICES.get(name, name)
+    if arguments.action == "log":
+        # A bug in a state machine, which this module imports, must not break the other actions.
+        from bookstore.cli import cluster_log  # noqa: PLC0415
+
+        cluster_log.run(data_directory, arguments, service)
+        return
+    addresses = addressed_nodes(data_directory, arguments, service)
     needs_queue = arguments.action == "recover" and not arguments.nodes
     queue = addressed_nodes(data_directory, arguments, "order_queue") if needs_queue else []
     try:

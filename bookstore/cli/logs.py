@@ -1,13 +1,12 @@
 """`python -m bookstore logs`: shows the logs of the bookstore on this machine, also after it has stopped."""
 
 import argparse
-import re
 import sys
 import time
 from pathlib import Path
 from typing import Final
 
-from bookstore.cli import hints
+from bookstore.cli import hints, order_argument
 from bookstore.cli.nodes import Commands, addressed_nodes, exit_on
 from bookstore.launcher.merged_logs import MergedLogs, logged_order_id
 from bookstore.launcher.state import read_state
@@ -17,29 +16,20 @@ from utils.cluster.topology import PAYMENT, cluster_of
 from utils.identity import permissions
 
 _FOLLOW_INTERVAL_S: Final = 0.5
-_START_OF_ID: Final = re.compile(r"[0-9a-f]{8,32}")
 
 
 def add_parser(commands: Commands) -> None:
     parser = commands.add_parser("logs")
     parser.add_argument("services", nargs="*", metavar="service", help="such as order_queue, or its node order_queue_1")
-    parser.add_argument("--order", type=_order, help="an order's number, its id, or the id's first eight characters")
+    order_argument.add_to(parser)
     parser.add_argument("-f", "--follow", action="store_true", help="keep showing new lines until Ctrl-C")
     parser.set_defaults(run=_show)
 
 
-def _order(text: str) -> str:
-    if not _START_OF_ID.fullmatch(text.lower()) and position_of(text) is None:
-        raise argparse.ArgumentTypeError(
-            f"{text!r} is not an order's id, its first eight characters, or a valid order number such as 001-041"
-        )
-    return text.lower()
-
-
 def _order_id(data_directory: Path, order: str) -> str:
-    """Returns at least the start of the id. Eight or more digits are an order number only with their hyphen."""
+    """Returns at least the start of the id."""
     position = position_of(order)
-    if position is None or _START_OF_ID.fullmatch(order):
+    if position is None or order_argument.is_id(order):
         return order
     queue_logs = [log for log in _chosen_logs(data_directory, []) if "order_queue" in _names(log)]
     if order_id := logged_order_id(queue_logs, position):

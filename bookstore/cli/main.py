@@ -24,7 +24,7 @@ COMMANDS: Final = {
     "status": ("status", "show every process, its health, its memory (PSS) and its version"),
     "reset": ("reset", "stop the bookstore and delete its data; a shop that has been live needs a confirmation"),
     "db": ("database", "read and write the database"),
-    "cluster": ("cluster", "show and change a cluster's membership"),
+    "cluster": ("cluster", "show and change a cluster's membership, and read its log"),
     "settings": ("settings", "import and export the shop's settings"),
     "secrets": ("secrets", "store the Stripe key and the mail server's login"),
     "books": ("books", "import, list, export, add, edit, restock and remove books"),
@@ -55,8 +55,9 @@ def main(words: Sequence[str] | None = None) -> None:
     data_directory = arguments.data_dir.resolve()
     from bookstore.cli.nodes import is_remote  # noqa: PLC0415 - --help needs no gRPC
 
-    # Print which bookstore the command acts on, unless the user chose it with --data-dir, --nodes or REMOTE_SHOP.
-    is_chosen = arguments.data_dir != hints.DATA_DIRECTORY or getattr(arguments, "nodes", None) or is_remote()
+    # Print which bookstore the command acts on, unless the user chose it with an option or REMOTE_SHOP.
+    is_addressed = getattr(arguments, "nodes", None) or getattr(arguments, "node_folder", None)
+    is_chosen = arguments.data_dir != hints.DATA_DIRECTORY or is_addressed or is_remote()
     if getattr(arguments, "uses_shop", True) and not is_chosen:
         print(f"The bookstore in {data_directory}:", file=sys.stderr)
     try:

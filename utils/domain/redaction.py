@@ -44,7 +44,8 @@ def _redacted_struct(value: msgspec.Struct) -> dict[str, Any]:
     personal = personal_fields(type(value))
     shown: dict[str, Any] = {} if tag is None else {"type": tag}
     for name, field in msgspec.structs.asdict(value).items():
-        shown[name] = HIDDEN if field and name in personal else _field(name, field)
+        if field is not msgspec.UNSET:
+            shown[name] = HIDDEN if field and name in personal else _field(name, field)
     return shown
 
 

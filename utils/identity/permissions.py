@@ -164,6 +164,8 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "TakeSnapshot": (OPERATOR,),
         "AcceptDataLoss": (OPERATOR,),
         "WatchNode": (OPERATOR, LAB),
+        # The lab gets only summaries.
+        "ReadLog": (OPERATOR, LAB),
     },
     "bookstore.v1.BullyService": {"Tell": (SAME,)},
     "bookstore.v1.DecisionLogService": {

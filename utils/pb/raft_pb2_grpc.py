@@ -192,6 +192,11 @@ class RaftAdminServiceStub:
                 request_serializer=utils_dot_pb_dot_raft__pb2.WatchNodeRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_raft__pb2.WatchNodeResponse.FromString,
                 _registered_method=True)
+        self.ReadLog = channel.unary_unary(
+                '/bookstore.v1.raft.RaftAdminService/ReadLog',
+                request_serializer=utils_dot_pb_dot_raft__pb2.ReadLogRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_raft__pb2.ReadLogResponse.FromString,
+                _registered_method=True)
 
 
 class RaftAdminServiceServicer:
@@ -260,6 +265,13 @@ class RaftAdminServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ReadLog(self, request, context):
+        """Returns a page of the called node's log, including entries that are not committed. Since release 3.0.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_RaftAdminServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -302,6 +314,11 @@ def add_RaftAdminServiceServicer_to_server(servicer, server):
                     servicer.WatchNode,
                     request_deserializer=utils_dot_pb_dot_raft__pb2.WatchNodeRequest.FromString,
                     response_serializer=utils_dot_pb_dot_raft__pb2.WatchNodeResponse.SerializeToString,
+            ),
+            'ReadLog': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReadLog,
+                    request_deserializer=utils_dot_pb_dot_raft__pb2.ReadLogRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_raft__pb2.ReadLogResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -522,6 +539,33 @@ class RaftAdminService:
             '/bookstore.v1.raft.RaftAdminService/WatchNode',
             utils_dot_pb_dot_raft__pb2.WatchNodeRequest.SerializeToString,
             utils_dot_pb_dot_raft__pb2.WatchNodeResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReadLog(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.raft.RaftAdminService/ReadLog',
+            utils_dot_pb_dot_raft__pb2.ReadLogRequest.SerializeToString,
+            utils_dot_pb_dot_raft__pb2.ReadLogResponse.FromString,
             options,
             channel_credentials,
             insecure,

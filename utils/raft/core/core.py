@@ -138,6 +138,14 @@ class RaftCore:
         terms = (log.term_at(index) for index in range(max(1, log.last_index + 1 - count), log.last_index + 1))
         return [term for term in terms if term]
 
+    @property
+    def base_index(self) -> int:
+        """The last index that compaction has removed."""
+        return self._state.log.base.index
+
+    def entries_between(self, first_index: int, last_index: int) -> list[LogEntry]:
+        return self._state.log.entries_between(first_index, last_index)
+
     def term_starts(self, count: int) -> tuple[tuple[int, int], ...]:
         return self._state.log.term_starts(count)
 

@@ -2,26 +2,39 @@
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from functools import partial
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
+from utils.identity.permissions import LAB
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.core.configuration import AddLearner, Change, Remove, majority_of
+from utils.raft.core.messages import LogEntry
 from utils.raft.core.ready import RaftRole
+from utils.raft.io.entry_summary import summary_of
 from utils.raft.io.service_errors import raft_errors
 from utils.raft.io.servicer import status_to_proto
 from utils.raft.io.status import MemberStatus, RaftStatus, StatusChange
 from utils.rpc.dispatch import CallContext
-from utils.rpc.errors import FailedPrecondition, InvalidArgument
+from utils.rpc.errors import FailedPrecondition, InvalidArgument, PermissionDenied
 from utils.rpc.gate import check_sender
 
 # A WatchNode response includes the terms of this many log entries.
 _LATEST_TERMS = 10
 # A voter may be only briefly late, so a removal that needs it waits this long before it is refused.
 _LATE_VOTER_S = 1.8
+# A larger page of the log would delay the node's heartbeats.
+_PAGE_ENTRIES_MAX = 1_000
+_PAGE_BYTES = 1024 * 1024
 
 Guard = Callable[[], Awaitable[None]]
+
+
+class LogPage(NamedTuple):
+    entries: Sequence[LogEntry] = ()
+    replaced_up_to: int = 0
+    last_index: int = 0
+    commit_index: int = 0
 
 
 class AdministeredNode(Protocol):
@@ -42,6 +55,7 @@ class AdministeredNode(Protocol):
     def changed(self) -> Coroutine[Any, Any, None]: ...
     def changes_after(self, number: int) -> list[StatusChange]: ...
     def latest_terms(self, count: int) -> list[int]: ...
+    def read_log(self, first_index: int, entries_max: int) -> LogPage: ...
     async def heard_from_peer(self) -> None: ...
     async def read_barrier(self, *, timeout_s: float) -> None: ...
     async def change_membership(self, change: Change, *, timeout_s: float, guard: Guard | None = None) -> None: ...
@@ -139,6 +153,24 @@ class RaftAdminServicer(raft_pb2_grpc.RaftAdminServiceServicer):
             ],
             latest_terms=self._node.latest_terms(_LATEST_TERMS),
         )
+
+    async def ReadLog(self, request: raft_pb2.ReadLogRequest, context: CallContext) -> raft_pb2.ReadLogResponse:
+        if context.caller is not None and context.caller.service == LAB and not request.summarise:
+            raise PermissionDenied("the lab may read only the summaries of entries")
+        page = self._node.read_log(request.first_index, min(request.entries_max, _PAGE_ENTRIES_MAX))
+        response = raft_pb2.ReadLogResponse(
+            replaced_up_to=page.replaced_up_to, last_index=page.last_index, commit_index=page.commit_index
+        )
+        size = 0
+        for entry in page.entries:
+            data = b"" if request.summarise else entry.data
+            response.entries.add(index=entry.index, term=entry.term, kind=entry.kind, data=data)
+            if request.summarise:
+                response.summaries.append(summary_of(entry))
+            size += len(entry.data)
+            if size >= _PAGE_BYTES:
+                break
+        return response
 
     async def _check_removal(self, node_id: str) -> None:
         """Waits for new responses from a majority of the remaining voters, and refuses the removal without them.

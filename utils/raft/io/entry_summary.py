@@ -1,4 +1,4 @@
-"""Says what a log entry contains, for the lab's recording.
+"""Says what a log entry contains, for the lab.
 
 Commands hold customer data. So a summary has only the commands' names, the starts of their order ids, and whether a
 decision commits. It expects the tagged structs of utils/storage/formats.py, and calls anything else "a command".

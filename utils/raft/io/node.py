@@ -15,7 +15,7 @@ from utils.raft.core.messages import Doubt, RaftMessage
 from utils.raft.core.replication import CoreLimits
 from utils.raft.errors import MembershipBusyError, RaftError, TransferFailedError
 from utils.raft.io.addresses import AddressBook
-from utils.raft.io.admin_servicer import Guard, RaftAdminServicer
+from utils.raft.io.admin_servicer import Guard, LogPage, RaftAdminServicer
 from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
 from utils.raft.io.joining import is_initial_voter, join_cluster
 from utils.raft.io.owner import Owner
@@ -254,6 +254,15 @@ class RaftNode:
     def latest_terms(self, count: int) -> list[int]:
         """See `RaftCore.latest_terms`."""
         return self._owner.core.latest_terms(count) if self._owner.core is not None else []
+
+    def read_log(self, first_index: int, entries_max: int) -> LogPage:
+        """With a `first_index` of 0, returns the log's last entries."""
+        core = self._owner.core
+        if core is None:
+            return LogPage()
+        first = max(first_index or core.last_index + 1 - entries_max, core.base_index + 1)
+        entries = core.entries_between(first, first + entries_max - 1)
+        return LogPage(entries, core.base_index, core.last_index, core.commit_index)
 
     def receive(self, messages: list[RaftMessage], address: str = "") -> None:
         """Queues messages from the peer that advertises `address`. Never blocks.

@@ -280,7 +280,8 @@ class Owner:
             where = f"entry {self.applier.last_applied.index + 1} or a snapshot in {self._config.data_dir}"
             end_process(FORMAT_TOO_NEW, "this Raft node cannot continue", error.at(where))
         except Exception as error:  # noqa: BLE001 a broken invariant of the core, or a state machine that raised
-            end_process(INVARIANT_BROKEN, "this Raft node cannot continue", error)
+            applied = self.applier.last_applied.index
+            end_process(INVARIANT_BROKEN, f"this Raft node cannot continue after applying entry {applied}", error)
 
     def _tick(self, core: RaftCore) -> None:
         ticks = self._ticker.passed()

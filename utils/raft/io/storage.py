@@ -350,13 +350,10 @@ class FileStorage:
         except msgspec.DecodeError as error:
             raise LogDamagedError(str(path), end - len(payload), f"a record cannot be read: {error}") from error
         self._hard_state = HardState(record.current_term, record.voted_for, record.doubt, record.is_founding_committed)
-        for entry in record.entries:
-            position = entry.index - base.index - 1
-            if not 0 <= position <= len(entries):
-                missing = base.index + len(entries) + 1
-                raise LogDamagedError(str(path), end - len(payload), f"entry {missing} is missing")
-            del entries[position:]
-            entries.append(entry)
+        try:
+            add_entries(entries, record.entries, base)
+        except ValueError as error:
+            raise LogDamagedError(str(path), end - len(payload), str(error)) from error
 
     def _check_owner(self, path: Path, header: FileHeader | SnapshotHeader) -> None:
         if (header.cluster_id, header.node_id) != (self._cluster_id, self._node_id):
@@ -380,6 +377,16 @@ class FileStorage:
         """Removes the files without a sync. If one reappears after a power cut, it is removed again at startup."""
         for path in paths:
             self._files.remove(path)
+
+
+def add_entries(entries: list[LogEntry], added: Iterable[LogEntry], base: LogBase) -> None:
+    """Adds a record's entries to the log that follows `base`. Raises ValueError if they would leave a gap."""
+    for entry in added:
+        position = entry.index - base.index - 1
+        if not 0 <= position <= len(entries):
+            raise ValueError(f"entry {base.index + len(entries) + 1} is missing")
+        del entries[position:]
+        entries.append(entry)
 
 
 def _record(hard_state: HardState, entries: Sequence[LogEntry]) -> bytes:

@@ -1,0 +1,26 @@
+"""The option --order of the commands that search logs. It takes an order's number, its id, or the id's start."""
+
+import argparse
+import re
+from typing import Final
+
+from shop_rules.record.order_number import position_of
+
+_START_OF_ID: Final = re.compile(r"[0-9a-f]{8,32}")
+
+
+def add_to(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--order", type=_order, help="an order's number, its id, or the id's first eight characters")
+
+
+def is_id(order: str) -> bool:
+    """Eight or more digits are an order number only with their hyphen."""
+    return _START_OF_ID.fullmatch(order) is not None
+
+
+def _order(text: str) -> str:
+    if not is_id(text.lower()) and position_of(text) is None:
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not an order's id, its first eight characters, or a valid order number such as 001-041"
+        )
+    return text.lower()
