@@ -17,7 +17,7 @@ from bookstore.shop.checks.clusters import and_list
 from utils.api.problem_list import TIMEOUTS_PATH
 from utils.cluster.node_status import ask_each
 from utils.cluster.topology import BACK_OFFICE, HOST, ORCHESTRATOR
-from utils.pb.introspection_pb2 import GetCountersRequest
+from utils.pb.introspection_pb2 import GetCountersRequest, GetCountersResponse
 from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
 from utils.rpc.channel import StubChannel
 from utils.runtime.delays import Growth
@@ -34,10 +34,10 @@ async def describe(system: SystemState) -> list[str]:
     asked = [name for name in addresses if name not in _NOT_ASKED]
     results = await asyncio.gather(*(_growth_of(system, name, addresses[name]) for name in asked))
     growths = {name: growth for name, growth in zip(asked, results, strict=True) if growth}
-    return _lines(growths, names={address: name for name, address in addresses.items()})
+    return lines(growths, names={address: name for name, address in addresses.items()})
 
 
-def _lines(growths: Mapping[str, Growth], names: Mapping[str, str]) -> list[str]:
+def lines(growths: Mapping[str, Growth], names: Mapping[str, str]) -> list[str]:
     """`growths` is by process name. `names` has the name of the process at each address."""
     by_cause: dict[str, dict[str, float]] = defaultdict(dict)
     for name, growth in growths.items():
@@ -57,7 +57,10 @@ async def _growth_of(system: SystemState, name: str, address: str) -> Growth | N
 
 
 async def _ask(process: StubChannel) -> Growth | None:
-    response = await IntrospectionServiceStub(process).GetCounters(GetCountersRequest(), timeout=_TIMEOUT_S)
+    return growth_in(await IntrospectionServiceStub(process).GetCounters(GetCountersRequest(), timeout=_TIMEOUT_S))
+
+
+def growth_in(response: GetCountersResponse) -> Growth | None:
     if not response.HasField("timeout_growth"):
         return None
     return Growth(response.timeout_growth.seconds, response.timeout_growth.cause)

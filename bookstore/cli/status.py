@@ -1,4 +1,4 @@
-"""`python -m bookstore status`: shows the bookstore that runs on this machine."""
+"""`python -m bookstore status`: shows the bookstore's processes, and its problems."""
 
 import argparse
 import asyncio
@@ -6,8 +6,8 @@ import contextlib
 import sys
 from pathlib import Path
 
-from bookstore.cli import grown_timeouts, hints, warnings
-from bookstore.cli.nodes import Commands, exit_on
+from bookstore.cli import grown_timeouts, hints, remote_status, warnings
+from bookstore.cli.nodes import Commands, added_participants, addressed_nodes, exit_on, is_remote
 from bookstore.cli.table import print_table, process_table
 from bookstore.launcher import state
 from bookstore.launcher.certificates import operator_credentials
@@ -24,7 +24,11 @@ def add_parser(commands: Commands) -> None:
     commands.add_parser("status").set_defaults(run=_status)
 
 
-def _status(data_directory: Path, _: argparse.Namespace) -> None:
+def _status(data_directory: Path, arguments: argparse.Namespace) -> None:
+    if is_remote():
+        clusters = {name: addressed_nodes(data_directory, arguments, it) for name, it in warnings.SERVICES.items()}
+        asyncio.run(remote_status.show(data_directory, clusters, added_participants(data_directory, arguments)))
+        return
     if (system := state.read_state(data_directory)) is None:
         sys.exit(f"No bookstore runs: `{hints.command(data_directory, 'up')}` starts one.")
     if not system.processes:
@@ -70,8 +74,4 @@ async def _show_processes(data_directory: Path, system: state.SystemState) -> No
 async def _warn(data_directory: Path, system: state.SystemState) -> None:
     await warnings.print_advice(data_directory, warnings.local_clusters(system))
     if system.ready:
-        found, is_complete = await warnings.current_warnings(system, fresh=True)
-        if not is_complete:
-            print("Card payments, email or backups could not be checked, because a service is unavailable.")
-        for text in found:
-            print(f"Warning: {text}")
+        warnings.print_warnings(await warnings.current_warnings(system, fresh=True))

@@ -112,19 +112,33 @@ async def current_warnings(system: SystemState, *, fresh: bool) -> Warnings:
     """Only a `fresh` check may cost a request to Stripe, or asks the services that can report nothing but bugs."""
     asked = _UNCLUSTERED if fresh else _USERS_OF_AI
     lists = await asyncio.gather(*(_own_problems(system, it.name) for it in system.processes if it.name in asked))
-    found = [text for texts in lists for text in texts]
+    found, is_complete = await about_live_shop(system.addresses, fresh=fresh, is_etcd_open=system.is_etcd_open)
+    return Warnings([*(text for texts in lists for text in texts), *found], is_complete)
+
+
+def print_warnings(warnings: Warnings) -> None:
+    if not warnings.is_complete:
+        print("Card payments, email or backups could not be checked, because a service is unavailable.")
+    for text in warnings.found:
+        print(f"Warning: {text}")
+
+
+async def about_live_shop(
+    addresses_of: Callable[[str], list[str]], *, fresh: bool, is_etcd_open: bool = False
+) -> Warnings:
+    found: list[str] = []
     try:
-        async with contextlib.aclosing(DatabaseClient(system.addresses("db_node"))) as database:
+        async with contextlib.aclosing(DatabaseClient(addresses_of("db_node"))) as database:
             entries = await database.read_all(stored.PREFIX, timeout_s=_TIMEOUT_S)
         settings = stored.decode({entry.key: entry.value for entry in entries})
         if not settings.is_live:
             return Warnings(found)
         found += closed_shop.reasons(settings)
-        if system.is_etcd_open:
+        if is_etcd_open:
             found.append(OPEN_ETCD)
         request = providers.card_request(settings.currency, fresh=fresh)
-        found += await providers.card_problems(system.addresses(PAYMENT), request) if settings.stripe else []
-        queue = ClusterChannel(system.addresses("order_queue"))
+        found += await providers.card_problems(addresses_of(PAYMENT), request) if settings.stripe else []
+        queue = ClusterChannel(addresses_of("order_queue"))
         async with contextlib.aclosing(queue):
             found += await providers.mail_problems(OutboxServiceStub(queue), is_live=True)
             archive = ArchiveServiceStub(queue)

@@ -165,7 +165,7 @@ def _certificate_problems(shop: Shop) -> list[HealthProblem]:
 async def _card_problems(shop: Shop, nodes: Nodes, settings: ShopSettings, *, fresh: bool) -> list[HealthProblem]:
     if not settings.stripe:
         return []
-    payment = [address for address in await _addresses(nodes.payment) if not address.startswith(DNS_PREFIX)]
+    payment = [address for address in await resolved_addresses(nodes.payment) if not address.startswith(DNS_PREFIX)]
     request = providers.card_request(settings.currency, fresh=fresh)
     found = await providers.card_problems(payment, request, shop.credentials)
     return [HealthProblem("cards", text, topic="Stripe") for text in found]
@@ -189,7 +189,7 @@ async def _archive_problems(shop: Shop) -> list[HealthProblem]:
 
 
 async def _cover_problems(shop: Shop, entries: tuple[str, ...]) -> list[HealthProblem]:
-    resolved = [address for address in await _addresses(entries) if not address.startswith(DNS_PREFIX)]
+    resolved = [address for address in await resolved_addresses(entries) if not address.startswith(DNS_PREFIX)]
     has_all_covers = partial(is_serving, part=ALL_COVERS, timeout_s=_PROBE_TIMEOUT_S)
     # A process that does not respond, or has not checked its covers yet, yields an error.
     if False not in await ask_each(resolved, has_all_covers, shop.credentials):
@@ -205,7 +205,7 @@ async def _service_problems(
     shop: Shop, nodes: Nodes, field: str, advised: Awaitable[list[Advice]]
 ) -> list[HealthProblem]:
     name, effect = _SERVICES[field]
-    addresses = await _addresses(getattr(nodes, field))
+    addresses = await resolved_addresses(getattr(nodes, field))
     states = await servers.states_of(addresses, shop.credentials, timeout_s=_PROBE_TIMEOUT_S)
     if all(state is servers.State.SERVING for state in states.values()):
         return []
@@ -220,7 +220,7 @@ async def _service_problems(
     return [HealthProblem("node", text, topic=f"servers for {name}")]
 
 
-async def _addresses(entries: tuple[str, ...]) -> list[str]:
+async def resolved_addresses(entries: tuple[str, ...]) -> list[str]:
     resolved = await asyncio.gather(*map(_replicas, split_addresses(",".join(entries))))
     return [address for replicas in resolved for address in replicas]
 

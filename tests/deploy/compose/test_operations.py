@@ -2,15 +2,18 @@
 
 import asyncio
 import json
+import re
 from contextlib import aclosing
 from pathlib import Path
 
+import httpx
 import pytest
 
 from bookstore.testing.shop_client import CLUSTERS
 from tests.deploy.compose.customers import CLIENTS, PLENTY, bookstore, checkout, customers, stock
-from tests.support.compose import READY_TIMEOUT_S, Compose, docker
+from tests.support.compose import ORCHESTRATOR_URL, READY_TIMEOUT_S, Compose, docker
 from tests.support.waiting import eventually
+from utils.api.sample_order import order_body
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
@@ -46,6 +49,46 @@ def test_leadership_is_transferred_to_the_named_node(compose: Compose, name: str
     assert f"{follower} leads now" in cluster(name, "transfer", follower)
     assert leader(name) == follower
     assert checkout("1984")["status"] == "Order Approved"
+
+
+def operator(compose: Compose, *arguments: str) -> str:
+    return compose("run", "--rm", "-T", "--no-deps", "operator", *arguments)
+
+
+def test_the_operator_sees_the_services_an_order_in_doubt_and_its_log_entries(compose: Compose) -> None:
+    rows = [line.split() for line in operator(compose, "status").splitlines()]
+    healthy = {row[0] for row in rows if row[2:3] == ["healthy"]}
+    assert healthy >= {"orchestrator", "fraud_detection", "payment-service", *CLUSTERS["order_queue"]}
+
+    compose("pause", "payment-service")
+    try:
+        reply = httpx.post(f"{ORCHESTRATOR_URL}/v2/checkout", json=order_body(("1984", 2)), trust_env=False, timeout=60)
+        order_id = reply.json()["orderId"]
+
+        def is_listed() -> bool:
+            # The exit status is 1, because payment is missing from the list.
+            with pytest.raises(AssertionError, match="payment did not respond") as incomplete:
+                operator(compose, "orders", "in-doubt")
+            return bool(re.search(rf"{order_id} +database .* 2 × 1984", str(incomplete.value)))
+
+        eventually(is_listed, "the database holds the copies", READY_TIMEOUT_S)
+        assert "payment did not respond" in operator(compose, "orders", "show", order_id)
+    finally:
+        compose("unpause", "payment-service")
+    log = json.loads(operator(compose, "cluster", "log", "order_queue", "--order", order_id, "--json"))
+    enqueue = log["entries"][0]
+    assert enqueue["content"]["type"] == "Enqueue"
+
+    node = log["node"]
+    compose("stop", node)
+    try:
+        in_its_container = ("run", "--rm", "-T", "--no-deps", "--entrypoint", "bookstore", node)
+        stored = compose(*in_its_container, "cluster", "log", "order_queue", "--folder", "/data", "--json")
+        assert enqueue["content"] in [entry["content"] for entry in json.loads(stored)["entries"]]
+        assert re.search(rf"Warning: .*{node}", operator(compose, "status"))
+    finally:
+        compose("up", "--detach", "--no-deps", "--no-recreate", node)
+    eventually(lambda: "does not answer" not in cluster("order_queue", "status"), f"{node} runs", READY_TIMEOUT_S)
 
 
 def test_every_node_takes_a_snapshot(compose: Compose) -> None:

@@ -94,3 +94,28 @@ async def test_status_names_the_bugs_of_services_that_serve_http_or_grpc(monkeyp
         found, _ = await warnings.current_warnings(system, fresh=True)
     await verifier.stop()
     assert found == [f"{PAGE} raised a KeyError.", "transaction_verification raised a KeyError."]
+
+
+async def test_status_in_the_operators_container_asks_each_process(tmp_path, monkeypatch, capsys) -> None:
+    server = RpcServer("127.0.0.1:0", node_id="loyalty")
+    server.report_problem(lambda: "has a full disk.")
+    await server.start()
+    await server.set_serving(True)
+    down = f"127.0.0.1:{reserve_ports(1)[0]}"
+    for name in ("DB_NODES", "ORDER_QUEUE", "ORDER_EXECUTOR", "PAYMENT_SERVICE", "FRAUD_DETECTION", "ORCHESTRATOR"):
+        monkeypatch.setenv(name, down)
+    monkeypatch.setenv("PARTICIPANTS", f"loyalty=127.0.0.1:{server.port}")
+    monkeypatch.setenv("REMOTE_SHOP", "on")
+    monkeypatch.setattr(environment, "prepare", lambda: None)
+    monkeypatch.setattr(warnings, "_TIMEOUT_S", 0.01)
+    monkeypatch.setattr(warnings, "advise", mock.AsyncMock(return_value=[Advice("An order is stuck.")]))
+    try:
+        await asyncio.to_thread(main.main, ["--data-dir", str(tmp_path), "status"])
+    finally:
+        await server.stop(grace_s=0)
+    printed = capsys.readouterr().out
+    health = {row[0]: row[2] for row in map(str.split, printed.splitlines()) if row[1].startswith("127.0.0.1:")}
+    assert health.pop("loyalty") == "healthy"
+    assert health == dict.fromkeys((*warnings.SERVICES, "fraud_detection", ORCHESTRATOR), "down")
+    assert "Warning: An order is stuck." in printed
+    assert "Warning: loyalty has a full disk." in printed
