@@ -16,7 +16,8 @@ GATHER_S: Final = 0.05
 class Audience:
     """Counts viewers. Each viewer stays inside a `with audience:` block for as long as it is watching.
 
-    `some` and `none` are asyncio events: `some` is set while anyone is watching, and `none` while nobody is.
+    `some` and `none` are asyncio events: `some` is set while anyone is watching, and `none` while nobody is. Each new
+    viewer sets `arrived`.
     """
 
     def __init__(self) -> None:
@@ -24,9 +25,11 @@ class Audience:
         self.some = asyncio.Event()
         self.none = asyncio.Event()
         self.none.set()
+        self.arrived = asyncio.Event()
 
     def __enter__(self) -> None:
         self._count += 1
+        self.arrived.set()
         self.some.set()
         self.none.clear()
 

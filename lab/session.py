@@ -14,9 +14,11 @@ from lab.app import Views, lab_app
 from lab.board import Audience, Board
 from lab.clusters import watch_if_etcd, watch_queue
 from lab.customers import Customers
+from lab.earlier_state import load_for_each_page
 from lab.experiments import Experiments
 from lab.faults.injector import Faults
 from lab.promises import Promises
+from utils.clocks import history
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT, cluster_of
 from utils.db_client.client import DatabaseClient
 from utils.runtime.retries import keep_running
@@ -45,10 +47,13 @@ async def run(
     customers = Customers(shop_url, database, lambda: board.put("customers", customers.summary()), board.timeline)
     board.put("customers", customers.summary())
     promises = Promises(board, customers, database, addresses[PAYMENT])
+    nodes = {name: address for members in clusters.values() for name, address in members.items()}
+    participants = {history.DATABASE: list(clusters["db_node"].values()), history.PAYMENT: [addresses[PAYMENT]]}
     watches = [
         board.timeline.run,
         *_etcd_watches(board, clusters),
         lambda: watch_queue(board, clusters["order_queue"].values()),
+        lambda: load_for_each_page(board, nodes, participants),
         promises.run,
         *watches,
     ]

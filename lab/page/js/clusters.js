@@ -76,6 +76,7 @@ function drawNode(name, node, size, frame) {
   const fault = node ? faultText(node, frame) : "";
   setData(button, { role, condition, probed: Boolean(node?.hasProbed), colour: role ? node.term % 6 : "" });
   setText(button.querySelector(".term"), role ? String(node.engine === "bully" ? name.at(-1) : node.term) : condition === "down" ? "✕" : "?");
+  setData(button.querySelector(".term"), { label: !role ? "" : node.engine === "bully" ? "node" : "term" });
   setText(button.querySelector(".role"), role ? `${role}, ${termWord(node.engine)} ${node.term}` : node?.role ? `was ${node.role}` : "not seen yet");
   setText(button.querySelector(".note"), fault || (role ? voteText(name, node, size) : ""));
   const timer = button.querySelector(".timer");

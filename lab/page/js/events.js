@@ -11,6 +11,7 @@ export const LATE_MS = 500;
 
 const PARTICIPANTS = { database: "db_node", payment: "payment-service" };
 const ORDER_EVENTS = ["received", "verified", "evicted", "accepted", "completed", "decided", "resolved", "standing", "response", "outcome", "promises checked"];
+const BOOKKEEPING = ["entries created", "entries loaded", "in doubt loaded"];
 const ROLES = { leader: "becomes leader", candidate: "becomes a candidate", "pre-candidate": "starts a pre-vote", follower: "becomes a follower" };
 const BULLY_ROLES = {
   candidate: "starts an election", waiting: "waits for an announcement", leader: "makes itself the leader", fenced: "steps down, because another node has raised the epoch", resigned: "resigns",
@@ -52,6 +53,8 @@ const HAPPENINGS = {
   "decision refused": (fields) => `cannot record a decision for ${order(fields)}`,
   resolved: (fields) => `applies the decision to ${decision(fields)} ${order(fields)}`,
   "entries created": ({ contents }) => `creates ${entries(contents[0][0], contents.at(-1)[0])}`,
+  "entries loaded": () => "tells the lab what its log contains",
+  "in doubt loaded": ({ participant }) => `has asked ${participant} for its orders in doubt`,
   standing: (fields) => `is now ${fields.phase} for ${order(fields)}`,
   response: ({ status }) => `get a response with status ${status}`,
   outcome: ({ state }) => `learn that an order is ${state}`,
@@ -71,7 +74,7 @@ const decision = (fields) => (fields.commit ? "commit" : "abort");
 
 /** `before` and `after` are the event's node in the frames around it. A received message has the level of its sending. */
 export function levelOf(event, before, after) {
-  if (event.what === "entries created" || (event.what === "fault ended" && event.fields?.fault in MOMENTARY)) return SILENT;
+  if (BOOKKEEPING.includes(event.what) || (event.what === "fault ended" && event.fields?.fault in MOMENTARY)) return SILENT;
   if (event.what in HAS_CAUSE && !(before && HAS_CAUSE[event.what](before))) return SILENT;
   if (event.message === "Probe") return MILESTONE;
   if (event.kind === "happened") return ORDER_EVENTS.includes(event.what) ? PROTOCOL : MILESTONE;

@@ -18,7 +18,7 @@ const NEW_NODE = { ...DEFAULTS, role: "", term: 0, condition: "up", since_ms: 0,
  * - `isKilled`: true from a fatal fault until the fault ends or a new process starts;
  * - `elections`: its latest candidacies, as { term, votes, isWon };
  * - `acknowledged`: the highest index that it has confirmed to this term's leader;
- * - `contents`: the latest entries that it has created as a leader, as [index, term, summary];
+ * - `contents`: the latest entries that it has created as a leader or that the lab has loaded, as [index, term, summary];
  * - `announced`: with Bully, the peers to which a further Coordinator of this leader is only a repetition;
  * - `hasProbed`: true from a refused probe of its leader until its election timer restarts;
  * - `truncated`: the entries that it deleted last, as { first_index, last_index, at_ms, number }.
@@ -82,6 +82,10 @@ const CHANGES = {
       case "disk full": case "disk has space": return { ...node, isDiskFull: what === "disk full" };
       case "log truncated": return { ...node, truncated: { ...fields, at_ms, number } };
       case "entries created": return { ...node, contents: [...node.contents, ...fields.contents].slice(-CONTENTS_KEPT) };
+      case "entries loaded": {
+        const others = node.contents.filter(([index, term]) => !fields.contents.some((each) => each[0] === index && each[1] === term));
+        return { ...node, contents: [...others, ...fields.contents].sort((a, b) => a[0] - b[0]).slice(-CONTENTS_KEPT) };
+      }
       default: return node;
     }
   },
@@ -122,7 +126,7 @@ export function termAt(node, index) {
   return node.terms.findLast(([first]) => first <= index)?.[1] ?? 0;
 }
 
-/** Returns the summary of an entry in this node's cluster, if the entry was created during the recording. */
+/** Returns the summary of an entry in this node's cluster, if it was created or loaded during the recording. */
 export function contentOf(frame, name, index, term) {
   for (const [other, { contents }] of Object.entries(frame.nodes)) {
     const found = contents.length && clusterOf(other) === clusterOf(name) && contents.findLast((each) => each[0] === index && each[1] === term);

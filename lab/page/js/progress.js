@@ -45,7 +45,7 @@ function drawParticipant(participant, frame) {
     () => make("li", {}, make("code"), " ", make("strong"), " ", make("span"), " ", make("span", { class: "hint" })),
     (row, standing) => {
       const [name, phase, holding, attempt] = row.children;
-      setText(name, orderNumberOf(frame, standing.order_id) ?? standing.order_id.slice(0, 8));
+      setText(name, orderNumberOf(frame, standing.order_id) ?? standing.order_number ?? standing.order_id.slice(0, 8));
       setData(row, { phase: phaseOf(standing, frame) });
       setText(phase, row.dataset.phase);
       setText(holding, HOLDINGS[participant](standing) || "holds nothing");

@@ -60,6 +60,31 @@ def test_an_inquiry_ends_the_doubt_without_an_acknowledgement(page: Page, lab: F
     expect(page.locator("#progress ul strong")).to_have_text(["in doubt", "aborted"])
 
 
+def loaded(participant: str, *orders: dict[str, Any]) -> Event:
+    return scenes.happened(4_000, "lab", "in doubt loaded", participant=participant, orders=orders)
+
+
+def test_a_late_page_shows_the_loaded_orders_in_doubt_until_they_end(page: Page, lab: FakeLab) -> None:
+    order = {**ATTEMPT, "epoch": 3, "order_number": "000-037"}
+    rows = page.locator("#progress ul li")
+    show_last(page, lab, [loaded("database", order | {"books": 2}), loaded("payment", order | {"authorise": True})])
+    expect(rows).to_have_text([f"000-037 in doubt holds {it} 3.1" for it in ("the money", "2 copies")])
+    # Payment's Decide is older than the recording, so its acknowledgement does not show the outcome.
+    decide = scenes.message(4_000, LEADER, "db-node1", "Decide", participant="database", commit=True, **order)
+    ends = [*decide, *exchange("Acknowledgement", done=True, epoch=3), loaded("database"), loaded("payment")]
+    show_last(page, lab, ends)
+    expect(rows).to_have_text(["000-037 committed sold 2 copies 3.1"])
+
+
+def test_a_late_page_shows_the_content_of_a_loaded_entry(page: Page, lab: FakeLab) -> None:
+    show_last(page, lab, [scenes.happened(4_000, VOTER, "entries loaded", contents=[[1_260, 5, "MarkRecorded"]])])
+    expect(page.locator("#order_queue tfoot")).to_have_text("Entry 1,260 · MarkRecorded")
+
+
+def test_a_disc_labels_its_number_as_the_term(page: Page) -> None:
+    assert page.locator(f"#{NEW} .term").evaluate("(it) => getComputedStyle(it, '::before').content") == '"term"'
+
+
 def test_conflicting_entries_show_their_own_contents(page: Page, lab: FakeLab) -> None:
     created = {OLD: [[1_201, 4, "Enqueue: order 4f1d2c3b"]], NEW: [[1_201, 5, "no-op"], [1_260, 5, "MarkRecorded"]]}
     lab.record(scenes.happened(4_000, node, "entries created", contents=created[node]) for node in created)
