@@ -1,4 +1,4 @@
-"""Fetches the pinned Caddy from conda-forge, for its image and for the tests: `python -m deploy.caddy FOLDER`.
+"""Fetches the pinned Caddy from conda-forge, for the tests and their image: `python -m deploy.caddy FOLDER`.
 
 Debian's Caddy 2.6.2 stops renewing its certificate after an outage of the certificate authority, until it is restarted.
 """

@@ -1,6 +1,6 @@
-# Caddy for docker/https.yaml, from conda-forge. deploy/caddy.py pins its version.
-# CADDY_IMAGE names another image to take /usr/bin/caddy from, such as Caddy's own.
-ARG CADDY_IMAGE=package
+# Caddy for docker/https.yaml. CADDY_IMAGE names the image to take /usr/bin/caddy from.
+# The tests reach no image registry, so they choose the stage `package`, which has the version that deploy/caddy.py pins.
+ARG CADDY_IMAGE=caddy:2
 
 # This stage starts like services.Dockerfile, so that the two share their layers.
 FROM debian:trixie-slim AS package

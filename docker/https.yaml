@@ -17,7 +17,7 @@ services:
       context: .
       dockerfile: docker/caddy.Dockerfile
       args:
-        CADDY_IMAGE: ${CADDY_IMAGE:-package}
+        CADDY_IMAGE: ${CADDY_IMAGE:-caddy:2}
     init: true
     restart: unless-stopped
     stop_grace_period: 10s

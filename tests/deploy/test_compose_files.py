@@ -70,6 +70,10 @@ def test_no_service_obeys_a_lab_on_the_internet_or_in_swarm() -> None:
     assert not re.search("supervisor|live_marker", str(read_compose()["services"]), re.IGNORECASE)
 
 
+def test_a_shop_on_the_internet_gets_the_maintained_caddy() -> None:
+    assert read("docker/https.yaml")["caddy"]["build"]["args"] == {"CADDY_IMAGE": "${CADDY_IMAGE:-caddy:2}"}
+
+
 def test_each_image_is_built_by_one_service() -> None:
     builders = Counter(service["image"] for service in OURS.values() if "build" in service)
     assert builders == {service["image"]: 1 for service in OURS.values()}

@@ -32,8 +32,8 @@ UPGRADE_TIMEOUT_S = 1_500
 # disk.
 FILES = ("docker-compose.yaml", "docker/small-volumes.yaml")
 # The tests use gRPC ports 160xx, because the default ports are in the ephemeral range and an outgoing connection could
-# be using one.
-SETTINGS = {"GRPC_PORT_PREFIX": "160", **FIXED_PAYMENT_OUTCOMES}
+# be using one. They take Caddy from conda-forge, because they reach no image registry.
+SETTINGS = {"GRPC_PORT_PREFIX": "160", "CADDY_IMAGE": "package", **FIXED_PAYMENT_OUTCOMES}
 
 
 class Compose:
