@@ -12,6 +12,7 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Final
 
+from bookstore.launcher import gitignore
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from deploy.compose_file import ROOT
 from utils.identity.authority import Authorities
@@ -41,7 +42,7 @@ class SecretFiles:
 
         Stores the owner's secrets from the variables that are set. Exits if one differs from the stored value.
         """
-        self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        self._create_directory()
         secrets = self._directory / "secrets"
         secrets.mkdir(exist_ok=True)
         environment = {
@@ -68,7 +69,7 @@ class SecretFiles:
         for path, key in paths.items():
             if path.exists() and path.read_bytes().strip() != key.strip():
                 return path
-        self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        self._create_directory()
         for path, key in paths.items():
             path.parent.mkdir(exist_ok=True)
             write_file(path, key, mode=0o600)
@@ -88,3 +89,7 @@ class SecretFiles:
     def tls(self, node_id: str) -> list[Path]:
         """Returns the files that a process has in TLS_DIR."""
         return [self._tls / node_id / name for name in (TRUSTED, CERTIFICATE, KEY)]
+
+    def _create_directory(self) -> None:
+        self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        gitignore.add(self._directory, ["/secrets", "/granted", "/authority", "/tls"])

@@ -55,6 +55,8 @@ def problem_of_left_over(files: Sequence[Path]) -> str:
     """Returns what to do about the absolute paths of `Series.left_over`, or "" if there are none."""
     if not files:
         return ""
+    # Any other folder is reported once this one has been cleared.
+    files = [file for file in files if file.parent == files[0].parent]
     names = files[0].name if len(files) == 1 else f"{len(files)} files, from {files[0].name} to {files[-1].name}"
     return _as_utf8(
         f"The shop cannot tell whether some expired backups in {location(files[0].parent)} are its own, so it does not "

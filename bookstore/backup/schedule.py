@@ -123,7 +123,9 @@ class Schedule:
     def _plan(self, source: create.Source, status: CheckArchiveResponse) -> None:
         # A schedule that is restarted again and again must not replace all older backups with new ones.
         earlier = Series(self._job.path, source.data_directory).own() if self._job.keep else []
-        self._newest = earlier[-1] if earlier else None
+        # The first backup in a new default folder is not put off, because `git clean` deletes the earlier folder.
+        in_folder = [file for file in earlier if file.parent == self._job.path.parent]
+        self._newest = in_folder[-1] if in_folder else None
         self._find_left_over(source)
         if self._newest and not self._must_prove_itself(status):
             self._wait(min(self._every_s, self._newest.stat().st_mtime + self._every_s - time.time()))

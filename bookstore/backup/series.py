@@ -8,6 +8,8 @@
 | of this local shop's schedule in another data directory, as before a move | the same, after 30 days |
 | another shop's | It stays, and is not counted. |
 | dated in the future | It stays, and is not counted. The command says so. |
+
+A series in the default folder includes the files that release 2.0 or earlier has left in its own default folder.
 """
 
 import glob
@@ -30,6 +32,14 @@ _STAMP_PATTERN: Final = f"{'[0-9]' * 8}T{'[0-9]' * 6}Z"
 
 def dated(path: Path, moment: datetime) -> Path:
     return path.with_stem(f"{path.stem}-{moment.strftime(_STAMP)}")
+
+
+def time_in_name(path: Path) -> datetime | None:
+    """Returns the time that `dated` has added, if any."""
+    try:
+        return datetime.strptime(_stamp_of(path), _STAMP).replace(tzinfo=UTC)
+    except ValueError:
+        return None
 
 
 @dataclass(frozen=True)
@@ -74,8 +84,11 @@ class Series:
         left = self._owned_by(expired, Ownership.UNKNOWN, Ownership.NOT_A_BACKUP)
         if self._is_named_after_shop():
             # A copy of the data directory has the same id, and may still need these.
-            of_any_directory = self._files_like(backups.STEM_PATTERN, self.path.suffix)
+            folders = backups.all_default_folders(self.data_directory) if self._is_default() else [self.path.parent]
+            of_any_directory = _files_in(folders, backups.STEM_PATTERN, self.path.suffix)
             of_others = [file for file in of_any_directory if not file.name.startswith(self.path.stem)]
+            elsewhere = [folder for folder in folders if folder not in self._folders()]
+            of_others += _files_in(elsewhere, BEFORE_UPGRADE.stem, BEFORE_UPGRADE.suffix)
             left += self._owned_by(self._long_expired(of_others, keep), Ownership.THIS_SHOP)
         return left
 
@@ -90,7 +103,14 @@ class Series:
         return self._files_like(glob.escape(self.path.stem), self.path.suffix)
 
     def _files_like(self, stem_pattern: str, suffix: str) -> list[Path]:
-        return sorted(self.path.parent.glob(f"{stem_pattern}-{_STAMP_PATTERN}{glob.escape(suffix)}"))
+        return _files_in(self._folders(), stem_pattern, suffix)
+
+    def _folders(self) -> list[Path]:
+        earlier = [backups.earlier_default_folder(self.data_directory)] if self._is_default() else []
+        return [self.path.parent, *earlier]
+
+    def _is_default(self) -> bool:
+        return self.path.parent == backups.default_folder(self.data_directory)
 
     def _owned_by(self, files: list[Path], *owners: Ownership) -> list[Path]:
         shop = ownership.shop_id(self.data_directory)
@@ -109,6 +129,11 @@ class Series:
     def _is_named_after_shop(self) -> bool:
         """Returns whether this is a local shop's own schedule, whose name no other shop uses."""
         return self.path.name == backups.file_name(self.data_directory)
+
+
+def _files_in(folders: list[Path], stem_pattern: str, suffix: str) -> list[Path]:
+    pattern = f"{stem_pattern}-{_STAMP_PATTERN}{glob.escape(suffix)}"
+    return sorted((file for folder in folders for file in folder.glob(pattern)), key=lambda file: file.name)
 
 
 def _before(files: list[Path], stamp: str) -> list[Path]:

@@ -10,6 +10,7 @@ the marker refuses to start. Once all data is written, the backup's id is put in
 """
 
 import contextlib
+import shutil
 import signal
 import subprocess
 import time
@@ -20,8 +21,7 @@ from typing import IO, Final
 
 import psycopg
 
-from bookstore.launcher import etcd_keys, participants, postgres, state
-from bookstore.launcher.lifecycle import delete_paths
+from bookstore.launcher import data_files, etcd_keys, gitignore, participants, postgres, state
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.system import POSTGRES, free_ports
@@ -95,6 +95,7 @@ class Target:
                     write_durably(self.directory / "sample_books", sample_books)
                     write_durably(self.directory / "cluster_nodes", str(self.cluster_nodes))
                     participants.remember_restored(self.directory, added)
+                    data_files.ignore_in_git(self.directory)
                     etcd_keys.create_namespace(self.directory)
                     with _local_postgres(self.directory) as database_url:
                         yield database_url
@@ -160,8 +161,16 @@ class Target:
 
 
 def _contents(folders: Iterable[Path]) -> list[Path]:
-    ignored = ("lost+found", state.LOCK_FILE)
+    ignored = ("lost+found", state.LOCK_FILE, gitignore.FILE)
     return [path for folder in folders if folder.exists() for path in folder.iterdir() if path.name not in ignored]
+
+
+def delete_paths(paths: Iterable[Path]) -> None:
+    for path in paths:
+        if path.is_dir() and not path.is_symlink():
+            shutil.rmtree(path)
+        else:
+            path.unlink()
 
 
 @contextlib.contextmanager

@@ -2,6 +2,7 @@
 
     python -m bookstore backup /mnt/backup/shop.backup
     python -m bookstore backup /mnt/backup/shop.backup --every 6h --keep 28 --encrypt-to age1...
+    python -m bookstore backups
     python -m bookstore --data-dir NEW restore /mnt/backup/shop.backup
 
 A live shop already makes such backups every 6 hours, into BACKUP_DIR. Only this shop's own backups are ever
@@ -22,13 +23,13 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
-from bookstore.backup import archive, create, keys, report, restore
+from bookstore.backup import archive, create, keys, listing, report, restore
 from bookstore.backup.schedule import MODES, REMOVED_MAX, Job, Schedule
 from bookstore.backup.series import BEFORE_UPGRADE, Series, dated
 from bookstore.backup.target import Target
 from bookstore.cli import hints
 from bookstore.cli.nodes import Commands, add_described, addressed_nodes, error_text, exit_on, is_remote
-from bookstore.launcher import backups, participants, postgres
+from bookstore.launcher import backups, data_files, gitignore, participants, postgres
 from bookstore.launcher.state import read_state
 from bookstore.launcher.system import POSTGRES
 from bookstore.shop import catching_up
@@ -63,9 +64,10 @@ def add_parser(commands: Commands) -> None:
     parser.add_argument(
         "--keep", type=_count, metavar="N", help="add the time to the name, and keep the N newest files"
     )
+    commands.add_parser("backups").set_defaults(run=_list, uses_shop=False)
     parser = commands.add_parser("backup-key")
     parser.set_defaults(run=_make_key, uses_shop=False)
-    parser.add_argument("file", type=Path, help="the new file for the secret key")
+    parser.add_argument("file", type=Path, help="the new file for the secret key, outside any git repository")
     parser = add_described(commands, "restore", __doc__)
     parser.set_defaults(run=_restore)
     parser.add_argument("file", type=Path)
@@ -90,7 +92,35 @@ def _count(text: str) -> int:
     return int(text)
 
 
+def _list(data_directory: Path, _: argparse.Namespace) -> None:
+    with exit_on(*_ERRORS):
+        own = _backup_folder(data_directory)
+        # This directory's own folder comes last, where it stays on the screen.
+        others = [] if is_remote() else [it for it in backups.all_default_folders(data_directory) if it != own]
+        found = {folder: listing.backups_in(folder, data_directory) for folder in (*others, own)}
+    for files in filter(None, found.values()):
+        print("\n".join(map(_line_about, files)), end="\n\n")
+    if not found[own]:
+        print(f"There is no backup in {report.location(own)}, where the shop in this data directory writes its own.")
+
+
+def _line_about(backup: listing.Found) -> str:
+    notes = [_size(backup.size_bytes), "encrypted" if backup.is_encrypted else "not encrypted"]
+    if backup.is_of_this_shop:
+        notes.append("this shop's")
+    return f"{backup.written_at:%Y-%m-%d %H:%M} UTC  {report.location(backup.path)} ({', '.join(notes)})"
+
+
+def _size(size_bytes: int) -> str:
+    return f"{max(0.1, size_bytes / 1e6):,.1f} MB"
+
+
 def _make_key(_: Path, arguments: argparse.Namespace) -> None:
+    if repository := gitignore.work_tree_of(arguments.file):
+        sys.exit(
+            f"No key was made: {arguments.file} is in the git repository {repository}, where `git add` would publish "
+            "it and `git clean` would delete it. Name a file outside that folder."
+        )
     print(f"Encrypt backups with: --encrypt-to {keys.create_key(arguments.file)}")
     print(f"Keep {arguments.file} away from the shop's machine. Without it, nobody can restore those backups.")
 
@@ -110,6 +140,8 @@ def _back_up(data_directory: Path, arguments: argparse.Namespace) -> None:
             _recipients(data_directory, arguments)
         if not arguments.file.name or (is_watched and not path.parent.is_dir()):
             raise InvalidInputError(f"{arguments.file} is not a file in an existing directory")
+        if data_files.would_delete(data_directory, path):
+            raise InvalidInputError(f"{arguments.file} has the name of one of the shop's own files")
         if is_once:
             _back_up_once(path, arguments, _source(data_directory, arguments), is_watched=is_watched)
             return
@@ -127,6 +159,8 @@ def before_upgrade(shop: Shop, data_directory: Path, file: Path | None, encrypt_
     """Writes a backup, by default under a name that later expires. Raises ShopError, ConfigError or OSError."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     file = file or _backup_folder(data_directory) / dated(BEFORE_UPGRADE, datetime.now(UTC))
+    if file.parent == backups.default_folder(data_directory):
+        backups.create_default_folder(data_directory)
     if file.is_dir() or not file.parent.is_dir():
         raise InvalidInputError(f"{file} is not a file in an existing directory")
     arguments = argparse.Namespace(file=file, encrypt_to=encrypt_to, every=None, keep=None)
@@ -139,9 +173,7 @@ def _backup_folder(data_directory: Path) -> Path:
         return Path.cwd()
     if named := backups.read_remembered(data_directory).get("BACKUP_DIR"):
         return Path(named)
-    folder = backups.default_folder(data_directory)
-    folder.mkdir(mode=0o700, exist_ok=True)
-    return folder
+    return backups.default_folder(data_directory)
 
 
 def _back_up_once(path: Path, arguments: argparse.Namespace, source: create.Source, *, is_watched: bool) -> None:
@@ -198,9 +230,13 @@ def _write(path: Path, arguments: argparse.Namespace, source: create.Source, sho
         if was_encrypted:
             raise report.KeyForgottenError("the last one is encrypted and no public key is set now")
     backup = create.back_up(source, path, recipients, is_dated=bool(arguments.keep), shop=shop)
-    size = f"{max(0.1, backup.path.stat().st_size / 1e6):,.1f} MB"
+    size = _size(backup.path.stat().st_size)
     written = arguments.file.with_name(backup.path.name)
     print(f"Wrote {written} ({size}, {'encrypted' if recipients else 'not encrypted'}).", flush=True)
+    try:
+        backups.ignore_in_git(path, is_series=backup.path != path)
+    except OSError as error:
+        print(f"Git may not ignore this backup: {error_text(error)}", file=sys.stderr)
     if backup.not_recorded:
         print(f"The shop does not know of this backup: {backup.not_recorded}", file=sys.stderr)
     if backup.set_aside:
@@ -230,7 +266,8 @@ def _write(path: Path, arguments: argparse.Namespace, source: create.Source, sho
 def _remove_old(series: Series, arguments: argparse.Namespace, newest: Path) -> None:
     try:
         for old in series.remove_old(arguments.keep, newest, REMOVED_MAX if arguments.every else None):
-            print(f"Removed {arguments.file.with_name(old.name)}.", flush=True)
+            shown = arguments.file.with_name(old.name) if old.parent == newest.parent else old
+            print(f"Removed {shown}.", flush=True)
         if left_over := series.left_over(arguments.keep):
             print(report.problem_of_left_over(left_over), file=sys.stderr, flush=True)
     except OSError as error:

@@ -35,6 +35,7 @@ COMMANDS: Final = {
     "back-office": ("back_office", "get into the back office"),
     "audit": ("audit", "check the orders against payments, refunds, reservations and stock"),
     "backup": ("backup", "write the running shop into one file"),
+    "backups": ("backup", "list the backups on this machine, also those of deleted shops"),
     "backup-key": ("backup", "make a key for encrypted backups"),
     "restore": ("backup", "make a new shop from a backup"),
     "upgrade": ("upgrade", "finish an upgrade, after which the previous release cannot return"),

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from bookstore.cli import confirmation, down, hints
 from bookstore.cli.nodes import Commands
-from bookstore.launcher import etcd_keys, lifecycle, state, stored_shop
+from bookstore.launcher import data_files, etcd_keys, state, stored_shop
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.shop.confirmation import require_confirmation
 
@@ -22,13 +22,21 @@ def _reset(data_directory: Path, arguments: argparse.Namespace) -> None:
     command = partial(hints.command, data_directory, "reset")
     stop = partial(_stop_if_confirmed, data_directory, arguments)
     confirmation.confirmed(arguments, stop, command=command)
-    stored = ", ".join(name for name, secret in OWNER_SECRETS.items() if secret.is_stored(data_directory))
-    if (data_directory / state.LOCK_FILE).exists() and (warning := etcd_keys.delete(data_directory)):
-        print(f"Warning: {warning}")
-    if lifecycle.delete_data(data_directory):
-        print(f"Deleted {data_directory}" + (f", including the stored {stored}." if stored else "."))
-    else:
+    if not (data_directory / state.LOCK_FILE).exists():
         print(f"There is no bookstore in {data_directory}, so nothing is deleted.")
+        return
+    stored = ", ".join(name for name, secret in OWNER_SECRETS.items() if secret.is_stored(data_directory))
+    if warning := etcd_keys.delete(data_directory):
+        print(f"Warning: {warning}")
+    deletion = data_files.delete(data_directory)
+    deleted = f"the shop's files in {data_directory}" if data_directory.exists() else data_directory
+    print(f"Deleted {deleted}" + (f", including the stored {stored}." if stored else "."))
+    if deletion.kept:
+        print("Kept what the shop did not create:")
+        for path in deletion.kept:
+            print(f"  {path.relative_to(data_directory)}")
+    for target in deletion.unlinked:
+        print(f"Removed only the link to {target}. If the shop's data is there, delete it yourself.")
 
 
 def _stop_if_confirmed(data_directory: Path, arguments: argparse.Namespace, confirm: str) -> None:

@@ -25,6 +25,7 @@ import psutil
 
 from bookstore.cli import hints
 from bookstore.cli.nodes import Commands, add_described, is_remote
+from bookstore.launcher import data_files
 from bookstore.launcher.environment import with_own
 from bookstore.launcher.owner_secrets import OWNER_SECRETS, OwnerSecret, Variable
 from bookstore.launcher.state import SystemState, read_state
@@ -126,7 +127,11 @@ def _set(secret: OwnerSecret, data_directory: Path) -> None:
         for user in secret.users:
             refuse_another_value(_environment_of(user, running), running)
     refuse_another_value(os.environ, None)
-    print(f"Stored {secret.name}: {secret.store(data_directory, value)}.", flush=True)
+    description = secret.store(data_directory, value)
+    # In a container, the directory is the read-only root.
+    if not _is_in_image():
+        data_files.ignore_in_git(data_directory)
+    print(f"Stored {secret.name}: {description}.", flush=True)
 
 
 def _remove(secret: OwnerSecret, data_directory: Path) -> None:

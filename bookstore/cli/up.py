@@ -18,7 +18,7 @@ from rich.markup import escape
 from bookstore.cli import hints, secrets, warnings
 from bookstore.cli.nodes import Commands
 from bookstore.cli.table import process_table
-from bookstore.launcher import participants, rollback_copy, stored_shop
+from bookstore.launcher import backups, participants, rollback_copy, stored_shop
 from bookstore.launcher.handover import serve_handovers
 from bookstore.launcher.lifecycle import CannotStart, Cause, Plan, claim
 from bookstore.launcher.logged_errors import LoggedErrors
@@ -26,7 +26,7 @@ from bookstore.launcher.postgres_arrival import prepare_or_postpone
 from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.reloading import reload_on_save
 from bookstore.launcher.runner import Runner
-from bookstore.launcher.state import LIVE_MARKER, SystemState, mark_as_live
+from bookstore.launcher.state import LIVE_MARKER, SystemState, has_node_data, mark_as_live
 from bookstore.launcher.supervisor import Supervised
 from bookstore.launcher.system import POSTGRES, ProcessSpec, recording_file
 from lab.live_shop import CLOSED
@@ -68,6 +68,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
         with claim(data_directory, is_empty=arguments.empty, on_free_ports=free, settings_file=file) as plan:
             secrets.refuse_conflicts(data_directory, plan.own_settings)
             _copy_old_data(data_directory)
+            _mention_earlier_backups(data_directory)
             _say(escape(f"Starting {len(plan.ports)} processes; logs are in {data_directory / 'logs'}"))
             for name, address in participants.remembered(data_directory).items():
                 _say(escape(f"Orders need the vote of your participant {name}, which you run at {address}."))
@@ -84,6 +85,14 @@ def _copy_old_data(data_directory: Path) -> None:
     if copy := asyncio.run(rollback_copy.keep(data_directory)):
         kept = f"A copy of the old data stays in {copy} for {rollback_copy.KEPT_DAYS} days"
         _say(escape(f"The shop switches to formats that releases before 1.2 cannot read. {kept}."))
+
+
+def _mention_earlier_backups(data_directory: Path) -> None:
+    """The owner may expect a shop that was deleted with its clone."""
+    folders = backups.all_default_folders(data_directory)
+    if not has_node_data(data_directory) and any(any(folder.glob("*.backup")) for folder in folders):
+        command = hints.command(data_directory, "backups")
+        _say(escape(f"This is a new shop. This machine has backups of other shops, which `{command}` lists."))
 
 
 def _with_advice(error: CannotStart, data_directory: Path) -> str:

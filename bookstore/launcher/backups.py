@@ -12,7 +12,9 @@ from pathlib import Path
 from typing import Final
 
 import msgspec
+from platformdirs import user_data_path
 
+from bookstore.launcher import gitignore
 from bookstore.launcher.environment import inherited_by, with_own
 from bookstore.launcher.system import ProcessSpec
 from utils.config import ConfigError, from_environment, variable
@@ -46,8 +48,44 @@ def interval_s(text: str) -> int:
 
 
 def default_folder(data_directory: Path) -> Path:
-    """The folder is beside the data directory, so that `reset` does not delete it."""
+    """Each data directory has its own folder. It is outside the clone, so that `git clean` does not delete it."""
+    readable = re.sub(r"\W+", "-", f"{data_directory.parent.name} {data_directory.name}").strip("-")[-50:]
+    return _default_root() / f"{readable}-{hashlib.sha256(bytes(data_directory)).hexdigest()[:8]}"
+
+
+def create_default_folder(data_directory: Path) -> Path:
+    """Raises OSError."""
+    folder = default_folder(data_directory)
+    folder.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    folder.mkdir(mode=0o700, exist_ok=True)
+    return folder
+
+
+def earlier_default_folder(data_directory: Path) -> Path:
+    """Releases up to 2.0 wrote their backups beside the data directory."""
     return data_directory.parent / f"{data_directory.name}-backups"
+
+
+def all_default_folders(data_directory: Path) -> list[Path]:
+    """Returns the existing default folders of all the user's shops, including those that were moved or deleted."""
+    # For a shop outside a clone, the earlier default folder is today's root.
+    folders = (*sorted(_default_root().glob("*")), _default_root(), earlier_default_folder(data_directory))
+    return [folder for folder in dict.fromkeys(folders) if folder.is_dir()]
+
+
+def ignore_in_git(path: Path, *, is_series: bool) -> None:
+    """Makes git ignore the backup `path`, or the series of that name. The folder may hold the owner's files too."""
+    # A single backup should not leave a .gitignore in a folder that has nothing to do with git.
+    if not (is_series or gitignore.work_tree_of(path)):
+        return
+    other = f"/{gitignore.literal(path.stem)}{'-*Z' if is_series else ''}{gitignore.literal(path.suffix)}"
+    pattern = "*.backup" if path.suffix == ".backup" else other
+    gitignore.add(path.parent, [pattern, f"{pattern}.partial"])
+
+
+def _default_root() -> Path:
+    """The folder `bookstore` beside it is the default data directory outside a clone."""
+    return user_data_path("bookstore-backups", appauthor=False)
 
 
 def file_name(data_directory: Path) -> str:
@@ -91,8 +129,10 @@ class LocalBackups:
         self._is_default = not settings.directory
         named = Path(os.path.expanduser(settings.directory)).resolve()  # noqa: PTH111  Path's raises for a ~name.
         self._folder = default_folder(data_directory) if self._is_default else named
-        if self.is_on and self._folder.is_relative_to(data_directory):
-            raise ConfigError(f"BACKUP_DIR must be outside {data_directory}, which `reset` deletes")
+        if self.is_on and not self._is_default and named.is_relative_to(data_directory):
+            raise ConfigError(
+                f"BACKUP_DIR must be outside {data_directory}, or the backups would be lost with the shop"
+            )
         # A secret key is an easy mistake, and must not be stored beside the data that it protects.
         if "AGE-SECRET-KEY" in settings.encrypt_to.upper():
             raise ConfigError("BACKUP_ENCRYPT_TO has a secret key: use the public key, which starts with age1")
@@ -104,13 +144,16 @@ class LocalBackups:
         }
         if variables != remembered and (remembered or settings != _Settings()):
             write_durably(data_directory / _REMEMBERED, json.dumps(variables))
+        # The folder may be missing or read-only, and nothing is written there any more.
+        with contextlib.suppress(OSError):
+            ignore_in_git(earlier_default_folder(data_directory) / "shop.backup", is_series=True)
 
     def prepare(self) -> ProcessSpec:
         """Creates the default folder and the shop's file name, and returns the process. Raises OSError."""
         # A folder that the owner named may be on a disk that is not mounted. The process reports a missing folder.
         if self._is_default:
             with contextlib.suppress(OSError):
-                self._folder.mkdir(mode=0o700)
+                create_default_folder(self._data_directory)
         if not (backup_id := self._data_directory / _BACKUP_ID).exists():
             write_durably(backup_id, secrets.token_hex(16))
         program = (sys.executable, "-m", "bookstore", "--data-dir", str(self._data_directory))

@@ -22,6 +22,7 @@ from typing import Final
 
 import msgspec
 
+from bookstore.launcher.state import has_node_data
 from utils.cluster.topology import CLUSTER_NODES_MAX, NODE_PREFIXES, nodes_of, split_addresses
 from utils.config import ConfigError, from_environment
 from utils.etcd.client import EtcdClient
@@ -47,7 +48,7 @@ def namespace(data_directory: Path) -> str:
     file = data_directory / NAMESPACE_FILE
     if file.exists():
         return file.read_text()
-    if (data_directory / "secrets" / "order_id_key").exists() or any(map(Path.exists, _nodes(data_directory))):
+    if (data_directory / "secrets" / "order_id_key").exists() or has_node_data(data_directory):
         # Releases up to 1.4 have no namespaces, and the shop may return to one of them.
         return ""
     return create_namespace(data_directory)
@@ -160,10 +161,6 @@ def _is_on_etcd(data_directory: Path, cluster: str) -> bool:
     """See `utils.cluster.engines.claim`."""
     nodes = (data_directory / node for node in nodes_of(cluster, CLUSTER_NODES_MAX))
     return any(_read(node / file) == "etcd" for node in nodes for file in ("engine", "election"))
-
-
-def _nodes(data_directory: Path) -> list[Path]:
-    return [data_directory / node for cluster in NODE_PREFIXES for node in nodes_of(cluster, CLUSTER_NODES_MAX)]
 
 
 def _read(file: Path) -> str:

@@ -1,4 +1,4 @@
-"""Prepares a data directory for startup, stops a running bookstore, and deletes a stopped bookstore's data."""
+"""Prepares a data directory for startup, and stops a running bookstore."""
 
 import contextlib
 import os
@@ -7,14 +7,14 @@ import shutil
 import signal
 import tempfile
 import time
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 from typing import Literal, NamedTuple
 
 import msgspec
 import psutil
 
-from bookstore.launcher import etcd_keys, participants, reserved_variables, state, system
+from bookstore.launcher import data_files, etcd_keys, participants, reserved_variables, state, system
 from utils.cluster.topology import CLUSTER_NODES, CLUSTER_NODES_MAX
 from utils.storage.durable_files import write_durably
 
@@ -61,6 +61,7 @@ def claim(data_directory: Path, *, is_empty: bool, on_free_ports: bool, settings
         own_settings = _read_settings(settings_file, ports) if settings_file else {}
         _check_machine(data_directory, ports)
         participants.adopt(data_directory)
+        data_files.ignore_in_git(data_directory)
         etcd_keys.remember_endpoints(data_directory)
         # Publish the pid early, so that `down` can interrupt a slow start.
         state.write_state(data_directory, state.SystemState(os.getpid(), ready=False, page="", processes=()))
@@ -92,31 +93,12 @@ def _has_exited(process: psutil.Process) -> bool:
         return True
 
 
-def delete_data(data_directory: Path) -> bool:
-    """Deletes a stopped bookstore's directory. Returns False, and deletes nothing, if it holds no bookstore."""
-    lock = data_directory / state.LOCK_FILE
-    if not lock.exists():
-        return False
-    # Delete the lock file last, so that an interrupted deletion can be repeated.
-    delete_paths(path for path in data_directory.iterdir() if path != lock)
-    shutil.rmtree(data_directory)
-    return True
-
-
-def delete_paths(paths: Iterable[Path]) -> None:
-    for path in paths:
-        if path.is_dir() and not path.is_symlink():
-            shutil.rmtree(path)
-        else:
-            path.unlink()
-
-
 def _fixed_setting(data_directory: Path, name: str, *, wanted: str, default: str) -> str:
     """Returns a setting that is fixed when the bookstore first starts. An empty `wanted` selects the default."""
     file = data_directory / name
     if not file.exists():
         # If there is data but no settings file, an older version created the data, and it always used the default.
-        is_new = not (data_directory / system.DB_NODES[0]).exists()
+        is_new = not state.has_node_data(data_directory)
         write_durably(file, wanted if wanted and is_new else default)
     return file.read_text()
 

@@ -63,6 +63,8 @@ def _major_of_data(files: Path) -> int | None:
 
 
 def _initialise(folder: Path, files: Path, data_directory: Path) -> None:
+    if files.is_dir() and any(files.iterdir()):
+        raise PostgresError(f"{files} has files, but no PostgreSQL database: move them to another folder")
     password_file = data_directory / "secrets" / POSTGRES
     secret(data_directory, POSTGRES)
     partial = files.with_suffix(".partial")

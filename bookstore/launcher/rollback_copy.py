@@ -16,7 +16,7 @@ import time
 from pathlib import Path
 from typing import Final
 
-from bookstore.launcher import etcd_keys, stored_shop
+from bookstore.launcher import data_files, etcd_keys, stored_shop
 from bookstore.launcher.lifecycle import DISK_BYTES_MIN, CannotStart
 from bookstore.launcher.state import STATE_FILE
 
@@ -33,7 +33,7 @@ async def keep(data_directory: Path) -> Path | None:
     copy = data_directory / FOLDER
     if copy.exists():
         if time.time() - copy.stat().st_mtime > KEPT_DAYS * 86_400:
-            shutil.rmtree(copy)
+            data_files.delete_copy(data_directory, FOLDER)
         return None
     if (data_directory / _NOT_NEEDED).exists() or etcd_keys.clusters_on_etcd(data_directory):
         return None
@@ -46,8 +46,9 @@ async def keep(data_directory: Path) -> Path | None:
 
 def _copy(data_directory: Path, copy: Path) -> None:
     def left_out(folder: str, names: list[str]) -> list[str]:
-        is_top = Path(folder) == data_directory
-        return [name for name in names if (is_top and name in _LEFT_OUT) or Path(folder, name).is_socket()]
+        if Path(folder) == data_directory:
+            return [name for name in names if name in _LEFT_OUT or not data_files.is_listed(data_directory, name)]
+        return [name for name in names if Path(folder, name).is_socket()]
 
     unfinished = data_directory / _UNFINISHED
     shutil.rmtree(unfinished, ignore_errors=True)

@@ -9,7 +9,7 @@ from typing import IO
 import msgspec
 
 from bookstore.launcher.code import Code
-from utils.cluster.topology import CLUSTER_NODES_MAX, HOST, ProcessState, nodes_of
+from utils.cluster.topology import CLUSTER_NODES_MAX, HOST, NODE_PREFIXES, ProcessState, nodes_of
 from utils.storage.durable_files import write_durably
 
 STATE_FILE = "system.json"
@@ -76,6 +76,13 @@ def read_state(data_directory: Path) -> SystemState | None:
         return None
     path = data_directory / STATE_FILE
     return msgspec.json.decode(path.read_bytes(), type=SystemState) if path.exists() else None
+
+
+def has_node_data(data_directory: Path) -> bool:
+    """A node's folder alone proves nothing, because `reset` keeps it if the owner has put a file there."""
+    nodes = (node for cluster in NODE_PREFIXES for node in nodes_of(cluster, CLUSTER_NODES_MAX))
+    files = ("raft/*.raft", "engine", "election")
+    return any(any((data_directory / node).glob(file)) for node in nodes for file in files)
 
 
 def mark_as_live(data_directory: Path) -> None:

@@ -59,16 +59,18 @@ class RunningSystem:
         """Blocks until the bookstore is ready. Raises RuntimeError with the output of `up` if it fails to start."""
         self.data_directory.mkdir(parents=True, exist_ok=True)
         output = self.data_directory / "up.log"
-        own_settings = self.data_directory / "process_settings.json"
+        own_settings = self.data_directory / "testing_settings.json"
         own_settings.touch(mode=0o600)
         own_settings.write_bytes(msgspec.json.encode(self._own_settings))
         command = [sys.executable, "-m", "bookstore", "--data-dir", str(self.data_directory)]
+        # A live shop's default backups go beside the data directory, and not among the user's real ones.
+        data_home = {"XDG_DATA_HOME": f"{self.data_directory.resolve()}-backups"}
         with output.open("ab") as log:
             self._supervisor = subprocess.Popen(
                 [*command, "up", "--free-ports", *self._options, "--process-settings", str(own_settings)],
                 stdout=log,
                 stderr=log,
-                env={**os.environ, **self._settings},
+                env={**os.environ, **data_home, **self._settings},
             )
         deadline = time.monotonic() + READY_TIMEOUT_S
         while not ((system := state.read_state(self.data_directory)) and system.ready):

@@ -118,7 +118,7 @@ def _run_the_shop(owner: Bookseller, paid_order: str, folder: Path) -> None:
     owner.reloads_until("Nothing needs your attention.", "from 4 paid orders", "Last backup")
     # The backup is in a temporary folder of the machine that takes the screenshots.
     page.get_by_text("Last backup").evaluate(
-        r"line => line.innerHTML = line.innerHTML.replace(/\/[^<>]*shop-backups/, '/mnt/backups')"
+        r"line => line.innerHTML = line.innerHTML.replace(/\/[^<>]*bookstore-backups\/[^/]*/, '/mnt/backups')"
     )
     _save(page, folder / "today.png", 574)
 

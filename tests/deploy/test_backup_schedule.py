@@ -19,11 +19,12 @@ import yaml
 
 from bookstore.backup import archive, create, keys, report, schedule, series
 from bookstore.cli import backup
-from bookstore.launcher.backups import LocalBackups
+from bookstore.launcher.backups import LocalBackups, earlier_default_folder
 from bookstore.shop import connection
 from bookstore.shop.checks import dates
 from bookstore.shop.errors import UnavailableError
 from deploy.compose_file import ROOT
+from tests.support.bookstore.repositories import added_by_git, git
 from utils.pb.archive_pb2 import CheckArchiveResponse, RecordBackupRequest, SetBackupProblemRequest
 
 DAY_S = 86_400
@@ -116,13 +117,14 @@ class World:
         self.status.backup_problem = request.problem
 
     def files(self) -> list[str]:
-        return sorted(file.name for file in self.folder.iterdir())
+        return sorted(file.name for file in self.folder.iterdir() if file.name != ".gitignore")
 
 
 @pytest.fixture
 def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
     (folder := tmp_path / "backups").mkdir()
     made = World(folder)
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path / "home"))
     for name in ("BACKUP_ENCRYPT_TO", "BACKUP_DIR_ON_HOST", "KUBERNETES_SERVICE_HOST"):
         monkeypatch.delenv(name, raising=False)
     made.key_file.parent.mkdir()
@@ -353,7 +355,7 @@ def test_a_backup_replaces_the_shops_own_but_not_that_of_the_shop_before_it(worl
     world.start_new_shop()
     with pytest.raises(SystemExit, match=r"shop\.backup is a backup of another shop"):
         world.run(key, 0)
-    assert [file.read_bytes() for file in world.folder.iterdir()] == [only_backup]
+    assert [(world.folder / name).read_bytes() for name in world.files()] == [only_backup]
 
 
 @pytest.mark.parametrize("content", [b"title,stock\nEmma,2\n", gzip.compress(b"Emma,2")], ids=["text", "gzip"])
@@ -428,6 +430,53 @@ def test_a_local_shop_recognises_its_unlabelled_files_by_their_name_and_reports_
     world.run(f"--every 1h --keep 1 --encrypt-to {PUBLIC_KEY}", 3_600)
     assert set(world.files()) == {before_move, f"{own.stem}-19700201T010000Z.backup"}
     assert before_move in world.status.backup_problem
+
+
+def use_default_folder(world: World, data_directory: Path) -> None:
+    command = LocalBackups(data_directory).prepare().command
+    file = Path(command[command.index("backup") + 1])
+    world.folder, world.name = file.parent, file.name
+
+
+def test_the_backups_in_the_default_folder_of_release_2_0_expire_like_the_new_ones(
+    world: World, tmp_path: Path
+) -> None:
+    use_default_folder(world, tmp_path)
+    world.folder = earlier = earlier_default_folder(tmp_path)
+    earlier.mkdir()
+    world.run("--every 1h --keep 3", 3_600)
+    use_default_folder(world, tmp_path)
+    world.run("--every 1h --keep 3", 0)
+    assert (len(list(earlier.glob("*.backup"))), len(world.files())) == (2, 1)
+    world.run("--every 1h --keep 3", 2 * 3_600)
+    assert (len(list(earlier.glob("*.backup"))), len(world.files())) == (0, 3)
+
+
+def test_the_default_backups_of_a_copy_or_from_before_a_move_are_reported_but_never_removed(
+    world: World, tmp_path: Path
+) -> None:
+    (other := tmp_path / "other").mkdir()
+    use_default_folder(world, other)
+    of_other = [world.folder / world.before_upgrade(), world.folder / f"{world.name[:-7]}-19700101T000000Z.backup"]
+    world.add_unlabelled(of_other[1].name, is_encrypted=False)
+    use_default_folder(world, tmp_path)
+    world.now_s = 31 * DAY_S
+    world.run("--every 1h --keep 1", 3_600)
+    assert sorted(of_other[0].parent.iterdir()) == of_other
+    assert f"{of_other[0].parent} are its own, so it does not remove them: 2 files" in world.status.backup_problem
+
+
+@pytest.mark.parametrize("name", ["shop.backup", "my [shop].tar"])
+@pytest.mark.parametrize("options", ["", "--every 1h --keep 2"])
+def test_git_ignores_the_backups_but_not_the_owners_files_beside_them(
+    world: World, tmp_path: Path, name: str, options: str
+) -> None:
+    git(world.folder, "init")
+    (world.folder / "books.csv").touch()
+    world.name = name
+    world.run(options, 0)
+    assert len(world.files()) == 3
+    assert added_by_git(world.folder) == ["books.csv"]
 
 
 @pytest.mark.parametrize("public_key", ["", PUBLIC_KEY], ids=["plain", "encrypted"])

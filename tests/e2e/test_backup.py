@@ -244,7 +244,7 @@ def test_a_failed_local_restore_removes_only_its_own_files(backed_up: tuple[Path
     no_postgres = mock.patch.object(postgres, "prepare", side_effect=PostgresError("it is not installed"))
     with no_postgres, pytest.raises(UnavailableError, match="not installed"):
         restore.restore(backed_up[0], Target(tmp_path))
-    assert {path.name for path in tmp_path.iterdir()} == {"notes.txt", "system.lock"}
+    assert {path.name for path in tmp_path.iterdir()} == {"notes.txt", "system.lock", ".gitignore"}
 
 
 def test_lost_records_are_added_only_to_their_own_shop_and_replace_only_older_rows(

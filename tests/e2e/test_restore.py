@@ -134,7 +134,8 @@ def test_a_restored_live_shop_learns_of_later_refunds_and_lists_later_payments(t
             live = LiveShop(system, http, shop)
             live.configure()
             scheduled = Path(eventually(lambda: health.check_archive(shop).backup_location, "a backup is made", 120))
-            assert (scheduled.parent, restore.verify(scheduled).sample_books) == (tmp_path / "shop-backups", "on")
+            assert scheduled.parents[1] == tmp_path / "shop-backups/bookstore-backups"
+            assert restore.verify(scheduled).sample_books == "on"
             title = live.new_book(copies=5)
             refunded, (paid_later, url) = paid_order(live, stripe, title), live.order(title)
             run(system.data_directory, "backup", path)

@@ -63,7 +63,7 @@ def test_a_slow_shop_sells_with_the_models_score_and_books_and_reports_no_fault(
         environment = ONE_NODE | {"EMBEDDER_DIR": str(model_files())} | google | stripe.environment | mail.environment
         shop = stack.enter_context(live_shop(data, environment, {"order_queue_1": database, "suggestions": database}))
         # Backups read the launcher's own PostgreSQL, which will lack the order.
-        eventually(lambda: list(tmp_path.glob("shop-backups/*.backup")), "the first backup is written")
+        eventually(lambda: list(tmp_path.glob("shop-backups/**/*.backup")), "the first backup is written")
         # The start can overload a small machine, which is no fault of a dependency.
         complaints_at_start = complaints(shop)
 

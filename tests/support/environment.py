@@ -6,8 +6,12 @@ plugin, and every other program that starts services calls `isolate` first.
 PYTEST_DONT_REWRITE: the mutation runners import this module before they start pytest, which would otherwise fail.
 """
 
+import atexit
+import functools
 import os
 import re
+import shutil
+import tempfile
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Final
@@ -54,6 +58,8 @@ def isolate(also_allowed: tuple[str, ...] = _TUNING) -> None:
         if not _is_allowed(name, *also_allowed):
             del os.environ[name]
     os.environ.update(proxies)
+    # A live shop writes its default backups into the user's data folder.
+    os.environ["XDG_DATA_HOME"] = _temporary_data_home()
 
 
 def overrides_for(dotenv: Path) -> dict[str, str]:
@@ -66,6 +72,13 @@ def overrides_for(dotenv: Path) -> dict[str, str]:
 def pytest_load_initial_conftests() -> None:
     """Runs before pytest imports any of the product's modules. Tests expect the default settings."""
     isolate(also_allowed=())
+
+
+@functools.cache
+def _temporary_data_home() -> str:
+    folder = tempfile.mkdtemp(prefix="bookstore-data-home-")
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    return folder
 
 
 def _is_allowed(name: str, *also_allowed: str) -> bool:

@@ -8,6 +8,7 @@ unfinished packing list.
 import contextlib
 import fcntl
 import itertools
+import re
 import secrets
 import threading
 import time
@@ -45,6 +46,7 @@ from utils.storage.durable_files import sync_directory, write_durably
 
 # Slips contain names and addresses in clear text, so they are deleted after a day. `reprint` recreates a slip.
 _SLIPS_KEPT_S: Final = 86_400.0
+_PAGE_NAME: Final = re.compile(r"(slips|\d{4}-\d\d-\d\d-[0-9a-f]{6})\.html")
 # This lock is needed because one thread may reprint a page while another deletes it.
 _FILES_LOCK: Final = threading.Lock()
 _OPEN_BILLS: Final = (BillState.DUE, BillState.PAID, BillState.REFUNDING, BillState.REFUND_OWED)
@@ -287,8 +289,10 @@ def _unpack(shop: Shop, record: OrderRecord, operator: str, expected: str) -> Or
 
 def delete_slips(folder: Path, *, older_than_s: float = 0) -> None:
     with _FILES_LOCK:
-        # The pattern includes the temporary file of an interrupted write.
         for path in folder.glob("*.html*"):
+            # The folder may hold the owner's files too. An interrupted write leaves a temporary file.
+            if not _PAGE_NAME.fullmatch(path.name.removesuffix(".partial")):
+                continue
             # Another process may delete the same file.
             with contextlib.suppress(FileNotFoundError):
                 if not older_than_s or path.stat().st_mtime <= time.time() - older_than_s:
@@ -299,7 +303,9 @@ def _save(folder: Path, packing_list: str, slips: parcels.Printout) -> PackingRe
     notes = [f"Order {it.number} has no slip: {cause}." for it, cause in slips.without_slip]
     if not slips.records:
         return PackingResult(packing_list, None, notes)
-    page = folder / f"{packing_list or 'slips'}.html"
+    name = f"{packing_list}.html"
+    # A program may give a list any name, but `delete_slips` must recognise the page.
+    page = folder / (name if _PAGE_NAME.fullmatch(name) else "slips.html")
     folder.mkdir(parents=True, exist_ok=True, mode=0o700)
     delete_slips(folder, older_than_s=_SLIPS_KEPT_S)
     with _FILES_LOCK:

@@ -35,6 +35,8 @@ ORDER_QUEUE = ("127.0.0.1:16071", "127.0.0.1:16072", "127.0.0.1:16073")
 
 class RestoredCompose(Compose):
     def up(self) -> None:
+        check = ("run", "--rm", "--no-deps", "-T", "operator", "restore", "--check", "local.backup")
+        assert "complete and undamaged" in self(*check, timeout_s=READY_TIMEOUT_S)
         # The small volumes keep their files only while this container mounts them.
         self("up", "--detach", "chaos")
         assert "Restored the shop" in self("run", "--rm", "-T", "restore", "local.backup", timeout_s=READY_TIMEOUT_S)

@@ -82,7 +82,8 @@ def test_a_key_that_was_stored_before_the_first_start_reaches_payment(
     output = bookstore("secrets set STRIPE_SECRET_KEY", pasted)
     assert all(fact in output for fact in ("Stored STRIPE_SECRET_KEY", "sandbox", "when the shop starts")), output
     assert KEY not in output
-    assert [path.stat().st_mode & 0o777 for path in (shop, *sorted(shop.rglob("*")))] == [0o700, 0o700, 0o600]
+    paths = [path for path in (shop, *sorted(shop.rglob("*"))) if path.name != ".gitignore"]
+    assert [path.stat().st_mode & 0o777 for path in paths] == [0o700, 0o700, 0o600]
     assert key_at_start(shop) == KEY
 
 

@@ -14,7 +14,6 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from bookstore.launcher.backups import default_folder
 from tests.support.chaos.containers import Containers
 from tests.support.chaos.live import run as live
 from tests.support.chaos.machines import Machines
@@ -90,7 +89,7 @@ def main() -> int:
             verdict = run(plan, machines, directory, say)
     if verdict.passed and not arguments.keep:
         shutil.rmtree(directory)
-        shutil.rmtree(default_folder(directory), ignore_errors=True)
+        shutil.rmtree(f"{directory}-backups", ignore_errors=True)
     else:
         print(f"logs, history and evidence are in {directory}")
     print(verdict.summary())

@@ -48,7 +48,7 @@ def test_the_command_that_starts_a_bookstore_again_keeps_its_election_by_bully(t
 
 def test_reset_deletes_the_data(tmp_path: Path) -> None:
     directory = tmp_path / "data"
-    secret(directory, "key")
+    secret(directory, "fraud_key")
     (directory / state.LOCK_FILE).touch()
     assert bookstore(directory, "reset").returncode == 0
     assert not directory.exists()
@@ -132,6 +132,7 @@ def test_a_wrong_number_of_nodes_is_refused(tmp_path: Path, count: str) -> None:
 @pytest.mark.parametrize("made_before", ["with this file", "without it"])
 def test_the_number_of_nodes_cannot_change_later(tmp_path: Path, made_before: str) -> None:
     (tmp_path / "db-node1").mkdir()
+    (tmp_path / "db-node1/engine").write_text("raft")
     if made_before == "with this file":
         (tmp_path / "cluster_nodes").write_text("3")
     outcome = bookstore(tmp_path, "up", "--free-ports", CLUSTER_NODES="1")

@@ -82,7 +82,7 @@ def test_erasing_a_customer_deletes_the_saved_slips(office: LocalOffice, tmp_pat
 def test_slips_that_cannot_be_deleted_are_reported(office: LocalOffice, tmp_path: Path) -> None:
     number = office.queue.paid_order()
     office.queue.output("pack")
-    (tmp_path / "packing" / "folder.html").mkdir()
+    (tmp_path / "packing" / "2026-05-01-0a1b2c.html").mkdir()
     assert "The erasure is incomplete" in press(office, number, "Erase customer").text
 
 

@@ -12,8 +12,8 @@ import pytest
 
 from bookstore.backup import keys
 from bookstore.cli import backup
-from bookstore.launcher import lifecycle, state, supervisor
-from bookstore.launcher.backups import LocalBackups
+from bookstore.launcher import data_files, state, supervisor
+from bookstore.launcher.backups import LocalBackups, default_folder
 from tests.support.bookstore.runners import unstarted
 from utils.config import ConfigError
 
@@ -22,6 +22,7 @@ from utils.config import ConfigError
 def shop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     for name in ("BACKUP_DIR", "BACKUP_EVERY", "BACKUP_KEEP", "BACKUP_ENCRYPT_TO"):
         monkeypatch.delenv(name, raising=False)
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path / "home"))
     (tmp_path / "shop").mkdir()
     return tmp_path / "shop"
 
@@ -33,9 +34,9 @@ def file_of(shop: Path) -> Path:
 
 def test_a_reset_keeps_the_backups_and_the_next_shop_does_not_take_them_for_its_own(shop: Path) -> None:
     (file := file_of(shop)).touch()
-    assert (file_of(shop), file.parent.name, file.parent.stat().st_mode & 0o777) == (file, "shop-backups", 0o700)
+    assert (file_of(shop), file.parent.stat().st_mode & 0o777) == (file, 0o700)
     (shop / state.LOCK_FILE).touch()
-    assert lifecycle.delete_data(shop)
+    data_files.delete(shop)
     shop.mkdir()
     assert file.exists()
     assert file_of(shop) != file
@@ -57,7 +58,7 @@ def test_a_start_without_the_variables_keeps_the_folder_and_the_encryption(shop:
     assert file_of(shutil.copytree(shop, shop.with_name("copy"))) != file_of(shop)
     with mock.patch.dict("os.environ", BACKUP_DIR=""):
         LocalBackups(shop)
-    assert file_of(shop).parent == shop.with_name("shop-backups")
+    assert file_of(shop).parent == default_folder(shop)
 
 
 @pytest.mark.parametrize(
@@ -91,7 +92,7 @@ async def test_the_process_starts_once_when_the_shop_goes_live(
                 await anext(states)
                 counts.append(start_job.call_count)
     assert counts == started
-    assert shop.with_name("shop-backups").exists() == any(started)
+    assert default_folder(shop).exists() == any(started)
 
 
 async def test_a_process_that_could_not_be_started_is_tried_again(shop: Path, monkeypatch: pytest.MonkeyPatch) -> None:

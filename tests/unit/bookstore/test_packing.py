@@ -173,8 +173,9 @@ def test_old_pages_are_removed_and_can_be_written_again(shop: Shop, queue: Queue
     text = path.read_text()
     packing.delete_slips(tmp_path, older_than_s=60)
     assert path.exists()
+    (owners := tmp_path / "instructions.html").touch()
     packing.delete_slips(tmp_path)
-    assert not path.exists()
+    assert (path.exists(), owners.exists()) == (False, True)
     packing.reprint(shop, tmp_path, path.stem)
     assert path.read_text() == text
     assert path.stat().st_mtime <= time.time()

@@ -9,6 +9,7 @@ from urllib.request import getproxies_environment, proxy_bypass_environment
 
 import pytest
 
+from bookstore.launcher.backups import default_folder
 from tests.support.environment import isolate, overrides_for
 
 ROOT = Path(__file__).parents[3]
@@ -53,7 +54,13 @@ def test_a_benchmark_keeps_the_users_tuning_but_not_their_servers() -> None:
     tuning = {"PAYMENT_CARD_SUCCESS_RATE": "1", "PAYMENT_SEED": "7", "CLUSTER_NODES": "5", "MUTUAL_TLS": "on"}
     with mock.patch.dict(os.environ, tuning, GOOGLE_API_KEY="key", PAYMENT_SERVICE="shop:50053", clear=True):
         isolate()
-        assert os.environ == tuning
+        assert os.environ == tuning | {"XDG_DATA_HOME": mock.ANY}
+
+
+def test_default_backups_stay_out_of_the_users_data_folder(tmp_path: Path) -> None:
+    with mock.patch.dict(os.environ, HOME=str(tmp_path), XDG_DATA_HOME=str(tmp_path)):
+        isolate()
+        assert not default_folder(Path("/shop")).is_relative_to(tmp_path)
 
 
 def test_a_proxy_that_the_user_has_switched_off_stays_off() -> None:
