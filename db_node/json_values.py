@@ -34,6 +34,11 @@ def is_identity(text: str) -> bool:
     return _decode(text, ShopIdentity) is not None
 
 
+def is_live_identity(text: str) -> bool:
+    decoded = _decode(text, ShopIdentity)
+    return decoded is not None and decoded.is_live
+
+
 def accepted_losses_in(identity: str) -> dict[str, int]:
     """Returns the queue's position at each store's last accepted loss, or none if the identity is unreadable."""
     decoded = _decode(identity, ShopIdentity)

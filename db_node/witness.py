@@ -6,7 +6,8 @@ from itertools import count
 from typing import Any
 
 from db_node.database_machine import Command, DatabaseMachine, OrderedCopies, Prepare, Seed, Transact, encode
-from db_node.json_values import accepted_losses_in, is_identity
+from db_node.json_values import accepted_losses_in, is_identity, is_live_identity
+from db_node.keyspace import KEYS_MAX
 from db_node.remembered_requests import RequestId
 from db_node.values import LoggedOperation, Refusal
 from shop_rules.settings import stored as stored_settings
@@ -34,6 +35,11 @@ def _identity(machine: DatabaseMachine) -> str:
     return text if is_identity(text) else ""
 
 
+def _is_in_test_mode(machine: DatabaseMachine) -> bool:
+    entries, _ = machine.keyspace.scan(stored_settings.PREFIX, "", KEYS_MAX)
+    return not stored_settings.may_be_live({entry.key: entry.value for entry in entries})
+
+
 class DatabaseWitness(witness_pb2_grpc.WitnessServiceServicer):
     def __init__(self, node: Consensus, machine: DatabaseMachine, unseeded: Callable[[], dict[str, int]]) -> None:
         """`node` is not gated. `unseeded` returns the keys of the sample books that the database lacks."""
@@ -56,6 +62,7 @@ class DatabaseWitness(witness_pb2_grpc.WitnessServiceServicer):
             last_applied=self._node.status.last_applied,
             writes=machine.keyspace.writes,
             is_empty=not machine.keyspace.stored,
+            is_in_test_mode=_is_in_test_mode(machine),
         )
 
     async def Settle(self, request: pb.SettleRequest, context: CallContext) -> pb.SettleResponse:
@@ -85,13 +92,25 @@ class DatabaseWitness(witness_pb2_grpc.WitnessServiceServicer):
         if votes:
             await self._propose(Prepare(tuple(votes), 0))
         writes = [LoggedOperation(IDENTITY_KEY, request.identity, None, stored.version if stored else 0)]
-        if request.must_catch_up:
-            header = self._machine.keyspace.get(stored_settings.HEADER_KEY)
-            flags = stored_settings.after_loss(header.value if header else None)
-            writes += [LoggedOperation(key, value, None, None) for key, value in flags.items()]
+        writes += self._flags(request)
         result = await self._propose(Transact(tuple(writes), RequestId(self._client_id, next(self._sequence))))
         if isinstance(result, Refusal):
             raise FailedPrecondition(result.message)
+
+    def _flags(self, request: pb.SettleRequest) -> list[LoggedOperation]:
+        """Returns the writes that keep a live shop's settings live. They are refused if an import comes first."""
+        header = self._machine.keyspace.get(stored_settings.HEADER_KEY)
+        value, version = (header.value, header.version) if header else (None, 0)
+        if request.must_catch_up:
+            flags = stored_settings.after_loss(value)
+        elif is_live_identity(request.identity) and _is_in_test_mode(self._machine):
+            flags = stored_settings.made_live(value)
+        else:
+            return []
+        return [
+            LoggedOperation(key, flag, None, version if key == stored_settings.HEADER_KEY else None)
+            for key, flag in flags.items()
+        ]
 
     async def _propose(self, command: Command) -> Any:
         with raft_errors():

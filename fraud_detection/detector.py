@@ -6,7 +6,7 @@ card's position among the cards of its contact and address, the customer's highe
 A contact counts at an address from its order's check, so that concurrent orders see each other. It is retracted if the
 order is refused. Otherwise a stranger could put a resident's order on hold without ordering anything.
 
-Real and simulated orders are counted apart, because a shop that returns to test mode publishes its scores.
+Real and simulated orders are counted apart, so that test orders never count against a customer after going live.
 
 This module does no I/O: the caller passes the time, which must be monotonic.
 """

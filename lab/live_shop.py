@@ -1,4 +1,4 @@
-"""Keeps the lab away from a shop that is or has been live, whose orders and payments are real.
+"""Keeps the lab away from a live shop, whose orders and payments are real.
 
 | what happens | what the lab does |
 |---|---|
@@ -26,9 +26,9 @@ CLOSED: Final = "The shop has gone live, so the lab is off."
 async def serve_unless_live(
     database_nodes: Sequence[str], marker: Path | None, serve: Callable[[], Coroutine[Any, Any, None]]
 ) -> bool:
-    """Runs `serve` if the shop has never been live, and cancels it when the shop goes live.
+    """Runs `serve` unless the shop is live, and cancels it when the shop goes live.
 
-    The file `marker` exists once the shop has been live. Returns True if it has, and False if `serve` ended by itself.
+    The file `marker` exists once the shop is live. Returns True if it is, and False if `serve` ended by itself.
     """
     async with contextlib.aclosing(DatabaseClient(database_nodes)) as database:
         if await _wait_for_mode(database, marker, (True, False)):
@@ -39,7 +39,7 @@ async def serve_unless_live(
 
 
 async def _wait_for_mode(database: DatabaseClient, marker: Path | None, awaited: Sequence[bool]) -> bool:
-    """Polls whether the shop has been live, until the result is one of `awaited`."""
+    """Polls whether the shop is live, until the result is one of `awaited`."""
     while not _exists(marker):
         with contextlib.suppress(ServiceError):
             if (is_live := await _is_live(database)) in awaited:

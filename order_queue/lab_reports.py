@@ -30,7 +30,7 @@ def record_results_for_lab(machine: QueueNodeState, results: Iterable[OrderResul
 
 def completed_for_lab(machine: QueueNodeState, orders_max: int) -> list[pb.CompletedOrder]:
     # An id gives access to its order, so the lab gets none once the shop has gone live.
-    if machine.test_below:
+    if machine.is_live:
         return []
     return [
         pb.CompletedOrder(

@@ -39,6 +39,7 @@ from order_queue.shop.records.recorder import OrderRecorder
 from order_queue.shop.records.totals import CountingMachine
 from order_queue.shop.replica import ShopReplica
 from order_queue.shop.snapshot_format import SNAPSHOT
+from order_queue.shop.stay_live import stay_live
 from order_queue.shop.texts import TextCipher
 from order_queue.shop.wakeups import LIVE
 from order_queue.upgrade_gate import UpgradeGate, activate
@@ -118,7 +119,7 @@ class QueueNode(Service):
         self._server.report_problem(texts.problem)
         self._server.report_keys(texts.fingerprints)
         add_servicers(self._server, self._node, MemberServicer(self.consensus, texts.fingerprints))
-        replica = ShopReplica(
+        replica = self._replica = ShopReplica(
             self._node,
             self.machine,
             self.claims,
@@ -169,6 +170,7 @@ class QueueNode(Service):
     def _background_work(self) -> Iterator[Coroutine[None, None, None]]:
         config = self._config
         yield self._follow_leadership()
+        yield keep_running(stay_live, self._replica)
         if marker := live_marker():
             yield keep_running(self._mark_when_live, marker)
         if self._check is not None:
@@ -199,7 +201,7 @@ class QueueNode(Service):
 
     async def _mark_when_live(self, marker: Path) -> None:
         """Creates the marker once the queue has applied SetLive. The settings go live only after that command."""
-        while not self.machine.test_below:
+        while not self.machine.is_live:
             await self.wakeups.wait(LIVE)
         # Each start creates it again, so it need not be synced.
         await asyncio.to_thread(marker.touch)

@@ -19,8 +19,9 @@ class QueueNodeState(Protocol):
 
     queue: QueueCore
     skipped: int
-    test_below: int
 
+    @property
+    def is_live(self) -> bool: ...
     @property
     def work(self) -> UnpaidOrders: ...
     @property

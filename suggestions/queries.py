@@ -159,7 +159,7 @@ NAMES_NEAR: Final = f"""
 """
 
 # The order queue creates and writes the table order_records. An item's `title` is the book's key.
-# Anybody can type a customer's contact, so only simulated orders count, also in a shop that has returned to test mode.
+# Anybody can type a customer's contact, so only simulated orders count.
 BOUGHT: Final = """
     SELECT DISTINCT item ->> 'title'
     FROM (

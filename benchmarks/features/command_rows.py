@@ -91,7 +91,6 @@ LAST: Final = (
     Command("secrets remove SMTP_URL", before=(_STORE_SECRET,)),
     Command("cluster snapshot db_node", Job.ALL),
     Command("cluster transfer order_queue"),
-    Command("settings test-mode --confirm 'Quay Books'"),
     Command("down", Job.ALL),
     Up("up", Job.ALL),
     Command("reset --confirm 'Quay Books'", Job.ALL),

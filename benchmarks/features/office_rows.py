@@ -155,7 +155,6 @@ CHANGES: Final = (
 
 UNTIMED: Final = (
     Form(_COUNTER + "sale", untimed="the row of the payment, which passes its form on, includes it"),
-    Form("/office/settings/test-mode", untimed="a shop leaves live mode once, and the row of the command does that"),
     Request("/office/settings/catch-up", untimed="it needs a shop that has lost changes"),
     Form("/office/settings/catch-up", untimed="it needs a shop that has lost changes"),
 )

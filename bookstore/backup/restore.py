@@ -170,7 +170,9 @@ async def _restore(
                 raise has_a_shop
             restored = Restored(manifest, without_volume=target.without_volume(manifest.journals))
             for name, pieces in parts:
-                if name in manifest.clusters:
+                if name == DB_NODE:
+                    database = b"".join(pieces)
+                elif name in manifest.clusters:
                     _write_cluster(target, name, b"".join(pieces), restored)
                 elif name in manifest.tables and has_rows:
                     if not await _has_exactly(postgres, name, manifest.tables[name], pieces):
@@ -183,6 +185,8 @@ async def _restore(
                     file.parent.mkdir(exist_ok=True, mode=0o700)
                     create_file(file, pieces, overwrite=True)
                     sync_directory(file.parent)
+        # The database comes last, because the queue knows whether the shop is live.
+        _write_cluster(target, DB_NODE, database, restored)
         # A shop without orders may have used this PostgreSQL, and its marks would stop the restored one.
         await postgres.execute(SQL("DROP TABLE IF EXISTS {}").format(Identifier(marks_store.TABLE)))
         await tables.commit(postgres)
@@ -220,7 +224,7 @@ def _write_cluster(target: Target, cluster: str, state: bytes, restored: Restore
     if cluster == ORDER_QUEUE:
         state, index = restored_queue(state, index, restored)
     elif cluster == DB_NODE:
-        state = restored_database(state)
+        state = restored_database(state, is_live=restored.is_live)
     else:
         # Find out now if the nodes could not read the snapshot.
         DecisionLog().restore(state)
@@ -236,7 +240,7 @@ def _write_cluster(target: Target, cluster: str, state: bytes, restored: Restore
             disk.begin_log(LogBase(index, term), HardState(term), ())
 
 
-def restored_database(state: bytes) -> bytes:
+def restored_database(state: bytes, *, is_live: bool) -> bytes:
     """Returns the snapshot with which the new shop's database starts.
 
     The back office's sessions and login link end, because they may have ended since the backup. A live shop waits until
@@ -247,7 +251,7 @@ def restored_database(state: bytes) -> bytes:
     entries = machine.keyspace.stored
     writes: dict[str, int | str] = {key: "" for key in entries if key.startswith(OFFICE_TOKENS_PREFIX)}
     settings = {key: entry.value for key, entry in entries.items() if key.startswith(stored.PREFIX)}
-    if stored.may_be_live(settings):
+    if is_live or stored.may_be_live(settings):
         writes |= stored.after_loss(settings.get(stored.HEADER_KEY))
     for key, value in writes.items():
         machine.keyspace.write(key, value, None)

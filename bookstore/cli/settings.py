@@ -3,7 +3,6 @@
     python -m bookstore settings export shop.toml        # writes the current settings, for you to edit
     python -m bookstore settings import shop.toml        # shows what would change
     python -m bookstore settings import shop.toml --yes
-    python -m bookstore settings test-mode               # makes a live shop simulate payments again
     python -m bookstore settings reopen                  # lets a restored shop sell and pack again
 
 An import replaces all settings, and needs no restart. For a remote shop, --nodes names the database's nodes, and
@@ -48,12 +47,11 @@ def add_parser(commands: Commands) -> None:
     importing.add_argument(
         "--keep-prices", action="store_true", help="change the currency although your prices are not converted"
     )
-    test_mode = actions.add_parser("test-mode", help="remove the payment methods, and simulate payments again")
     reopen = actions.add_parser("reopen", help="sell and pack again after a restore or a loss of data")
-    for parser in (importing, test_mode, reopen):
+    for parser in (importing, reopen):
         confirmation.add_option(parser, "the shop's name, to go ahead without being asked")
     # The option may stand before the action, beside --nodes, or after it.
-    for parser in (commands.choices["settings"], importing, test_mode, reopen):
+    for parser in (commands.choices["settings"], importing, reopen):
         default = () if parser is commands.choices["settings"] else argparse.SUPPRESS
         summary = "the order queue's nodes, which a change needs in addition to --nodes"
         parser.add_argument("--queue-nodes", type=parse_addresses, default=default, metavar="HOST:PORT", help=summary)
@@ -62,7 +60,7 @@ def add_parser(commands: Commands) -> None:
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
-    actions = {"import": _import, "export": _export, "test-mode": _test_mode, "reopen": _reopen}
+    actions = {"import": _import, "export": _export, "reopen": _reopen}
     try:
         actions[arguments.action](data_directory, arguments)
     except (UnavailableError, ConflictError) as error:
@@ -80,12 +78,6 @@ def _export(data_directory: Path, arguments: argparse.Namespace) -> None:
     else:
         write_export(arguments.file, content)
         console.print(f"Exported the settings to {arguments.file}")
-
-
-def _test_mode(data_directory: Path, arguments: argparse.Namespace) -> None:
-    with _connect(data_directory, arguments, writes=True) as shop:
-        confirmation.confirmed(arguments, lambda typed: settings.return_to_test_mode(shop, confirm=typed))
-    console.print("The shop is in test mode.")
 
 
 def _reopen(data_directory: Path, arguments: argparse.Namespace) -> None:
@@ -192,8 +184,8 @@ def _about_live_mode(preview: SettingsPreview) -> Iterator[str]:
     after = preview.after
     if preview.goes_live:
         yield (
-            f"The shop goes live: it takes real payments ({', '.join(after.payment_methods)}), refuses simulated "
-            "ones, and closes the lab."
+            f"The shop goes live for good: it takes real payments ({', '.join(after.payment_methods)}), refuses "
+            "simulated ones, and closes the lab."
         )
         yield (
             "Earlier orders with simulated payments become test orders for good, and are never packed or counted. "

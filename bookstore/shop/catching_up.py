@@ -18,6 +18,7 @@ STEPS: Final = (
     "Record again the parcels that you shipped, the payments that you received and the money that you returned.",
     "Look for lost orders among your emails about new orders, and contact those customers.",
     "Count the books that you sold or received, and repeat any changes to books and settings.",
+    "If you have changed the back office's password since the backup, change it again: the old one is valid again.",
     "Erase again any customers whom you had erased.",
 )
 HOW: Final = "Open the back office for the steps, or run `bookstore settings reopen`."

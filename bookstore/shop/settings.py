@@ -1,17 +1,18 @@
 """Reads the shop's settings, and imports new ones in three steps: `read_file`, `preview_settings`, `apply_settings`.
 
-The settings are in the database, but the order queue must also know whether the shop is live. The order of the writes
-ensures that the queue treats simulated orders as test orders whenever the stored settings are live.
-An import never ends live mode. Only `return_to_test_mode` does.
+The settings are in the database, but the order queue must also know that the shop is live. It is told first, so it
+treats simulated orders as test orders whenever the stored settings are live. A live shop stays live.
 
 | what happens | outcome |
 |---|---|
-| The queue is unavailable. | A shop does not go live. Other settings are stored, and the error says so. |
+| The queue is unavailable. | Nothing is written. |
 | The database is unavailable, or the process dies. | The settings are all old or all new. Repeat the import. |
-| Another import, or a change of the catalogue that matters, comes first. | ConflictError, and nothing is written. |
+| Another import, or a change of the catalogue that matters, comes first. | ConflictError, and no setting is written. |
+| Going live stops after the queue's step. | The queue makes the old settings live, without a payment method. |
 """
 
 from collections.abc import Callable, Mapping, Sequence
+from typing import Final
 
 import msgspec
 from babel import Locale
@@ -21,7 +22,7 @@ from bookstore.shop import catching_up, owner_money, storage
 from bookstore.shop.books import catalogue_cache
 from bookstore.shop.confirmation import require_confirmation
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
+from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.settings_file import featured
 from bookstore.shop.settings_file.problems import problem
 from bookstore.shop.settings_file.reading import InvalidSettingsError, read_file
@@ -39,8 +40,10 @@ from utils.storage.format_levels import Stored
 
 __all__ = [
     "SettingsPreview", "apply_settings", "check_settings", "export_settings", "preview_settings", "read_file",
-    "read_settings", "reopen", "return_to_test_mode",
+    "read_settings", "reopen",
 ]  # fmt: skip
+
+_CONFLICT: Final = "another command changed the settings or the catalogue at the same time"
 
 
 class SettingsPreview(msgspec.Struct, frozen=True):
@@ -169,47 +172,32 @@ def apply_settings(shop: Shop, preview: SettingsPreview, *, keep_prices: bool = 
             "books that you may not have. Remove them first, or start a new shop without them."
         )
         require_confirmation(confirm, name=preview.after.name, consequence=consequence)
-    # Raise NotConfiguredError before anything is written.
-    _ = shop.bills.SetLive
     shop.run(require_active, shop.upgrades, Stored.SETTINGS, preview.after.format_version)
-    conflict = storage.ConflictError("another command changed the settings or the catalogue at the same time")
     if preview.after.is_live:
-        # Test orders remain test orders, so do not go live for a preview that is already outdated.
+        # Going live cannot be undone, so the preview must not be outdated already.
         if _version(shop) != preview.version:
-            raise conflict
+            raise storage.ConflictError(_CONFLICT)
         shop.run(shop.bills.SetLive, SetLiveRequest(live=True), timeout=TIMEOUT_S)
+    return _store(shop, preview)
+
+
+def _store(shop: Shop, preview: SettingsPreview) -> int:
+    """Returns the new version of the settings."""
     try:
         storage.transact(shop, preview.operations, ())
     except storage.ConflictError:
-        _inform_queue(shop)
-        raise conflict from None
-    try:
-        _inform_queue(shop)
-    except UnavailableError as error:
-        message = f"the settings are stored, but the order queue may not know whether the shop is live: {error}"
-        raise UnavailableError(message, code=error.code) from error
+        current = storage.read_stored_settings(shop, may_be_damaged=True)
+        was_made_live = preview.goes_live and current.settings == preview.before.kept_live()
+        if not was_made_live:
+            raise storage.ConflictError(_CONFLICT) from None
+        # The queue has just made the old settings live. That changed nothing else, so the preview still holds.
+        operations = [
+            replace(each, expected_version=current.version) if each.key == stored.HEADER_KEY else each
+            for each in preview.operations
+        ]
+        storage.transact(shop, operations, ())
+        return current.version + 1
     return preview.version + 1
-
-
-def return_to_test_mode(shop: Shop, *, confirm: str = "") -> None:
-    """Removes the payment methods, and ends live mode. `confirm` is the shop's name. Raises UnconfirmedError.
-
-    After UnavailableError, call it again.
-    """
-
-    def in_test_mode(current: ShopSettings) -> ShopSettings:
-        return replace(current, stripe=None, prepayment=None, on_collection=None, stays_live=False)
-
-    preview = preview_change(shop, in_test_mode)
-    if not preview.before.is_live:
-        _inform_queue(shop)
-        return
-    consequence = (
-        "In test mode, payments are simulated: anybody can order your books without paying, and those orders are "
-        "listed for packing. Your payment methods are removed. To stop selling, pause the shop instead."
-    )
-    require_confirmation(confirm, name=preview.before.name, consequence=consequence)
-    apply_settings(shop, preview)
 
 
 def language_notice(locale: str) -> str:
@@ -230,18 +218,6 @@ def _with_titles(change: Difference, titles: Mapping[str, str]) -> Difference:
         return change
     sides = ("\n".join(titles.get(each, each) for each in ids.splitlines()) for ids in (change.before, change.after))
     return Difference(change.key, *sides)
-
-
-def _inform_queue(shop: Shop) -> None:
-    """Tells the queue whether the stored settings are live.
-
-    If another import replaced the settings meanwhile, this call may have overwritten that import's, so it is repeated.
-    """
-    while True:
-        current = storage.read_stored_settings(shop)
-        shop.run(shop.bills.SetLive, SetLiveRequest(live=current.settings.is_live), timeout=TIMEOUT_S)
-        if _version(shop) == current.version:
-            return
 
 
 def _version(shop: Shop) -> int:

@@ -44,8 +44,8 @@ def order_location(order_id: str) -> str:
 def shows_internals(settings: ShopSettings | None, record: OrderRecord | None = None) -> bool:
     """Returns whether a response may have risk scores, clocks, traces, node names and refund reasons.
 
-    Only a demonstration shop shows them, and not for the real orders of an earlier time. A shop whose settings are not
-    known may be live.
+    Only a demonstration shop shows them, and never for a real order, because the settings may be outdated. A shop
+    whose settings are not known may be live.
     """
     is_real = record is not None and record.order is not None and record.order.terms is not None
     return settings is not None and not settings.is_live and not is_real

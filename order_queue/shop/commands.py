@@ -77,8 +77,9 @@ class ReopenPeriod(msgspec.Struct, frozen=True, tag="ReopenPeriod"):
 
 
 class SetLive(msgspec.Struct, frozen=True, tag="SetLive"):
-    """Records whether the shop takes real payments. See `OrderRecord.is_test`."""
+    """Records that the shop is live. See `OrderRecord.is_test`."""
 
+    # Only logs up to release 2.0 have False, which was a return to test mode.
     live: bool
 
 

@@ -42,8 +42,8 @@ class ShopMachine(RetainedOrders):
         super().__init__()
         self._memory_mib = memory_mib
         self.queue = QueueCore(self, ageing=ageing)
-        # An order with a simulated payment is a test order if its position is below this index. The index is infinite
-        # while the shop is live, and afterwards it is the index at which the shop stopped being live.
+        # An order with a simulated payment is a test order if its position is below this index. Going live raises it
+        # from 0 to ALL_POSITIONS. Up to release 2.0, a return to test mode lowered it again (see stay_live.py).
         self.test_below = 0
         # See `commands.MarkEventsRead`.
         self.events_read_to_ms = 0
@@ -74,7 +74,7 @@ class ShopMachine(RetainedOrders):
                 self._mark_recorded(up_to_index)
             case commands.Evict(up_to_index, orders_max):
                 return self._evict(up_to_index, orders_max)
-            case commands.SetLive(live) if live != self.is_live:
+            case commands.SetLive(live) if live != self.are_all_simulated_orders_tests:
                 self.test_below = ALL_POSITIONS if live else index
             case commands.MarkEventsRead(read_to_ms):
                 self.events_read_to_ms = read_to_ms
@@ -150,6 +150,11 @@ class ShopMachine(RetainedOrders):
 
     @property
     def is_live(self) -> bool:
+        return self.test_below > 0
+
+    @property
+    def are_all_simulated_orders_tests(self) -> bool:
+        """The same as `is_live`, except after an earlier release's return to test mode."""
         return self.test_below == ALL_POSITIONS
 
     def unarchived(self) -> list[OrderRecord]:

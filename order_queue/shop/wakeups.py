@@ -15,7 +15,7 @@ REFUNDS: Final = "refunds"
 # These wake a waiting PollBills or PollMail call.
 BILLS: Final = "bills"
 MAIL: Final = "mail"
-# Wakes the task that creates the live marker.
+# Wakes the task that creates the live marker, and stay_live.py.
 LIVE: Final = "live"
 
 
@@ -39,7 +39,7 @@ class WakingMachine:
                 self._wake_for(record)
                 self._wakeups.wake(REFUNDS)
                 self._wakeups.wake(UNRECORDED)
-            case None if self._machine.test_below:
+            case None if self._machine.is_live:
                 self._wakeups.wake(LIVE)
         return result
 

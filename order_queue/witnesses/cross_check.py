@@ -200,10 +200,14 @@ class CrossCheck:
         *,
         must_catch_up: bool = False,
     ) -> None:
-        """Stores the identity if it has changed, and the marks. Raises ServiceError or one of STORE_ERRORS."""
+        """Stores the identity if it has changed, and the marks. Raises ServiceError or one of STORE_ERRORS.
+
+        Storing a live identity also makes the settings live. They are not if going live was interrupted, or if an
+        earlier release returned them to test mode.
+        """
         database = heard[DB_NODE]
         stored = rules.identity_in(heard, DB_NODE)
-        if identity != stored:
+        if identity != stored or (identity.is_live and database.is_in_test_mode):
             if not rules.is_same_version(identity, stored):
                 identity = replace(identity, version=identity.version + 1)
             text = msgspec.json.encode(identity).decode()

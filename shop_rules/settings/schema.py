@@ -193,7 +193,7 @@ class ShopSettings(msgspec.Struct, frozen=True):
 
     @property
     def is_live(self) -> bool:
-        """A shop goes live with its first real payment method, and stays live until its owner returns to test mode."""
+        """A shop goes live with its first real payment method, and stays live for good."""
         return self.stays_live or bool(self.real_payment_methods)
 
     @property

@@ -63,13 +63,17 @@ def encode(settings: ShopSettings) -> dict[str, str]:
     }
 
 
-def after_loss(header: int | str | None) -> dict[str, int | str]:
-    """Returns the values to write for a live shop whose latest changes are lost. `header` is HEADER_KEY's value.
+def made_live(header: int | str | None) -> dict[str, int | str]:
+    """Returns the values to write so that any settings are live. `header` is HEADER_KEY's value.
 
-    The settings may be lost too, or be from before the shop went live. The header is written again, because readers
-    cache the settings by its version.
+    The header is written again, because readers cache the settings by its version.
     """
-    return {_STAYS_LIVE: _SET, CATCHING_UP_KEY: _SET, **({} if header is None else {HEADER_KEY: header})}
+    return {_STAYS_LIVE: _SET, **({} if header is None else {HEADER_KEY: header})}
+
+
+def after_loss(header: int | str | None) -> dict[str, int | str]:
+    """Like `made_live`, for a live shop whose latest changes are lost. Its settings may be from before it went live."""
+    return {**made_live(header), CATCHING_UP_KEY: _SET}
 
 
 def decode(entries: Mapping[str, int | str]) -> ShopSettings:

@@ -4,7 +4,7 @@ from typing import Final
 
 import msgspec
 
-# The value of `test_below` while the shop is live.
+# The value that going live gives `test_below`.
 ALL_POSITIONS: Final = 2**63 - 1
 
 
@@ -29,4 +29,4 @@ class ShopIdentity(msgspec.Struct, frozen=True):
 
     @property
     def is_live(self) -> bool:
-        return self.test_below == ALL_POSITIONS
+        return self.test_below > 0

@@ -64,7 +64,7 @@ class BillServiceServicer:
     """
 
     def SetLive(self, request, context):
-        """While the shop is live, every order with a simulated payment is a test order. It remains one afterwards.
+        """In a live shop, every order with a simulated payment is a test order. A live shop refuses `live` = false.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

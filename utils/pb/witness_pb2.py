@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from utils.pb import two_phase_commit_pb2 as utils_dot_pb_dot_two__phase__commit__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16utils/pb/witness.proto\x12\x0c\x62ookstore.v1\x1a\x1futils/pb/two_phase_commit.proto\"\x85\x01\n\nKnownOrder\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x10\n\x08position\x18\x02 \x01(\x04\x12\x15\n\rchanged_index\x18\x03 \x01(\x04\x12&\n\x07\x61ttempt\x18\x04 \x01(\x0b\x32\x15.bookstore.v1.Attempt\x12\x14\n\x0cis_committed\x18\x05 \x01(\x08\"\x8b\x01\n\x0fGetMarksRequest\x12*\n\x08\x61pproved\x18\x01 \x01(\x0b\x32\x18.bookstore.v1.KnownOrder\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\x12\x14\n\x0c\x63\x61ptured_ids\x18\x03 \x03(\t\x12\x13\n\x0bpending_ids\x18\x04 \x03(\t\x12\x12\n\norders_max\x18\x05 \x01(\r\"\x9a\x02\n\x05Marks\x12(\n\x06orders\x18\x01 \x03(\x0b\x32\x18.bookstore.v1.KnownOrder\x12\x16\n\x0e\x66inished_below\x18\x02 \x01(\x04\x12\x11\n\tis_behind\x18\x03 \x01(\x08\x12\x10\n\x08identity\x18\x04 \x01(\t\x12\x16\n\x0e\x64\x61tabase_index\x18\x05 \x01(\x04\x12\x13\n\x0bqueue_index\x18\x06 \x01(\x04\x12\x14\n\x0clast_applied\x18\x07 \x01(\x04\x12\x10\n\x08is_empty\x18\x08 \x01(\x08\x12\x10\n\x08\x65lection\x18\t \x01(\t\x12\r\n\x05\x65poch\x18\n \x01(\x04\x12$\n\x07payment\x18\x0b \x01(\x0b\x32\x13.bookstore.v1.Marks\x12\x0e\n\x06writes\x18\x0c \x01(\x04\"y\n\rSettleRequest\x12\x10\n\x08identity\x18\x01 \x01(\t\x12\x10\n\x08replaces\x18\x02 \x01(\t\x12-\n\x0binterrupted\x18\x03 \x03(\x0b\x32\x18.bookstore.v1.KnownOrder\x12\x15\n\rmust_catch_up\x18\x04 \x01(\x08\"\x10\n\x0eSettleResponse\"8\n\x07\x46inding\x12\r\n\x05store\x18\x01 \x01(\t\x12\x0f\n\x07witness\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"]\n\x11\x43rossCheckRequest\x12\r\n\x05\x66resh\x18\x01 \x01(\x08\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\x14\n\x0ctakes_orders\x18\x03 \x01(\x08\x12\x16\n\x0ewithout_leader\x18\x04 \x01(\x08\"v\n\x07Verdict\x12\x0f\n\x07is_open\x18\x01 \x01(\x08\x12\'\n\x08\x66indings\x18\x02 \x03(\x0b\x32\x15.bookstore.v1.Finding\x12\x13\n\x0bunreachable\x18\x03 \x03(\t\x12\x16\n\x0epostgres_error\x18\x05 \x01(\tJ\x04\x08\x04\x10\x05\"(\n\x16\x41\x63\x63\x65ptStoreLossRequest\x12\x0e\n\x06stores\x18\x01 \x03(\t\"A\n\x17\x41\x63\x63\x65ptStoreLossResponse\x12\x0f\n\x07missing\x18\x01 \x03(\t\x12\x15\n\rmust_catch_up\x18\x02 \x01(\x08\"\x1a\n\x18\x41nnounceQueueLossRequest\"\x1b\n\x19\x41nnounceQueueLossResponse2\x95\x01\n\x0eWitnessService\x12>\n\x08GetMarks\x12\x1d.bookstore.v1.GetMarksRequest\x1a\x13.bookstore.v1.Marks\x12\x43\n\x06Settle\x12\x1b.bookstore.v1.SettleRequest\x1a\x1c.bookstore.v1.SettleResponse2W\n\x15PaymentWitnessService\x12>\n\x08GetMarks\x12\x1d.bookstore.v1.GetMarksRequest\x1a\x13.bookstore.v1.Marks2\x9f\x02\n\x11\x43rossCheckService\x12\x44\n\nCrossCheck\x12\x1f.bookstore.v1.CrossCheckRequest\x1a\x15.bookstore.v1.Verdict\x12\x64\n\x11\x41nnounceQueueLoss\x12&.bookstore.v1.AnnounceQueueLossRequest\x1a\'.bookstore.v1.AnnounceQueueLossResponse\x12^\n\x0f\x41\x63\x63\x65ptStoreLoss\x12$.bookstore.v1.AcceptStoreLossRequest\x1a%.bookstore.v1.AcceptStoreLossResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16utils/pb/witness.proto\x12\x0c\x62ookstore.v1\x1a\x1futils/pb/two_phase_commit.proto\"\x85\x01\n\nKnownOrder\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x10\n\x08position\x18\x02 \x01(\x04\x12\x15\n\rchanged_index\x18\x03 \x01(\x04\x12&\n\x07\x61ttempt\x18\x04 \x01(\x0b\x32\x15.bookstore.v1.Attempt\x12\x14\n\x0cis_committed\x18\x05 \x01(\x08\"\x8b\x01\n\x0fGetMarksRequest\x12*\n\x08\x61pproved\x18\x01 \x01(\x0b\x32\x18.bookstore.v1.KnownOrder\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\x12\x14\n\x0c\x63\x61ptured_ids\x18\x03 \x03(\t\x12\x13\n\x0bpending_ids\x18\x04 \x03(\t\x12\x12\n\norders_max\x18\x05 \x01(\r\"\xb3\x02\n\x05Marks\x12(\n\x06orders\x18\x01 \x03(\x0b\x32\x18.bookstore.v1.KnownOrder\x12\x16\n\x0e\x66inished_below\x18\x02 \x01(\x04\x12\x11\n\tis_behind\x18\x03 \x01(\x08\x12\x10\n\x08identity\x18\x04 \x01(\t\x12\x16\n\x0e\x64\x61tabase_index\x18\x05 \x01(\x04\x12\x13\n\x0bqueue_index\x18\x06 \x01(\x04\x12\x14\n\x0clast_applied\x18\x07 \x01(\x04\x12\x10\n\x08is_empty\x18\x08 \x01(\x08\x12\x10\n\x08\x65lection\x18\t \x01(\t\x12\r\n\x05\x65poch\x18\n \x01(\x04\x12$\n\x07payment\x18\x0b \x01(\x0b\x32\x13.bookstore.v1.Marks\x12\x0e\n\x06writes\x18\x0c \x01(\x04\x12\x17\n\x0fis_in_test_mode\x18\r \x01(\x08\"y\n\rSettleRequest\x12\x10\n\x08identity\x18\x01 \x01(\t\x12\x10\n\x08replaces\x18\x02 \x01(\t\x12-\n\x0binterrupted\x18\x03 \x03(\x0b\x32\x18.bookstore.v1.KnownOrder\x12\x15\n\rmust_catch_up\x18\x04 \x01(\x08\"\x10\n\x0eSettleResponse\"8\n\x07\x46inding\x12\r\n\x05store\x18\x01 \x01(\t\x12\x0f\n\x07witness\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"]\n\x11\x43rossCheckRequest\x12\r\n\x05\x66resh\x18\x01 \x01(\x08\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\x14\n\x0ctakes_orders\x18\x03 \x01(\x08\x12\x16\n\x0ewithout_leader\x18\x04 \x01(\x08\"v\n\x07Verdict\x12\x0f\n\x07is_open\x18\x01 \x01(\x08\x12\'\n\x08\x66indings\x18\x02 \x03(\x0b\x32\x15.bookstore.v1.Finding\x12\x13\n\x0bunreachable\x18\x03 \x03(\t\x12\x16\n\x0epostgres_error\x18\x05 \x01(\tJ\x04\x08\x04\x10\x05\"(\n\x16\x41\x63\x63\x65ptStoreLossRequest\x12\x0e\n\x06stores\x18\x01 \x03(\t\"A\n\x17\x41\x63\x63\x65ptStoreLossResponse\x12\x0f\n\x07missing\x18\x01 \x03(\t\x12\x15\n\rmust_catch_up\x18\x02 \x01(\x08\"\x1a\n\x18\x41nnounceQueueLossRequest\"\x1b\n\x19\x41nnounceQueueLossResponse2\x95\x01\n\x0eWitnessService\x12>\n\x08GetMarks\x12\x1d.bookstore.v1.GetMarksRequest\x1a\x13.bookstore.v1.Marks\x12\x43\n\x06Settle\x12\x1b.bookstore.v1.SettleRequest\x1a\x1c.bookstore.v1.SettleResponse2W\n\x15PaymentWitnessService\x12>\n\x08GetMarks\x12\x1d.bookstore.v1.GetMarksRequest\x1a\x13.bookstore.v1.Marks2\x9f\x02\n\x11\x43rossCheckService\x12\x44\n\nCrossCheck\x12\x1f.bookstore.v1.CrossCheckRequest\x1a\x15.bookstore.v1.Verdict\x12\x64\n\x11\x41nnounceQueueLoss\x12&.bookstore.v1.AnnounceQueueLossRequest\x1a\'.bookstore.v1.AnnounceQueueLossResponse\x12^\n\x0f\x41\x63\x63\x65ptStoreLoss\x12$.bookstore.v1.AcceptStoreLossRequest\x1a%.bookstore.v1.AcceptStoreLossResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -37,29 +37,29 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_GETMARKSREQUEST']._serialized_start=210
   _globals['_GETMARKSREQUEST']._serialized_end=349
   _globals['_MARKS']._serialized_start=352
-  _globals['_MARKS']._serialized_end=634
-  _globals['_SETTLEREQUEST']._serialized_start=636
-  _globals['_SETTLEREQUEST']._serialized_end=757
-  _globals['_SETTLERESPONSE']._serialized_start=759
-  _globals['_SETTLERESPONSE']._serialized_end=775
-  _globals['_FINDING']._serialized_start=777
-  _globals['_FINDING']._serialized_end=833
-  _globals['_CROSSCHECKREQUEST']._serialized_start=835
-  _globals['_CROSSCHECKREQUEST']._serialized_end=928
-  _globals['_VERDICT']._serialized_start=930
-  _globals['_VERDICT']._serialized_end=1048
-  _globals['_ACCEPTSTORELOSSREQUEST']._serialized_start=1050
-  _globals['_ACCEPTSTORELOSSREQUEST']._serialized_end=1090
-  _globals['_ACCEPTSTORELOSSRESPONSE']._serialized_start=1092
-  _globals['_ACCEPTSTORELOSSRESPONSE']._serialized_end=1157
-  _globals['_ANNOUNCEQUEUELOSSREQUEST']._serialized_start=1159
-  _globals['_ANNOUNCEQUEUELOSSREQUEST']._serialized_end=1185
-  _globals['_ANNOUNCEQUEUELOSSRESPONSE']._serialized_start=1187
-  _globals['_ANNOUNCEQUEUELOSSRESPONSE']._serialized_end=1214
-  _globals['_WITNESSSERVICE']._serialized_start=1217
-  _globals['_WITNESSSERVICE']._serialized_end=1366
-  _globals['_PAYMENTWITNESSSERVICE']._serialized_start=1368
-  _globals['_PAYMENTWITNESSSERVICE']._serialized_end=1455
-  _globals['_CROSSCHECKSERVICE']._serialized_start=1458
-  _globals['_CROSSCHECKSERVICE']._serialized_end=1745
+  _globals['_MARKS']._serialized_end=659
+  _globals['_SETTLEREQUEST']._serialized_start=661
+  _globals['_SETTLEREQUEST']._serialized_end=782
+  _globals['_SETTLERESPONSE']._serialized_start=784
+  _globals['_SETTLERESPONSE']._serialized_end=800
+  _globals['_FINDING']._serialized_start=802
+  _globals['_FINDING']._serialized_end=858
+  _globals['_CROSSCHECKREQUEST']._serialized_start=860
+  _globals['_CROSSCHECKREQUEST']._serialized_end=953
+  _globals['_VERDICT']._serialized_start=955
+  _globals['_VERDICT']._serialized_end=1073
+  _globals['_ACCEPTSTORELOSSREQUEST']._serialized_start=1075
+  _globals['_ACCEPTSTORELOSSREQUEST']._serialized_end=1115
+  _globals['_ACCEPTSTORELOSSRESPONSE']._serialized_start=1117
+  _globals['_ACCEPTSTORELOSSRESPONSE']._serialized_end=1182
+  _globals['_ANNOUNCEQUEUELOSSREQUEST']._serialized_start=1184
+  _globals['_ANNOUNCEQUEUELOSSREQUEST']._serialized_end=1210
+  _globals['_ANNOUNCEQUEUELOSSRESPONSE']._serialized_start=1212
+  _globals['_ANNOUNCEQUEUELOSSRESPONSE']._serialized_end=1239
+  _globals['_WITNESSSERVICE']._serialized_start=1242
+  _globals['_WITNESSSERVICE']._serialized_end=1391
+  _globals['_PAYMENTWITNESSSERVICE']._serialized_start=1393
+  _globals['_PAYMENTWITNESSSERVICE']._serialized_end=1480
+  _globals['_CROSSCHECKSERVICE']._serialized_start=1483
+  _globals['_CROSSCHECKSERVICE']._serialized_end=1770
 # @@protoc_insertion_point(module_scope)

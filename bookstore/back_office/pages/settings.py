@@ -75,13 +75,6 @@ def notice_image() -> Response:
     return Response(display_settings().notice.image or abort(404), mimetype="image/png")
 
 
-@blueprint.post("/test-mode")
-def test_mode() -> ResponseReturnValue:
-    settings.return_to_test_mode(shop(), confirm=forms.text("confirm"))
-    here = url_for(".edit", section="payments")
-    return forms.done("Your shop is in test mode again.", here, link=here)
-
-
 @blueprint.get("/catch-up")
 def catch_up() -> ResponseReturnValue:
     if not _current().is_catching_up:

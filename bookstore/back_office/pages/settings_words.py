@@ -126,7 +126,7 @@ def warnings(shop: Shop, preview: SettingsPreview) -> Iterator[str]:
 
 
 def _about_going_live(shop: Shop, preview: SettingsPreview) -> Iterator[str]:
-    yield "Your shop goes live: customers pay with real money."
+    yield "Your shop goes live: customers pay with real money. It cannot return to test mode, but you can pause it."
     yield "Orders placed so far become test orders for good. They are never packed or counted as sales."
     if preview.sample_books:
         yield f"Sample books are still on sale ({len(preview.sample_books):,}), and customers can order them."

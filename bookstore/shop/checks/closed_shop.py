@@ -9,5 +9,8 @@ def reasons(settings: ShopSettings) -> list[str]:
     if settings.is_catching_up:
         found.append(f"{catching_up.WAITING} {catching_up.HOW}")
     if not settings.payment_methods:
-        found.append("The shop is live, but has no payment method, so it takes no online orders.")
+        found.append(
+            "The shop is live, but has no payment method, so it takes no online orders. Choose one in the back office, "
+            "under Settings and Payments."
+        )
     return found

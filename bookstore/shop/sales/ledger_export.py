@@ -48,7 +48,7 @@ def export_ledger(
 ) -> LedgerFile:
     """Returns the real or the simulated entries: as an Excel workbook if `suffix` is ".xlsx", else as CSV.
 
-    A shop that has never been live gets its simulated entries in either case. Raises UnavailableError if the file
+    A shop that is not live gets its simulated entries in either case. Raises UnavailableError if the file
     might lack an entry.
     """
     time_zone = settings.time_zone
@@ -59,9 +59,7 @@ def export_ledger(
     lines = sorted(_lines(shop, start_ms, end_ms))
     if merged(line.summand for line in lines if line.at_ms < closed_ms) != [one for one in sums if one.period == 0]:
         raise UnavailableError("the entries that were read do not add up to the period's totals: try again later")
-    if not simulated and accounts.is_demonstration(settings, sums):
-        # Only the queue knows whether the shop was live before. If it was, these totals leave simulated money out.
-        simulated = bool(reports.sales_totals(shop, first_day, last_day, time_zone))
+    simulated = simulated or accounts.is_demonstration(settings, sums)
     chosen = [line for line in lines if line.summand.is_simulated == simulated]
     # A column that every file had would change the files of the periods that an accountant already has.
     columns = (*_COLUMNS, "arrived") if any(line.entry.arrived_at_ms for line in chosen) else _COLUMNS

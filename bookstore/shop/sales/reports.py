@@ -1,7 +1,7 @@
 """The periods of reports, a short summary of money, and the email that is late. accounts.py has the full accounts.
 
 Each payment and refund counts on its own day. Days are in `time_zone`, which defaults to this machine's. Simulated
-money counts only in a shop that has never been live.
+money counts only in a shop that is not live.
 """
 
 import time

@@ -51,14 +51,19 @@ class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
 
     async def SetLive(self, request: pb.SetLiveRequest, context: CallContext) -> pb.SetLiveResponse:
         await self._replica.confirm_leadership(context)
-        if request.live and self._replica.awaits_postgres():
+        if not request.live:
+            # Release 2.0 also sends this after each change of the settings in test mode.
+            if self._machine.is_live:
+                raise FailedPrecondition("a live shop cannot return to test mode: pause its online orders instead")
+            return pb.SetLiveResponse()
+        if self._replica.awaits_postgres():
             raise FailedPrecondition("the shop cannot go live without PostgreSQL: `bookstore status` says what to do")
         # A shop that went live under an earlier release keeps selling, and can change its settings.
-        if request.live and self._is_etcd_open and not self._machine.is_live:
+        if self._is_etcd_open and not self._machine.is_live:
             raise FailedPrecondition(f"Nothing was changed, because going live is not safe yet. {OPEN_ETCD}")
-        if request.live != self._machine.is_live:
-            await self._replica.propose(commands.SetLive(request.live), context)
-            log.info("the shop is live" if request.live else "the shop is no longer live")
+        if not self._machine.are_all_simulated_orders_tests:
+            await self._replica.propose(commands.SetLive(live=True), context)
+            log.info("the shop is live")
         return pb.SetLiveResponse()
 
     async def PollBills(self, request: pb.PollBillsRequest, context: CallContext) -> pb.PollBillsResponse:

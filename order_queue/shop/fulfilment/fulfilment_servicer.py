@@ -92,7 +92,7 @@ class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
 
     async def SumSales(self, request: pb.SumSalesRequest, context: CallContext) -> pb.SumSalesResponse:
         sums = await self._sum_entries(list(request.boundaries_ms), context)
-        has_real_money = self._machine.test_below > 0 or not all(one.is_simulated for one in sums)
+        has_real_money = self._machine.is_live or not all(one.is_simulated for one in sums)
         sales = sales_from(one for one in sums if one.is_simulated != has_real_money)
         return pb.SumSalesResponse(sales=[fields_of(sale) for sale in sales])
 
@@ -100,9 +100,8 @@ class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         self, request: pb.CheckShipmentsRequest, context: CallContext
     ) -> pb.CheckShipmentsResponse:
         await self._replica.confirm_leadership(context)
-        has_been_live = self._machine.test_below > 0
         # Only a restore and an accepted loss of the queue give the invoices a series.
-        return pb.CheckShipmentsResponse(may_be_incomplete=has_been_live and bool(self._machine.ledger.series))
+        return pb.CheckShipmentsResponse(may_be_incomplete=self._machine.is_live and bool(self._machine.ledger.series))
 
     async def SumCommitted(self, request: pb.SumCommittedRequest, context: CallContext) -> pb.SumCommittedResponse:
         """Counts each order exactly once, in a state that it had during the call. Raises Unavailable if it cannot."""

@@ -112,14 +112,19 @@ class OpenShop:
     def run(self, *arguments: object) -> str:
         return output_of(self.system.data_directory, *arguments)
 
-    def import_settings(self, settings: dict[str, object]) -> None:
+    def import_settings(self, settings: dict[str, object]) -> str:
         file = self.folder / "shop.toml"
         file.write_text(tomlkit.dumps(settings | {"url": self.system.page_url}), encoding="utf-8")
-        self.run("settings", "import", file, "--yes")
+        return self.run("settings", "import", file, "--yes")
 
-    def wait_until_live(self) -> None:
+    def wait_until_open(self) -> None:
         url = f"{self.system.orchestrator_url}/shop"
-        eventually(lambda: httpx.get(url, trust_env=False, timeout=60).json().get("live"), "the storefront is live")
+
+        def is_open() -> bool:
+            shown = httpx.get(url, trust_env=False, timeout=60).json()
+            return shown.get("live") and shown["paymentMethods"]
+
+        eventually(is_open, "the storefront takes real payments")
 
     def mailed(self, to: str, subject: str) -> ReceivedMail:
         mail = self.mail.wait_for(to=to, subject=subject, timeout_s=TIMEOUT_MS / 1_000)
@@ -183,12 +188,12 @@ def test_a_german_and_a_french_shop_open_by_the_guide(shop: OpenShop, browser: B
     owner.fill(dict.fromkeys(("New password", "Repeat the password"), "ein langes Kennwort"))
     owner.press("Set password", "Low stock")
     open_in_germany(owner)
-    shop.wait_until_live()
+    shop.wait_until_open()
     go_from_a_filtered_list_to_a_withdrawal(shop, browser)
-    shop.run("settings", "test-mode", "--confirm", SETTINGS["name"])
-    shop.import_settings(FRENCH)
+    warnings = shop.import_settings(FRENCH)
+    assert re.search("no tax number.*2025/1960.*Aar.*2023/988.*not legal advice", warnings, re.DOTALL)
     open_in_france(owner)
-    shop.wait_until_live()
+    shop.wait_until_open()
     visit_the_french_shop(shop, Device(browser))
     owner.page.context.close()
     assert owner.defects == []
@@ -222,16 +227,16 @@ def open_in_germany(owner: Bookseller) -> None:
 
 
 def open_in_france(owner: Bookseller) -> None:
-    """Meets the tariff for delivery, and goes live despite the other warnings."""
+    """Meets the tariff for delivery, and takes orders despite the other warnings."""
     owner.open("Settings")
     owner.sees("a shop in France", "“Colissimo” to France is free from 35,00", "loi 2021-1901")
     owner.follow("Charge the minimum for delivery")
     prices = {"Free from": "", "Flat price from": "35", "Flat price": "0,01"}
     owner.fill(prices, owner.page.get_by_role("group", name="Option 1"))
     owner.press("Save", "Saved Currency and delivery")
-    warnings = go_live(owner)
-    assert re.search("no tax number.*2025/1960.*Aar.*2023/988.*not legal advice", warnings, re.DOTALL)
-    assert "Colissimo" not in warnings
+    owner.follow("Payments")
+    owner.page.get_by_label("Card, through Stripe").check()
+    owner.press("Save", "Your shop takes online orders again")
     owner.open("Today")
     owner.reloads_until("fails 4 checks")
 

@@ -113,20 +113,19 @@ run_service(main)
 """
 
 
-def test_a_shop_that_has_been_live_obeys_no_lab(compose: Compose) -> None:
+def test_a_live_shop_obeys_no_lab(compose: Compose) -> None:
     """This test comes last, because the lab never returns."""
 
-    async def go_live_and_back() -> None:
+    async def go_live() -> None:
         async with contextlib.aclosing(ClusterChannel([f"127.0.0.1:{port}" for port in QUEUE_PORTS])) as channel:
-            for is_live in (True, False):
-                await BillServiceStub(channel).SetLive(SetLiveRequest(live=is_live), timeout=TIMEOUT_S)
+            await BillServiceStub(channel).SetLive(SetLiveRequest(live=True), timeout=TIMEOUT_S)
 
     def processes() -> list[str]:
         listing = docker("top", compose.container("db-node1"), "-o", "pid,args").splitlines()
         return [line for line in listing if "db_node" in line]
 
     before = processes()
-    runtime().run(go_live_and_back())
+    runtime().run(go_live())
     eventually(lambda: CLOSED in compose("logs", "lab"), "the lab is off", TIMEOUT_S)
     printed = compose("exec", "-T", "lab", "python", "-c", ROGUE_LAB)
     assert "obeys no lab" in printed

@@ -21,7 +21,6 @@ async def test_the_marker_appears_when_the_shop_goes_live_and_at_each_later_star
         assert not marker.exists()
         await leader.propose(encode(SetLive(live=True)), timeout_s=TIMEOUT_S)
         await eventually_async(marker.exists, "the marker exists", TIMEOUT_S)
-        await leader.propose(encode(SetLive(live=False)), timeout_s=TIMEOUT_S)
     # A restored or upgraded shop has its data, but no marker.
     marker.unlink()
     async with local_queue(tmp_path):

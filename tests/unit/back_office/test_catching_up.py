@@ -23,16 +23,23 @@ from utils.rpc.errors import PermissionDenied, Unavailable, Unimplemented
 
 def restore(office: LocalOffice, settings: ShopSettings) -> None:
     store(office.shop, settings)
-    machine = office.database.machine
-    machine.restore(restored_database(machine.snapshot()))
-    queue = office.queue.harness.machine
-    snapshot, _ = restored_queue(queue.snapshot(), queue.last_command or 0, Restored(mock.Mock()))
+    queue, restored = office.queue.harness.machine, Restored(mock.Mock())
+    snapshot, _ = restored_queue(queue.snapshot(), queue.last_command or 0, restored)
     queue.restore(snapshot)
+    machine = office.database.machine
+    machine.restore(restored_database(machine.snapshot(), is_live=restored.is_live))
 
 
 def test_a_restored_demonstration_does_not_wait(office: LocalOffice) -> None:
     restore(office, ShopSettings(name="Moor Books"))
     assert read_settings(office.shop) == ShopSettings(name="Moor Books")
+
+
+def test_a_backup_from_after_a_return_to_test_mode_is_live_and_waits(office: LocalOffice) -> None:
+    office.queue.harness.commit(SetLive(live=True), SetLive(live=False))
+    restore(office, ShopSettings(name="Moor Books"))
+    today = office.get("/office/").text
+    assert ("sells and packs nothing" in today, "is live, but has no payment method" in today) == (True, True)
 
 
 @pytest.mark.usefixtures("executors")
@@ -44,6 +51,7 @@ def test_a_restored_shop_sells_only_after_its_owner_has_typed_its_name(office: L
 
     steps = office.get("/office/settings/catch-up")
     assert steps.text == Containing("sells and packs nothing", "Record again the parcels")
+    assert steps.text == Containing("password", "the old one is valid again")
     asked = office.submit(steps, "Reopen the shop", confirm="yes")
     assert ("“yes” is not “Bookstore”" in asked.text, read_settings(office.shop).is_paused) == (True, True)
     assert "Reopened the shop." in office.submit(asked, "Confirm", confirm="Bookstore").text

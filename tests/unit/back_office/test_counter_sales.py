@@ -13,12 +13,12 @@ from bookstore.back_office.till import current_till
 from bookstore.shop.books import catalogue
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.sales import bills, counter, refunds
-from bookstore.shop.settings import return_to_test_mode
 from shop_rules.billing import bill_events as events
 from shop_rules.catalogue.details import own_book_id
 from shop_rules.record.bill import RefundState
 from shop_rules.record.disputes import DisputeState
 from shop_rules.record.order_number import order_number
+from shop_rules.settings.schema import ShopSettings
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.selling import LIVE, copies, scan, sell, website_sells_first
 from tests.support.back_office.stocking import HOBBIT, add
@@ -197,8 +197,8 @@ def test_the_takings_keep_cash_terminal_and_practice_apart(office: LocalOffice) 
     sell(office, "Card terminal")
     sell(office, copies="3")
     office.submit(scan(office, mode="return"), "Return 1 of Kelp")
-    return_to_test_mode(office.shop, confirm=LIVE.name)
-    assert re.search(r"in cash \(simulated\).*a sale is for practice", sell(office).text)
+    with mock.patch.object(ShopSettings, "is_live", new=False):
+        assert re.search(r"in cash \(simulated\).*a sale is for practice", sell(office).text)
     assert (
         "Takings €37.50 Method Received Paid back Net Cash €37.50 €12.50 €25.00 Card terminal €12.50 €0.00 €12.50 "
         "Simulated takings €12.50"

@@ -164,7 +164,7 @@ def test_an_entry_whose_response_is_lost_is_written_once(office: LocalOffice) ->
 
 def test_a_restore_brings_back_the_password_but_no_session_or_link(office: LocalOffice) -> None:
     link, machine = office.store.new_link(), office.database.machine
-    machine.restore(restored_database(machine.snapshot()))
+    machine.restore(restored_database(machine.snapshot(), is_live=False))
     restored = another_instance(office)
     assert not is_logged_in(restored)
     assert not restored.store.is_link(link)

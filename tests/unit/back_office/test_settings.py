@@ -263,24 +263,23 @@ def test_going_live_needs_a_tax_rate_which_saving_the_tax_form_does_not_invent(o
     assert "Your shop is live." in office.submit(save(office, "payments", transfer), "Go live").text
 
 
-def test_a_shop_without_a_payment_method_stays_live_until_its_name_is_typed(office: LocalOffice) -> None:
+def test_a_shop_without_a_payment_method_stays_live(office: LocalOffice) -> None:
     store(office, replace(NOT_YET_LIVE, stripe=Stripe()))
     review = save(office, "payments", {"payment.stripe": None})
     assert "takes no online orders" in review.text
     saved = office.submit(review, "Confirm and save")
     assert "has no payment method, so it takes no online orders" in office.get("/office/").text
-    asked = office.submit(saved, "Return to test mode")
-    assert asked.text == Containing("Your payment methods are removed", "To confirm, type “Heron & Quill”")
+    assert "test mode" not in saved.text
+    assert office.post("/office/settings/test-mode", confirm="Heron & Quill").status in (404, 405)
     assert read_settings(office.shop).is_live
-    assert "in test mode again" in office.submit(asked, "Confirm", confirm="Heron & Quill").text
-    assert read_settings(office.shop) == NOT_YET_LIVE
 
 
 def test_saving_again_completes_a_change_that_the_queue_did_not_confirm(office: LocalOffice) -> None:
+    store(office, replace(NOT_YET_LIVE, stripe=Stripe()))
     office.queue.lose = "SetLive"
     page = save(office, "details", {"name": "Lantern Books"})
     assert (page.status, page.value("name")) == (503, "Lantern Books")
-    assert "Saved Shop details." in office.submit(page, "Save").text
+    assert "Saved Shop details" in office.submit(page, "Save").text
     assert read_settings(office.shop).name == "Lantern Books"
 
 

@@ -5,11 +5,10 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from bookstore.shop.settings import return_to_test_mode
 from shop_rules.accounts.ledger import country_of, is_simulated
 from shop_rules.record.mail import MailKind
 from shop_rules.record.order_states import Transition
-from shop_rules.settings.schema import Pause, ShopSettings
+from shop_rules.settings.schema import Pause
 from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.back_office.selling import LIVE, website_sells_first
 from tests.support.back_office.stocking import HOBBIT, add
@@ -66,9 +65,9 @@ def test_a_collection_needs_no_address(office: LocalOffice, form: Page, executor
     assert [(it.allows(Transition.MARK_READY), country_of(it)) for it in executors.records] == [(True, "shop")]
 
 
-def test_a_shop_that_is_not_live_only_practises(office: LocalOffice, form: Page, executors: LocalExecutors) -> None:
-    return_to_test_mode(office.shop, confirm=LIVE.name)
-    store(office.shop, ShopSettings())
+def test_a_shop_that_is_not_live_only_practises(office: LocalOffice, executors: LocalExecutors) -> None:
+    add(office.shop, isbn=HOBBIT)
+    form = office.submit(office.get("/office/telephone"), "Add book", code=HOBBIT)
     form = office.submit(form, "Show total", **PARCEL | {"delivery": "Standard"})
     assert "this order is for practice" in form.text
     assert office.submit(form, "Place order").status == 200

@@ -108,7 +108,8 @@ def test_real_and_simulated_entries_never_share_a_file(queue: LocalQueue) -> Non
     demonstration, file = queue.order("card"), queue.folder / "ledger.csv"
     assert "Exported 2 simulated entries" in ledger(queue, "export", file, *MARCH)
     assert set(cells(file, "number", "simulated")) == {f"{demonstration} yes"}
-    queue.harness.commit(commands.SetLive(True), commands.SetLive(False))
+    queue.harness.commit(commands.SetLive(True))
+    queue.settings = ShopSettings(stays_live=True)
     assert "Exported 0 entries" in ledger(queue, "export", file, *MARCH)
     real, sandbox = queue.paid_order(), queue.paid_order(page="cs_test_1")
     assert "Simulated entries left out: 4 (--simulated exports them)" in ledger(queue, "export", file, *MARCH[:2])
@@ -181,7 +182,9 @@ def test_only_a_paid_order_is_exported_with_its_confirmation_code(queue: LocalQu
     assert codes == {unpaid: False, paid: True}
 
 
-def test_a_shop_that_left_live_mode_exports_its_simulated_orders_separately(queue: LocalQueue) -> None:
+def test_the_simulated_orders_after_a_return_to_test_mode_are_exported_separately(
+    queue: LocalQueue,
+) -> None:
     queue.harness.commit(commands.SetLive(True))
     sandbox, real = queue.paid_order(page="cs_test_1"), queue.paid_order()
     queue.harness.commit(commands.SetLive(False))

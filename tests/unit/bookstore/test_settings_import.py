@@ -14,14 +14,14 @@ from bookstore.cli import settings as command
 from bookstore.shop.books import catalogue, imports
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotConfiguredError, RefusedError, UnavailableError
-from bookstore.shop.settings import apply_settings, preview_settings, read_file, read_settings, return_to_test_mode
+from bookstore.shop.settings import apply_settings, preview_settings, read_file, read_settings
 from bookstore.shop.storage import ConflictError, samples
 from db_node.database_machine import WriteAll
 from db_node.remembered_requests import RequestId
 from shop_rules.settings import stored
 from shop_rules.settings.schema import Pause, ShopSettings, Stripe, Tax, Texts
 from tests.support.back_office.stocking import after
-from tests.support.bookstore.local_database import LocalDatabase, lose_response, preview, run
+from tests.support.bookstore.local_database import LocalDatabase, preview, run
 from tests.support.order_queue.in_memory import MemoryQueue
 from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import EXAMPLE, EXAMPLE_FILE, WORDMARK, read, store
@@ -177,6 +177,7 @@ def test_the_preview_says_what_language_customers_read(
 def test_the_settings_are_fetched_again_only_after_a_change(shop: Shop, database: LocalDatabase) -> None:
     for settings in (POUNDS, YEN):
         store(shop, settings)
+        assert read_settings(shop) == settings
         database.prefixes_read.clear()
         assert (read_settings(shop), database.prefixes_read) == (settings, [])
     overwrite(database, stored.encode(DEMO))
@@ -212,24 +213,16 @@ def test_a_file_without_a_payment_table_stops_the_orders_of_a_live_shop(
     assert read_settings(shop) == LIVE
 
 
-def test_only_the_shops_name_returns_it_to_test_mode(shop: Shop, queue: Queue) -> None:
-    store(shop, LIVE)
-    for typed in ((), ("--confirm", "Quay Books")):
-        with pytest.raises(SystemExit, match=r"(?s)without paying.*Nothing was changed.*--confirm 'Moor Books'"):
-            run("settings", "test-mode", *APPLY[:2], *typed)
-    assert read_settings(shop) == LIVE
-    run("settings", "test-mode", *APPLY[:2], "--confirm", " moor  books")
-    assert (read_settings(shop), queue.machine.is_live) == (replace(LIVE, stripe=None), False)
-
-
-def test_a_terminal_is_asked_for_the_shops_name(shop: Shop, capsys: Output, monkeypatch: pytest.MonkeyPatch) -> None:
-    store(shop, LIVE)
-    monkeypatch.setattr("sys.stdin", mock.Mock(readline=mock.Mock(side_effect=["yes\n", "Moor Books\n"])))
+def test_a_terminal_is_asked_for_the_shops_name(
+    shop: Shop, database: LocalDatabase, capsys: Output, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    overwrite(database, stored.encode(replace(LIVE, is_catching_up=True)))
+    monkeypatch.setattr("sys.stdin", mock.Mock(readline=mock.Mock(side_effect=["yes\n", " moor  books\n"])))
     with pytest.raises(SystemExit, match="“yes” is not “Moor Books”"):
-        run("settings", "test-mode", *APPLY[:2])
+        run("settings", "reopen", *APPLY[:2])
     assert "To confirm, type “Moor Books”" in capsys.readouterr().err
-    run("settings", "test-mode", *APPLY[:2])
-    assert not read_settings(shop).is_live
+    run("settings", "reopen", *APPLY[:2])
+    assert read_settings(shop) == LIVE
 
 
 def test_going_live_needs_a_stated_tax_rate_which_an_export_does_not_invent(shop: Shop, tmp_path: Path) -> None:
@@ -314,33 +307,38 @@ def test_a_shop_does_not_go_live_without_its_queue(shop: Shop, queue: Queue) -> 
     with pytest.raises(UnavailableError):
         store(shop, LIVE)
     with Shop(database_nodes=["127.0.0.1:1"]) as without_queue, pytest.raises(NotConfiguredError):
-        store(without_queue, POUNDS)
+        store(without_queue, LIVE)
     assert read_settings(shop) == DEMO
 
 
-def test_a_repeat_repairs_a_change_that_stopped_between_database_and_queue(
+def test_going_live_succeeds_if_the_queue_makes_the_old_settings_live_first(
     shop: Shop, database: LocalDatabase, queue: Queue
 ) -> None:
-    store(shop, LIVE)
-    database.faults.append(lose_response)
-    with pytest.raises(UnavailableError):
-        return_to_test_mode(shop, confirm=LIVE.name)
-    assert (read_settings(shop).is_live, queue.machine.is_live) == (False, True)
-    return_to_test_mode(shop, confirm=LIVE.name)
-    assert not queue.machine.is_live
+    store(shop, POUNDS)
+    flags = stored.made_live(database.value(stored.HEADER_KEY))
+    queue.before_call = lambda: overwrite(database, {key: str(value) for key, value in flags.items()})
+    assert (store(shop, replace(LIVE, currency="GBP")), read_settings(shop).stripe) == (3, Stripe())
 
 
-def test_the_slower_of_two_imports_changes_nothing(shop: Shop, database: LocalDatabase, queue: Queue) -> None:
+def test_the_slower_of_two_imports_stores_no_setting(shop: Shop, database: LocalDatabase, queue: Queue) -> None:
     queue.before_call = lambda: overwrite(database, stored.encode(POUNDS))
     with pytest.raises(ConflictError):
         store(shop, LIVE)
-    assert (read_settings(shop), queue.machine.is_live) == (POUNDS, False)
+    assert read_settings(shop) == POUNDS
 
 
-def test_a_slow_import_does_not_undo_going_live(shop: Shop, database: LocalDatabase, queue: Queue) -> None:
-    queue.before_call = lambda: overwrite(database, stored.encode(LIVE))
+def test_an_outdated_preview_neither_goes_live_nor_undoes_that(shop: Shop, queue: Queue) -> None:
+    going_live = preview_settings(shop, LIVE)
     store(shop, DEMO)
-    assert (read_settings(shop), queue.machine.is_live) == (LIVE, True)
+    with pytest.raises(ConflictError):
+        apply_settings(shop, going_live)
+    assert not queue.machine.is_live
+
+    in_test_mode = preview_settings(shop, DEMO)
+    store(shop, LIVE)
+    with pytest.raises(ConflictError):
+        apply_settings(shop, in_test_mode)
+    assert read_settings(shop) == LIVE
 
 
 def test_own_prices_are_relabelled_only_on_request(shop: Shop, capsys: Output, tmp_path: Path) -> None:

@@ -287,7 +287,6 @@ def test_a_flat_is_not_the_house_whose_number_has_the_same_digits() -> None:
 
 
 def test_the_score_of_a_simulated_order_reveals_nothing_about_real_ones() -> None:
-    """A shop that has returned to test mode publishes its scores."""
     ours = detector()
     for number in range(5):
         ours.judge(facts(instrument=None, customer=Customer("John Doe", f"john{number}@example.com")), 0)

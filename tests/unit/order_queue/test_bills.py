@@ -191,9 +191,10 @@ async def test_simulated_orders_become_test_orders_for_good() -> None:
     assert queue.consensus.commands == []
     await queue.bills.SetLive(pb.SetLiveRequest(live=True), LONG)
     queue.approve(words.order(2))
-    await queue.bills.SetLive(pb.SetLiveRequest(live=False), LONG)
+    with pytest.raises(FailedPrecondition, match="cannot return to test mode"):
+        await queue.bills.SetLive(pb.SetLiveRequest(live=False), LONG)
     queue.approve(words.order(3))
-    assert [(await queue.get(number)).is_test for number in (1, 2, 3)] == [True, True, False]
+    assert [(await queue.get(number)).is_test for number in (1, 2, 3)] == [True, True, True]
     assert not queue.accepts(SHIP)
     assert queue.accepts(ERASE)
 

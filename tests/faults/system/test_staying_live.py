@@ -1,0 +1,67 @@
+"""The queue knows that a shop is live, and the settings follow it."""
+
+import asyncio
+
+import pytest
+
+from shop_rules.settings import stored
+from shop_rules.settings.schema import ShopSettings
+from tests.faults.system.run import simulate
+from tests.faults.system.shop import SimulatedShop
+from tests.faults.system.upgrades import switch
+from tests.faults.system.world.releases import CURRENT, PREVIOUS
+from tests.faults.system.world.system import DATABASE, QUEUE, Setup
+from utils.db_client.client import Operation
+from utils.pb.billing_pb2 import SetLiveRequest
+from utils.pb.billing_pb2_grpc import BillServiceStub
+
+IN_TEST_MODE = ShopSettings(name="Moor Books")
+# The queue compares the stores every five seconds.
+ROUND_S = 6
+
+
+async def set_live(shop: SimulatedShop, *values: bool) -> None:
+    async with shop.stub(BillServiceStub, QUEUE) as queue:
+        for live in values:
+            await queue.SetLive(SetLiveRequest(live=live), timeout=10)
+
+
+async def store_test_mode(shop: SimulatedShop) -> None:
+    operations = [Operation(key, value) for key, value in stored.encode(IN_TEST_MODE).items()]
+    await shop.database.transact(operations, timeout_s=5)
+
+
+async def settings_of(shop: SimulatedShop) -> ShopSettings:
+    entries = await shop.database.read_all(stored.PREFIX, timeout_s=5)
+    return stored.decode({entry.key: entry.value for entry in entries})
+
+
+@pytest.mark.parametrize("first", [QUEUE, DATABASE])
+def test_a_shop_that_the_previous_release_returned_to_test_mode_is_live_after_the_upgrade(first: str) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
+        await store_test_mode(shop)
+        await set_live(shop, True, False)
+        order = await shop.customers.buy()
+        assert not (await shop.customers.look_up(order, from_leader=True)).is_test
+
+        for node in (*shop.clusters[first], *(node for node in shop.nodes if node not in shop.clusters[first])):
+            await switch(shop, [node], CURRENT)
+            await asyncio.sleep(ROUND_S)
+
+        settings = await settings_of(shop)
+        assert (settings.name, settings.is_live, settings.payment_methods) == ("Moor Books", True, ())
+        assert (await shop.customers.look_up(order, from_leader=True)).is_test
+
+    simulate(scenario, Setup(release=PREVIOUS))
+
+
+def test_a_shop_accepts_no_test_card_if_going_live_stops_before_the_settings_are_stored() -> None:
+    async def scenario(shop: SimulatedShop) -> None:
+        await store_test_mode(shop)
+        await asyncio.sleep(ROUND_S)
+        assert await settings_of(shop) == IN_TEST_MODE
+        await set_live(shop, True)
+        await asyncio.sleep(ROUND_S)
+        assert (await settings_of(shop)).payment_methods == ()
+
+    simulate(scenario)
