@@ -5,10 +5,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from utils.domain.movements import Movement, MovementCause, StockHistory
+from utils.domain.movements import MOVEMENTS_MAX, Movement, MovementCause, StockHistory
 
-# Earlier movements are added to the opening stock. A history then fits in one response, and in bounded memory.
-MOVEMENTS_MAX: Final = 500
 _DECODER: Final = msgspec.msgpack.Decoder(StockHistory)
 
 

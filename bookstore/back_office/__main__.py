@@ -31,6 +31,7 @@ CONNECTIONS_MAX: Final = 512
 HEADER_TIMEOUT_MS: Final = 15_000
 # A container is killed 10 s after SIGTERM. Every change to the shop is atomic, so a request may be cut short.
 STOP_S_MAX: Final = 5.0
+_FINISHER_DELAY_S: Final = 30.0
 
 
 def _follow_database(config: BackOfficeConfig) -> "DatabaseStore":
@@ -62,6 +63,12 @@ def _watch(config: BackOfficeConfig, shared: "DatabaseStore | None") -> None:
         watcher.run()
 
 
+def _finish_going_live(config: BackOfficeConfig) -> None:
+    from bookstore.back_office.going_live import finish_going_live  # noqa: PLC0415
+
+    finish_going_live(config)
+
+
 def _loader(config: BackOfficeConfig, shared: "DatabaseStore | None") -> Callable[[], WSGIApplication]:
     """The pages and their libraries take most of the process's memory and startup time, so they are imported late."""
 
@@ -83,6 +90,10 @@ async def main(stopping: asyncio.Event) -> None:
     shared = _follow_database(config) if config.state == "database" else None
     if config.smtp_url:
         threading.Thread(target=_watch, args=(config, shared), name="alerts", daemon=True).start()
+    # It starts late, so that it neither slows the start down nor reports the services that are still starting.
+    finisher = threading.Timer(_FINISHER_DELAY_S, _finish_going_live, (config,))
+    finisher.daemon = True
+    finisher.start()
     server = http_server(
         Gateway(_loader(config, shared), config.trusted_proxies),
         address=config.bind_host,

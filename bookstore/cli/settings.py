@@ -188,8 +188,8 @@ def _about_live_mode(preview: SettingsPreview) -> Iterator[str]:
             "simulated ones, and closes the lab."
         )
         yield (
-            "Earlier orders with simulated payments become test orders for good, and are never packed or counted. "
-            "`orders refund` returns their copies to the stock."
+            "Test orders and practice sales are refunded. Their copies return to the stock, unless you have set that "
+            "book's stock since."
         )
     if preview.starts_real_payments and preview.sample_books:
         yield (

@@ -18,11 +18,11 @@ import msgspec
 from babel import Locale
 from msgspec.structs import replace
 
-from bookstore.shop import catching_up, owner_money, storage
+from bookstore.shop import catching_up, going_live, owner_money, storage
 from bookstore.shop.books import catalogue_cache
 from bookstore.shop.confirmation import require_confirmation
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from bookstore.shop.errors import InvalidInputError, RefusedError
+from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.settings_file import featured
 from bookstore.shop.settings_file.problems import problem
 from bookstore.shop.settings_file.reading import InvalidSettingsError, read_file
@@ -163,6 +163,7 @@ def apply_settings(shop: Shop, preview: SettingsPreview, *, keep_prices: bool = 
 
     With `keep_prices`, a new currency is accepted although the prices of the shop's own books keep their digits.
     Starting real payments with sample books on sale raises UnconfirmedError unless `confirm` is the shop's new name.
+    Going live refunds the test orders and practice sales, and returns their copies to the stock.
     After UnavailableError, repeat the import. It also repairs an import that was interrupted.
     """
     check_settings(preview, keep_prices=keep_prices)
@@ -177,8 +178,19 @@ def apply_settings(shop: Shop, preview: SettingsPreview, *, keep_prices: bool = 
         # Going live cannot be undone, so the preview must not be outdated already.
         if _version(shop) != preview.version:
             raise storage.ConflictError(_CONFLICT)
+        if preview.goes_live:
+            going_live.begin(shop)
         shop.run(shop.bills.SetLive, SetLiveRequest(live=True), timeout=TIMEOUT_S)
-    return _store(shop, preview)
+    version = _store(shop, preview)
+    try:
+        going_live.return_copies(shop)
+    except ShopError as error:
+        raise UnavailableError(
+            f"the settings are stored, but the copies of test orders may not be back in stock yet ({error}). The back "
+            "office keeps trying to return them",
+            code=error.code,
+        ) from error
+    return version
 
 
 def _store(shop: Shop, preview: SettingsPreview) -> int:

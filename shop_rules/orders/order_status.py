@@ -52,6 +52,11 @@ def status_of(record: OrderRecord) -> str:
     return "unpaid" if payment is PaymentState.DUE else "lapsed" if payment.is_cancelled else record.state.value
 
 
+def is_test_or_practice(record: OrderRecord) -> bool:
+    """Whether the order was placed in test mode: with a simulated payment, or by the owner for practice."""
+    return record.order is not None and (record.order.terms is None or record.order.terms.is_practice)
+
+
 def is_due_before(record: OrderRecord, unix_ms: int) -> bool:
     return record.bill is not None and record.payment is PaymentState.DUE and record.bill.due_at_ms < unix_ms
 

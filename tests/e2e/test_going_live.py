@@ -1,4 +1,7 @@
-"""A shop that goes live while it runs locks out callers without a certificate, and `reset` asks for its name."""
+"""A shop that goes live while it runs restocks its test orders, and locks out callers without a certificate.
+
+`reset` then asks for its name.
+"""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -10,6 +13,7 @@ import pytest
 
 from bookstore.launcher.certificates import operator_credentials
 from bookstore.launcher.state import LIVE_MARKER
+from bookstore.shop.books import catalogue
 from bookstore.shop.connection import Shop
 from bookstore.shop.settings import read_settings
 from bookstore.testing.running import RunningSystem
@@ -55,9 +59,12 @@ def test_a_shop_protects_itself_from_the_moment_that_it_goes_live(system: Runnin
         ThreadPoolExecutor() as customer,
     ):
         assert not read_settings(program).is_live
+        copies = catalogue.get_book(program, "Harry Potter").copies
+        assert http.post("/checkout", json=order_body(("Harry Potter", 2))).json()["status"] == "Order Approved"
         assert "Done." in output_of(
             data, "settings", "import", tmp_path / "shop.toml", "--yes", "--confirm", "Quay Books"
         )
+        assert catalogue.get_book(program, "Harry Potter").copies == copies
         switching = customer.submit(eventually, lambda: not open_to_anybody(system), "every service needs TLS")
         body = order_body(("Harry Potter", 1), paymentMethod="prepayment")
         del body["creditCard"]

@@ -26,6 +26,10 @@ STOCK_REFERENCE_PREFIX = "stock-change:"
 STOCK_REQUESTS_PREFIX = "stock-requests:1:"
 STOCKTAKE_KEY = "stocktake:1"
 IMPORT_PREFIX = "import:1:"
+# When going live began, in Unix milliseconds, or 0 once the copies of the test orders are back in stock.
+GOING_LIVE_KEY = "going-live:1"
+# These keys hold the time of a book's latest count in test mode. A longer prefix would not fit the longest book keys.
+COUNTED_PREFIX = "cnt:1:"
 SETTINGS_PREFIX = "settings:"
 # The record by which the stores recognise their shop.
 IDENTITY_KEY = "identity:1"
@@ -44,7 +48,7 @@ def refusal_of_plain_write(key: str) -> str:
     The shop changes these keys together with others, in transactions. A stock level or a price is one number, which the
     database checks, so anybody may write it.
     """
-    if key.startswith(SETTINGS_PREFIX):
+    if key.startswith(SETTINGS_PREFIX) or key == GOING_LIVE_KEY:
         advice = "change the settings with `bookstore settings import`"
     elif key == IDENTITY_KEY:
         advice = "only the queue writes it, and `bookstore audit` shows whether it needs a repair"
@@ -56,7 +60,7 @@ def refusal_of_plain_write(key: str) -> str:
         advice = "put a removed book back on sale with `bookstore books restore`"
     elif key.startswith((STOCK_REFERENCE_PREFIX, STOCK_REQUESTS_PREFIX)):
         advice = "add or take copies with `bookstore books stock`"
-    elif key == STOCKTAKE_KEY:
+    elif key == STOCKTAKE_KEY or key.startswith(COUNTED_PREFIX):
         advice = "record a count with `bookstore books count`, or in the back office"
     elif key.startswith(IMPORT_PREFIX):
         advice = "start or resume an import with `bookstore books import`"

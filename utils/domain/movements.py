@@ -1,8 +1,12 @@
 """The changes of a book's stock that no order makes. The database records them (docs/shop/stock.md)."""
 
 import enum
+from typing import Final
 
 import msgspec
+
+# Earlier movements are added to the opening stock. A history then fits in one response, and in bounded memory.
+MOVEMENTS_MAX: Final = 500
 
 
 class MovementKind(enum.StrEnum):

@@ -127,7 +127,10 @@ def warnings(shop: Shop, preview: SettingsPreview) -> Iterator[str]:
 
 def _about_going_live(shop: Shop, preview: SettingsPreview) -> Iterator[str]:
     yield "Your shop goes live: customers pay with real money. It cannot return to test mode, but you can pause it."
-    yield "Orders placed so far become test orders for good. They are never packed or counted as sales."
+    yield (
+        "Orders and sales so far were tests, and are refunded. Their copies return to your stock, unless you have set "
+        "that book's stock since."
+    )
     if preview.sample_books:
         yield f"Sample books are still on sale ({len(preview.sample_books):,}), and customers can order them."
     steps = msgspec.structs.asdict(checklist(shop, preview.after))

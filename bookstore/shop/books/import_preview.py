@@ -45,6 +45,8 @@ class ImportPlan(msgspec.Struct, frozen=True):
     kinds: Mapping[str, MovementKind | None]
     # The keys of the list's books, if it has counts of the copies on hand.
     counted_keys: frozenset[str]
+    # The keys of the books for which the list states the stock that they have.
+    confirmed_keys: frozenset[str]
     # The record of the list's delivery so far, and the copies to record in it, by book id.
     delivery: StockDelivery = StockDelivery()
     delivered: Mapping[str, int] = {}
@@ -290,9 +292,15 @@ def _plan(
         is_own_export=is_own_export(start.rows),
         kinds={key: compared.kinds.get(key) for key in keys_with_movement},
         counted_keys=frozenset(book.key for book in counted),
+        confirmed_keys=_confirmed_keys(compared).difference(keys_with_movement),
         delivery=delivery,
         delivered=_unrecorded(compared.delivered, delivery) if delivery.delivery_id and not start.is_repeat else {},
     )
+
+
+def _confirmed_keys(compared: Comparison) -> frozenset[str]:
+    counted = (key for key, kind in compared.kinds.items() if kind is MovementKind.COUNT)
+    return frozenset(counted).union(book.key for book, total in compared.totals if total == book.copies)
 
 
 def _unrecorded(delivered: Mapping[str, int], delivery: StockDelivery) -> dict[str, int]:

@@ -19,7 +19,7 @@ from bookstore.book_lists.rows import BookRows, read_rows
 from bookstore.book_lists.shop_time import dates_in
 from bookstore.book_lists.tables import read_tables
 from bookstore.shop import storage
-from bookstore.shop.books import candidates, deliveries, totals
+from bookstore.shop.books import candidates, deliveries, recounts, totals
 from bookstore.shop.books.import_preview import (
     ImportPlan,
     ImportPreview,
@@ -136,6 +136,8 @@ def apply_import(
 
     advice = "Nothing is lost: repeat the command to resume"
     try:
+        if shop.has_queue:
+            recounts.note_counts(shop, plan.confirmed_keys)
         if plan.is_own_export:
             storage.transact(shop, [Operation(EXPORT_IS_OLD_KEY, 1)], ())
         if plan.progress.again and plan.progress.rows_done < plan.rows:

@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from bookstore.shop import storage
-from bookstore.shop.books import browsing, checkpoints, levels
+from bookstore.shop.books import browsing, checkpoints, levels, recounts
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
 from bookstore.shop.shop_book import ShopBook
@@ -102,6 +102,7 @@ def set_stock(
         elif difference and not baseline.holds_for(book):
             raise _stale(book.copies)
         if not difference:
+            recounts.note_counts(shop, [book.key] if is_count else [])
             return None
         if not 0 <= copies <= QUANTITY_MAX:
             raise InvalidInputError(f"a book can have 0 to {QUANTITY_MAX:,} copies", argument="copies")

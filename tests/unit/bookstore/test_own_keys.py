@@ -30,6 +30,8 @@ def test_the_settings_survive_a_write_to_one_of_their_keys(shop: Shop, database:
         ("identity:1", "bookstore audit"),
         ("office:head", "bookstore back-office link"),
         ("stocktake:1", "bookstore books count"),
+        ("cnt:1:Kelp", "bookstore books count"),
+        ("going-live:1", "bookstore settings import"),
         ("book:Kelp", "bookstore books edit"),
     ],
 )

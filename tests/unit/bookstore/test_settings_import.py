@@ -28,6 +28,7 @@ from tests.unit.bookstore.example_settings import EXAMPLE, EXAMPLE_FILE, WORDMAR
 from utils.api import plain_http
 from utils.domain.shop_identity import ShopIdentity
 from utils.pb.billing_pb2_grpc import BillServiceStub
+from utils.pb.fulfilment_pb2_grpc import FulfilmentServiceStub
 from utils.rpc.errors import Unavailable
 
 Output = pytest.CaptureFixture[str]
@@ -52,8 +53,11 @@ class Queue(MemoryQueue):
 @pytest.fixture(autouse=True)
 def queue(shop: Shop) -> Iterator[Queue]:
     queue = Queue()
-    shop.bills = BillServiceStub(queue)
-    with mock.patch("utils.pb.billing_pb2_grpc.BillServiceStub", return_value=shop.bills):
+    shop.bills, shop.fulfilment = BillServiceStub(queue), FulfilmentServiceStub(queue)
+    with (
+        mock.patch("utils.pb.billing_pb2_grpc.BillServiceStub", return_value=shop.bills),
+        mock.patch("utils.pb.fulfilment_pb2_grpc.FulfilmentServiceStub", return_value=shop.fulfilment),
+    ):
         yield queue
 
 
@@ -78,7 +82,7 @@ def test_the_preview_explains_going_live_and_changes_nothing(
         "→ Post to GB, £3.20, £0.60 for each further book, free from £35.00, 2–4 working days",
         "Only sample books are on sale, and their prices are not converted. Book A: €",
         "The shop goes live",
-        "`orders refund` returns their copies",
+        "Their copies return to the stock",
         "Sample books are still on sale (1)",
         "Your invoices have no tax number",
         "Source: VAT Regulations 1995",
