@@ -30,6 +30,7 @@ from orchestrator.web.canned import PROBLEM
 from orchestrator.web.edge import BODY_BYTES_MAX, Edge
 from tests.support.frontend.serving import served
 from tests.support.needs import needs, skip_without
+from tests.support.open_files import DOCKER_OPEN_FILES, held_connections
 from tests.support.plain_socket import answered
 from tests.support.waiting import TIMEOUT_S, eventually
 from utils.config import from_environment
@@ -90,7 +91,9 @@ def nginx(folder: Path, orchestrator_port: int) -> Iterator[int]:
     configuration = NGINX_CONF.replace("/tmp", str(folder)).replace("/srv/page", str(PAGE))
     configuration = configuration.replace("listen 80", f"listen 127.0.0.1:{port}").replace("/dev/stderr", "stderr")
     (folder / "nginx.conf").write_text(configuration.replace("include /etc/nginx/mime.types;", ""))
-    with subprocess.Popen(["sh", "-c", script], env={"PATH": os.environ["PATH"]}) as process:
+    with subprocess.Popen(
+        ["sh", "-c", f"ulimit -Sn {DOCKER_OPEN_FILES}\n{script}"], env={"PATH": os.environ["PATH"]}
+    ) as process:
         try:
             eventually(lambda: is_in_use(port), "nginx listens")
             yield port
@@ -257,3 +260,11 @@ def test_a_query_without_percent_encoding_is_forwarded(echo: Echo) -> None:
     with served(echo.port) as page:
         _, _, body = answered("127.0.0.1", page.port, call.encode(), TIMEOUT_S).partition(b"\r\n\r\n")
     assert json.loads(body)["query"] == {"originalTitle": "Müller/1 2"}
+
+
+@needs_nginx
+def test_nginx_holds_more_connections_than_docker_allows_open_files(tmp_path: Path, echo: Echo) -> None:
+    with nginx(tmp_path, echo.port) as port, held_connections(port, 3 * DOCKER_OPEN_FILES // 2) as connections:
+        for connection in (connections[-1], connections[0]):
+            connection.sendall(b"GET /unavailable.html HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            assert connection.recv(12) == b"HTTP/1.1 200"
