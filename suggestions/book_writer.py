@@ -1,5 +1,6 @@
 """Writes books and their vectors to PostgreSQL in bulk."""
 
+import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
@@ -13,6 +14,7 @@ from suggestions.book_rows import BookColumns, digest_of, row_of, text_of
 from suggestions.encoder import ENGLISH, Model
 from suggestions.postgres import Postgres, TableMissingError, execute_with_vectors
 from utils.domain.spelling import without_accents
+from utils.storage.pgvector_version import PGVECTOR_MIN
 from utils.storage.postgres import Connection
 from utils.storage.schema import migrate
 
@@ -73,6 +75,8 @@ _UPSERT_VECTORS: Final = """
     ON CONFLICT (book_id, model) DO UPDATE
     SET (text_sha256, embedding) = (excluded.text_sha256, excluded.embedding)
 """
+# The server's library decides, even if the database's extension has not been updated to it.
+_PGVECTOR_VERSION: Final = "SELECT default_version FROM pg_available_extensions WHERE name = 'vector'"
 _IDS: Final = "SELECT book_id, coalesce(key, title) FROM books WHERE book_id > %(after)s ORDER BY 1 LIMIT %(limit)s"
 _COVERS: Final = "SELECT digest FROM covers WHERE digest = ANY(%(digests)s)"
 _MERGE_PENDING: Final = "SELECT gin_clean_pending_list('books_by_words'), gin_clean_pending_list('books_by_name')"
@@ -88,6 +92,7 @@ class BookWriter(Postgres):
 
     async def create_tables(self) -> None:
         async def create(connection: Connection) -> None:
+            await _require_pgvector_min(connection)
             try:
                 await migrate(connection, COMPONENT, STEPS)
             except psycopg.errors.UndefinedObject as error:
@@ -174,6 +179,14 @@ class BookWriter(Postgres):
     async def _execute(self, statement: str, parameters: dict[str, Any]) -> int:
         cursor = await self.run(lambda connection: connection.execute(statement, parameters), WRITE_TIMEOUT_S)
         return cursor.rowcount
+
+
+async def _require_pgvector_min(connection: Connection) -> None:
+    cursor = await connection.execute(_PGVECTOR_VERSION)
+    for (version,) in await cursor.fetchall():
+        if tuple(map(int, re.findall(r"\d+", version))) < PGVECTOR_MIN:
+            needed = ".".join(map(str, PGVECTOR_MIN))
+            raise psycopg.NotSupportedError(f"PostgreSQL has pgvector {version}, and the shop needs {needed} or later")
 
 
 def _with_words(row: BookColumns) -> dict[str, Any]:

@@ -6,9 +6,9 @@ import subprocess
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from utils.storage.pgvector_version import PGVECTOR_MIN
+
 MAJOR_MIN: Final = 15
-# This version added the HNSW index.
-PGVECTOR_MIN: Final = (0, 5)
 # Debian, Red Hat, Homebrew and Postgres.app keep the server's programs off the PATH.
 _USUAL_FOLDERS: Final = (
     "usr/lib/postgresql/*/bin",

@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 import psycopg
+import pytest
 
 from shop_rules.catalogue import CatalogueBook
 from shop_rules.catalogue.details import BookDetails, book_of
@@ -133,3 +134,11 @@ async def test_the_previous_version_can_still_write_and_its_writes_start_an_epoc
             write_as_previous_version(connection, book)
     assert await writer.epoch() != epoch
     assert await writer.keys_after("") == {A.book_id: A.key, C.book_id: C.key}
+
+
+async def test_a_server_whose_pgvector_is_too_old_is_refused(
+    writer: BookWriter, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("suggestions.book_writer._PGVECTOR_VERSION", "SELECT '0.7.4'")
+    with pytest.raises(StoreUnavailableError, match=r"pgvector 0\.7\.4, and the shop needs 0\.8"):
+        await writer.create_tables()

@@ -68,7 +68,7 @@ def test_a_link_on_the_path_leads_to_its_installation(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("major", "pgvector", "reason"),
-    [(14, "0.8.1", "is not supported"), (15, "", "lacks pgvector"), (16, "0.4.4", "needs pgvector 0.5 or later")],
+    [(14, "0.8.1", "is not supported"), (15, "", "lacks pgvector"), (16, "0.7.4", "needs pgvector 0.8 or later")],
 )
 def test_an_unsuitable_installation_is_explained(tmp_path: Path, major: int, pgvector: str, reason: str) -> None:
     folder = install(tmp_path, major, pgvector)
