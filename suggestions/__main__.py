@@ -19,6 +19,7 @@ with no_garbage_collection():
     from suggestions.cover_servicer import CoverServicer
     from suggestions.cover_store import CoverStore
     from suggestions.encoder import MODELS, EncoderError
+    from suggestions.index_repair import IndexRepair
     from suggestions.indexer import Indexer
     from suggestions.query_encoder import QueryEncoder, find_model, open_encoder
     from suggestions.recommender import Recommender
@@ -56,6 +57,8 @@ class SuggestionsServer(Service):
         find_files = partial(find_model, config.embedder_dir, model)
         store = BookStore(config.database_url, model)
         writer = BookWriter(config.database_url, model)
+        repair = IndexRepair(config.database_url)
+        store.on_error = writer.on_error = repair.notice
         covers = CoverStore(config.database_url)
         database = DatabaseClient(config.db_nodes)
         catalogue = LiveCatalogue(sample_books(), database)
@@ -120,7 +123,7 @@ class SuggestionsServer(Service):
         await writer.open()
         server.stay_ready()
         count_sales = sales.run(lambda: catalogue.is_known)
-        tasks = background(indexer.run(), vectoriser.run(), stock.run(), count_sales, load_encoder())
+        tasks = background(indexer.run(), vectoriser.run(), repair.run(), stock.run(), count_sales, load_encoder())
         await stack.enter_async_context(tasks)
 
 

@@ -55,6 +55,8 @@ class Postgres:
         """`session` holds the server options of each connection, and must set a statement_timeout."""
         open_connection = partial(connect, database_url, "suggestions", options=session)
         self._pool = Pool(open_connection, connections_max=connections_max, spares_max=spares_max, set_up=set_up)
+        # Is told of each failed statement.
+        self.on_error: Callable[[Exception], None] = lambda _: None
 
     async def open(self) -> None:
         """Connects in the background, so that the next query need not."""
@@ -83,4 +85,5 @@ class Postgres:
         except psycopg.errors.UndefinedTable as error:
             raise TableMissingError(str(error)) from error
         except (psycopg.Error, TimeoutError) as error:
+            self.on_error(error)
             raise StoreUnavailableError(str(error)) from error
