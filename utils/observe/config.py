@@ -22,6 +22,10 @@ class TelemetryConfig:
     metrics_endpoint: str = variable("OTEL_EXPORTER_OTLP_METRICS_ENDPOINT", default="")
     logs_endpoint: str = variable("OTEL_EXPORTER_OTLP_LOGS_ENDPOINT", default="")
     protocol: str = variable("OTEL_EXPORTER_OTLP_PROTOCOL", default="http/protobuf", choices=_PROTOCOLS)
+    # A signal's own protocol overrides OTEL_EXPORTER_OTLP_PROTOCOL.
+    traces_protocol: str = variable("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", default="", choices=_PROTOCOLS)
+    metrics_protocol: str = variable("OTEL_EXPORTER_OTLP_METRICS_PROTOCOL", default="", choices=_PROTOCOLS)
+    logs_protocol: str = variable("OTEL_EXPORTER_OTLP_LOGS_PROTOCOL", default="", choices=_PROTOCOLS)
     # The default matches the export delay for spans. The SDK's own default of 1 s is so short that most batches would
     # contain logs from just one order.
     logs_delay_ms: int = variable("OTEL_BLRP_SCHEDULE_DELAY", default=5_000, minimum=0)

@@ -61,7 +61,10 @@ def start(config: TelemetryConfig, service: str, node_id: str) -> Callable[[], N
         spans = TracerProvider(resource=process, shutdown_on_exit=False)
         ending.callback(spans.shutdown)
         for exporter in config.traces:
-            sink = ConsoleSpanExporter() if exporter == "console" else _otlp("trace_exporter.OTLPSpanExporter", config)
+            if exporter == "console":
+                sink = ConsoleSpanExporter()
+            else:
+                sink = _otlp("trace_exporter.OTLPSpanExporter", config.traces_protocol or config.protocol)
             spans.add_span_processor(BatchSpanProcessor(sink))
         tracing.use(SdkTracer(spans))
     if readers:
@@ -72,7 +75,7 @@ def start(config: TelemetryConfig, service: str, node_id: str) -> Callable[[], N
     if config.logs:
         lines = LoggerProvider(process, shutdown_on_exit=False)
         ending.callback(lines.shutdown)
-        exporter = _otlp("log_exporter.OTLPLogExporter", config)
+        exporter = _otlp("log_exporter.OTLPLogExporter", config.logs_protocol or config.protocol)
         lines.add_log_record_processor(BatchLogRecordProcessor(exporter, schedule_delay_millis=config.logs_delay_ms))
         log_export.use(partial(_export_line, lines.get_logger(SCOPE)))
     return ending.close
@@ -167,7 +170,8 @@ def _metric_reader(exporter: str, config: TelemetryConfig) -> export.MetricReade
     if exporter == "console":
         return export.PeriodicExportingMetricReader(export.ConsoleMetricExporter())
     if exporter == "otlp":
-        return export.PeriodicExportingMetricReader(_otlp("metric_exporter.OTLPMetricExporter", config))
+        sink = _otlp("metric_exporter.OTLPMetricExporter", config.metrics_protocol or config.protocol)
+        return export.PeriodicExportingMetricReader(sink)
     try:
         start_http_server(config.prometheus_port, config.prometheus_host)
     except OSError as error:
@@ -175,11 +179,11 @@ def _metric_reader(exporter: str, config: TelemetryConfig) -> export.MetricReade
     return PrometheusMetricReader()
 
 
-def _otlp(name: str, config: TelemetryConfig) -> Any:
-    """Creates an OTLP exporter for the configured protocol, without importing the other protocol's exporter."""
+def _otlp(name: str, protocol: str) -> Any:
+    """Creates an OTLP exporter, without importing the other protocol's. The SDK has no public way to choose one."""
     module, _, exporter = name.partition(".")
-    protocol = "grpc" if config.protocol == "grpc" else "http"
-    return getattr(import_module(f"opentelemetry.exporter.otlp.proto.{protocol}.{module}"), exporter)()
+    package = "grpc" if protocol == "grpc" else "http"
+    return getattr(import_module(f"opentelemetry.exporter.otlp.proto.{package}.{module}"), exporter)()
 
 
 def _measure_process(config: TelemetryConfig) -> None:

@@ -91,6 +91,15 @@ def test_everything_is_exported_by_grpc() -> None:
     assert received == SIGNALS
 
 
+@pytest.mark.parametrize(("signal", "service"), [("TRACES", "trace"), ("METRICS", "metrics"), ("LOGS", "logs")])
+def test_a_signal_may_have_its_own_protocol(signal: str, service: str) -> None:
+    with grpc_receiver() as (port, received), OtlpReceiver() as receiver:
+        prefix = f"OTEL_EXPORTER_OTLP_{signal}"
+        run({**receiver.settings, f"{prefix}_PROTOCOL": "grpc", f"{prefix}_ENDPOINT": f"http://{HOST}:{port}"})
+    by_http = {"trace": receiver.traces, "metrics": receiver.metrics, "logs": receiver.logs}
+    assert (received, {name for name, bodies in by_http.items() if bodies}) == ({service}, SIGNALS - {service})
+
+
 def test_nothing_is_exported_if_it_is_disabled() -> None:
     with OtlpReceiver() as receiver:
         run({**receiver.settings, "OTEL_SDK_DISABLED": "true"})
