@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from flask import Blueprint, Response, g, request
 from msgspec.structs import asdict
+from werkzeug.http import parse_dict_header, parse_list_header, parse_options_header
 
 from orchestrator.checkout import Ticket
 from orchestrator.clients.history import HistoryClient
@@ -43,7 +44,7 @@ _API_PATH: Final = "/openapi.yaml"
 _MEDIA_TYPES: Final = ("application/json", "text/plain", "")
 # The JSON decoder detects which of these encodings the body uses.
 _CHARSETS: Final = ("utf-8", "utf8", "us-ascii", "utf-16", "utf-16le", "utf-16be")
-_WAIT = re.compile(r"wait=([0-9]{1,9})")
+_WAIT = re.compile(r"[0-9]{1,9}")
 _CLOCK_FORMATS: Final = ("json", "shiviz")
 # Just after a start, a response about an order waits this long for the settings, which decide what it may show.
 _SETTINGS_WAIT_S: Final = 1.0
@@ -314,12 +315,16 @@ def _body() -> dict[str, Any]:
     return decode_object(request.get_data())
 
 
-def _preferences() -> list[str]:
-    """Returns the tokens of the Prefer header (RFC 7240) in lower case, such as "respond-async" and "wait=10"."""
-    return [part.strip().lower() for part in request.headers.get("Prefer", "").split(",")]
+def _preferences() -> dict[str, str | None]:
+    """Returns the values of the Prefer header (RFC 7240) by name, such as {"respond-async": None, "wait": "10"}."""
+    preferences: dict[str, str | None] = {}
+    for item in parse_list_header(request.headers.get("Prefer", "").lower()):
+        preference, _parameters = parse_options_header(item)
+        # Of a repeated preference, only the first counts (section 2).
+        preferences = parse_dict_header(preference) | preferences
+    return preferences
 
 
 def _wait_s() -> float:
-    """Of a repeated preference, only the first counts (RFC 7240, section 2)."""
-    waits = [int(match[1]) for part in _preferences() if (match := _WAIT.fullmatch(part))]
-    return float(min(waits[0], WAIT_S_MAX)) if waits else 0.0
+    wait = _preferences().get("wait") or ""
+    return float(min(int(wait), WAIT_S_MAX)) if _WAIT.fullmatch(wait) else 0.0

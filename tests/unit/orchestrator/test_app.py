@@ -116,7 +116,7 @@ def test_the_index_links_to_the_openapi_file(shop: AppOnFakes) -> None:
         assert head.content_length == shop.client.get(path).content_length
 
 
-@pytest.mark.parametrize("prefer", ["respond-async", "wait=5, respond-async", "Respond-Async"])
+@pytest.mark.parametrize("prefer", ["respond-async", "wait=5, respond-async", "Respond-Async", "respond-async; a=b"])
 def test_prefer_respond_async_gets_202(shop: AppOnFakes, prefer: str) -> None:
     response = shop.post("/v2/checkout", headers={"Prefer": prefer})
     assert response.status_code == 202
@@ -295,6 +295,12 @@ def test_a_slash_at_the_end_of_an_order_s_path_is_harmless(shop: AppOnFakes) -> 
         ("wait=5", True),
         ("wait=5000", True),
         ("wait=0", False),
+        ('wait="5"', True),
+        ("wait=5; a=b", True),
+        ("Wait = 5", True),
+        ('a="b, wait=0", wait=5', True),
+        ("a; wait=5", False),
+        ('"; =,*=,', False),
         ("wait=x", False),
         ("", False),
         ("wait=5, wait=0", True),
