@@ -62,7 +62,7 @@ def is_running(pod: Object) -> bool:
 def check_cluster(nodes: Mapping[str, Object]) -> str:
     """Requires that all nodes are voters that keep up with one leader among them. Returns the leader's pod.
 
-    `nodes` maps pods to their states from node_probe.py. A pod is ready much earlier: as soon as it knows a leader.
+    `nodes` maps pods to their states from node_probe.py. A pod may be ready before it has caught up.
     """
     _check_nodes(nodes, may_be_silent=())
     leader = next((pod for pod, node in nodes.items() if node["leads"]), None)

@@ -232,7 +232,7 @@ def test_selectors_match(directory: Path) -> None:
         if workload["kind"] == "StatefulSet":
             assert spec["serviceName"] in of_kind(directory, "Service")
     for name, budget in of_kind(directory, "PodDisruptionBudget").items():
-        assert budget["spec"]["maxUnavailable"] == 1
+        assert (budget["spec"]["maxUnavailable"], budget["spec"]["unhealthyPodEvictionPolicy"]) == (1, "AlwaysAllow")
         assert {pod.workload for pod in pods(directory) if pod.selected_by(budget["spec"]["selector"])} == {name}
 
 

@@ -3,7 +3,7 @@
 | request | 200 if |
 |---|---|
 | GET /livez | the event loop responds |
-| GET /readyz | the service can serve requests, possibly with fallbacks |
+| GET /readyz | the service can serve requests, possibly with fallbacks, and is no Raft node that is still recovering |
 | GET /readyz?full | its gRPC health status is SERVING, so it needs no fallback |
 
 The port has no authentication, so it reveals only these statuses, and bounds what a client can hold.

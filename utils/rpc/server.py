@@ -73,11 +73,12 @@ class RpcServer:
         self._bind_address = bind_address
         self._host = bind_address.rpartition(":")[0].strip("[]")
         self._is_serving = self._has_fallback = False
+        self._is_recovering: Callable[[], bool] = lambda: False
         self._probe_port = from_environment(ProbeConfig).port
         self._probes = ProbeServer(
             {
                 "/livez": lambda: True,
-                "/readyz": lambda: (self._is_serving or self._has_fallback) and not self._stopping.is_set(),
+                "/readyz": self._is_ready,
                 "/readyz?full": lambda: self._is_serving and not self._stopping.is_set(),
             }
         )
@@ -148,6 +149,13 @@ class RpcServer:
     def stay_ready(self) -> None:
         """Keeps GET /readyz at 200 whatever the health status, for a service with fallbacks for its dependencies."""
         self._has_fallback = True
+
+    def report_recovery(self, is_recovering: Callable[[], bool]) -> None:
+        """Fails GET /readyz while the node counts in no majority, so that Kubernetes evicts none of its peers."""
+        self._is_recovering = is_recovering
+
+    def _is_ready(self) -> bool:
+        return (self._is_serving or self._has_fallback) and not self._is_recovering() and not self._stopping.is_set()
 
     async def stop(self, grace_s: float = 2.0) -> None:
         """Rejects new calls, and gives calls in flight `grace_s` seconds to finish."""

@@ -101,6 +101,25 @@ async def test_a_node_with_raft_join_that_recovers_as_a_member_stops_joining(tmp
         assert node.status.doubt is Doubt.NONE
 
 
+async def test_an_emptied_node_is_not_ready_until_it_has_recovered(tmp_path: Path) -> None:
+    async with raft_cluster(tmp_path, Journal) as cluster:
+        leader = await cluster.leader()
+        await leader.node.propose(b"an entry", timeout_s=20)
+        emptied, silent = (member for member in cluster.members.values() if member is not leader)
+        node_id = emptied.config.node_id
+        await cluster.stop(emptied)
+        shutil.rmtree(emptied.config.data_dir)
+        # A recovery needs every other voter.
+        await cluster.stop(silent)
+        member = await cluster.start(node_id)
+        # A service reports this as soon as its node knows a leader.
+        await member.server.set_serving(True)
+        assert not member.server._is_ready()
+        await cluster.start(silent.config.node_id)
+        await eventually_async(member.server._is_ready, "the node is ready")
+        assert member.node.status.doubt is Doubt.NONE
+
+
 async def test_a_new_node_reports_no_disk_fault(tmp_path: Path) -> None:
     async with raft_cluster(tmp_path, Journal) as cluster:
         cluster.add_config("node_4", tmp_path, join=(await cluster.leader()).address)

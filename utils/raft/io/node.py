@@ -94,6 +94,7 @@ class RaftNode:
         """Serves RaftService and RaftAdminService on `server`."""
         add_servicers(server, self._servicer, RaftAdminServicer(self))
         server.report_problem(self._replication_problem)
+        server.report_recovery(lambda: bool(self.status.doubt))
 
     async def start(self) -> None:
         """Reads the log and starts the node. With `RaftConfig.join` and an empty disk, it first joins the cluster.
