@@ -440,7 +440,7 @@ services:
       interval: 5s
       test: ["CMD", "timeout", "--signal=KILL", "8", "pg_isready", "--quiet", "--host=localhost"]
 
-  # The lab page, a live view of the system. In a shop that has been live, it stays idle and does not listen.
+  # The lab page, a live view of the system. In a live shop, it stays idle and does not listen.
   lab:
     <<: *service
     command: python -m lab.in_containers

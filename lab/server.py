@@ -38,7 +38,7 @@ class Lab:
         recording_file: Path | None = None,
         live_marker: Path | None = None,
     ) -> None:
-        """`live_marker` is a file that exists once the shop has been live."""
+        """`live_marker` is a file that exists once the shop is live."""
         self._live_marker = live_marker
         self._processes = processes
         self._board = Board(recording_file)
@@ -58,7 +58,7 @@ class Lab:
         show_processes(self._board, self._faults)
 
     async def run_unless_live(self, on_change: Callable[[str], None]) -> None:
-        """Serves until cancelled, or the shop has been live. The lab then gives up its port and its link for good.
+        """Serves until cancelled, or the shop is live. The lab then gives up its port and its link for good.
 
         Calls `on_change` with the link when `is_shop_live` changes.
         """

@@ -2,7 +2,7 @@
 
 It runs a service with the hooks for network faults, and lets the lab kill, pause and restart it. The lab connects to a
 Unix socket in SUPERVISOR_DIR, a volume that only this container and the lab mount. Without that variable, or in a shop
-that has been live, COMMAND replaces this process.
+that is live, COMMAND replaces this process.
 
 The lab sends one command per line. Whenever the service's state changes, the supervisor sends a line of JSON.
 

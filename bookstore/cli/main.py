@@ -22,7 +22,7 @@ COMMANDS: Final = {
     "logs": ("logs", "show the logs of all processes, merged by time"),
     "down": ("down", "stop the running bookstore"),
     "status": ("status", "show every process, its health, its memory (PSS) and its version"),
-    "reset": ("reset", "stop the bookstore and delete its data; a shop that has been live needs a confirmation"),
+    "reset": ("reset", "stop the bookstore and delete its data; a live shop needs a confirmation"),
     "db": ("database", "read and write the database"),
     "cluster": ("cluster", "show and change a cluster's membership, and read its log"),
     "settings": ("settings", "import and export the shop's settings"),

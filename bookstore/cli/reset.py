@@ -14,7 +14,7 @@ from bookstore.shop.confirmation import require_confirmation
 
 def add_parser(commands: Commands) -> None:
     reset = commands.add_parser("reset")
-    confirmation.add_option(reset, "the shop's name, which confirms the deletion of a shop that has been live")
+    confirmation.add_option(reset, "the shop's name, which confirms the deletion of a live shop")
     reset.set_defaults(run=_reset)
 
 
@@ -50,10 +50,10 @@ def _stop_if_confirmed(data_directory: Path, arguments: argparse.Namespace, conf
 
 
 async def _require_confirmation(data_directory: Path, confirm: str) -> None:
-    if await stored_shop.has_been_live(data_directory):
+    if await stored_shop.is_live(data_directory):
         name = await stored_shop.name(data_directory)
         consequence = (
-            f"The shop “{name}” has been live. A reset deletes its orders, invoices, books and settings for good, "
+            f"The shop “{name}” is live. A reset deletes its orders, invoices, books and settings for good, "
             "and keeps only its backups."
         )
         require_confirmation(confirm, name=name, consequence=consequence)

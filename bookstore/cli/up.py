@@ -128,7 +128,7 @@ async def _run(plan: Plan, postgres_spec: ProcessSpec, *, on_free_ports: bool, i
     stopping = asyncio.Event()
     for number in _stop_signals():
         loop.add_signal_handler(number, stopping.set)
-    if await stored_shop.has_been_live(plan.data_directory):
+    if await stored_shop.is_live(plan.data_directory):
         mark_as_live(plan.data_directory)
     runner = Runner(plan, postgres_spec, hints.command)
     lab = Lab(
@@ -167,7 +167,7 @@ async def _stop(runner: Runner) -> None:
     _say("Stopping...")
     await runner.stop()
     start, delete = (hints.command(runner.data_directory, name) for name in ("up", "reset"))
-    deletion = "" if await stored_shop.has_been_live(runner.data_directory) else f", `{delete}` deletes them"
+    deletion = "" if await stored_shop.is_live(runner.data_directory) else f", `{delete}` deletes them"
     _say(escape(f"Stopped. Orders and stock are kept: `{start}` resumes with them{deletion}."))
 
 

@@ -1,6 +1,6 @@
 """The certificates of a local shop: one for each process, each added participant and the operator.
 
-A demonstration runs without TLS, so that tools such as grpcurl can call its services. A shop that has been live always
+A demonstration runs without TLS, so that tools such as grpcurl can call its services. A live shop always
 uses mutual TLS: the processes take the live marker as their switch (`DeferredTls`).
 """
 
@@ -33,7 +33,7 @@ _ENGINE_VARIABLES: Final = ("STORE", "QUEUE", "EXECUTOR_ELECTION", "ELECTION")
 
 @dataclass(frozen=True)
 class Switch:
-    """With "on", a demonstration uses mutual TLS too. No value opens a shop that has been live."""
+    """With "on", a demonstration uses mutual TLS too. No value opens a live shop."""
 
     mutual_tls: str = variable("MUTUAL_TLS", default="off", choices=("on", "off"))
 

@@ -48,7 +48,7 @@ class Runner:
     def __init__(self, plan: Plan, postgres_spec: ProcessSpec, format_command: FormatCommand) -> None:
         """Creates the secrets and certificates, but starts nothing. Raises ConfigError."""
         self.data_directory = plan.data_directory
-        self._has_been_live = asyncio.Event()
+        self._is_live = asyncio.Event()
         self._page = f"http://localhost:{plan.ports[PAGE]}"
         self._code = Code.read()
         self._changed = asyncio.Event()
@@ -66,8 +66,8 @@ class Runner:
         specs = [self._certificates.configure(spec) for spec in specs]
         self._tls_dir = ""
         if (self.data_directory / state.LIVE_MARKER).exists():
-            self._has_been_live.set()
-        if self._certificates.are_always_used or self._has_been_live.is_set():
+            self._is_live.set()
+        if self._certificates.are_always_used or self._is_live.is_set():
             self._certificates.issue()
             self._tls_dir = str(self._certificates.operators)
         use_credentials(self._certificates.operator_credentials())
@@ -97,7 +97,7 @@ class Runner:
         """The lab gives up its link when the shop is live, which also starts mutual TLS and the scheduled backups."""
         self._lab_link = link
         if not link:
-            self._has_been_live.set()
+            self._is_live.set()
         self._needs_backups = not link and self._backups.is_on
         self._changed.set()
 
@@ -129,7 +129,7 @@ class Runner:
             is_ready = is_ready or self.supervisor.all_healthy
             system = self._system_state(is_ready=is_ready)
             try:
-                if self._tls_dir and self._has_been_live.is_set():
+                if self._tls_dir and self._is_live.is_set():
                     state.mark_as_live(self.data_directory)
                 state.write_state(self.data_directory, system)
                 if is_ready:
@@ -184,7 +184,7 @@ class Runner:
 
     async def _provide_certificates(self) -> None:
         if not self._tls_dir:
-            await self._has_been_live.wait()
+            await self._is_live.wait()
             await asyncio.to_thread(self._certificates.issue)
             self._tls_dir = str(self._certificates.operators)
             self._changed.set()

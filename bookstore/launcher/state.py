@@ -14,7 +14,8 @@ from utils.storage.durable_files import write_durably
 
 STATE_FILE = "system.json"
 LOCK_FILE = "system.lock"
-# This empty file exists once the shop has been live. Its creation switches the running processes to mutual TLS.
+# This empty file exists once the shop is live. Its creation switches the running processes to mutual TLS.
+# Its name is stored data, and must not change.
 LIVE_MARKER = "has_been_live"
 _LOCK_TRIES = 10
 _LOCK_PAUSE_S = 0.05

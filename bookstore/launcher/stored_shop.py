@@ -1,4 +1,4 @@
-"""Finds out whether a local shop has been live, its name and its format level, without any of its processes.
+"""Finds out whether a local shop is live, its name and its format level, without any of its processes.
 
 The live marker usually says so. Without it, the logs of the database and the queue are replayed, because the shop may
 come from an earlier release or from a backup, or its launcher may have been killed. Either store suffices.
@@ -7,9 +7,9 @@ come from an earlier release or from a backup, or its launcher may have been kil
 |---|---|
 | The shop is running. | Its files are read from a copy. |
 | A node is behind, or its files are damaged or lost. | The node with the newest log is read. |
-| The newest entries are not committed. | They count, which errs towards a shop that has been live. |
+| The newest entries are not committed. | They count, which errs towards a live shop. |
 | A store cannot be read, as while etcd is down. | It is left out. Its nodes report the cause when they run. |
-| No store can be read. | The shop has been live if its launcher has ever scheduled backups. |
+| No store can be read. | The shop is live if its launcher has ever scheduled backups. |
 """
 
 import contextlib
@@ -43,11 +43,11 @@ from utils.storage.format_levels import FLOOR_LEVEL
 from utils.storage.formats import FormatTooNewError
 
 
-async def has_been_live(data_directory: Path) -> bool:
+async def is_live(data_directory: Path) -> bool:
     # Release 1.5 has no live marker, but it schedules backups only for a live shop.
     if (data_directory / LIVE_MARKER).exists() or backups.file_name(data_directory):
         return True
-    return await _database_has_been_live(data_directory) or await _queue_has_been_live(data_directory)
+    return await _database_is_live(data_directory) or await _queue_is_live(data_directory)
 
 
 async def name(data_directory: Path) -> str:
@@ -62,19 +62,19 @@ async def is_below_floor(data_directory: Path) -> bool:
     return machine.last_command != 0 and machine.active_level < FLOOR_LEVEL
 
 
-async def _database_has_been_live(data_directory: Path) -> bool:
+async def _database_is_live(data_directory: Path) -> bool:
     values = await _database_values(data_directory)
     try:
         identity = msgspec.json.decode(str(values.get(IDENTITY_KEY, "")), type=ShopIdentity)
     except msgspec.DecodeError:
         identity = ShopIdentity()
-    return identity.test_below > 0 or _settings_in(values).is_live
+    return identity.is_live or _settings_in(values).is_live
 
 
-async def _queue_has_been_live(data_directory: Path) -> bool:
+async def _queue_is_live(data_directory: Path) -> bool:
     machine = ShopMachine()
     await _replay(data_directory, ORDER_QUEUE, machine)
-    return machine.test_below > 0
+    return machine.is_live
 
 
 async def _database_values(data_directory: Path) -> dict[str, int | str]:

@@ -1,4 +1,4 @@
-"""The file that tells a container that the shop has been live, and so must obey no lab.
+"""The file that tells a container that the shop is live, and so must obey no lab.
 
 The queue's nodes create it, and nothing deletes it. All other containers mount its volume read-only.
 """

@@ -21,7 +21,7 @@ PAYMENT: Final = "payment"
 PARTICIPANT: Final = "participant"
 # The identity of people who run `python -m bookstore`.
 OPERATOR: Final = "operator"
-# The identity of the lab's container. It may call nothing in a shop that has been live (live_marker.py).
+# The identity of the lab's container. It may call nothing in a live shop (live_marker.py).
 LAB: Final = "lab"
 # The back office may do what the owner does in a browser. It cannot change a cluster or take a backup.
 BACK_OFFICE: Final = "back_office"

@@ -76,7 +76,7 @@ def authorise(own: Identity | None, caller: Identity | None, method: str, relay:
     if caller is None:
         refuse(PermissionDenied(f"the caller of {method} has no valid identity"), method, relay)
     if caller.service == LAB and not obeys_lab():
-        refuse(PermissionDenied(f"{own.uri} obeys no lab: the shop has none, or has been live"), method, caller)
+        refuse(PermissionDenied(f"{own.uri} obeys no lab: the shop has none, or is live"), method, caller)
     if relay is None and not may_call(caller, own, method):
         refuse(PermissionDenied(f"{caller.uri} may not call {method} of {own.uri}"), method, caller)
     if relay is not None and not may_relay(relay, caller, own, method):

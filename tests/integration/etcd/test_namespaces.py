@@ -107,9 +107,7 @@ async def test_a_shop_of_an_earlier_release_keeps_its_keys_and_its_successor_ign
     assert await log_of(up(directory)) == []
 
 
-async def test_reset_finds_in_etcd_that_the_shop_has_been_live(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+async def test_reset_finds_in_etcd_that_the_shop_is_live(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     await log_of(up(tmp_path / "shop"), settings_command(LIVE))
     with pytest.raises(SystemExit, match="--confirm 'Quay Books'"):
         await reset(tmp_path / "shop", capsys)

@@ -201,7 +201,7 @@ async def test_going_live_ends_the_faults_and_no_lab_is_obeyed_again(
     assert await container.service() == service
 
 
-@pytest.mark.parametrize("reason", ["has been live", "has no lab"])
+@pytest.mark.parametrize("reason", ["is live", "has no lab"])
 async def test_a_service_has_no_supervisor_and_no_hooks_in_a_shop_that(container: Container, reason: str) -> None:
     container.marker.touch()
     entry_point = container.start(LIVE_MARKER_PATH="") if reason == "has no lab" else container.start()

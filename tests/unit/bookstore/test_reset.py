@@ -1,4 +1,4 @@
-"""`reset` deletes a shop that has been live only after a confirmation, whichever of its records is left."""
+"""`reset` deletes a live shop only after a confirmation, whichever of its records is left."""
 
 import shlex
 import sys
@@ -65,15 +65,13 @@ def has_only_the_backups_of_release_1_5(shop: Path) -> None:
         has_only_the_backups_of_release_1_5,
     ],
 )
-def test_a_shop_that_has_been_live_is_deleted_only_with_its_name(
-    tmp_path: Path, prepare: Callable[[Path], None]
-) -> None:
+def test_a_shop_that_is_live_is_deleted_only_with_its_name(tmp_path: Path, prepare: Callable[[Path], None]) -> None:
     prepare(shop := tmp_path / "shop")
     files = {file: file.read_bytes() for file in shop.rglob("*") if file.is_file()}
     for options in ((), ("--confirm", "Moor Books")):
         refused = bookstore(shop, "reset", *options)
         assert (refused.returncode, refused.stdout) == (1, "")
-        assert "“Quay Books” has been live" in refused.stderr
+        assert "“Quay Books” is live" in refused.stderr
     assert {file: file.read_bytes() for file in shop.rglob("*") if file.is_file()} == files
     output_of(shop, "reset", "--confirm", "Quay Books")
     assert not shop.exists()

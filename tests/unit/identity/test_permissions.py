@@ -57,7 +57,7 @@ def test_same_stands_for_the_called_service() -> None:
     assert not may_call(Identity(OPERATOR, "operator"), other, deliver)
 
 
-def test_the_lab_may_call_only_a_shop_that_has_a_lab_and_has_never_been_live(tmp_path, monkeypatch) -> None:
+def test_the_lab_may_call_only_a_shop_that_has_a_lab_and_is_not_live(tmp_path, monkeypatch) -> None:
     def transfer_leadership() -> None:
         queue = Identity("order_queue", "order_queue_1")
         authorise(queue, Identity(LAB, LAB), "/bookstore.v1.raft.RaftAdminService/TransferLeadership")

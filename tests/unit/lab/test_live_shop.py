@@ -1,4 +1,4 @@
-"""A shop that is or has been live has no lab."""
+"""A live shop has no lab."""
 
 import asyncio
 from collections.abc import Mapping
@@ -73,7 +73,7 @@ async def test_the_lab_survives_a_database_outage_and_closes_when_the_shop_goes_
     assert (links, lab.is_shop_live, listening.fileno()) == ([link, ""], True, -1)
 
 
-async def test_in_containers_the_banner_says_that_the_lab_is_off_once_the_shop_has_been_live(
+async def test_in_containers_the_banner_says_that_the_lab_is_off_once_the_shop_is_live(
     database: Database, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     line, stopping = tmp_path / "link", asyncio.Event()
