@@ -16,6 +16,8 @@ from suggestions.topic import STOP_WORDS
 # These are added to a book's similarity. Each basket draws its own share of the first, so that lists vary.
 _BEST_SELLER_BONUS: Final = 0.6
 _SUBJECT_BONUS: Final = 0.2
+# Without near books to compete with, a best seller needs this score. Otherwise the first sale would be in every list.
+_SCORE_MIN: Final = 0.15
 # Words count as one if they start or end with this many equal letters, as "Gardener" and "Rosegarden" do with "Garden".
 _START_LENGTH: Final = 4
 _END_LENGTH: Final = 6
@@ -45,15 +47,18 @@ def fillers(
         # A shared word brings two vectors close, although "Gone Girl" is not like "Gone with the Wind".
         return owned_stems.isdisjoint(_stems_of(book.title, book.author))
 
-    # A best seller may have been edited or removed since the sales were counted.
-    likely = filter(None, map(listings.get, _best_first(near, basket, sales, dice)))
-    others = listings.shuffled(dice, sold_out, for_children=for_children)
-    return _varied(filter(suits, chain(likely, others)))
-
-
-def _best_first(near: Sequence[Candidate], basket: Iterable[Listing], sales: WorkSales, dice: Random) -> list[str]:
-    """Returns the keys of the near books and the best sellers."""
+    # The vector of a bare title is about its words, so "The Very Hungry Caterpillar" is near "The Silkworm".
+    has_description = any(book.has_description for book in owned)
+    similar = [candidate for candidate in near if has_description and candidate.book.has_description]
     subjects = {subject for book in basket for subject in book.subjects}
+    # A best seller may have been edited or removed since the sales were counted.
+    likely = filter(None, map(listings.get, _best_first(similar, subjects, sales, dice)))
+    others = listings.shuffled(dice, sold_out, for_children=for_children)
+    return _varied(filter(suits, chain(likely, _same_subjects_first(others, subjects))))
+
+
+def _best_first(near: Sequence[Candidate], subjects: set[str], sales: WorkSales, dice: Random) -> list[str]:
+    """Returns the keys of the near books and the best sellers."""
     # A best seller that is not among the nearest books can be at most as similar as the last of them.
     least = min((similarity for _, similarity in near), default=0.0)
     scores = {
@@ -62,7 +67,18 @@ def _best_first(near: Sequence[Candidate], basket: Iterable[Listing], sales: Wor
     for book, popularity in sales.best_sellers.items():
         score = scores.get(book.key, least + _SUBJECT_BONUS * (not subjects.isdisjoint(book.subjects)))
         scores[book.key] = score + dice.random() * _BEST_SELLER_BONUS * popularity
-    return sorted(scores, key=scores.__getitem__, reverse=True)
+    keys = [key for key, score in scores.items() if near or score >= _SCORE_MIN]
+    return sorted(keys, key=scores.__getitem__, reverse=True)
+
+
+def _same_subjects_first(books: Iterable[Listing], subjects: set[str]) -> Iterator[Listing]:
+    last: list[Listing] = []
+    for book in books:
+        if subjects and subjects.isdisjoint(book.subjects):
+            last.append(book)
+        else:
+            yield book
+    yield from last
 
 
 def _varied(books: Iterable[Listing]) -> Iterator[Listing]:

@@ -1,5 +1,6 @@
 """Finds the books that continue the series in a basket."""
 
+import re
 from collections import defaultdict
 from collections.abc import Collection, Hashable, Iterable, Iterator
 from functools import lru_cache
@@ -21,6 +22,8 @@ from suggestions.people import people_of, share_person
 
 # Each of these books of a basket is compared with every candidate, on the event loop.
 VOLUMES_COMPARED_MAX: Final = 8
+# Punctuation sets a leading number off from the title, as in "10. Ebb", "10 - Ebb" and "X) Ebb".
+_SET_OFF: Final = re.compile(r"\w+ ?[.:)–—-] ")
 
 
 class Place(NamedTuple):
@@ -141,9 +144,12 @@ class _Pair(NamedTuple):
     def has_only_numbers(self) -> bool:
         """True for an author's "Vol. 1: Ebb" and "Vol. 2: Flood", which do not set the name of a series apart."""
         return bool(people_of(self.book.author)) and all(
-            volume.is_leading and volume.is_marked and len(phrases_of(book.title)) == 1
-            for book, volume in ((self.book, self.volume), (self.other, self.other_volume))
+            volume.is_leading and len(phrases_of(book.title.replace(",", " "))) == 1 for book, volume in self.sides
         )
+
+    @property
+    def sides(self) -> tuple[tuple[Listing, Volume], tuple[Listing, Volume]]:
+        return (self.book, self.volume), (self.other, self.other_volume)
 
     @property
     def step(self) -> float:
@@ -208,8 +214,21 @@ def _by_first_word(pairs: Iterable[_Pair]) -> list[_Pair]:
 def _by_numbers(pairs: Iterable[_Pair]) -> list[_Pair]:
     """If two titles have the same number, the author has several series, and nothing tells them apart."""
     found = list(filter(_Pair.has_only_numbers, pairs))
-    volumes = {volume for pair in found for volume in (pair.volume, pair.other_volume)}
-    return found if len({volume.first for volume in volumes}) == len(volumes) else []
+    volumes = _without_leading_counts({side for pair in found for side in pair.sides})
+    if len({volume.first for volume in volumes}) < len(volumes):
+        return []
+    return [pair for pair in found if pair.volume in volumes and pair.other_volume in volumes]
+
+
+def _without_leading_counts(sides: Collection[tuple[Listing, Volume]]) -> set[Volume]:
+    """Keeps "09 Ebb" and "9. Ebb", but not "7 Habits". A zero marks no number above 9, so "10 Flood" may follow 09."""
+    volumes = {volume for book, volume in sides if volume.is_marked or _SET_OFF.match(book.title)}
+    numbers = {volume.first for volume in volumes}
+    for volume in sorted((volume for _, volume in sides), key=lambda volume: volume.first):
+        if volume.first >= 10 and volume.first - 1 in numbers and volume.first not in numbers:
+            volumes.add(volume)
+            numbers.add(volume.first)
+    return volumes
 
 
 def _has_third_number(pairs: Iterable[_Pair]) -> bool:

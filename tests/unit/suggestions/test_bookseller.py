@@ -292,6 +292,13 @@ async def reasons(basket: str, *titles: str, author: str = "Ada Marsh") -> list[
         ("Le Sel N°7 - Marées", ["La Bise N°8 - Vents"], "Le Varech N°8 - Marées"),
         ("Marées - Le Sel - 7", ["Vents - La Bise - 8"], "Marées - Le Varech - 8"),
         ("Mareas: La sal, tomo 7", ["Mareas: El puerto, tomo 9"], "Mareas: Las algas, tomo 8"),
+        ("09. Les vendanges", ["08. Le gel", "11. La grêle"], "10. Le retour"),
+        ("09. Les vendanges", ["08. Le gel"], "10. Adieu, Paris"),
+        ("09 Les vendanges", ["08 Le gel", "7 Contes"], "10 Le retour"),
+        ("10 Le retour", ["09 Les vendanges", "12 Le gel"], "11 La grêle"),
+        ("10. Le retour", ["12. Le gel"], "11. La grêle"),
+        ("1 - Le sel", ["3 - Le port", "2 Contes"], "2 - Le varech"),
+        ("II. Le sel", ["I. Le port"], "III. Le varech"),
         ("Marées, 1er tome", ["Marées, 3e tome"], "Marées, 2e tome"),
     ],
 )

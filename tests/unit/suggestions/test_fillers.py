@@ -4,6 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 from unittest.mock import AsyncMock, Mock
 
 import pytest
+from msgspec.structs import replace
 
 from shop_rules.catalogue import CatalogueBook, load_catalogue
 from suggestions import shortlist
@@ -12,8 +13,8 @@ from suggestions.recommender import Recommender
 from suggestions.sales import WorkSales
 
 
-def book(title: str, author: str, *subjects: str) -> CatalogueBook:
-    return CatalogueBook(title.lower(), title, author, 2000, 100, 1, subjects, "")
+def book(title: str, author: str, *subjects: str, description: str = "It is about the sea. " * 2) -> CatalogueBook:
+    return CatalogueBook(title.lower(), title, author, 2000, 100, 1, subjects, description)
 
 
 def numbered(letter: str, count: int) -> list[CatalogueBook]:
@@ -33,7 +34,7 @@ def recommender_of(
     sold_out: Collection[str] = (),
     chooser: Mock | None = None,
 ) -> Recommender:
-    found = [Candidate(listing_of(each), 0.5 - 0.01 * rank) for rank, each in enumerate(near)]
+    found = [Candidate(listing_of(each), 0.3 - 0.01 * rank) for rank, each in enumerate(near)]
     store = Mock(nearest_to_taste=AsyncMock(return_value=found))
     sales = WorkSales({listing_of(each): count for each, count in orders.items()})
     return Recommender(store, Listings([*books, *near, *orders]), lambda: sold_out, chooser, lambda: sales)
@@ -62,6 +63,28 @@ async def test_the_nearest_books_fill_the_list_after_those_with_a_reason_and_hav
 async def test_a_shared_word_or_name_never_fills_a_list(title: str, pun: CatalogueBook) -> None:
     basket = book(title, "Ada Marsh")
     assert await titles(recommender_of([basket], [pun, KELP], {pun: 50}), basket) == ["Kelp"]
+
+
+@pytest.mark.parametrize("bare", ["the basket", "the near book", "both"])
+async def test_the_vector_of_a_bare_title_chooses_no_filler(bare: str) -> None:
+    basket = book("The Very Hungry Caterpillar", "Eric Carle", description="" if bare != "the near book" else "x" * 50)
+    near = book("The Silkworm", "Robert Galbraith", description="" if bare != "the basket" else "x" * 50)
+    others = [basket, near, *numbered("z", 50)]
+    assert await titles(recommender_of(others, [near]), basket) == await titles(recommender_of(others), basket)
+
+
+async def test_a_bare_title_is_followed_by_books_on_its_subject_even_if_that_is_broad() -> None:
+    novels = [replace(each, subjects=("Fiction",)) for each in numbered("n", 30)]
+    basket = book("Ebb", "Ada Marsh", "Fiction", description="")
+    found = await titles(recommender_of([basket, *novels, *numbered("z", 50)]), basket)
+    assert len(found) == 3
+    assert set(found) <= {each.title for each in novels}
+
+
+async def test_the_first_sale_does_not_fill_every_list() -> None:
+    books = numbered("a", 50)
+    shop = recommender_of(books, orders={KELP: 1})
+    assert sum(["Kelp" in await titles(shop, basket) for basket in books]) < len(books) / 2
 
 
 @pytest.mark.parametrize("has_vectors", [True, False])
