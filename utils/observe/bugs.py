@@ -33,6 +33,12 @@ def record_at(kind: str, place: str) -> None:
     _last_seen_at[f"{kind} at {place}"] = time.monotonic()
 
 
+def describe(error: BaseException) -> str:
+    """Returns the exception's class and place, such as "KeyError at payment/payments.py:82"."""
+    place = _innermost_own_place(error)
+    return f"{type(error).__name__} at {place}" if place else type(error).__name__
+
+
 def is_reported(error: BaseException) -> bool:
     """Whether the error only passes on a bug that was recorded at its source, such as a service that was called."""
     return getattr(error, "is_reported", False)
@@ -56,11 +62,10 @@ def fields_without_message(error: BaseException) -> dict[str, str]:
 
 def _innermost_own_place(error: BaseException) -> str:
     # The running program may be a participant that a developer has added.
-    own_packages = {*PACKAGES, sys.modules["__main__"].__package__}
+    own_packages = {*PACKAGES, "__main__", sys.modules["__main__"].__package__}
     place = ""
     for frame, line in traceback.walk_tb(error.__traceback__):
-        module = frame.f_globals.get("__spec__")
-        if module and module.name.partition(".")[0] in own_packages:
+        if str(frame.f_globals.get("__name__")).partition(".")[0] in own_packages:
             file = frame.f_code.co_filename.removeprefix(f"{ROOT}/")
             place = f"{file}:{line}"
     return place

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from typing import Any, Generic, TypeVar
 
 from utils.observe import tracing
-from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, ServiceError, Unavailable
+from utils.rpc.errors import PEER_ERRORS
 
 _Item = TypeVar("_Item")
 _Result = TypeVar("_Result")
@@ -17,9 +17,6 @@ ITEMS_MAX = 64
 CALLS_MAX = 16
 HOLD_S = 0.02
 
-# These errors are caused by the peer and not by an item, so retrying the items one by one would not help.
-_PEER_ERRORS = (Unavailable, DeadlineExceeded, ResourceExhausted)
-
 
 class Batcher(Generic[_Item, _Result]):
     """Sends batches of items with `send`, which must return one result per item, in order.
@@ -27,8 +24,8 @@ class Batcher(Generic[_Item, _Result]):
     While a call is in flight, the next batch is held back for up to `hold_s` seconds. At most `calls_max` calls run
     concurrently. `start` creates each call's task; pass a TaskGroup's `create_task` to cancel the calls with the group.
 
-    If a batch fails, its items are retried one by one, so that one bad item does not fail the others. But if the peer
-    is unavailable or overloaded, or the call times out, all items fail without a retry.
+    If a batch fails, each of its items is retried in a call of its own, so that one bad item does not fail the others.
+    But if the peer is unavailable or overloaded, or the call times out, all items fail without a retry.
     """
 
     def __init__(
@@ -62,7 +59,7 @@ class Batcher(Generic[_Item, _Result]):
         return not self._waiting and not self._calls
 
     def submit(self, item: _Item, *, delay_s: float = 0.0) -> asyncio.Future[_Result]:
-        """Returns a future for the item's result, or for the ServiceError that `send` raised.
+        """Returns a future for the item's result, or for the exception that `send` raised for it.
 
         The item waits up to `delay_s` for a more urgent item, so that it needs no call of its own.
         """
@@ -73,6 +70,11 @@ class Batcher(Generic[_Item, _Result]):
             self._traceparents[future] = traceparents
         self._schedule()
         return future
+
+    async def send_alone(self, item: _Item) -> _Result:
+        """Sends an item that will probably fail in a call of its own, because it would spoil a batch."""
+        (result,) = await self._send([item])
+        return result
 
     def hurry(self) -> None:
         """Ends the `delay_s` of the waiting items."""
@@ -124,10 +126,9 @@ class Batcher(Generic[_Item, _Result]):
     async def _exchange(self, batch: _Batch[_Item, _Result]) -> None:
         try:
             results = await self._send([item for item, _ in batch])
-        except ServiceError as error:
-            if len(batch) > 1 and not isinstance(error, _PEER_ERRORS):
-                for entry in batch:
-                    await self._exchange([entry])
+        except Exception as error:  # noqa: BLE001 - the item's submitter gets it
+            if len(batch) > 1 and not isinstance(error, PEER_ERRORS):
+                await asyncio.gather(*(self._exchange([entry]) for entry in batch))
                 return
             for _, future in batch:
                 if not future.done():

@@ -132,6 +132,9 @@ class Internal(ServiceError):
         return self.metadata.get("reported") == "true"
 
 
+# These errors are about the callee as a whole, so any other request would have failed too.
+PEER_ERRORS = (Unavailable, DeadlineExceeded, ResourceExhausted)
+
 _NOT_LEADER = "NOT_LEADER"
 _BY_CODE = {error.grpc_code: error for error in ServiceError.__subclasses__()}
 

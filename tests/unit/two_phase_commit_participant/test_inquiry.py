@@ -11,7 +11,7 @@ from tests.support.two_phase_commit.builders import abort, attempt, commit
 from tests.unit.two_phase_commit_participant.in_doubt import InDoubtParticipant
 from utils.pb import two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
 from utils.rpc.cluster import ClusterChannel
-from utils.rpc.errors import NotLeader, Unavailable
+from utils.rpc.errors import Internal, NotLeader, Unavailable
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit.convert import attempt_from_proto, resolution_to_proto
 from utils.two_phase_commit.io.inquiry import InDoubtInquiry
@@ -126,3 +126,16 @@ async def test_a_presumed_abort_is_ignored_if_the_commit_has_overtaken_it(
         servicer.error = None
         await participant.progress.wait()
     assert participant.decided == [commit(overtaken), abort(other)]
+
+
+async def test_a_decision_that_meets_a_bug_keeps_no_other_order_in_doubt(
+    coordinator: tuple[Coordinator, ClusterChannel],
+) -> None:
+    servicer, channel = coordinator
+    servicer.known = dict.fromkeys((attempt(order=1), attempt(order=2)), ResolutionKind.ABORTED)
+    participant = InDoubtParticipant(*servicer.known)
+    # The batch fails, and so does the first order alone.
+    participant.errors = [Internal("a bug"), Internal("a bug")]
+    async with asking(participant, channel):
+        await participant.progress.wait()
+        assert participant.decided == [abort(attempt(order=2))]

@@ -2,13 +2,14 @@
 
 import asyncio
 import itertools
+from collections.abc import Sequence
 
 from utils.observe import metrics
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import two_phase_commit_pb2, two_phase_commit_pb2_grpc
 from utils.rpc.cluster import ClusterChannel
-from utils.rpc.errors import ServiceError
+from utils.rpc.errors import Internal, ServiceError
 from utils.runtime.delays import grown_s
 from utils.runtime.retries import repeat
 from utils.two_phase_commit.convert import attempt_to_proto, resolution_from_proto
@@ -75,5 +76,15 @@ class InDoubtInquiry:
         ]
         log.info("asked about attempts in doubt", attempts=len(due), resolved=len(decisions))
         if decisions:
+            await self._carry_out(decisions)
+
+    async def _carry_out(self, decisions: Sequence[Decision]) -> None:
+        try:
             results = await carry_out(self._participant, decisions)
+        except Internal:
+            # The code has raised an exception for one order, and has reported it. The others must not stay in doubt.
+            if len(decisions) > 1:
+                for decision in decisions:
+                    await self._carry_out([decision])
+        else:
             record_resolved(self._name, itertools.compress(decisions, (result.done for result in results)))

@@ -11,9 +11,10 @@ from typing import Any, Generic, Protocol, TypeVar
 
 import msgspec
 
-from utils.clocks.history import EventHistory
+from utils.clocks.history import PAYMENT, EventHistory
 from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
 from utils.rpc.batching import Batcher
+from utils.rpc.containment import report_bug
 from utils.rpc.errors import ResourceExhausted, ServiceError
 from utils.storage.disk_watcher import SLOW_WRITE_S, DiskWatcher
 from utils.storage.durable_files import sync_directory
@@ -38,6 +39,14 @@ IN_MEMORY = Path(":memory:")
 # This file lies beside a journal that may still lack records, because it is being rebuilt after the loss of its disk.
 REBUILDING_FILE = "rebuilding"
 _HUNG_S = 5.0
+# SQLite reports a mistake in a statement or in its values with these codes. All others are about the storage.
+_STATEMENT_ERRORS = (
+    sqlite3.SQLITE_ERROR,
+    sqlite3.SQLITE_CONSTRAINT,
+    sqlite3.SQLITE_MISMATCH,
+    sqlite3.SQLITE_RANGE,
+    sqlite3.SQLITE_TOOBIG,
+)
 
 # The first migration, which creates the participant's tables. Do not edit it: released versions have already run it.
 RECORDS = """
@@ -111,6 +120,18 @@ class Journal:
             if isinstance(error, sqlite3.OperationalError) and error.sqlite_errorcode == sqlite3.SQLITE_FULL:
                 raise ResourceExhausted("the disk is full") from error
             raise
+
+    @contextlib.contextmanager
+    def savepoint(self) -> Iterator[None]:
+        """If the block raises a ServiceError, undoes its changes, but keeps the earlier ones of the transaction."""
+        self.database.execute("SAVEPOINT request")
+        try:
+            yield
+        except ServiceError:
+            self.database.execute("ROLLBACK TO request")
+            self.database.execute("RELEASE request")
+            raise
+        self.database.execute("RELEASE request")
 
     def load(self, content: bytes) -> None:
         """Replaces the database with a result of `database.serialize`. Raises FormatTooNewError before any change."""
@@ -204,14 +225,15 @@ class StoredRecords(Generic[Work]):
 class StoredResourceManager(ResourceManager[Work], Protocol[Work]):
     """A resource manager that keeps its tables in the journal's database.
 
-    Its methods are called inside an SQL transaction, and must not commit that transaction.
+    Its methods are called inside an SQL transaction, and must not commit that transaction. If one of them raises an
+    exception, the request's changes to the database are rolled back, and the executors try that order again later.
     """
 
     def work(self, transaction: Transaction) -> Work:
         """Extracts the data that this resource manager needs from a Prepare."""
 
     def compensate(self, compensation: Compensation) -> Compensated:
-        """Undoes the order's commit, idempotently. Raises FailedPrecondition, and writes nothing, if it cannot."""
+        """Undoes the order's commit, idempotently. Raises FailedPrecondition if it cannot."""
 
 
 class JournalledParticipant(Generic[Work]):
@@ -229,6 +251,7 @@ class JournalledParticipant(Generic[Work]):
         """
         self._journal = journal
         self._resource_manager = business
+        self._host = host
         self._busy_since: float | None = None
         self._disk = DiskWatcher(self._busy_s, hung_after_s=_HUNG_S)
         # Use the records only inside `ask`.
@@ -240,18 +263,15 @@ class JournalledParticipant(Generic[Work]):
     async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
         def vote() -> list[Vote]:
             self.records.finish_below(finished_below)
-            return [
-                self._core.prepare(one.attempt, one.position, self._resource_manager.work(one), one.clock)
-                for one in transactions
-            ]
+            return [self._prepare(transaction) for transaction in transactions]
 
         return await self.ask(vote)
 
     async def decide(self, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]:
-        return await self.ask(lambda: [self._core.decide(decision) for decision in decisions])
+        return await self.ask(lambda: [self._decide(decision) for decision in decisions])
 
     async def compensate(self, compensation: Compensation) -> Compensated:
-        return await self.ask(lambda: self._resource_manager.compensate(compensation))
+        return await self.ask(lambda: self._compensate(compensation))
 
     async def in_doubt(self) -> Sequence[Attempt]:
         return await self.ask(self.records.in_doubt)
@@ -293,6 +313,38 @@ class JournalledParticipant(Generic[Work]):
         self._thread.shutdown()
         self._journal.close()
 
+    def _prepare(self, transaction: Transaction) -> Vote:
+        with self._contained(transaction.attempt.order_id):
+            work = self._resource_manager.work(transaction)
+            return self._core.prepare(transaction.attempt, transaction.position, work, transaction.clock)
+
+    def _decide(self, decision: Decision) -> Acknowledgement:
+        with self._contained(decision.attempt.order_id):
+            return self._core.decide(decision)
+
+    def _compensate(self, compensation: Compensation) -> Compensated:
+        with self._contained(compensation.order_id, refusals=(ServiceError,)):
+            record = self.records.get(compensation.order_id)
+            has_committed = record is not None and record.phase is Phase.COMMITTED
+            # A participant that was added after the order has nothing to undo. Payment takes part in every order, so
+            # its resource manager must refuse a refund of which it knows nothing.
+            if not has_committed and self._host != PAYMENT:
+                return Compensated()
+            return self._resource_manager.compensate(compensation)
+
+    @contextlib.contextmanager
+    def _contained(self, order_id: str, refusals: tuple[type[ServiceError], ...] = ()) -> Iterator[None]:
+        """Raises Internal in place of any exception but a storage error or one of the `refusals`.
+
+        Even an Unavailable of the resource manager concerns only this order, and must not look like an outage.
+        """
+        try:
+            yield
+        except Exception as error:
+            if isinstance(error, refusals) or _is_storage_error(error):
+                raise
+            raise report_bug(error, self._host, order_id) from error
+
     async def _run_batch(self, requests: Sequence[Callable[[], Any]]) -> Sequence[Any]:
         loop = asyncio.get_running_loop()
         self._busy_since = loop.time()
@@ -324,15 +376,22 @@ class JournalledParticipant(Generic[Work]):
 
     def _run_in_transaction(self, requests: Sequence[Callable[[], Any]]) -> list[Any]:
         with self._journal.transaction():
-            return [_result_or_error(request) for request in requests]
+            return [self._result_or_error(request) for request in requests]
+
+    def _result_or_error(self, request: Callable[[], Any]) -> Any:
+        """Calls `request`, and returns its result or the ServiceError that it raised.
+
+        A failed request changes nothing. Otherwise a Prepare that has released an older attempt's hold, and then fails,
+        would release that hold again at each retry.
+        """
+        try:
+            with self._journal.savepoint():
+                return request()
+        except ServiceError as error:
+            return error
 
 
-def _result_or_error(request: Callable[[], Any]) -> Any:
-    """Calls `request`, and returns its result or the ServiceError that it raised.
-
-    Returning the error prevents one failed request from failing the whole batch.
-    """
-    try:
-        return request()
-    except ServiceError as error:
-        return error
+def _is_storage_error(error: Exception) -> bool:
+    # The lowest byte of an extended result code is its primary code.
+    code = getattr(error, "sqlite_errorcode", None)
+    return code is not None and (code & 0xFF) not in _STATEMENT_ERRORS

@@ -1,0 +1,49 @@
+"""Turns an exception in the code for one order into an error of that order's step, so that the other orders go on.
+
+Never use this while a state machine applies a committed entry. Replicas could diverge, and fixed code would replay the
+log differently. Try the command on a scratch copy of the state instead, before it enters the log.
+"""
+
+import contextlib
+import functools
+import itertools
+from collections.abc import Iterator
+from typing import Final
+
+from utils.observe import bugs, log_order
+from utils.observe.logging import get_logger
+from utils.rpc.errors import Internal
+
+log = get_logger()
+
+BUG_EVENT: Final = "alarm: the code raised an exception for an order"
+# A failing order is retried every few seconds, so its traceback is repeated about twice an hour.
+_LOGGED_EVERY: Final = 500
+
+
+def report_bug(error: Exception, service: str, order_id: str = "") -> Internal:
+    """Logs the exception unless it is a repetition, and returns the error that the step's caller should get.
+
+    The owner sees that error. It names the exception's class and line, but not its message, which may quote a customer.
+    Without an `order_id`, the order is looked up in the traceback.
+    """
+    order_id = order_id or log_order.order_of(error)
+    description = f"{service} raised {bugs.describe(error)}"
+    earlier_failures = next(_failure_counter(order_id, description))
+    if earlier_failures % _LOGGED_EVERY == 0:
+        log.error(BUG_EVENT, exc_info=error, order_id=order_id, failures=earlier_failures + 1)
+    return Internal(description, reported="true")
+
+
+@contextlib.contextmanager
+def contained(service: str, order_id: str = "") -> Iterator[None]:
+    """Raises the result of `report_bug` in place of any exception of the block, which must leave nothing half done."""
+    try:
+        yield
+    except Exception as error:
+        raise report_bug(error, service, order_id) from error
+
+
+@functools.lru_cache(maxsize=4_096)
+def _failure_counter(_order_id: str, _description: str) -> Iterator[int]:
+    return itertools.count()
