@@ -137,8 +137,8 @@ class DatabaseMachine:
     Its public attributes may be read between calls of `apply`.
     """
 
-    def __init__(self) -> None:
-        self._load(_State({}, {}, {}, 0))
+    def __init__(self, state: _State | None = None) -> None:
+        self._load(state or _State({}, {}, {}, 0))
         self.changes = ChangeHistory(is_complete=True)
 
     def _load(self, state: _State) -> None:
@@ -199,6 +199,19 @@ class DatabaseMachine:
         result = self._apply(COMMAND.decode(command))
         self.changes.record(index, self.keyspace.take_changed())
         return result
+
+    def dry_run(self, entry: bytes) -> None:
+        """Applies a Prepare, Decide or Restock to a scratch copy of the state, and raises whatever `apply` raises."""
+        command = COMMAND.decode(entry)
+        records = {order_id: record for order_id in _order_ids(command) if (record := self.records.get(order_id))}
+        copy = DatabaseMachine(_State({}, {}, records, self.records.finished_below))
+        copy.keyspace.overlay(self.keyspace)
+        copy._apply(command)
+        if isinstance(command, Prepare):
+            # An abort can enter the log before this command is applied, and its own dry run then finds no hold.
+            for record in records.values():
+                if record.work is not None:
+                    copy.keyspace.release(record.attempt, record.work)
 
     def _apply(self, command: Command) -> Result:
         match command:
@@ -282,6 +295,17 @@ class DatabaseMachine:
 
     def _note_epochs(self, attempts: Iterable[Attempt]) -> None:
         self._highest_epoch = max([self._highest_epoch, *(attempt.epoch for attempt in attempts)])
+
+
+def _order_ids(command: Command) -> list[str]:
+    match command:
+        case Prepare(orders):
+            return [order.attempt.order_id for order in orders]
+        case Decide(decisions):
+            return [decision.attempt.order_id for decision in decisions]
+        case Restock(order_id):
+            return [order_id]
+    return []
 
 
 def _comparable_key(key: str, stored: StoredValue) -> object:

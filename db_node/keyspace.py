@@ -1,8 +1,9 @@
 """The key-value store: typed, versioned values, and the copies of each book that undecided orders have reserved."""
 
-from collections import Counter
+from collections import ChainMap, Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice, starmap, takewhile
+from typing import cast
 
 import msgspec
 from sortedcontainers import SortedList
@@ -59,6 +60,11 @@ class Keyspace:
         self._reserved: Counter[str] = Counter()
         for quantities in held:
             self._reserved.update(_by_key(quantities))
+
+    def overlay(self, original: "Keyspace") -> None:
+        """Makes this empty keyspace a scratch copy of `original`. It reads that one's keys, but writes only its own."""
+        self.stored = cast("dict[str, StoredValue]", ChainMap({}, original.stored))
+        self._reserved = original._reserved.copy()  # noqa: SLF001 - of the same class
 
     def hold(self, attempt: Attempt, work: Quantities) -> HoldResult:
         """Reserves the copies. Votes BUSY if the stock is sufficient, but other orders have reserved too much of it."""

@@ -23,7 +23,7 @@ from utils.rpc.errors import FailedPrecondition
 from utils.storage.format_levels import FIRST_LEVEL
 from utils.storage.formats import Format
 from utils.two_phase_commit.io.journal import IN_MEMORY, StoredRecords
-from utils.two_phase_commit.messages import Acknowledgement, Attempt, Compensated, Compensation, Decide, Vote
+from utils.two_phase_commit.messages import Acknowledgement, Attempt, Compensated, Compensation, Decide, Decision, Vote
 from utils.two_phase_commit.participant import ParticipantCore, Record
 
 
@@ -107,6 +107,19 @@ class PaymentMachine:
         if has_advanced:
             self.retention.release_free_pages()
         return result
+
+    def dry_run(self, entry: bytes) -> None:
+        """Applies a Prepare, Decide or Refund in a transaction that is rolled back. Raises whatever `apply` raises."""
+        command = COMMAND.decode(entry)
+        self.journal.database.execute("BEGIN")
+        try:
+            self._apply(command.change, command.gateway)
+            if isinstance(command.change, PreparePayment):
+                # An abort can enter the log before this command is applied, and its own dry run then finds no hold.
+                aborts = tuple(Decision(order.attempt, commit=False) for order in command.change.orders)
+                self._apply(Decide(aborts), command.gateway)
+        finally:
+            self.journal.database.rollback()
 
     def snapshot(self) -> bytes:
         return self.capture()()

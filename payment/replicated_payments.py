@@ -14,6 +14,7 @@ from payment.payments import Charge, Payments
 from payment.rebuild import CommitReader
 from payment.retention import PAYMENTS_MAX
 from payment.simulated_gateway import SimulatedGateway
+from utils.clocks.history import PAYMENT
 from utils.cluster.backup_service import Capture
 from utils.observe.logging import get_logger
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
@@ -36,7 +37,7 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
 
     def __init__(self, node: Consensus, machine: PaymentMachine, gateway: SimulatedGateway) -> None:
         """`gateway` decides the payments that this node proposes as the leader."""
-        super().__init__(node)
+        super().__init__(node, PAYMENT)
         self._machine = machine
         self._gateway = gateway
         self._levels: LevelFollower | None = None
@@ -50,14 +51,14 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
     async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
         work = self.payments.work
         orders = tuple(ChargedOrder(one.attempt, one.position, work(one), one.clock) for one in transactions)
-        votes: Sequence[Vote] = await self._propose(payment_machine.PreparePayment(orders, finished_below))
+        votes: Sequence[Vote] = await self._try_and_propose(payment_machine.PreparePayment(orders, finished_below))
         return votes
 
     async def compensate(self, compensation: Compensation) -> Compensated:
         refund = payment_machine.RefundPayment(
             compensation.order_id, compensation.amount_cents, compensation.clock, compensation.position
         )
-        result: Compensated | FailedPrecondition = await self._propose(refund)
+        result: Compensated | FailedPrecondition = await self._try_and_propose(refund)
         if isinstance(result, FailedPrecondition):
             raise result
         return result
@@ -104,5 +105,11 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
     def _prepared(self) -> Sequence[Attempt]:
         return self.records.in_doubt()
 
+    def _encode(self, change: payment_machine.Change) -> bytes:
+        return payment_machine.COMMAND.encode(payment_machine.Command(self._gateway, change))
+
+    def _dry_run(self, entry: bytes) -> None:
+        self._machine.dry_run(entry)
+
     async def _propose(self, change: payment_machine.Change) -> Any:
-        return await self._replicate(payment_machine.COMMAND.encode(payment_machine.Command(self._gateway, change)))
+        return await self._replicate(self._encode(change))

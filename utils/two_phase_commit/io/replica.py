@@ -6,6 +6,7 @@
 | The leader dies. | The callers time out and find the next leader, which has every vote and acknowledgement. |
 | A deposed leader still gets requests. | It can neither commit a command nor confirm a read, so it only fails them. |
 | A majority is dead. | Requests fail within their timeout, and the other nodes report themselves as unhealthy. |
+| The code raises for one order. | The leader's dry run finds that, and the command stays out of the log. |
 """
 
 import asyncio
@@ -20,6 +21,7 @@ from utils.pb.servicers import add_servicers
 from utils.raft.consensus import Consensus, ConsensusNode
 from utils.raft.io.service_errors import raft_errors
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.containment import contained
 from utils.rpc.detours import Origin
 from utils.rpc.server import RpcServer
 from utils.runtime.delays import grown_s
@@ -38,11 +40,13 @@ _T = TypeVar("_T")
 class ReplicatedRecords(Generic[Work]):
     """The base of a replicated LocalParticipant. A subclass adds `prepare` and `compensate`.
 
-    Raises NotLeader on a follower, and Unavailable if a command's outcome is unknown.
+    Raises NotLeader on a follower, Unavailable if a command's outcome is unknown, and Internal if it meets a bug.
     """
 
-    def __init__(self, node: Consensus) -> None:
+    def __init__(self, node: Consensus, name: str) -> None:
+        """`name` identifies the participant in the report of a bug."""
         self._node = node
+        self._name = name
 
     @property
     def records(self) -> Records[Work]:
@@ -50,7 +54,7 @@ class ReplicatedRecords(Generic[Work]):
         raise NotImplementedError
 
     async def decide(self, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]:
-        acknowledgements: Sequence[Acknowledgement] = await self._propose(Decide(tuple(decisions)))
+        acknowledgements: Sequence[Acknowledgement] = await self._try_and_propose(Decide(tuple(decisions)))
         return acknowledgements
 
     async def in_doubt(self) -> Sequence[Attempt]:
@@ -74,9 +78,23 @@ class ReplicatedRecords(Generic[Work]):
     def _prepared(self) -> Sequence[Attempt]:
         raise NotImplementedError
 
-    async def _propose(self, command: Any, /) -> Any:
-        """Encodes the command in the participant's format, and passes it to `_replicate`."""
+    def _encode(self, command: Any, /) -> bytes:
+        """Returns the command's entry in the log."""
         raise NotImplementedError
+
+    def _dry_run(self, entry: bytes) -> None:
+        """Raises whatever applying the entry would raise now, and changes nothing."""
+        raise NotImplementedError
+
+    async def _try_and_propose(self, command: object) -> Any:
+        """Keeps a command that meets a bug out of the log, where it would crash every node at every start."""
+        if not self._node.status.ready:
+            # A follower redirects the caller. A new leader waits until it has the state that the command will meet.
+            await self.ask(lambda: None)
+        with contained(self._name):
+            entry = self._encode(command)
+            self._dry_run(entry)
+        return await self._replicate(entry)
 
     async def _replicate(self, command: bytes) -> Any:
         with raft_errors():
