@@ -18,6 +18,7 @@ from utils.domain.delivery import ADDRESS_SPELLING, Delivery
 from utils.domain.order import TEXT_LENGTH_MAX, Address, QueuedOrder
 from utils.domain.order_result import OrderState
 from utils.i18n.countries import country_code
+from utils.verification.address_rules import address_rules
 from utils.verification.rules import check_address, is_contact, wrong_country
 
 _FIELD_NAMES: Final = {"recipient": "name", "zip": "postal code", "street2": "second address line"}
@@ -104,9 +105,10 @@ def _readable(record: OrderRecord, delivery: Delivery | None, what: str) -> Deli
 
 def _check_territory(shop: Shop, address: Address, old: Address) -> None:
     """A new postal code can change the charges, as a new country can. An accepted order may stay where it is."""
-    settings = read_settings(shop)
-    territory = separate_territory(address, settings)
-    if territory and territory != separate_territory(old, settings):
+    territory = address_rules(address.country).territory_of(address.zip)
+    # Any other correction needs no settings, and so works without the database.
+    is_moved = territory and territory != address_rules(old.country).territory_of(old.zip)
+    if is_moved and separate_territory(address, read_settings(shop)):
         raise InvalidInputError(wrong_country("shipping", territory).message, argument="zip")
 
 
