@@ -114,7 +114,8 @@ def _pending(history: CollectedHistory) -> list[str]:
         epoch, number = history.under_way
         pending.append(f"attempt {epoch}.{number} is decided")
     elif ORDER_EXECUTOR not in history.missing:
-        pending.append("an executor claims the order")
+        has_begun = any(event.host == ORDER_EXECUTOR for event in history.events)
+        pending.append("the executor starts another attempt" if has_begun else "an executor claims the order")
     return [*pending, "the queue records the result"]
 
 

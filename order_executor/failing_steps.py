@@ -2,9 +2,10 @@
 
 import asyncio
 from collections import defaultdict
+from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from utils.rpc.errors import ServiceError
+from utils.rpc.errors import Internal, ServiceError
 
 # A step that has failed for a shorter time probably waits for a failover.
 REPORTED_AFTER_S: Final = 3.0
@@ -13,7 +14,9 @@ REPORTED_AFTER_S: Final = 3.0
 class _Failure(NamedTuple):
     since: float
     order_id: str
-    code: str
+    step: str
+    # Failures with the same cause share a sentence. It is the exception of a bug, or else the step and its error code.
+    cause: str
     message: str
 
 
@@ -27,12 +30,13 @@ class FailingSteps:
         return order_id in self._by_order
 
     def failed(self, order_id: str, step: str, error: ServiceError) -> None:
-        """Keeps the first message of each kind of error, so that the report does not change with every retry."""
+        """Keeps the first message of each cause, so that the report does not change with every retry."""
         steps = self._by_order.setdefault(order_id, {})
         earlier = steps.get(step)
-        if earlier is None or earlier.code != error.code:
+        cause = error.message if isinstance(error, Internal) else f"{step}: {error.code}"
+        if earlier is None or earlier.cause != cause:
             since = earlier.since if earlier else asyncio.get_running_loop().time()
-            steps[step] = _Failure(since=since, order_id=order_id, code=error.code, message=error.message)
+            steps[step] = _Failure(since=since, order_id=order_id, step=step, cause=cause, message=error.message)
 
     def succeeded(self, order_id: str, step: str) -> None:
         if steps := self._by_order.get(order_id):
@@ -46,19 +50,29 @@ class FailingSteps:
     def clear(self) -> None:
         self._by_order.clear()
 
-    def report(self) -> list[str]:
-        """Returns one sentence for each step, with the order that has waited longest, and `unread_events`."""
+    def of_order(self, order_id: str) -> list[str]:
+        """Returns a sentence about each cause for which a step of this order has failed at its latest try."""
+        by_cause = {failure.cause: failure for failure in self._by_order.get(order_id, {}).values()}
+        return [f'The step "{failure.step}" fails: {failure.message}.' for failure in by_cause.values()]
+
+    def report(self, remedy: Callable[[str], str] = lambda _: "") -> list[str]:
+        """Returns a text for each cause, with the order that has waited longest, and `unread_events`.
+
+        `remedy` returns a sentence that says how the owner can end the wait of the order with this id, or "".
+        """
         latest = asyncio.get_running_loop().time() - REPORTED_AFTER_S
-        by_step: dict[str, list[_Failure]] = defaultdict(list)
+        by_cause: dict[str, list[_Failure]] = defaultdict(list)
         for steps in self._by_order.values():
-            for step, failure in steps.items():
+            for failure in steps.values():
                 if failure.since <= latest:
-                    by_step[step].append(failure)
-        sentences = [_sentence(step, failures) for step, failures in by_step.items()]
-        return [*sentences, self.unread_events] if self.unread_events else sentences
+                    by_cause[failure.cause].append(failure)
+        texts = [_text(failures, remedy) for failures in by_cause.values()]
+        return [*texts, self.unread_events] if self.unread_events else texts
 
 
-def _sentence(step: str, failures: list[_Failure]) -> str:
+def _text(failures: list[_Failure], remedy: Callable[[str], str]) -> str:
     first = min(failures)
-    waiting = f"Order {first.order_id} and others wait" if len(failures) > 1 else f"Order {first.order_id} waits"
-    return f'{waiting}, because the step "{step}" keeps failing: {first.message}. It is retried until it succeeds.'
+    has_others = any(failure.order_id != first.order_id for failure in failures)
+    waiting = f"Order {first.order_id} and others wait" if has_others else f"Order {first.order_id} waits"
+    cause = f'because the step "{first.step}" keeps failing: {first.message}'
+    return f"{waiting}, {cause}. It is retried until it succeeds. {remedy(first.order_id)}".rstrip()

@@ -1,35 +1,46 @@
-"""The executors' leader delivers its predecessors' decisions, dequeues orders, and runs two-phase commit for them."""
+"""The executors' leader delivers its predecessors' decisions, dequeues orders, and runs two-phase commit for them.
+
+| what happens to one order | the order | its holds |
+|---|---|---|
+| A peer is down or slow. | It keeps its place, and is retried promptly. | They are released after three timeouts. |
+| Code raises before the decision. | It is set aside, and gets a new attempt later. | They are released immediately. |
+| A participant keeps voting BUSY. | The same, after some attempts. | They are released after each attempt. |
+| Code raises after the decision. | It is set aside, and that step is retried. | Each stays until its step succeeds. |
+
+In each case, `failing` has the step and its error for `status`, and the watermark stays below the order.
+"""
 
 import asyncio
 import contextlib
 import time
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
-
-import msgspec
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
 
 from order_executor.failing_steps import FailingSteps
 from order_executor.order_clock import OrderClock, logged_clocks
+from order_executor.order_in_flight import OrderInFlight
 from order_executor.ports import BackgroundWork, Claimed, Election, OrderQueue
 from order_executor.recorder import record_decision
 from order_executor.retry_policy import BACKOFF, DRAIN_TIMEOUT_S, POLL_WAIT_S, until_answered
 from order_executor.rotation import Rotation
-from utils.clocks.history import EventHistory, PackedClock, last_clock, pack_clock, unpack_clock
+from order_executor.set_aside import SetAside
+from order_executor.steps import Step, StepSender, step_name
+from order_executor.waits import obstacle
+from utils.clocks.history import ORDER_EXECUTOR, PackedClock, last_clock, pack_clock, unpack_clock
 from utils.domain.order import QueuedOrder
-from utils.domain.order_result import OrderResult
 from utils.observe import metrics, tracing
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
-from utils.rpc.batching import ITEMS_MAX, Batcher
-from utils.rpc.errors import ServiceError, Unavailable
+from utils.rpc.containment import report_bug
+from utils.rpc.errors import PEER_ERRORS, FailedPrecondition, ServiceError
 from utils.runtime.retries import is_worth_logging
 from utils.two_phase_commit import actions
-from utils.two_phase_commit.actions import Action, OrderDecision
+from utils.two_phase_commit.actions import Action
 from utils.two_phase_commit.coordinator import Coordinator
-from utils.two_phase_commit.decision_log import Command, PublishFinished, RecordDecision, RecordFinished
+from utils.two_phase_commit.decision_log import PublishFinished
 from utils.two_phase_commit.io.participant_service import Participant
-from utils.two_phase_commit.io.spans import annotate_decision, annotate_vote
-from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, Transaction, Vote
+from utils.two_phase_commit.messages import Attempt
 
 log = get_logger()
 
@@ -37,46 +48,22 @@ log = get_logger()
 # leader holds HELD_FACTOR * `in_flight_max` orders in total, it stops dequeuing, because more orders would only make
 # the outage worse.
 HELD_FACTOR = 16
+# This many orders can be set aside without counting towards that total. Every poll lists them, so there is a limit.
+SET_ASIDE_MAX = 1_000
+# Orders that compete for the last copies make each other retry a few times. More refusals mean that an order is stuck.
+REFUSED_ATTEMPTS_MAX = 10
 # Old decisions are garbage-collected in batches that span at least this many queue positions. A position is an index in
 # the queue's log, and each order adds up to three entries to that log.
 PUBLISH_POSITIONS = 256
-# No customer waits for the record that an order is fully acknowledged, so it may wait this long to share the log entry
-# of the next decision. If the leader crashes meanwhile, its successor delivers the decision again, which is idempotent.
-FINISHED_DELAY_S = 0.5
-# A log entry has room for a full batch of decisions, beside the records that have waited for them.
-_COMMANDS_PER_ENTRY = 2 * ITEMS_MAX
-
-
-@dataclass(frozen=True)
-class _Order:
-    """An order in flight, from its dequeue until every participant has acknowledged its decision."""
-
-    coordinator: Coordinator
-    position: int
-    # This field is None if an earlier leader has already decided the order, because a decided order is not prepared
-    # again.
-    order: QueuedOrder | None
-    clock: OrderClock
-
-    def transaction(self, attempt: Attempt) -> Transaction:
-        assert self.order is not None
-        order = self.order
-        clock = self.clock.prepare(attempt)
-        payment = (order.amount_cents, order.instrument)
-        return Transaction(attempt, self.position, order.items, *payment, clock, order.customer_hash)
-
-
-def _step_name(action: Action) -> str:
-    name = type(action).__name__
-    return f"{name} to {action.participant}" if isinstance(action, actions.SendPrepare | actions.SendDecision) else name
+_TAKE = "take the order"
 
 
 class LeaderEpoch:
-    """The executors' leader for the length of one epoch: the I/O around one `Coordinator` for each order in flight.
+    """The executors' leader for the length of one epoch: it runs one `Coordinator` for each order in flight.
 
-    `_poll` dequeues orders, and `_take` starts a coordinator for each. `_perform` runs every action that a coordinator
-    asks for as a task, in which `_send` makes the call and passes the response back. Nothing here is durable: the next
-    leader continues from the decision log and the queue. Messages to the same destination are batched.
+    `_poll` dequeues orders, and `take` starts a coordinator for each. `perform` runs every action that a coordinator
+    asks for as a task, in which a `StepSender` makes the call and passes the response back. Nothing here is durable:
+    the next leader continues from the decision log and the queue.
     """
 
     def __init__(
@@ -93,19 +80,24 @@ class LeaderEpoch:
     ) -> None:
         """The leadership is transferred after `rotate_after` orders, or never if it is None."""
         self.epoch = epoch
+        self.is_running = False
         self.is_handing_over = False
+        self.participants = participants
+        self.set_aside = SetAside()
         self.failing = failing or FailingSteps()
         # Another leader may have completed the steps of this node's previous epoch.
         self.failing.clear()
         self._election = election
         self._decisions = election.decisions
         self._queue = queue
-        self._participants = participants
         self._background = background
         self._in_flight_max = in_flight_max
         self._rotation = Rotation(rotate_after)
-        self._orders: dict[str, _Order] = {}
-        self._undecided: set[str] = set()
+        self._orders: dict[str, OrderInFlight] = {}
+        # The orders that have one of the `in_flight_max` places: they are undecided, and not set aside.
+        self._placed: set[str] = set()
+        # The claimed orders that could not even be started, each with the task that tries again.
+        self._postponed: dict[str, asyncio.Task[None]] = {}
         self._has_room = asyncio.Event()
         self._has_room.set()
         self._is_empty = asyncio.Event()
@@ -116,44 +108,48 @@ class LeaderEpoch:
 
     @property
     def orders_in_flight(self) -> int:
-        return len(self._orders)
+        """The orders that are set aside do not count."""
+        return sum(order_id not in self.set_aside for order_id in list(self._orders))
+
+    def order(self, order_id: str) -> OrderInFlight | None:
+        return self._orders.get(order_id)
+
+    def is_decided(self, order_id: str) -> bool:
+        return self._decisions.decision(order_id) is not None
 
     def has_abandoned(self, attempt: Attempt) -> bool:
         """Returns whether this leader abandoned the attempt before proposing a decision for it."""
         order = self._orders.get(attempt.order_id)
         return attempt.epoch == self.epoch and order is not None and order.coordinator.has_abandoned(attempt)
 
-    def history(self, order_id: str) -> tuple[Attempt, EventHistory] | None:
-        """Returns the current attempt and the event history of an order in flight, or None for any other order."""
-        order = self._orders.get(order_id)
-        return None if order is None else (order.coordinator.attempt, order.clock.history)
-
     async def run(self) -> None:
-        """Runs until it is cancelled. Any exception is a bug."""
+        """Runs until it is cancelled. Any exception is a bug that concerns no single order."""
         async with asyncio.TaskGroup() as tasks:
             self._tasks = tasks
-            self._prepares = {name: self._prepare_batcher(one) for name, one in self._participants.items()}
-            self._deliveries: dict[str, Batcher[Decision, Acknowledgement]] = {
-                name: Batcher(participant.decide, start=tasks.create_task)
-                for name, participant in self._participants.items()
-            }
-            self._records: Batcher[Command, OrderDecision | None] = Batcher(
-                lambda commands: self._election.record(commands, epoch=self.epoch),
-                start=tasks.create_task,
-                items_max=_COMMANDS_PER_ENTRY,
+            self._steps = StepSender(
+                self.epoch,
+                election=self._election,
+                queue=self._queue,
+                participants=self.participants,
+                tasks=tasks,
+                set_aside=self.set_aside,
+                needs_room=lambda: self._is_draining or self._holds_too_many,
             )
-            self._results: Batcher[OrderResult, None] = Batcher(self._queue.complete, start=tasks.create_task)
             unfinished = self._decisions.unfinished()
             log.info("leading", epoch=self.epoch, unfinished=len(unfinished))
             for decision in unfinished:
                 record_decision("decision found", decision)
-                self._take(decision.order_id, decision.position, None, pack_clock(last_clock(decision.history)))
+                self.take(decision.order_id, decision.position, None, pack_clock(last_clock(decision.history)))
             if not self._is_retiring:
                 self._polling = tasks.create_task(self._poll())
             for work in self._background:
                 tasks.create_task(work.run(self.epoch))
-            # Even after polling has stopped, the leader keeps processing the orders it holds until the epoch ends.
-            await asyncio.Event().wait()
+            self.is_running = True
+            try:
+                # Even after polling has stopped, the leader keeps processing the orders it holds until the epoch ends.
+                await asyncio.Event().wait()
+            finally:
+                self.is_running = False
 
     async def retire(self) -> None:
         """Stops dequeuing, briefly drains the orders in flight, and leaves the rest to the next leader."""
@@ -171,13 +167,16 @@ class LeaderEpoch:
             await self._has_room.wait()
             claimed = await until_answered("poll the queue", self._dequeue)
             for one in claimed.orders:
-                self._take(one.order.order_id, one.position, one.order, one.clock)
+                self.take(one.order.order_id, one.position, one.order, one.clock)
+            for order_id, error in claimed.unreadable.items():
+                # Once its claim is released, the queue hands the order out again.
+                self._postpone(order_id, error, then=lambda: None)
             self._rotation.took(len(claimed.orders))
             await self._publish_finished(claimed.ended_below)
 
     async def _dequeue(self) -> Claimed:
-        room = self._rotation.room(self._in_flight_max - len(self._undecided))
-        return await self._queue.dequeue(self.epoch, list(self._orders), room, POLL_WAIT_S)
+        room = self._rotation.room(self._in_flight_max - len(self._placed))
+        return await self._queue.dequeue(self.epoch, [*self._orders, *self._postponed], room, POLL_WAIT_S)
 
     async def _publish_finished(self, ended_below: int) -> None:
         """Deletes the decisions that all participants have acknowledged, once enough of them have accumulated."""
@@ -185,7 +184,7 @@ class LeaderEpoch:
         if publishable >= PUBLISH_POSITIONS:
             with contextlib.suppress(ServiceError):
                 # If this command fails, the leader submits it again after its next poll of the queue.
-                await self._records.submit(PublishFinished(ended_below))
+                await self._steps.records.submit(PublishFinished(ended_below))
 
     async def _rotate(self) -> None:
         """Drains the orders in flight, so that the next leader need not restart them, and transfers the leadership.
@@ -206,7 +205,7 @@ class LeaderEpoch:
         """Returns whether all orders in flight were fully acknowledged within DRAIN_TIMEOUT_S."""
         self._is_draining = True
         if self._orders:
-            self._records.hurry()
+            self._steps.records.hurry()
         try:
             async with asyncio.timeout(DRAIN_TIMEOUT_S):
                 await self._is_empty.wait()
@@ -221,151 +220,150 @@ class LeaderEpoch:
         except ServiceError as error:
             log.warning("leadership was not handed over", epoch=self.epoch, error=str(error))
 
-    def _prepare_batcher(self, participant: Participant) -> Batcher[Transaction, Vote]:
-        return Batcher(
-            lambda transactions: participant.prepare(transactions, self._decisions.finished_below),
-            start=self._tasks.create_task,
-        )
-
-    def _take(self, order_id: str, position: int, order: QueuedOrder | None, clock: PackedClock) -> None:
+    def take(self, order_id: str, position: int, order: QueuedOrder | None, clock: PackedClock) -> None:
         """Starts a coordinator for the order. `order` is None if the log already has its decision."""
         if order_id in self._orders:
             log.warning("an order in flight was dequeued again", order_id=order_id, epoch=self.epoch)
             return
+        if (postponed := self._postponed.pop(order_id, None)) is not None:
+            postponed.cancel()
+        try:
+            self._start(order_id, position, order, clock)
+        except Exception as error:  # noqa: BLE001 - the other orders go on
+            self._orders.pop(order_id, None)
+            self._postpone(order_id, error, then=partial(self.take, order_id, position, order, clock))
+        else:
+            self.failing.succeeded(order_id, _TAKE)
+
+    def _start(self, order_id: str, position: int, order: QueuedOrder | None, clock: PackedClock) -> None:
         coordinator = Coordinator(
             order_id,
             position,
             epoch=self.epoch,
-            participants=tuple(self._participants),
+            participants=tuple(self.participants),
             recorded_decision=self._decisions.decision,
         )
-        taken = _Order(coordinator, position, order, OrderClock(self.epoch, clock))
-        self._orders[order_id] = taken
-        self._is_empty.clear()
-        self._undecided.add(order_id)
+        taken = self._orders[order_id] = OrderInFlight(coordinator, position, order, OrderClock(self.epoch, clock))
+        self._placed.add(order_id)
         with tracing.of_clock(unpack_clock(clock).entries):
             if order is not None:
                 tracing.past("wait in the queue", order.accepted_at_ms)
                 metrics.record("bookstore.order.wait.duration", max(0.0, time.time() - order.accepted_at_ms / 1_000))
             with tracing.consumed("take order", {"bookstore.order_id": order_id, "bookstore.epoch": self.epoch}):
-                self._perform(taken, coordinator.start())
+                self.perform(taken, coordinator.start())
 
-    def _perform(self, order: _Order, following: Sequence[Action]) -> None:
-        coordinator = order.coordinator
-        if self._orders.get(coordinator.order_id) is not order:
+    def _postpone(self, order_id: str, error: Exception, *, then: Callable[[], None]) -> None:
+        """Sets aside an order that could not be started. It stays claimed until its turn comes, which calls `then`."""
+
+        async def wait_for_turn() -> None:
+            await self.set_aside.wait_for_turn(order_id)
+            del self._postponed[order_id]
+            then()
+
+        self.failing.failed(order_id, _TAKE, report_bug(error, ORDER_EXECUTOR, order_id))
+        self.set_aside.add_failure(order_id)
+        self._postponed[order_id] = self._tasks.create_task(wait_for_turn())
+        self._placed.discard(order_id)
+        self._update_room()
+
+    def perform(self, order: OrderInFlight, following: Sequence[Action]) -> None:
+        """Starts the actions that the order's coordinator has just returned."""
+        coordinator, order_id = order.coordinator, order.order_id
+        if self._orders.get(order_id) is not order:
             # Ignore a late response if all participants have already acknowledged the order's decision.
             return
         for action in following:
             if isinstance(action, actions.Alarm):
-                count("executor.alarms")
-                what = "alarm: the order cannot be completed"
-                log.error(what, order_id=action.order_id, epoch=self.epoch, why=action.what)
-            else:
-                self._tasks.create_task(self._carry_out(order, action))
-        if coordinator.is_recorded:
-            self._undecided.discard(coordinator.order_id)
+                self._raise_alarm(order, action)
+                continue
+            if isinstance(action, actions.TryAgain):
+                self._note_abandoned(order, action)
+            self._tasks.create_task(self._carry_out(order, action))
+        if coordinator.is_recorded or order_id in self.set_aside:
+            self._placed.discard(order_id)
+        if coordinator.is_recorded and not order.is_delivering:
+            order.is_delivering = True
+            # The failed steps of its attempts no longer delay the order.
+            self.failing.forget(order_id)
         if coordinator.is_finished:
-            del self._orders[coordinator.order_id]
-            self.failing.forget(coordinator.order_id)
-            if not self._orders:
-                self._is_empty.set()
-        if len(self._undecided) < self._in_flight_max and not self._holds_too_many:
+            del self._orders[order_id]
+            self._placed.discard(order_id)
+            self.set_aside.discard(order_id)
+            self.failing.forget(order_id)
+        self._update_room()
+
+    def _raise_alarm(self, order: OrderInFlight, alarm: actions.Alarm) -> None:
+        count("executor.alarms")
+        order.alarms += 1
+        if is_worth_logging(order.alarms):
+            log.error("alarm: the order cannot be completed", order_id=order.order_id, epoch=self.epoch, why=alarm.what)
+
+    def _note_abandoned(self, order: OrderInFlight, action: actions.TryAgain) -> None:
+        clocks = logged_clocks(order.clock.history)
+        log.info("attempt abandoned", **action.attempt.log_fields, why=action.why, event_clocks=clocks)
+        votes = order.coordinator.votes
+        have_all_responded = all(votes.get(participant) for participant in self.participants)
+        order.refused_attempts = order.refused_attempts + 1 if have_all_responded else 0
+        if order.refused_attempts >= REFUSED_ATTEMPTS_MAX:
+            self.set_aside.add_failure(order.order_id)
+
+    def _update_room(self) -> None:
+        if len(self._placed) < self._in_flight_max and not self._holds_too_many:
             self._has_room.set()
         else:
             self._has_room.clear()
+        if self._orders:
+            self._is_empty.clear()
+        else:
+            self._is_empty.set()
 
     @property
     def _holds_too_many(self) -> bool:
-        return len(self._orders) >= HELD_FACTOR * self._in_flight_max
+        held = len(self._orders) + len(self._postponed) - min(len(self.set_aside), SET_ASIDE_MAX)
+        return held >= HELD_FACTOR * self._in_flight_max
 
-    async def _carry_out(self, order: _Order, action: actions.Request | actions.TryAgain) -> None:
-        """Executes the action, passes the response to the coordinator, and schedules the resulting actions."""
-        if isinstance(action, actions.TryAgain):
-            clocks = logged_clocks(order.clock.history)
-            log.info("attempt abandoned", **action.attempt.log_fields, why=action.why, event_clocks=clocks)
-        if action.tries:
-            metrics.record("bookstore.retries")
-            await asyncio.sleep(BACKOFF.delay_s(action.tries))
+    async def _carry_out(self, order: OrderInFlight, step: Step) -> None:
+        """Executes one action, and starts the resulting ones. An exception fails only this step."""
         try:
-            with tracing.span(
-                type(action).__name__,
-                is_client=isinstance(action, actions.SendPrepare | actions.SendDecision | actions.Complete),
-            ):
-                following = await self._send(order, action)
+            following = await self._try(order, step)
         except ServiceError as error:
-            assert not isinstance(action, actions.TryAgain)
-            tries = action.tries + 1
-            if is_worth_logging(tries):
-                fields = order.coordinator.attempt.log_fields | {"participant": getattr(action, "participant", None)}
-                log.warning("a step failed", step=type(action).__name__, **fields, tries=tries, error=str(error))
-            if not order.coordinator.is_finished:
-                self.failing.failed(order.coordinator.order_id, _step_name(action), error)
-            following = order.coordinator.failed(action)
-        else:
-            if order.coordinator.order_id in self.failing:
-                self.failing.succeeded(order.coordinator.order_id, _step_name(action))
-        self._perform(order, following)
+            following = self._after_failure(order, step, error)
+        except Exception as bug:  # noqa: BLE001 - the other orders go on
+            following = self._after_failure(order, step, report_bug(bug, ORDER_EXECUTOR, order.order_id))
+        self.perform(order, following)
 
-    async def _propose(self, decision: OrderDecision) -> OrderDecision | None:
-        try:
-            return await self._records.submit(RecordDecision(decision))
-        except (ServiceError, asyncio.CancelledError):
-            # The log no longer responds to a deposed leader. The proposal counts only if the next leader finds it.
-            status = self._election.status
-            if status.epoch != self.epoch or status.leader_id != status.node_id:
-                record_decision("decision refused", decision)
-            raise
+    async def _try(self, order: OrderInFlight, step: Step) -> list[Action]:
+        if step.tries:
+            metrics.record("bookstore.retries")
+            if order.order_id in self.set_aside:
+                await self.set_aside.wait_for_turn(order.order_id)
+            else:
+                await asyncio.sleep(BACKOFF.delay_s(step.tries))
+        is_client = isinstance(step, actions.SendPrepare | actions.SendDecision | actions.Complete)
+        with tracing.span(type(step).__name__, is_client=is_client):
+            following = await self._steps.send(order, step)
+        if why := obstacle(order.coordinator, step):
+            self.failing.failed(order.order_id, step_name(step), FailedPrecondition(why))
+        elif order.order_id in self.failing:
+            self.failing.succeeded(order.order_id, step_name(step))
+        return following
 
-    async def _send(self, order: _Order, action: actions.Request | actions.TryAgain) -> list[Action]:
-        """Sends the action's request, and passes the response to the coordinator."""
+    def _after_failure(self, order: OrderInFlight, step: Step, error: ServiceError) -> list[Action]:
         coordinator = order.coordinator
-        clock = order.clock
-        match action:
-            case actions.SendPrepare(participant, attempt):
-                tracing.annotate({"bookstore.participant": participant})
-                vote = await self._prepares[participant].submit(order.transaction(attempt))
-                clock.voted(vote.clock)
-                annotate_vote(vote)
-                return coordinator.voted(participant, vote)
-            case actions.Propose(decision):
-                recorded = await self._propose(clock.decide(decision))
-                if recorded is None:
-                    return coordinator.confirmed(self._decisions.finished_below)
-                clocks = logged_clocks(recorded.history)
-                log.info("decided", **recorded.attempt.log_fields, commit=recorded.commit, event_clocks=clocks)
-                annotate_decision(recorded.attempt, commit=recorded.commit)
-                return coordinator.recorded(recorded)
-            case actions.SendDecision(participant, message):
-                tracing.annotate({"bookstore.participant": participant})
-                annotate_decision(message.attempt, commit=message.commit)
-                if participant not in self._deliveries:
-                    raise Unavailable(f"PARTICIPANTS does not name {participant}, which took part in this order")
-                if (known := self._decisions.decision(coordinator.order_id)) is not None:
-                    clock.recorded(known)
-                message = msgspec.structs.replace(message, position=order.position, clock=clock.now)
-                acknowledgement = await self._deliveries[participant].submit(message)
-                clock.acknowledged(participant, acknowledgement.history)
-                return coordinator.acknowledged(action, acknowledgement)
-            case actions.Complete(order_id, approved, confirmation_code, reasons):
-                result = OrderResult(
-                    order_id, self.epoch, approved, confirmation_code, reasons, clock.history, clock.now
-                )
-                tracing.annotate_outcome(result.state.value, (reason.code for reason in reasons))
-                await self._results.submit(result)
-                return coordinator.completed()
-            case actions.RecordAsFinished(order_id):
-                is_awaited = self._is_draining or self._holds_too_many
-                await self._records.submit(RecordFinished(order_id), delay_s=0.0 if is_awaited else FINISHED_DELAY_S)
-                count("executor.orders_finished")
-                return coordinator.finished()
-            case actions.ConfirmFinished():
-                # Only the current leader may raise an alarm, so first submit a no-op to confirm that this node is still
-                # the leader.
-                await self._records.submit(PublishFinished(0))
-                following = coordinator.confirmed(self._decisions.finished_below)
-                if coordinator.is_finished:
-                    why = "the queue returned a fully acknowledged order: it has lost its data or was replaced"
-                    following.append(actions.Alarm(coordinator.order_id, why))
-                return following
-            case actions.TryAgain(attempt):
-                return coordinator.try_again(attempt)
+        if self._orders.get(order.order_id) is not order or coordinator.is_obsolete(step):
+            return []
+        self.failing.failed(order.order_id, step_name(step), error)
+        is_outage = isinstance(error, PEER_ERRORS)
+        failures = step.tries + 1 if is_outage else self.set_aside.add_failure(order.order_id)
+        if is_worth_logging(failures):
+            fields = coordinator.attempt.log_fields | {"participant": getattr(step, "participant", None)}
+            log.warning("a step failed", step=type(step).__name__, **fields, tries=failures, error=str(error))
+        again = replace(step, tries=step.tries + 1)
+        if isinstance(step, actions.TryAgain):
+            return [again]
+        try:
+            return order.handle(coordinator.failed if is_outage else coordinator.raised, step)
+        except Exception as bug:  # noqa: BLE001 - repeating a step is always safe
+            self.failing.failed(order.order_id, step_name(step), report_bug(bug, ORDER_EXECUTOR, order.order_id))
+            self.set_aside.add_failure(order.order_id)
+            return [again]

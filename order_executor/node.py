@@ -20,6 +20,7 @@ from order_executor.rotation import rotate_after
 from order_executor.servicer import ExecutorServicer
 from order_executor.shop.bills import Bills
 from order_executor.shop.refunds import Refunds
+from order_executor.stuck_orders import StuckOrderServicer
 from order_executor.witness import ExecutorWitness
 from utils.clocks.history import DATABASE, PAYMENT
 from utils.cluster.backup_service import BackupServicer
@@ -111,7 +112,7 @@ class ExecutorNode(Service):
         add_servicers(self._server, MemberServicer(self._member), LevelRelay(queue, config.payment_nodes))
         servicer = ExecutorServicer(self.election, self.executor, ArchiveServiceStub(queue))
         witness = ExecutorWitness(self.election, config.election, participants[PAYMENT], tuple(participants))
-        add_servicers(self._server, servicer, witness)
+        add_servicers(self._server, servicer, witness, StuckOrderServicer(self.election, self.executor))
         BackupServicer(servicer.capture).add_to(self._server)
 
     async def _start_parts(self, stack: contextlib.AsyncExitStack) -> None:

@@ -9,6 +9,7 @@ import msgspec
 from utils.clocks.history import (
     EVENTS_MAX,
     ORDER_EXECUTOR,
+    WAIVED,
     EventHistory,
     PackedClock,
     append_event,
@@ -35,6 +36,8 @@ class OrderClock:
         self._preparing: Attempt | None = None
         self._decision: OrderDecision | None = None
         self._history: EventHistory = ()
+        # These events follow the decision, so they are not part of the history that is stored with it.
+        self._waivers: EventHistory = ()
         # The latest event history received from each participant.
         self._by_participant: dict[str, EventHistory] = {}
 
@@ -45,7 +48,7 @@ class OrderClock:
     @property
     def history(self) -> EventHistory:
         """The latest events of the executors and of each participant."""
-        parts = (self._history, *self._by_participant.values())
+        parts = (self._history + self._waivers, *self._by_participant.values())
         return tuple(event for part in parts for event in part[-(RESULT_EVENTS_MAX // len(parts)) :])
 
     def voted(self, clock: PackedClock) -> None:
@@ -72,6 +75,21 @@ class OrderClock:
             self._decision = msgspec.structs.replace(decision, history=self._history)
         return self._decision
 
+    def cancel(self, decision: OrderDecision) -> OrderDecision:
+        """Like `decide`, for the owner's rejection. Its event joins the history only if the log records it."""
+        attempt = decision.attempt
+        history = append_event(
+            self._history, ORDER_EXECUTOR, "reject decided", self._clock, epoch=attempt.epoch, number=attempt.number
+        )
+        self._clock = last_clock(history)
+        return msgspec.structs.replace(decision, history=history[-EVENTS_MAX:])
+
+    def waived(self, participant: str, operator: str) -> None:
+        """Notes who did without an acknowledgement. The queue stores this event with the order's result."""
+        name = f"{operator}{WAIVED}{participant}"
+        self._waivers = append_event(self._waivers, ORDER_EXECUTOR, name, self._clock)
+        self._clock = last_clock(self._waivers)
+
     def recorded(self, decision: OrderDecision) -> None:
         """Adopts the event history of the recorded decision, which may come from an earlier leader."""
         self._history = decision.history
@@ -87,5 +105,5 @@ class OrderClock:
 
 def logged_clocks(history: EventHistory) -> dict[str, dict[str, int]]:
     """Returns the clocks of the executors' latest "prepare" and "decided". A Prepare has no log line of its own."""
-    own = (event for event in map(unpack, history) if event.host == ORDER_EXECUTOR)
+    own = (event for event in map(unpack, history) if event.host == ORDER_EXECUTOR and WAIVED not in event.name)
     return {"prepare" if event.name == "prepare" else "decided": event.clock.counts for event in own}

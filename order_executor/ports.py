@@ -1,6 +1,6 @@
 """The interfaces through which an executor uses the queue and the leader election. Tests substitute doubles."""
 
-from collections.abc import Coroutine, Sequence
+from collections.abc import Coroutine, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
@@ -27,6 +27,8 @@ class Claimed(msgspec.Struct, frozen=True):
 
     orders: Sequence[ClaimedOrder] = ()
     ended_below: int = 0
+    # The claimed orders that could not be converted, by id, each with its exception.
+    unreadable: Mapping[str, Exception] = {}
 
 
 class UnfinishedRefund(msgspec.Struct, frozen=True):

@@ -36,13 +36,14 @@ class OrderQueueClient:
             wait_ms=int(wait_s * 1_000),
         )
         response = await self._queue.Dequeue(request, timeout=wait_s + step_timeout_s())
-        orders = [
-            ClaimedOrder(
-                convert.queued_order_from_proto(one.order), one.position, convert.packed_clock_from_proto(one.clock)
-            )
-            for one in response.orders
-        ]
-        return Claimed(orders, response.ended_below)
+        orders: list[ClaimedOrder] = []
+        unreadable: dict[str, Exception] = {}
+        for message in response.orders:
+            try:
+                orders.append(_claimed_order_from_proto(message))
+            except Exception as error:  # noqa: BLE001 - the leader reports it, and takes the other orders
+                unreadable[message.order.order_id] = error
+        return Claimed(orders, response.ended_below, unreadable)
 
     async def complete(self, results: Sequence[OrderResult]) -> Sequence[None]:
         messages = [
@@ -72,6 +73,11 @@ class OrderQueueClient:
     async def complete_refund(self, order_id: str, refund_code: str, history: EventHistory) -> None:
         request = refund_pb2.CompleteRefundRequest(order_id=order_id, refund_code=refund_code, story=history)
         await self._refunds.CompleteRefund(request, timeout=step_timeout_s())
+
+
+def _claimed_order_from_proto(message: order_queue_pb2.ClaimedOrder) -> ClaimedOrder:
+    order = convert.queued_order_from_proto(message.order)
+    return ClaimedOrder(order, message.position, convert.packed_clock_from_proto(message.clock))
 
 
 def _storable(reason: Reason) -> Reason:

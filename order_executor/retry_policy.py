@@ -11,7 +11,7 @@ from order_executor.failing_steps import FailingSteps
 from utils.observe import startup
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
-from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, ServiceError, Unavailable
+from utils.rpc.errors import PEER_ERRORS, ServiceError
 from utils.runtime.delays import grown_s
 from utils.runtime.retries import Backoff, is_worth_logging, retry
 
@@ -41,16 +41,18 @@ async def until_answered(
     step: str, call: Callable[[], Awaitable[_Response]], *, order_id: str = "", failing: FailingSteps | None = None
 ) -> _Response:
     """Retries `call` with backoff until it succeeds. If `order_id` is given, a non-transient error raises an alarm."""
-    tries_at_startup = 0
+    tries_at_startup = lasting_failures = 0
 
     def report(error: ServiceError, tries: int) -> None:
-        nonlocal tries_at_startup
+        nonlocal tries_at_startup, lasting_failures
         if failing is not None:
             failing.failed(order_id, step, error)
         fields = {"step": step, "order_id": order_id, "tries": tries, "error": str(error)}
-        if order_id and not isinstance(error, Unavailable | DeadlineExceeded | ResourceExhausted):
+        if order_id and not isinstance(error, PEER_ERRORS):
             count("executor.alarms")
-            log.error("alarm: a step failed with a non-transient error", **fields)
+            lasting_failures += 1
+            if is_worth_logging(lasting_failures):
+                log.error("alarm: a step failed with a non-transient error", **fields)
         elif not order_id and startup.is_waiting(step, error):
             tries_at_startup = tries
         elif is_worth_logging(tries - tries_at_startup):

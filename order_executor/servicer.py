@@ -1,10 +1,12 @@
 """The executors' gRPC services."""
 
 import io
+from functools import partial
 
 from order_executor.commits import list_commits
 from order_executor.executor import Executor
 from order_executor.ports import Election
+from order_executor.stuck_orders import remedy
 from utils.cluster.backup_service import Capture
 from utils.pb import order_executor_pb2, story_pb2, two_phase_commit_pb2 as pb
 from utils.pb.archive_pb2_grpc import ArchiveServiceStub
@@ -56,7 +58,7 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
             leader_id=status.leader_id or "",
             orders_in_flight=self._executor.orders_in_flight,
             orders_finished=self._election.decisions.finished_count,
-            problems=leading.failing.report() if leading is not None else (),
+            problems=leading.failing.report(partial(remedy, leading)) if leading is not None else (),
         )
 
     async def GetStory(self, request: story_pb2.GetStoryRequest, context: CallContext) -> story_pb2.GetStoryResponse:
@@ -66,12 +68,12 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
         if (decision := self._election.decisions.decision(order_id)) is not None:
             return story_pb2.GetStoryResponse(events=history_to_proto(decision.history))
         leading = self._executor.leading
-        if leading is not None and (in_flight := leading.history(order_id)) is not None:
-            attempt, history = in_flight
-            return story_pb2.GetStoryResponse(
-                events=history_to_proto(history), under_way=convert.attempt_to_proto(attempt)
-            )
-        return story_pb2.GetStoryResponse()
+        if leading is None or (order := leading.order(order_id)) is None:
+            return story_pb2.GetStoryResponse()
+        attempt = order.coordinator.attempt
+        # An order that is set aside spends most of its time between two attempts.
+        under_way = None if leading.has_abandoned(attempt) else convert.attempt_to_proto(attempt)
+        return story_pb2.GetStoryResponse(events=history_to_proto(order.clock.history), under_way=under_way)
 
     async def capture(self) -> Capture:
         """Captures the decision log for BackupService, with any kind of election. Raises NotLeader or Unavailable."""

@@ -13,5 +13,6 @@ Read in this order:
 
 capacity.py, memory.py and starvation.py say when the queue refuses orders.
 status_servicer.py and lab_reports.py show its state to operators and the lab.
+pending_servicer.py lets the owner see what a pending order waits for, and end it.
 shop/ has all that happens to an order after its completion. witnesses/ stops the shop if a store has lost data.
 """

@@ -20,6 +20,7 @@ from order_queue import measures
 from order_queue.claims import Claims
 from order_queue.config import QueueConfig
 from order_queue.history_servicer import HistoryServicer
+from order_queue.pending_servicer import PendingOrderServicer
 from order_queue.servicer import QueueServicer
 from order_queue.shop.backup.archive_servicer import ArchiveServicer
 from order_queue.shop.backup.backup_servicer import QueueBackupServicer
@@ -139,6 +140,7 @@ class QueueNode(Service):
             self._server,
             QueueServicer(replica, check_bill=bills.check_soon),
             HistoryServicer(replica),
+            PendingOrderServicer(replica, config.order_executor),
             ChangeServicer(replica),
             ArchiveServicer(replica),
             FulfilmentServicer(replica),

@@ -9,7 +9,7 @@ from typing import Any, Generic, TypeVar
 from order_queue.claims import Claims
 from order_queue.node_state import QueueNodeState
 from order_queue.queue_commands import Bounds, Full
-from order_queue.wakeups import Wakeups, loop_time
+from order_queue.wakeups import Wakeups, completion_of, loop_time
 from shop_rules.record.order_record import OrderRecord
 from utils.domain.order import QueuedOrder
 from utils.pb import order_queue_pb2
@@ -49,8 +49,17 @@ class QueueReplica(ABC, Generic[_Command_contra]):
         return self.node.status.last_applied + self.machine.skipped
 
     async def propose(self, command: _Command_contra, context: CallContext | None) -> Any:
+        return await self.replicate(self.encode(command), context)
+
+    async def replicate(self, entry: bytes, context: CallContext | None) -> Any:
+        """Proposes the result of `encode`."""
         with raft_errors():
-            return await self.node.propose(self.encode(command), timeout_s=_raft_timeout_s(context))
+            return await self.node.propose(entry, timeout_s=_raft_timeout_s(context))
+
+    async def until_ready(self, context: CallContext | None) -> None:
+        """Waits until a new leader has applied its log. Until then, its state may lack what callers have been told."""
+        if not self.node.status.ready:
+            await self.confirm_leadership(context)
 
     async def confirm_leadership(self, context: CallContext | None) -> None:
         with raft_errors():
@@ -69,6 +78,15 @@ class QueueReplica(ABC, Generic[_Command_contra]):
         if self.machine.is_evicted(order_id):
             return await self.read_archived(order_id)
         return self.machine.record(order_id)
+
+    async def until_completed(self, order_id: str, deadline: float) -> OrderRecord | None:
+        """Returns the record once the order is no longer in progress, or the deadline has passed. Raises NotLeader."""
+        record = self.machine.record(order_id)
+        while record is not None and record.is_in_progress and (remaining := remaining_s(deadline)) > 0:
+            self.leading_term()
+            await self.wakeups.wait(completion_of(order_id), remaining)
+            record = self.machine.record(order_id)
+        return record
 
     @abstractmethod
     async def read_archived(self, order_id: str) -> OrderRecord:

@@ -1,4 +1,8 @@
-"""OrderQueueService: enqueues orders, dispatches them to the executors, and reports their outcomes."""
+"""OrderQueueService: enqueues orders, dispatches them to the executors, and reports their outcomes.
+
+The leader tries each command on a scratch copy of the state before it proposes it. A command that meets a bug then
+fails only its own call. In the log, it would crash every node, and again at each restart.
+"""
 
 import asyncio
 import contextlib
@@ -14,16 +18,18 @@ from order_queue.replica import QueueReplica, known, now_ms, poll_deadline, queu
 from order_queue.shop import validation
 from order_queue.starvation import starvation
 from order_queue.status_servicer import StatusServicer
-from order_queue.wakeups import WORK, completion_of
+from order_queue.wakeups import WORK
 from shop_rules.record.order_record import OrderRecord
 from utils.clocks.history import last_clock
-from utils.domain.order_result import OrderState
+from utils.domain.order_result import OrderResult, OrderState
+from utils.identity.permissions import ORDER_QUEUE
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import order_queue_pb2 as pb
+from utils.rpc.containment import contained
 from utils.rpc.convert import onward_clock_to_proto, packed_history_from_proto, queued_order_to_proto
 from utils.rpc.dispatch import CallContext
-from utils.rpc.errors import NotLeader, ResourceExhausted
+from utils.rpc.errors import Internal, NotLeader, ResourceExhausted
 
 log = get_logger()
 
@@ -62,7 +68,7 @@ class QueueServicer(StatusServicer):
         if request.wait_ms and record.is_in_progress:
             # The order is already committed, so the call succeeds even if this node loses leadership while it waits.
             with contextlib.suppress(NotLeader):
-                record = await self._until_completed(order.order_id, deadline) or record
+                record = await self._replica.until_completed(order.order_id, deadline) or record
         return pb.EnqueueResponse(record=self._replica.message_of(record))
 
     async def RecordRejection(
@@ -95,7 +101,7 @@ class QueueServicer(StatusServicer):
         if request.check_bill:
             self._check_bill(order_id)
         # The second lookup finds an evicted order. A restarted leader may also have replayed an Evict meanwhile.
-        record = await self._until_completed(order_id, deadline) or await self._replica.read(order_id)
+        record = await self._replica.until_completed(order_id, deadline) or await self._replica.read(order_id)
         # A follower could return an address that has been corrected or erased.
         wants_leader = request.from_leader or request.with_delivery
         can_change = record is not None and (wants_leader or record.bill or not record.ended_index)
@@ -138,7 +144,7 @@ class QueueServicer(StatusServicer):
 
     async def Complete(self, request: pb.CompleteRequest, context: CallContext) -> pb.CompleteResponse:
         results = validation.results(request.results)
-        result = await self._replica.propose(commands.CompleteOrders(results, now_ms()), context)
+        result = await self._replica.replicate(await self._tried_results(results, context), context)
         assert isinstance(result, commands.Completed)
         record_results_for_lab(self._machine, results)
         for record in result.records:
@@ -157,22 +163,31 @@ class QueueServicer(StatusServicer):
             )
         return pb.CompleteResponse()
 
-    async def _until_completed(self, order_id: str, deadline: float) -> OrderRecord | None:
-        """Returns the record once the order is no longer in progress, or the deadline has passed. Raises NotLeader."""
-        record = self._machine.record(order_id)
-        while record is not None and record.is_in_progress and (remaining := remaining_s(deadline)) > 0:
-            self._replica.leading_term()
-            await self._wakeups.wait(completion_of(order_id), remaining)
-            record = self._machine.record(order_id)
-        return record
+    async def _tried_results(self, results: tuple[OrderResult, ...], context: CallContext) -> bytes:
+        """Returns the log entry that completes the orders. Raises Internal if it meets a bug."""
+        await self._replica.until_ready(context)
+        order_ids = dict.fromkeys(result.order_id for result in results)
+        pending = [record for order_id in order_ids if (record := self._queue.pending_record(order_id))]
+        with contained(ORDER_QUEUE):
+            entry = self._replica.encode(commands.CompleteOrders(results, now_ms()))
+            self._machine.dry_run(entry, pending)
+        return entry
+
+    def _tried_order(self, order_id: str, command: commands.Enqueue | commands.RecordRejection) -> bytes:
+        """Returns the log entry that registers the order. Raises Internal if it meets a bug."""
+        self._replica.leading_term()
+        with contained(ORDER_QUEUE, order_id):
+            entry = self._replica.encode(command)
+            self._machine.dry_run(entry)
+        return entry
 
     async def _register(
         self, order_id: str, command: commands.Enqueue | commands.RecordRejection, context: CallContext
     ) -> OrderRecord:
-        """Raises ResourceExhausted only if the order has no record."""
+        """Raises ResourceExhausted or Internal only if the order has no record."""
         try:
             return await self._propose_order(order_id, command, context)
-        except ResourceExhausted:
+        except (ResourceExhausted, Internal):
             # This may be a retry, and a deposed leader lacks the orders of its successor.
             await self._replica.confirm_leadership(context)
             record = await self._replica.read(order_id)
@@ -192,7 +207,7 @@ class QueueServicer(StatusServicer):
         if isinstance(command, commands.Enqueue):
             command = self._within_own_limit(command)
         poll = self._claims.latest_poll
-        result: commands.Registration = await self._replica.propose(command, context)
+        result: commands.Registration = await self._replica.replicate(self._tried_order(order_id, command), context)
         # A majority stored this entry after the poll had arrived, which is all that a read barrier would prove.
         self._claims.confirm(poll)
         match result:

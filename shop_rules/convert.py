@@ -8,6 +8,7 @@ from msgspec.structs import fields, replace
 from shop_rules.billing.bill_events import WHOLE, BillEvent, refund_id_of
 from shop_rules.record.bill import RETURNED
 from shop_rules.record.order_record import OrderRecord, WholeRefund
+from utils.clocks.history import WAIVED, unpack
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.order_result import OrderState
 from utils.domain.reasons import without_typed_text
@@ -44,6 +45,7 @@ def order_record_to_proto(record: OrderRecord, *, with_delivery: bool = False) -
         delivery=record.delivery if with_delivery else b"",
         is_test=record.is_test or is_lab_order(record.order),
         note=record.note if with_delivery else b"",
+        waivers=[event for event in record.history if WAIVED in unpack(event).name] if with_delivery else (),
         more_fields=msgspec.msgpack.encode(more) if more else b"",
         **{name: getattr(record, name) for name in _SAME},
         **known,
@@ -63,6 +65,7 @@ def order_record_from_proto(message: order_queue_pb2.OrderRecord) -> OrderRecord
         erased_index=int(message.erased),
         is_test=message.is_test,
         note=message.note,
+        history=tuple(message.waivers),
         **{name: getattr(message, name) for name in _SAME},
         **_parts_from_proto(message),
     )

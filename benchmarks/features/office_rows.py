@@ -155,6 +155,7 @@ CHANGES: Final = (
 
 UNTIMED: Final = (
     Form(_COUNTER + "sale", untimed="the row of the payment, which passes its form on, includes it"),
+    Form("/office/orders/{paid.id}/waive", untimed="it needs a participant that has lost its vote"),
     Request("/office/settings/catch-up", untimed="it needs a shop that has lost changes"),
     Form("/office/settings/catch-up", untimed="it needs a shop that has lost changes"),
 )

@@ -9,6 +9,7 @@
     python -m bookstore orders reverse ORDER 1
     python -m bookstore orders settle ORDER --write-off 0.15
     python -m bookstore orders cancel ORDER
+    python -m bookstore orders waive ORDER loyalty
     python -m bookstore orders close-withdrawal ORDER
     python -m bookstore orders pack
     python -m bookstore orders collected ORDER --method cash
@@ -32,6 +33,9 @@ ORDER is an order number such as 001-041, an invoice number or an order id. Amou
 --no-restock. A requested refund continues even if you stop the command; repeat it to see the status. Repeating a
 command never refunds twice. The customer sees the reason only while payments are simulated.
 
+`list` and `show` say what a pending order is waiting for. `cancel` ends such an order unless it is already committed.
+`waive` completes a committed order without an added participant that has lost its vote.
+
 `pack` writes a page of packing slips, and marks their orders as shipped, or as ready for collection. `slips` writes the
 same page without marking them. Both leave out a card order whose payment Stripe does not confirm. `ship`, `ready` and
 `collected` can override that for one order. `erase` removes a customer's personal data from their orders.
@@ -49,13 +53,20 @@ from pathlib import Path
 
 from bookstore.cli import orders_emails, orders_lists, orders_money, orders_shipping
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, is_remote, operator_of
-from bookstore.cli.orders_output import read_settings_or_warn, show_delivery, show_note, show_order, show_withdrawals
+from bookstore.cli.orders_output import (
+    read_settings_or_warn,
+    say,
+    show_delivery,
+    show_note,
+    show_order,
+    show_withdrawals,
+)
 from bookstore.launcher.system import PORTS
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.fulfilment import packing, privacy
-from bookstore.shop.sales import order_history, orders
+from bookstore.shop.sales import order_history, orders, pending
 from bookstore.shop.sales.order_search import could_be_contact
 from bookstore.shop.sales.orders import OrderOutcome
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT
@@ -174,12 +185,7 @@ def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
     operator = operator_of(arguments) or "owner"
     match arguments.action:
         case "show":
-            record = orders.get_order(shop, arguments.order_id)
-            time_zone = read_settings_or_warn(shop).time_zone
-            show_order(record, time_zone)
-            show_withdrawals(record, shop.customers, time_zone)
-            show_delivery(record, shop.customers)
-            show_note(record, shop.customers)
+            _show(shop, arguments.order_id)
         case "list" | "export" | "totals":
             arguments.report(shop, arguments, read_settings_or_warn(shop).time_zone)
         case "pack" if arguments.again:
@@ -206,6 +212,19 @@ def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
             orders_emails.show_emails(orders.get_order(shop, arguments.order_id))
         case _:
             arguments.change(shop, arguments, operator)
+
+
+def _show(shop: Shop, order_id: str) -> None:
+    record = orders.get_order(shop, order_id)
+    time_zone = read_settings_or_warn(shop).time_zone
+    show_order(record, time_zone)
+    for wait in pending.waits(shop, [record]).values():
+        say(f"  {wait.text}")
+    for waiver in pending.waivers(record):
+        say(f"  {waiver}")
+    show_withdrawals(record, shop.customers, time_zone)
+    show_delivery(record, shop.customers)
+    show_note(record, shop.customers)
 
 
 def _show_packing(result: packing.PackingResult, if_empty: str = "There is nothing to pack.") -> None:

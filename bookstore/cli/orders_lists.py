@@ -13,7 +13,7 @@ from bookstore.cli.export_file import export_file
 from bookstore.cli.nodes import Commands
 from bookstore.cli.orders_output import show_list
 from bookstore.shop.connection import Shop
-from bookstore.shop.sales import exports, orders, reports
+from bookstore.shop.sales import exports, orders, pending, reports
 from shop_rules.orders.order_status import Status
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.text.money_text import display_amount
@@ -79,7 +79,7 @@ def _day(text: str) -> date:
 
 
 def _list(shop: Shop, arguments: argparse.Namespace, time_zone: str) -> None:
-    show_list(_filtered(shop, arguments, time_zone, lab=arguments.lab), time_zone)
+    show_list(pending.with_waits(shop, _filtered(shop, arguments, time_zone, lab=arguments.lab)), time_zone)
 
 
 def _filtered(shop: Shop, given: argparse.Namespace, time_zone: str, *, lab: bool | None) -> Iterator[OrderRecord]:

@@ -4,14 +4,16 @@ import argparse
 import math
 import sys
 from datetime import date
+from functools import partial
 from typing import Final
 
+from bookstore.cli import confirmation
 from bookstore.cli.nodes import Commands, add_change, error_text
 from bookstore.cli.orders_output import read_settings_or_warn, say, show_order
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError
 from bookstore.shop.owner_money import with_amounts
-from bookstore.shop.sales import bills, orders, refunds
+from bookstore.shop.sales import bills, orders, pending, refunds
 from bookstore.shop.sales.order_facts import due_cents, money, unshipped_leftovers
 from shop_rules.accounts.ledger import entries_of
 from shop_rules.billing.lost_sales import NOT_RESTOCKED, is_restock_skipped
@@ -22,6 +24,7 @@ from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import FulfilmentState, Transition
 from utils.domain.money import format_cents
 from utils.domain.order import PaymentMethod, Tender
+from utils.domain.order_result import OrderState
 
 TENDERS: Final = {tender.name.lower(): tender for tender in Tender}
 _WAIT_S: Final = 30.0
@@ -31,7 +34,10 @@ _WAIT_S_MAX: Final = 86_400
 def add_parsers(actions: Commands) -> None:
     _add_payment_parsers(actions)
     _add_refund_parsers(actions)
-    for name in ("payment", "reverse", "settle", "paid", "cancel", "refund"):
+    waive = add_change(actions, "waive", "complete a committed order without a participant that lost its vote", _waive)
+    waive.add_argument("participant", metavar="PARTICIPANT", help="its name in PARTICIPANTS")
+    confirmation.add_option(waive, "the order's number, to confirm without a prompt", metavar="NUMBER")
+    for name in ("payment", "reverse", "settle", "paid", "cancel", "refund", "waive"):
         summary = "how long to wait (default: 30)"
         actions.choices[name].add_argument("--wait", type=_seconds, default=_WAIT_S, metavar="SECONDS", help=summary)
 
@@ -59,7 +65,7 @@ def _add_payment_parsers(actions: Commands) -> None:
 
 
 def _add_refund_parsers(actions: Commands) -> None:
-    cancel = add_change(actions, "cancel", "cancel an unpaid order, and return its copies to stock", _cancel)
+    cancel = add_change(actions, "cancel", "cancel a pending or unpaid order, and free its copies", _cancel)
     cancel.add_argument("--returned", action="store_true", help="its books had left the shop, and have come back")
     refund = add_change(actions, "refund", "refund an approved order, in full or in part", _refund)
     refund.add_argument("--reason", required=True, help="private in a live shop; otherwise shown to the customer")
@@ -206,7 +212,20 @@ def _cancel(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         if not (record := orders.get_order(shop, given.order_id)).allows(Transition.RETURN_UNPAID):
             raise
         sys.exit(f"{error_text(error)}. {_standing(record)}")
-    _report(record, given.wait)
+    if record.bill is not None:
+        _report(record, given.wait)
+    elif record.state is OrderState.PENDING:
+        sys.exit(_not_complete("cancellation", given.wait))
+    else:
+        print(f"Order {record.number} is cancelled. Nothing was charged. {pending.NO_EMAIL}")
+
+
+def _waive(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    waive = partial(pending.waive, shop, given.order_id, given.participant, operator=operator, wait_s=given.wait)
+    record = confirmation.confirmed(given, lambda confirm: waive(confirm=confirm))
+    if record.state is OrderState.PENDING:
+        sys.exit(f"Order {record.number} is still pending after {given.wait:g} s: see `orders show {record.number}`.")
+    print(f"Order {record.number} is approved, and no longer waits for {given.participant}.")
 
 
 def _refund(shop: Shop, given: argparse.Namespace, operator: str) -> None:

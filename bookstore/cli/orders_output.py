@@ -26,6 +26,7 @@ from bookstore.shop.sales.order_facts import (
     sandbox_warning,
 )
 from bookstore.shop.sales.order_timeline import CLOSINGS
+from bookstore.shop.sales.pending import Wait
 from bookstore.shop.sales.withdrawals import refund_by_ms, unsettled
 from bookstore.shop.storage import read_settings
 from shop_rules.accounts.ledger import entries_of, paid_by
@@ -74,14 +75,14 @@ def read_settings_or_warn(shop: Shop) -> ShopSettings:
         return ShopSettings()
 
 
-def show_list(records: Iterator[OrderRecord], time_zone: str) -> None:
-    """Prints each order as it arrives."""
+def show_list(records: Iterator[tuple[OrderRecord, Wait | None]], time_zone: str) -> None:
+    """Prints each order as it arrives, and what a pending one is waiting for."""
     # If the first page fails, a heading alone would look like an empty list.
     first = list(itertools.islice(records, 1))
     # Scripts read the id from the first column.
     line = "{:32}  {:>8}  {:10}  {:8}  {:11}  {:>10} {:3}  {:10}  {}"
     print(line.format("order", "number", "placed", "state", "payment", "total", "", "sent", "books"))
-    for record in itertools.chain(first, records):
+    for record, wait in itertools.chain(first, records):
         row = summary(record, time_zone)
         is_refunded = row["state"] == "approved" and (record.refund is not None or row["bill state"] == "refunded")
         # A bill's refund can fail, so it counts only once the money is back.
@@ -91,6 +92,8 @@ def show_list(records: Iterator[OrderRecord], time_zone: str) -> None:
         say(line.format(*start, row["total"], row["currency"], _handover(record) or row["sent"][:10], row["books"]))
         for problem in problems(record):
             say(f"  ! {problem}")
+        if wait is not None:
+            say(f"  {wait.text}")
 
 
 def _handover(record: OrderRecord) -> str:

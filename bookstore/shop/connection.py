@@ -27,6 +27,7 @@ from utils.pb import (
     outbox_pb2_grpc,
     payment_pb2_grpc,
     refund_pb2_grpc,
+    stuck_order_pb2_grpc,
     upgrade_pb2_grpc,
     witness_pb2,
     witness_pb2_grpc,
@@ -117,6 +118,7 @@ class Shop:
 
         queue = self._open(ClusterChannel, queue_nodes)
         self.queue = _stub(order_queue_pb2_grpc.OrderQueueServiceStub, queue, "queue_nodes")
+        self.pending = _stub(stuck_order_pb2_grpc.PendingOrderServiceStub, queue, "queue_nodes")
         self.changes = _stub(change_pb2_grpc.ChangeServiceStub, queue, "queue_nodes")
         self.fulfilment = _stub(fulfilment_pb2_grpc.FulfilmentServiceStub, queue, "queue_nodes")
         self.refunds = _stub(refund_pb2_grpc.RefundServiceStub, queue, "queue_nodes")

@@ -61,6 +61,7 @@ _REASONS: Final = {
     "card_cvv_invalid": N_("Check the security code of your card."),
     "iban_missing": N_("Tell us the IBAN of your bank account."),
     "iban_invalid": N_("This is not a valid IBAN. Please check it."),
+    "cancelled": N_("The shop has cancelled this order."),
     "withdrawn": N_("We did not receive this order. Please order again."),
 }
 # A list of mistakes must tell the two addresses apart.

@@ -31,11 +31,12 @@ from shop_rules.billing.lost_sales import skipped_restock
 from shop_rules.convert import event_from_proto, event_to_proto, order_record_from_proto
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import PaymentState
-from utils.clocks.history import DATABASE, PAYMENT
+from utils.clocks.history import DATABASE, ORDER_EXECUTOR, PAYMENT
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb
 from utils.pb.billing_pb2_grpc import BillServiceStub, ProviderServiceStub
+from utils.rpc.containment import report_bug
 from utils.rpc.convert import packed_clock_from_proto
 from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound, ServiceError, Unavailable
 from utils.rpc.mirror import struct_from_proto
@@ -52,6 +53,7 @@ _PROVIDER_TIMEOUT_S: Final = 16.0
 _EVENTS_OVERLAP_MS: Final = 5 * 60_000
 # In a busy shop, that overlap holds too many events to report them one at a time.
 _REPORTS_MAX: Final = 8
+_BILL_STEP: Final = "handle the bill"
 
 _Answer = pb.ReportBillResponse | ServiceError
 
@@ -86,11 +88,21 @@ class Bills:
                     await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
                     continue
                 response = await until_answered("poll for bills", partial(self._poll, epoch, STEPS_MAX - len(running)))
-                running.update(tasks.create_task(self._carry_out(task)) for task in response.tasks)
+                running.update(tasks.create_task(self._contained(task)) for task in response.tasks)
 
     async def _poll(self, epoch: int, max_tasks: int) -> pb.PollBillsResponse:
         request = pb.PollBillsRequest(epoch=epoch, max_tasks=max_tasks, wait_ms=int(REFUND_POLL_WAIT_S * 1_000))
         return await self._queue.PollBills(request, timeout=REFUND_POLL_WAIT_S + step_timeout_s())
+
+    async def _contained(self, task: pb.BillTask) -> None:
+        """After a bug, the queue hands the step out again when its lease has ended."""
+        order_id = task.record.order_id
+        try:
+            await self._carry_out(task)
+        except Exception as bug:  # noqa: BLE001 - the other orders go on
+            self._failing.failed(order_id, _BILL_STEP, report_bug(bug, ORDER_EXECUTOR, order_id))
+        else:
+            self._failing.succeeded(order_id, _BILL_STEP)
 
     async def _carry_out(self, task: pb.BillTask) -> None:
         record = order_record_from_proto(task.record)

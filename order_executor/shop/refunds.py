@@ -15,9 +15,10 @@ import msgspec
 from order_executor.failing_steps import FailingSteps
 from order_executor.ports import OrderQueue, UnfinishedRefund
 from order_executor.retry_policy import REFUND_POLL_WAIT_S, until_answered
-from utils.clocks.history import DATABASE, PAYMENT, last_clock, pack_clock, unpack_clock
+from utils.clocks.history import DATABASE, ORDER_EXECUTOR, PAYMENT, last_clock, pack_clock, unpack_clock
 from utils.observe import tracing
 from utils.observe.logging import get_logger
+from utils.rpc.containment import contained
 from utils.two_phase_commit.io.participant_service import Participant
 
 log = get_logger()
@@ -57,8 +58,15 @@ class Refunds:
     async def _traced(self, refund: UnfinishedRefund) -> None:
         """Executes the refund as a span in its order's trace."""
         clock = unpack_clock(refund.compensation.clock)
-        taken = {"bookstore.order_id": refund.compensation.order_id}
+        order_id = refund.compensation.order_id
+        taken = {"bookstore.order_id": order_id}
         with tracing.of_clock(clock.entries), tracing.consumed("take refund", taken), tracing.span("refund"):
+            saga = partial(self._contained, refund)
+            await until_answered("carry out the refund", saga, order_id=order_id, failing=self._failing)
+
+    async def _contained(self, refund: UnfinishedRefund) -> None:
+        """Raises Internal after a bug. Every step is idempotent, so the saga can then begin again."""
+        with contained(ORDER_EXECUTOR, refund.compensation.order_id):
             await self._carry_out(refund)
 
     async def _carry_out(self, refund: UnfinishedRefund) -> None:

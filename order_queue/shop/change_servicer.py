@@ -70,7 +70,7 @@ class OrderChanger:
             with _rule_errors(record, change):
                 archived = change.logged(record) if is_archived else None
                 command = commands.ChangeOrder(order_id, change, at_ms, operator, bounds, archived)
-                self._machine.dry_run(archived or record, log_format.encode(command))
+                self._machine.dry_run(log_format.encode(command), [archived or record])
             match await self._replica.propose(command, context):
                 case commands.Full() as full:
                     raise queue_full(full)

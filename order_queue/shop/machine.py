@@ -7,7 +7,7 @@
   outcomes of email and customers' requests are always accepted.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -40,6 +40,7 @@ class ShopMachine(RetainedOrders):
 
     def __init__(self, *, ageing: int = 0, memory_mib: int = DEFAULT_MIB) -> None:
         super().__init__()
+        self._ageing = ageing
         self._memory_mib = memory_mib
         self.queue = QueueCore(self, ageing=ageing)
         # An order with a simulated payment is a test order if its position is below this index. Going live raises it
@@ -88,16 +89,26 @@ class ShopMachine(RetainedOrders):
                 self._recover(index, decoded)
         return None
 
-    def dry_run(self, record: OrderRecord, command: bytes) -> None:
-        """Applies a change to a copy of the state that has only this order, and raises whatever `apply` raises."""
-        copy = ShopMachine()
+    def dry_run(self, command: bytes, records: Sequence[OrderRecord] = ()) -> commands.CommandResult:
+        """Applies a command to a scratch copy of the state that has only these orders, and raises what `apply` raises.
+
+        `records` are the orders that the command completes or changes.
+        """
+        copy = ShopMachine(ageing=self._ageing)
         copy.format = self.next_level
         copy.test_below = self.test_below
         copy.ledger = self.ledger.copy()
-        copy._keep(record)
-        copy.apply(record.changed_index + 1, command)
+        copy.queue.restore(record for record in records if not record.ended_index)
+        index = self.last_command or 0
+        for record in records:
+            index = max(index, record.position, record.changed_index)
+            if record.ended_index:
+                copy._keep(record)
+        result = copy.apply(index + 1, command)
         # A field of the wrong type is stored without an error, and fails only when it is decoded.
-        copy.record(record.order_id)
+        for order_id in copy.completed_ids():
+            copy.record(order_id)
+        return result
 
     def snapshot(self) -> bytes:
         """Serializes the state deterministically: equal states give equal bytes. Nodes use `capture` instead."""

@@ -39,6 +39,9 @@ _NUMBERS: Final = {host: number for number, host in enumerate(_NUMBERED)}
 # The entries of a verification's clock, when it is written as a vector such as [1,2,1,0].
 VERIFYING_HOSTS: Final = _NUMBERED[:4]
 
+# The name of the executors' event for a waiver has these words between the names of the owner and of the participant.
+WAIVED: Final = " waived the acknowledgement of "
+
 # Each host keeps only its latest events, so that the history of an order that is retried for hours stays bounded.
 EVENTS_MAX: Final = 16
 # The size of each cache of events or clocks. Orders that need no retry have far fewer distinct values.

@@ -9,6 +9,9 @@ from typing import Final
 
 from utils.domain.order import Reason
 
+# The reason of an undecided order that the owner has ended.
+CANCELLED: Final = Reason("cancelled", "The shop has cancelled this order.")
+
 # A fraud signal's code gets this prefix when the signal rejects an order.
 _FRAUD: Final = "fraud_"
 # The messages of these signals and codes never quote the request.
@@ -26,7 +29,7 @@ _SAFE_CODES: Final = frozenset({
     "street_missing", "city_missing", "zip_missing", "country_missing",
     "card_number_missing", "card_number_invalid", "fraud_card_number", "card_cvv_missing", "card_cvv_invalid",
     "card_expiry_missing", "card_expiry_invalid", "card_expired", "iban_missing", "iban_invalid",
-    "out_of_stock", "payment_declined", "interrupted", "withdrawn", "vetoed",
+    "out_of_stock", "payment_declined", "interrupted", "withdrawn", "vetoed", "cancelled",
     *_SAFE_SIGNALS,
     *(_FRAUD + signal for signal in _SAFE_SIGNALS),
 })  # fmt: skip

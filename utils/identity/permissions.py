@@ -116,6 +116,13 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     # Participants call these methods to resolve transactions that are in doubt, and to rebuild a lost journal.
     "bookstore.v1.CoordinatorService": {"Resolve": (DB_NODE, PAYMENT, PARTICIPANT), "ListCommits": (PAYMENT,)},
     "bookstore.v1.OrderExecutorService": {"GetExecutorStatus": (ORCHESTRATOR, *_OWNER, LAB)},
+    # The owner calls the queue, which adds what it knows of the order, and calls the executors.
+    "bookstore.v1.PendingOrderService": {"ListWaits": _OWNER, "CancelOrder": _OWNER, "WaiveAcknowledgement": _OWNER},
+    "bookstore.v1.StuckOrderService": {
+        "ListWaits": (ORDER_QUEUE,),
+        "RejectOrder": (ORDER_QUEUE,),
+        "WaiveAcknowledgement": (ORDER_QUEUE,),
+    },
     "bookstore.v1.PaymentService": {"GetPayment": (OPERATOR, LAB), "ListCaptures": (OPERATOR,)},
     "bookstore.v1.DatabaseService": {
         "Read": (ORCHESTRATOR, OPERATOR, BACK_OFFICE),

@@ -28,7 +28,7 @@ from utils.pb import order_pb2 as utils_dot_pb_dot_order__pb2
 from utils.pb import vector_clock_pb2 as utils_dot_pb_dot_vector__clock__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1autils/pb/order_queue.proto\x12\x0c\x62ookstore.v1\x1a\x13utils/pb/bill.proto\x1a\x15utils/pb/ledger.proto\x1a\x14utils/pb/order.proto\x1a\x1butils/pb/vector_clock.proto\"\xcf\x04\n\x0bQueuedOrder\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\'\n\x05items\x18\x02 \x03(\x0b\x32\x18.bookstore.v1.PricedItem\x12\x16\n\x0eshipping_cents\x18\x03 \x01(\x04\x12\x14\n\x0c\x61mount_cents\x18\x04 \x01(\x04\x12\x33\n\ninstrument\x18\x05 \x01(\x0b\x32\x1f.bookstore.v1.PaymentInstrument\x12+\n\x0fsuggested_books\x18\x06 \x03(\x0b\x32\x12.bookstore.v1.Book\x12\x12\n\nrisk_score\x18\x07 \x01(\r\x12\x15\n\rdiscount_code\x18\x08 \x01(\t\x12(\n\x05\x63lock\x18\t \x01(\x0b\x32\x19.bookstore.v1.VectorClock\x12\x16\n\x0e\x61\x63\x63\x65pted_at_ms\x18\n \x01(\x04\x12\x15\n\rcustomer_hash\x18\x0b \x01(\t\x12\x10\n\x08\x63urrency\x18\x0c \x01(\t\x12\x11\n\ttax_cents\x18\r \x01(\x04\x12\x13\n\x0btax_percent\x18\x0e \x01(\t\x12\x0e\n\x06notify\x18\x0f \x01(\x08\x12&\n\x05terms\x18\x10 \x01(\x0b\x32\x17.bookstore.v1.BillTerms\x12,\n\x0ereview_reasons\x18\x11 \x03(\x0b\x32\x14.bookstore.v1.Reason\x12-\n\x0b\x61\x64justments\x18\x12 \x03(\x0b\x32\x18.bookstore.v1.AmountLine\x12\x15\n\x08\x66rom_lab\x18\x13 \x01(\x08H\x00\x88\x01\x01\x42\x0b\n\t_from_lab\"8\n\nAmountLine\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\r\n\x05label\x18\x02 \x01(\t\x12\r\n\x05\x63\x65nts\x18\x03 \x01(\x12\"v\n\x04Mail\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\r\n\x05state\x18\x02 \x01(\t\x12\x11\n\trefund_id\x18\x03 \x01(\t\x12\x11\n\tresent_as\x18\x04 \x01(\r\x12\x12\n\nwithdrawal\x18\x05 \x01(\r\x12\x17\n\x0frequested_at_ms\x18\x06 \x01(\x04\"\x89\x01\n\nWithdrawal\x12\r\n\x05\x61t_ms\x18\x01 \x01(\x04\x12\x13\n\x0bis_verified\x18\x02 \x01(\x08\x12\x0b\n\x03key\x18\x03 \x01(\t\x12\x11\n\tstatement\x18\x04 \x01(\x0c\x12\x14\n\x0c\x63losed_at_ms\x18\x05 \x01(\x04\x12\x11\n\tclosed_by\x18\x06 \x01(\t\x12\x0e\n\x06notify\x18\x07 \x01(\x08\"\xb7\x05\n\x0bOrderRecord\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12.\n\x05state\x18\x02 \x01(\x0e\x32\x1f.bookstore.v1.OrderRecord.State\x12\x10\n\x08position\x18\x03 \x01(\x04\x12\x13\n\x0b\x66ingerprint\x18\x04 \x01(\x0c\x12(\n\x05order\x18\x05 \x01(\x0b\x32\x19.bookstore.v1.QueuedOrder\x12%\n\x07reasons\x18\x06 \x03(\x0b\x32\x14.bookstore.v1.Reason\x12\x19\n\x11\x63onfirmation_code\x18\x07 \x01(\t\x12\x12\n\nrisk_score\x18\x08 \x01(\r\x12$\n\x06refund\x18\t \x01(\x0b\x32\x14.bookstore.v1.Refund\x12 \n\x04sent\x18\n \x01(\x0b\x32\x12.bookstore.v1.Sent\x12\x0e\n\x06\x65rased\x18\x0b \x01(\x08\x12\x10\n\x08\x64\x65livery\x18\x0c \x01(\x0c\x12 \n\x04\x62ill\x18\r \x01(\x0b\x32\x12.bookstore.v1.Bill\x12!\n\x05mails\x18\x0e \x03(\x0b\x32\x12.bookstore.v1.Mail\x12\x0f\n\x07is_test\x18\x0f \x01(\x08\x12*\n\x07\x65ntries\x18\x10 \x03(\x0b\x32\x19.bookstore.v1.LedgerEntry\x12&\n\x05ready\x18\x11 \x01(\x0b\x32\x17.bookstore.v1.ReadyMark\x12\x0c\n\x04note\x18\x12 \x01(\x0c\x12-\n\x0bwithdrawals\x18\x13 \x03(\x0b\x32\x18.bookstore.v1.Withdrawal\x12\x13\n\x0bmore_fields\x18\x14 \x01(\x0c\"Y\n\x05State\x12\x15\n\x11STATE_UNSPECIFIED\x10\x00\x12\x11\n\rSTATE_PENDING\x10\x01\x12\x12\n\x0eSTATE_APPROVED\x10\x02\x12\x12\n\x0eSTATE_REJECTED\x10\x03\"B\n\tReadyMark\x12\x10\n\x08operator\x18\x01 \x01(\t\x12\x14\n\x0cpacking_list\x18\x02 \x01(\t\x12\r\n\x05\x61t_ms\x18\x03 \x01(\x04\"n\n\x04Sent\x12\x10\n\x08operator\x18\x01 \x01(\t\x12\x14\n\x0cpacking_list\x18\x02 \x01(\t\x12\x12\n\nsent_at_ms\x18\x03 \x01(\x04\x12\x14\n\x0ctracking_url\x18\x04 \x01(\t\x12\x14\n\x0cis_collected\x18\x05 \x01(\x08\"i\n\x06Refund\x12\x10\n\x08operator\x18\x01 \x01(\t\x12\x0e\n\x06reason\x18\x02 \x01(\t\x12\x0f\n\x07restock\x18\x03 \x01(\x08\x12\x17\n\x0frequested_at_ms\x18\x04 \x01(\x04\x12\x13\n\x0brefund_code\x18\x05 \x01(\t\"\xb4\x01\n\x0e\x45nqueueRequest\x12(\n\x05order\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.QueuedOrder\x12\x13\n\x0b\x66ingerprint\x18\x02 \x01(\x0c\x12\r\n\x05story\x18\x03 \x03(\x0c\x12\x10\n\x08\x64\x65livery\x18\x04 \x01(\x0c\x12\x0f\n\x07wait_ms\x18\x05 \x01(\r\x12\x31\n\runpaid_limits\x18\x06 \x01(\x0b\x32\x1a.bookstore.v1.UnpaidLimits\"<\n\x0f\x45nqueueResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\"\x89\x01\n\x16RecordRejectionRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x13\n\x0b\x66ingerprint\x18\x02 \x01(\x0c\x12%\n\x07reasons\x18\x03 \x03(\x0b\x32\x14.bookstore.v1.Reason\x12\x12\n\nrisk_score\x18\x04 \x01(\r\x12\r\n\x05story\x18\x05 \x03(\x0c\"D\n\x17RecordRejectionResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\"\x8a\x01\n\x0fGetOrderRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x0f\n\x07wait_ms\x18\x02 \x01(\r\x12\x15\n\rwith_delivery\x18\x03 \x01(\x08\x12\x14\n\x0cmay_be_stale\x18\x04 \x01(\x08\x12\x12\n\ncheck_bill\x18\x05 \x01(\x08\x12\x13\n\x0b\x66rom_leader\x18\x06 \x01(\x08\"i\n\x10GetOrderResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\x12\x19\n\x0corders_ahead\x18\x02 \x01(\rH\x00\x88\x01\x01\x42\x0f\n\r_orders_ahead\"q\n\x0e\x44\x65queueRequest\x12\x13\n\x0b\x65xecutor_id\x18\x01 \x01(\t\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\x12\x16\n\x0eheld_order_ids\x18\x03 \x03(\t\x12\x12\n\nmax_orders\x18\x04 \x01(\r\x12\x0f\n\x07wait_ms\x18\x05 \x01(\r\"t\n\x0c\x43laimedOrder\x12(\n\x05order\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.QueuedOrder\x12\x10\n\x08position\x18\x02 \x01(\x04\x12(\n\x05\x63lock\x18\x03 \x01(\x0b\x32\x19.bookstore.v1.VectorClock\"R\n\x0f\x44\x65queueResponse\x12\x13\n\x0b\x65nded_below\x18\n \x01(\x04\x12*\n\x06orders\x18\x01 \x03(\x0b\x32\x1a.bookstore.v1.ClaimedOrder\"\xbb\x01\n\x0bOrderResult\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\x12\x10\n\x08\x61pproved\x18\x03 \x01(\x08\x12\x19\n\x11\x63onfirmation_code\x18\x04 \x01(\t\x12%\n\x07reasons\x18\x05 \x03(\x0b\x32\x14.bookstore.v1.Reason\x12\r\n\x05story\x18\x06 \x03(\x0c\x12(\n\x05\x63lock\x18\x07 \x01(\x0b\x32\x19.bookstore.v1.VectorClock\"=\n\x0f\x43ompleteRequest\x12*\n\x07results\x18\x01 \x03(\x0b\x32\x19.bookstore.v1.OrderResult\"\x12\n\x10\x43ompleteResponse\"\x16\n\x14GetQueueStatsRequest\"`\n\x15GetQueueStatsResponse\x12\x0f\n\x07waiting\x18\x01 \x01(\r\x12\x0f\n\x07\x63laimed\x18\x02 \x01(\r\x12\x11\n\tcompleted\x18\x03 \x01(\x04\x12\x12\n\nunrecorded\x18\x04 \x01(\x04\"E\n\x18ListPendingOrdersRequest\x12\x12\n\nmax_orders\x18\x01 \x01(\r\x12\x15\n\rmax_completed\x18\x02 \x01(\r\"R\n\x0cPendingOrder\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\r\n\x05\x62ooks\x18\x02 \x01(\r\x12\x10\n\x08position\x18\x03 \x01(\x04\x12\x0f\n\x07\x63laimed\x18\x04 \x01(\x08\"U\n\x0e\x43ompletedOrder\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\r\n\x05\x62ooks\x18\x02 \x01(\r\x12\x10\n\x08\x61pproved\x18\x03 \x01(\x08\x12\x10\n\x08position\x18\x04 \x01(\x04\"\xb2\x01\n\x19ListPendingOrdersResponse\x12*\n\x06orders\x18\x01 \x03(\x0b\x32\x1a.bookstore.v1.PendingOrder\x12\x0f\n\x07pending\x18\x02 \x01(\r\x12\r\n\x05\x65nded\x18\x03 \x01(\x04\x12\x18\n\x10\x63\x61pacity_problem\x18\x04 \x01(\t\x12/\n\tcompleted\x18\x05 \x03(\x0b\x32\x1c.bookstore.v1.CompletedOrder2\xa4\x05\n\x11OrderQueueService\x12\x46\n\x07\x45nqueue\x12\x1c.bookstore.v1.EnqueueRequest\x1a\x1d.bookstore.v1.EnqueueResponse\x12I\n\nEnterOrder\x12\x1c.bookstore.v1.EnqueueRequest\x1a\x1d.bookstore.v1.EnqueueResponse\x12^\n\x0fRecordRejection\x12$.bookstore.v1.RecordRejectionRequest\x1a%.bookstore.v1.RecordRejectionResponse\x12I\n\x08GetOrder\x12\x1d.bookstore.v1.GetOrderRequest\x1a\x1e.bookstore.v1.GetOrderResponse\x12\x46\n\x07\x44\x65queue\x12\x1c.bookstore.v1.DequeueRequest\x1a\x1d.bookstore.v1.DequeueResponse\x12I\n\x08\x43omplete\x12\x1d.bookstore.v1.CompleteRequest\x1a\x1e.bookstore.v1.CompleteResponse\x12X\n\rGetQueueStats\x12\".bookstore.v1.GetQueueStatsRequest\x1a#.bookstore.v1.GetQueueStatsResponse\x12\x64\n\x11ListPendingOrders\x12&.bookstore.v1.ListPendingOrdersRequest\x1a\'.bookstore.v1.ListPendingOrdersResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1autils/pb/order_queue.proto\x12\x0c\x62ookstore.v1\x1a\x13utils/pb/bill.proto\x1a\x15utils/pb/ledger.proto\x1a\x14utils/pb/order.proto\x1a\x1butils/pb/vector_clock.proto\"\xcf\x04\n\x0bQueuedOrder\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\'\n\x05items\x18\x02 \x03(\x0b\x32\x18.bookstore.v1.PricedItem\x12\x16\n\x0eshipping_cents\x18\x03 \x01(\x04\x12\x14\n\x0c\x61mount_cents\x18\x04 \x01(\x04\x12\x33\n\ninstrument\x18\x05 \x01(\x0b\x32\x1f.bookstore.v1.PaymentInstrument\x12+\n\x0fsuggested_books\x18\x06 \x03(\x0b\x32\x12.bookstore.v1.Book\x12\x12\n\nrisk_score\x18\x07 \x01(\r\x12\x15\n\rdiscount_code\x18\x08 \x01(\t\x12(\n\x05\x63lock\x18\t \x01(\x0b\x32\x19.bookstore.v1.VectorClock\x12\x16\n\x0e\x61\x63\x63\x65pted_at_ms\x18\n \x01(\x04\x12\x15\n\rcustomer_hash\x18\x0b \x01(\t\x12\x10\n\x08\x63urrency\x18\x0c \x01(\t\x12\x11\n\ttax_cents\x18\r \x01(\x04\x12\x13\n\x0btax_percent\x18\x0e \x01(\t\x12\x0e\n\x06notify\x18\x0f \x01(\x08\x12&\n\x05terms\x18\x10 \x01(\x0b\x32\x17.bookstore.v1.BillTerms\x12,\n\x0ereview_reasons\x18\x11 \x03(\x0b\x32\x14.bookstore.v1.Reason\x12-\n\x0b\x61\x64justments\x18\x12 \x03(\x0b\x32\x18.bookstore.v1.AmountLine\x12\x15\n\x08\x66rom_lab\x18\x13 \x01(\x08H\x00\x88\x01\x01\x42\x0b\n\t_from_lab\"8\n\nAmountLine\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\r\n\x05label\x18\x02 \x01(\t\x12\r\n\x05\x63\x65nts\x18\x03 \x01(\x12\"v\n\x04Mail\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\r\n\x05state\x18\x02 \x01(\t\x12\x11\n\trefund_id\x18\x03 \x01(\t\x12\x11\n\tresent_as\x18\x04 \x01(\r\x12\x12\n\nwithdrawal\x18\x05 \x01(\r\x12\x17\n\x0frequested_at_ms\x18\x06 \x01(\x04\"\x89\x01\n\nWithdrawal\x12\r\n\x05\x61t_ms\x18\x01 \x01(\x04\x12\x13\n\x0bis_verified\x18\x02 \x01(\x08\x12\x0b\n\x03key\x18\x03 \x01(\t\x12\x11\n\tstatement\x18\x04 \x01(\x0c\x12\x14\n\x0c\x63losed_at_ms\x18\x05 \x01(\x04\x12\x11\n\tclosed_by\x18\x06 \x01(\t\x12\x0e\n\x06notify\x18\x07 \x01(\x08\"\xc8\x05\n\x0bOrderRecord\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12.\n\x05state\x18\x02 \x01(\x0e\x32\x1f.bookstore.v1.OrderRecord.State\x12\x10\n\x08position\x18\x03 \x01(\x04\x12\x13\n\x0b\x66ingerprint\x18\x04 \x01(\x0c\x12(\n\x05order\x18\x05 \x01(\x0b\x32\x19.bookstore.v1.QueuedOrder\x12%\n\x07reasons\x18\x06 \x03(\x0b\x32\x14.bookstore.v1.Reason\x12\x19\n\x11\x63onfirmation_code\x18\x07 \x01(\t\x12\x12\n\nrisk_score\x18\x08 \x01(\r\x12$\n\x06refund\x18\t \x01(\x0b\x32\x14.bookstore.v1.Refund\x12 \n\x04sent\x18\n \x01(\x0b\x32\x12.bookstore.v1.Sent\x12\x0e\n\x06\x65rased\x18\x0b \x01(\x08\x12\x10\n\x08\x64\x65livery\x18\x0c \x01(\x0c\x12 \n\x04\x62ill\x18\r \x01(\x0b\x32\x12.bookstore.v1.Bill\x12!\n\x05mails\x18\x0e \x03(\x0b\x32\x12.bookstore.v1.Mail\x12\x0f\n\x07is_test\x18\x0f \x01(\x08\x12*\n\x07\x65ntries\x18\x10 \x03(\x0b\x32\x19.bookstore.v1.LedgerEntry\x12&\n\x05ready\x18\x11 \x01(\x0b\x32\x17.bookstore.v1.ReadyMark\x12\x0c\n\x04note\x18\x12 \x01(\x0c\x12-\n\x0bwithdrawals\x18\x13 \x03(\x0b\x32\x18.bookstore.v1.Withdrawal\x12\x13\n\x0bmore_fields\x18\x14 \x01(\x0c\x12\x0f\n\x07waivers\x18\x15 \x03(\x0c\"Y\n\x05State\x12\x15\n\x11STATE_UNSPECIFIED\x10\x00\x12\x11\n\rSTATE_PENDING\x10\x01\x12\x12\n\x0eSTATE_APPROVED\x10\x02\x12\x12\n\x0eSTATE_REJECTED\x10\x03\"B\n\tReadyMark\x12\x10\n\x08operator\x18\x01 \x01(\t\x12\x14\n\x0cpacking_list\x18\x02 \x01(\t\x12\r\n\x05\x61t_ms\x18\x03 \x01(\x04\"n\n\x04Sent\x12\x10\n\x08operator\x18\x01 \x01(\t\x12\x14\n\x0cpacking_list\x18\x02 \x01(\t\x12\x12\n\nsent_at_ms\x18\x03 \x01(\x04\x12\x14\n\x0ctracking_url\x18\x04 \x01(\t\x12\x14\n\x0cis_collected\x18\x05 \x01(\x08\"i\n\x06Refund\x12\x10\n\x08operator\x18\x01 \x01(\t\x12\x0e\n\x06reason\x18\x02 \x01(\t\x12\x0f\n\x07restock\x18\x03 \x01(\x08\x12\x17\n\x0frequested_at_ms\x18\x04 \x01(\x04\x12\x13\n\x0brefund_code\x18\x05 \x01(\t\"\xb4\x01\n\x0e\x45nqueueRequest\x12(\n\x05order\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.QueuedOrder\x12\x13\n\x0b\x66ingerprint\x18\x02 \x01(\x0c\x12\r\n\x05story\x18\x03 \x03(\x0c\x12\x10\n\x08\x64\x65livery\x18\x04 \x01(\x0c\x12\x0f\n\x07wait_ms\x18\x05 \x01(\r\x12\x31\n\runpaid_limits\x18\x06 \x01(\x0b\x32\x1a.bookstore.v1.UnpaidLimits\"<\n\x0f\x45nqueueResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\"\x89\x01\n\x16RecordRejectionRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x13\n\x0b\x66ingerprint\x18\x02 \x01(\x0c\x12%\n\x07reasons\x18\x03 \x03(\x0b\x32\x14.bookstore.v1.Reason\x12\x12\n\nrisk_score\x18\x04 \x01(\r\x12\r\n\x05story\x18\x05 \x03(\x0c\"D\n\x17RecordRejectionResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\"\x8a\x01\n\x0fGetOrderRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x0f\n\x07wait_ms\x18\x02 \x01(\r\x12\x15\n\rwith_delivery\x18\x03 \x01(\x08\x12\x14\n\x0cmay_be_stale\x18\x04 \x01(\x08\x12\x12\n\ncheck_bill\x18\x05 \x01(\x08\x12\x13\n\x0b\x66rom_leader\x18\x06 \x01(\x08\"i\n\x10GetOrderResponse\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\x12\x19\n\x0corders_ahead\x18\x02 \x01(\rH\x00\x88\x01\x01\x42\x0f\n\r_orders_ahead\"q\n\x0e\x44\x65queueRequest\x12\x13\n\x0b\x65xecutor_id\x18\x01 \x01(\t\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\x12\x16\n\x0eheld_order_ids\x18\x03 \x03(\t\x12\x12\n\nmax_orders\x18\x04 \x01(\r\x12\x0f\n\x07wait_ms\x18\x05 \x01(\r\"t\n\x0c\x43laimedOrder\x12(\n\x05order\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.QueuedOrder\x12\x10\n\x08position\x18\x02 \x01(\x04\x12(\n\x05\x63lock\x18\x03 \x01(\x0b\x32\x19.bookstore.v1.VectorClock\"R\n\x0f\x44\x65queueResponse\x12\x13\n\x0b\x65nded_below\x18\n \x01(\x04\x12*\n\x06orders\x18\x01 \x03(\x0b\x32\x1a.bookstore.v1.ClaimedOrder\"\xbb\x01\n\x0bOrderResult\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\x12\x10\n\x08\x61pproved\x18\x03 \x01(\x08\x12\x19\n\x11\x63onfirmation_code\x18\x04 \x01(\t\x12%\n\x07reasons\x18\x05 \x03(\x0b\x32\x14.bookstore.v1.Reason\x12\r\n\x05story\x18\x06 \x03(\x0c\x12(\n\x05\x63lock\x18\x07 \x01(\x0b\x32\x19.bookstore.v1.VectorClock\"=\n\x0f\x43ompleteRequest\x12*\n\x07results\x18\x01 \x03(\x0b\x32\x19.bookstore.v1.OrderResult\"\x12\n\x10\x43ompleteResponse\"\x16\n\x14GetQueueStatsRequest\"`\n\x15GetQueueStatsResponse\x12\x0f\n\x07waiting\x18\x01 \x01(\r\x12\x0f\n\x07\x63laimed\x18\x02 \x01(\r\x12\x11\n\tcompleted\x18\x03 \x01(\x04\x12\x12\n\nunrecorded\x18\x04 \x01(\x04\"E\n\x18ListPendingOrdersRequest\x12\x12\n\nmax_orders\x18\x01 \x01(\r\x12\x15\n\rmax_completed\x18\x02 \x01(\r\"R\n\x0cPendingOrder\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\r\n\x05\x62ooks\x18\x02 \x01(\r\x12\x10\n\x08position\x18\x03 \x01(\x04\x12\x0f\n\x07\x63laimed\x18\x04 \x01(\x08\"U\n\x0e\x43ompletedOrder\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\r\n\x05\x62ooks\x18\x02 \x01(\r\x12\x10\n\x08\x61pproved\x18\x03 \x01(\x08\x12\x10\n\x08position\x18\x04 \x01(\x04\"\xb2\x01\n\x19ListPendingOrdersResponse\x12*\n\x06orders\x18\x01 \x03(\x0b\x32\x1a.bookstore.v1.PendingOrder\x12\x0f\n\x07pending\x18\x02 \x01(\r\x12\r\n\x05\x65nded\x18\x03 \x01(\x04\x12\x18\n\x10\x63\x61pacity_problem\x18\x04 \x01(\t\x12/\n\tcompleted\x18\x05 \x03(\x0b\x32\x1c.bookstore.v1.CompletedOrder2\xa4\x05\n\x11OrderQueueService\x12\x46\n\x07\x45nqueue\x12\x1c.bookstore.v1.EnqueueRequest\x1a\x1d.bookstore.v1.EnqueueResponse\x12I\n\nEnterOrder\x12\x1c.bookstore.v1.EnqueueRequest\x1a\x1d.bookstore.v1.EnqueueResponse\x12^\n\x0fRecordRejection\x12$.bookstore.v1.RecordRejectionRequest\x1a%.bookstore.v1.RecordRejectionResponse\x12I\n\x08GetOrder\x12\x1d.bookstore.v1.GetOrderRequest\x1a\x1e.bookstore.v1.GetOrderResponse\x12\x46\n\x07\x44\x65queue\x12\x1c.bookstore.v1.DequeueRequest\x1a\x1d.bookstore.v1.DequeueResponse\x12I\n\x08\x43omplete\x12\x1d.bookstore.v1.CompleteRequest\x1a\x1e.bookstore.v1.CompleteResponse\x12X\n\rGetQueueStats\x12\".bookstore.v1.GetQueueStatsRequest\x1a#.bookstore.v1.GetQueueStatsResponse\x12\x64\n\x11ListPendingOrders\x12&.bookstore.v1.ListPendingOrdersRequest\x1a\'.bookstore.v1.ListPendingOrdersResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -44,51 +44,51 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_WITHDRAWAL']._serialized_start=912
   _globals['_WITHDRAWAL']._serialized_end=1049
   _globals['_ORDERRECORD']._serialized_start=1052
-  _globals['_ORDERRECORD']._serialized_end=1747
-  _globals['_ORDERRECORD_STATE']._serialized_start=1658
-  _globals['_ORDERRECORD_STATE']._serialized_end=1747
-  _globals['_READYMARK']._serialized_start=1749
-  _globals['_READYMARK']._serialized_end=1815
-  _globals['_SENT']._serialized_start=1817
-  _globals['_SENT']._serialized_end=1927
-  _globals['_REFUND']._serialized_start=1929
-  _globals['_REFUND']._serialized_end=2034
-  _globals['_ENQUEUEREQUEST']._serialized_start=2037
-  _globals['_ENQUEUEREQUEST']._serialized_end=2217
-  _globals['_ENQUEUERESPONSE']._serialized_start=2219
-  _globals['_ENQUEUERESPONSE']._serialized_end=2279
-  _globals['_RECORDREJECTIONREQUEST']._serialized_start=2282
-  _globals['_RECORDREJECTIONREQUEST']._serialized_end=2419
-  _globals['_RECORDREJECTIONRESPONSE']._serialized_start=2421
-  _globals['_RECORDREJECTIONRESPONSE']._serialized_end=2489
-  _globals['_GETORDERREQUEST']._serialized_start=2492
-  _globals['_GETORDERREQUEST']._serialized_end=2630
-  _globals['_GETORDERRESPONSE']._serialized_start=2632
-  _globals['_GETORDERRESPONSE']._serialized_end=2737
-  _globals['_DEQUEUEREQUEST']._serialized_start=2739
-  _globals['_DEQUEUEREQUEST']._serialized_end=2852
-  _globals['_CLAIMEDORDER']._serialized_start=2854
-  _globals['_CLAIMEDORDER']._serialized_end=2970
-  _globals['_DEQUEUERESPONSE']._serialized_start=2972
-  _globals['_DEQUEUERESPONSE']._serialized_end=3054
-  _globals['_ORDERRESULT']._serialized_start=3057
-  _globals['_ORDERRESULT']._serialized_end=3244
-  _globals['_COMPLETEREQUEST']._serialized_start=3246
-  _globals['_COMPLETEREQUEST']._serialized_end=3307
-  _globals['_COMPLETERESPONSE']._serialized_start=3309
-  _globals['_COMPLETERESPONSE']._serialized_end=3327
-  _globals['_GETQUEUESTATSREQUEST']._serialized_start=3329
-  _globals['_GETQUEUESTATSREQUEST']._serialized_end=3351
-  _globals['_GETQUEUESTATSRESPONSE']._serialized_start=3353
-  _globals['_GETQUEUESTATSRESPONSE']._serialized_end=3449
-  _globals['_LISTPENDINGORDERSREQUEST']._serialized_start=3451
-  _globals['_LISTPENDINGORDERSREQUEST']._serialized_end=3520
-  _globals['_PENDINGORDER']._serialized_start=3522
-  _globals['_PENDINGORDER']._serialized_end=3604
-  _globals['_COMPLETEDORDER']._serialized_start=3606
-  _globals['_COMPLETEDORDER']._serialized_end=3691
-  _globals['_LISTPENDINGORDERSRESPONSE']._serialized_start=3694
-  _globals['_LISTPENDINGORDERSRESPONSE']._serialized_end=3872
-  _globals['_ORDERQUEUESERVICE']._serialized_start=3875
-  _globals['_ORDERQUEUESERVICE']._serialized_end=4551
+  _globals['_ORDERRECORD']._serialized_end=1764
+  _globals['_ORDERRECORD_STATE']._serialized_start=1675
+  _globals['_ORDERRECORD_STATE']._serialized_end=1764
+  _globals['_READYMARK']._serialized_start=1766
+  _globals['_READYMARK']._serialized_end=1832
+  _globals['_SENT']._serialized_start=1834
+  _globals['_SENT']._serialized_end=1944
+  _globals['_REFUND']._serialized_start=1946
+  _globals['_REFUND']._serialized_end=2051
+  _globals['_ENQUEUEREQUEST']._serialized_start=2054
+  _globals['_ENQUEUEREQUEST']._serialized_end=2234
+  _globals['_ENQUEUERESPONSE']._serialized_start=2236
+  _globals['_ENQUEUERESPONSE']._serialized_end=2296
+  _globals['_RECORDREJECTIONREQUEST']._serialized_start=2299
+  _globals['_RECORDREJECTIONREQUEST']._serialized_end=2436
+  _globals['_RECORDREJECTIONRESPONSE']._serialized_start=2438
+  _globals['_RECORDREJECTIONRESPONSE']._serialized_end=2506
+  _globals['_GETORDERREQUEST']._serialized_start=2509
+  _globals['_GETORDERREQUEST']._serialized_end=2647
+  _globals['_GETORDERRESPONSE']._serialized_start=2649
+  _globals['_GETORDERRESPONSE']._serialized_end=2754
+  _globals['_DEQUEUEREQUEST']._serialized_start=2756
+  _globals['_DEQUEUEREQUEST']._serialized_end=2869
+  _globals['_CLAIMEDORDER']._serialized_start=2871
+  _globals['_CLAIMEDORDER']._serialized_end=2987
+  _globals['_DEQUEUERESPONSE']._serialized_start=2989
+  _globals['_DEQUEUERESPONSE']._serialized_end=3071
+  _globals['_ORDERRESULT']._serialized_start=3074
+  _globals['_ORDERRESULT']._serialized_end=3261
+  _globals['_COMPLETEREQUEST']._serialized_start=3263
+  _globals['_COMPLETEREQUEST']._serialized_end=3324
+  _globals['_COMPLETERESPONSE']._serialized_start=3326
+  _globals['_COMPLETERESPONSE']._serialized_end=3344
+  _globals['_GETQUEUESTATSREQUEST']._serialized_start=3346
+  _globals['_GETQUEUESTATSREQUEST']._serialized_end=3368
+  _globals['_GETQUEUESTATSRESPONSE']._serialized_start=3370
+  _globals['_GETQUEUESTATSRESPONSE']._serialized_end=3466
+  _globals['_LISTPENDINGORDERSREQUEST']._serialized_start=3468
+  _globals['_LISTPENDINGORDERSREQUEST']._serialized_end=3537
+  _globals['_PENDINGORDER']._serialized_start=3539
+  _globals['_PENDINGORDER']._serialized_end=3621
+  _globals['_COMPLETEDORDER']._serialized_start=3623
+  _globals['_COMPLETEDORDER']._serialized_end=3708
+  _globals['_LISTPENDINGORDERSRESPONSE']._serialized_start=3711
+  _globals['_LISTPENDINGORDERSRESPONSE']._serialized_end=3889
+  _globals['_ORDERQUEUESERVICE']._serialized_start=3892
+  _globals['_ORDERQUEUESERVICE']._serialized_end=4568
 # @@protoc_insertion_point(module_scope)

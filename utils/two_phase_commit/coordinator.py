@@ -9,10 +9,13 @@ The protocol is presumed abort, fenced by attempt:
    proposal's outcome is unknown, so the attempt cannot be abandoned.
 3. The log's response is the decision, whichever leader proposed it. The coordinator resends the decision until every
    participant has acknowledged it, sends the result to the queue, and records the order as fully acknowledged
-   ("finished").
+   ("finished"). A rejection's result does not wait for a participant that has failed to respond to it, because
+   that participant can never commit the order.
 4. At most one attempt is active. Responses for any other attempt are stale and are ignored.
 5. If a participant reports that the order is already fully acknowledged, this leader may have been deposed. The leader
    checks with the log, which responds only to the current leader.
+6. The owner may cancel the order at any moment. That proposes a REJECT beside the coordinator's own proposal, and
+   the first to reach the log wins.
 
         STARTED ──▶ PREPARING ──▶ COMMITTING ──▶ COMMITTED
            ▲            │
@@ -27,7 +30,7 @@ import enum
 from collections.abc import Callable
 from dataclasses import replace
 
-from utils.clocks.history import PAYMENT
+from utils.clocks.history import DATABASE, PAYMENT
 from utils.domain.order import REASONS_MAX, Reason
 from utils.two_phase_commit.actions import (
     Action,
@@ -65,6 +68,9 @@ class Coordinator:
     """The state machine that takes one order from its first Prepare until it is fully acknowledged.
 
     It keeps nothing durable. After a change of leader, a new Coordinator continues from the decision log.
+
+    Replace an attribute's value instead of modifying it. The runtime keeps a shallow copy of the attributes, to which
+    it returns if a method raises an exception.
     """
 
     def __init__(
@@ -90,8 +96,13 @@ class Coordinator:
         self._abandoned = 0
         # The current attempt's votes, by participant. None means that every Prepare to that participant failed.
         self._votes: dict[str, Vote | None] = {}
-        self._acknowledged: set[str] = set()
+        self._acknowledged: frozenset[str] = frozenset()
+        # The participants that have failed to respond to a rejection, and those that cannot apply the decision.
+        self._silent: frozenset[str] = frozenset()
+        self._contradicting: frozenset[str] = frozenset()
         self._confirmation_code = ""
+        self._has_sent_result = False
+        self._is_result_stored = False
 
     @property
     def order_id(self) -> str:
@@ -121,7 +132,7 @@ class Coordinator:
                 actions.append(ConfirmFinished(self.order_id))
             elif vote.other_attempt.epoch <= self.attempt.epoch:
                 actions.append(self._alarm(f"{participant} reports a commit that is not in the decision log"))
-        self._votes[participant] = vote
+        self._votes = {**self._votes, participant: vote}
         return actions + self._decide()
 
     def failed(self, action: Request) -> list[Action]:
@@ -133,15 +144,25 @@ class Coordinator:
                     return []
                 if again.tries < PREPARE_TRIES_MAX:
                     return [again]
-                self._votes[action.participant] = None
+                self._votes = {**self._votes, action.participant: None}
                 return self._decide()
             case Propose():
                 return [] if self.is_recorded else [again]
             case SendDecision():
                 # The abort of an abandoned attempt is not retried.
-                return [again] if self._delivers(action) else []
+                if not self._delivers(action):
+                    return []
+                if not action.decision.commit:
+                    self._silent |= {action.participant}
+                return [again, *self._conclude()]
             case _:
                 return [again]
+
+    def raised(self, action: Request) -> list[Action]:
+        """Handles an error that a prompt retry would only repeat, such as a bug. The order gives up its holds."""
+        if isinstance(action, SendPrepare) and self._awaits(action.participant, action.attempt):
+            return self._abandon()
+        return self.failed(action)
 
     def try_again(self, attempt: Attempt) -> list[Action]:
         """Starts the next attempt once the backoff after the abandoned `attempt` has elapsed."""
@@ -162,6 +183,7 @@ class Coordinator:
         if acknowledgement.finished:
             return [ConfirmFinished(self.order_id)]
         if acknowledgement.attempt != action.decision.attempt or not acknowledgement.done:
+            self._contradicting |= {action.participant}
             return [
                 self._alarm(f"{action.participant} cannot apply the decision to this attempt"),
                 replace(action, tries=action.tries + 1),
@@ -169,21 +191,20 @@ class Coordinator:
         if action.decision.commit and action.participant == PAYMENT:
             # Other participants may return codes too, but the customer gets only the payment's confirmation code.
             self._confirmation_code = acknowledgement.confirmation_code
-        self._acknowledged.add(action.participant)
-        assert self.decision is not None
-        if len(self._acknowledged) < len(self.decision.participants):
-            return []
-        if self.decision.commit and not self._confirmation_code:
-            # An approval needs a confirmation code. Commit is idempotent, so send it again to get the code.
-            self._acknowledged = set()
-            return [self._alarm("committed without a confirmation code"), *self._send_decisions(action.tries + 1)]
-        self.state = AttemptState.COMMITTED if self.decision.commit else AttemptState.ABORTED
-        return [Complete(self.order_id, self.decision.commit, self._confirmation_code, self.decision.reasons)]
+        self._acknowledged |= {action.participant}
+        return self._conclude(action.tries)
+
+    def waived(self, participant: str) -> list[Action]:
+        """Does without the acknowledgement of a participant in `waivable`, because the owner says so."""
+        assert participant in self.waivable
+        self._acknowledged |= {participant}
+        return self._conclude()
 
     def completed(self) -> list[Action]:
         """Handles the queue's confirmation that it has stored the result."""
-        assert self.state in (AttemptState.COMMITTED, AttemptState.ABORTED)
-        return [RecordAsFinished(self.order_id)]
+        assert self._has_sent_result
+        self._is_result_stored = True
+        return self._conclude()
 
     def confirmed(self, finished_below: int) -> list[Action]:
         """Handles the log's response to ConfirmFinished: all orders below `finished_below` are fully acknowledged."""
@@ -201,6 +222,36 @@ class Coordinator:
         if attempt.number == self.attempt.number:
             return self.state is AttemptState.ABORTING and self.decision is None
         return attempt.number < self.attempt.number
+
+    @property
+    def votes(self) -> dict[str, VoteKind | None]:
+        """The responses to the current attempt so far. None means that every Prepare to that participant failed."""
+        return {participant: vote.kind if vote else None for participant, vote in self._votes.items()}
+
+    @property
+    def unacknowledged(self) -> list[str]:
+        """The participants that have yet to acknowledge the recorded decision."""
+        if self.decision is None or not self.is_recorded:
+            return []
+        return [participant for participant in self.decision.participants if participant not in self._acknowledged]
+
+    @property
+    def waivable(self) -> list[str]:
+        """The added participants that can never acknowledge the commit: they have lost their vote, or were removed."""
+        if self.state is not AttemptState.COMMITTING:
+            return []
+        added = [participant for participant in self.unacknowledged if participant not in (DATABASE, PAYMENT)]
+        return [name for name in added if self.is_contradicted_by(name) or name not in self._participants]
+
+    def is_obsolete(self, action: Request | TryAgain) -> bool:
+        """Whether the recorded decision has made the action needless, so that its failure delays nothing."""
+        if isinstance(action, SendDecision):
+            return self.is_recorded and not self._delivers(action)
+        return self.is_recorded and isinstance(action, SendPrepare | TryAgain | Propose)
+
+    def is_contradicted_by(self, participant: str) -> bool:
+        """Whether the participant cannot apply the decision, because it has no record of its vote."""
+        return participant in self._contradicting and participant not in self._acknowledged
 
     def _awaits(self, participant: str, attempt: Attempt) -> bool:
         return self.state is AttemptState.PREPARING and attempt == self.attempt and participant not in self._votes
@@ -227,15 +278,13 @@ class Coordinator:
                 self.attempt, self._position, not reasons, reasons, participants=self._participants
             )
             return [Propose(self.decision)]
-        return self._abandon(kinds)
+        return self._abandon()
 
-    def _abandon(self, kinds: list[VoteKind | None]) -> list[Action]:
+    def _abandon(self) -> list[Action]:
         self.state = AttemptState.ABORTING
         self._abandoned += 1
-        why = ", ".join(
-            f"{participant}: {kind.value if kind else 'no response'}"
-            for participant, kind in zip(self._participants, kinds, strict=True)
-        )
+        votes = self.votes
+        why = ", ".join(f"{name}: {votes.get(name) or 'no response'}" for name in self._participants)
         # These aborts are only an optimization that lets the participants release their holds early. If an abort is
         # lost, the participant releases its hold when it receives the next Prepare or asks for the decision.
         aborts = [SendDecision(participant, Decision(self.attempt, commit=False)) for participant in self._participants]
@@ -245,8 +294,28 @@ class Coordinator:
         self.state = AttemptState.COMMITTING if decision.commit else AttemptState.ABORTING
         self.decision = decision
         self.is_recorded = True
-        self._acknowledged = set()
+        # Under presumed abort, a participant that has since been removed need not hear of a rejection. If it returns
+        # with a hold, it asks for the decision.
+        removed = frozenset(decision.participants).difference(self._participants)
+        self._acknowledged = frozenset() if decision.commit else removed
         return self._send_decisions(0)
+
+    def _conclude(self, tries: int = 0) -> list[Action]:
+        """Sends the result, and then records the order as fully acknowledged, once the participants allow each."""
+        assert self.decision is not None
+        unacknowledged = self.unacknowledged
+        if not self._silent.issuperset(unacknowledged):
+            return []
+        if self.decision.commit and not self._confirmation_code:
+            # An approval needs a confirmation code. Commit is idempotent, so send it again to get the code.
+            self._acknowledged = frozenset()
+            return [self._alarm("committed without a confirmation code"), *self._send_decisions(tries + 1)]
+        if not unacknowledged:
+            self.state = AttemptState.COMMITTED if self.decision.commit else AttemptState.ABORTED
+        if not self._has_sent_result:
+            self._has_sent_result = True
+            return [Complete(self.order_id, self.decision.commit, self._confirmation_code, self.decision.reasons)]
+        return [RecordAsFinished(self.order_id)] if self._is_result_stored and not unacknowledged else []
 
     def _decision_message(self) -> Decision:
         assert self.decision is not None
@@ -257,8 +326,7 @@ class Coordinator:
         return Decision(max(self.decision.attempt, self.attempt), commit=False)
 
     def _send_decisions(self, tries: int) -> list[Action]:
-        assert self.decision is not None
-        return [SendDecision(name, self._decision_message(), tries) for name in self.decision.participants]
+        return [SendDecision(name, self._decision_message(), tries) for name in self.unacknowledged]
 
     def _alarm(self, what: str) -> Alarm:
         return Alarm(self.order_id, what)

@@ -138,6 +138,11 @@ class DecisionLog:
         self.replace(state.decisions, state.unfinished, state.finished_below, state.forgotten)
 
 
+def dry_run(command: Command) -> None:
+    """Raises whatever an empty log raises for the command. In the replicated log, that would crash every node."""
+    DecisionLog().apply(1, encode([command]))
+
+
 def resolve(attempt: Attempt, *, epoch: int, log: DecisionLog, was_abandoned: bool) -> Resolution:
     """Returns the response that the leader of `epoch` gives to a participant that is in doubt about `attempt`.
 

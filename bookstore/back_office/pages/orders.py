@@ -21,7 +21,7 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.customers import address_lines
 from bookstore.shop.errors import InvalidInputError, NotFoundError
 from bookstore.shop.fulfilment import packing, parcels, slips
-from bookstore.shop.sales import bills, emails, notes, order_facts, order_timeline, orders, withdrawals
+from bookstore.shop.sales import bills, emails, notes, order_facts, order_timeline, orders, pending, withdrawals
 from bookstore.shop.sales.order_search import QUERY_LENGTH_MAX, order_named_by, search_orders
 from bookstore.shop.sales.orders import OrderFilter, OrderPage
 from bookstore.shop.sales.refunds import is_charged_back
@@ -323,6 +323,7 @@ def show(order_id: str) -> str:
         emails=emails.emails_of(record),
         undelivered=undelivered(record),
         missing=levels.missing_copies(shop(), record, timeout_s=levels.DISPLAY_TIMEOUT_S),
+        wait=pending.waits(shop(), [record]).get(order.id),
         has_leftovers=bool(order_facts.unshipped_leftovers(record)),
     )
 

@@ -31,7 +31,7 @@ from bookstore.shop.confirmation import UnconfirmedError
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.fulfilment import collection, delivery, packing, parcels, privacy
 from bookstore.shop.fulfilment.clearance import check_clearance
-from bookstore.shop.sales import bills, emails, notes, refunds, withdrawals
+from bookstore.shop.sales import bills, emails, notes, pending, refunds, withdrawals
 from shop_rules.accounts.ledger import entries_of
 from shop_rules.changes.money import KeepRest
 from shop_rules.record.bill import REVIEW, Bill
@@ -155,8 +155,15 @@ def save_note(order: Order) -> str:
 
 @_change("cancel")
 def cancel(order: Order) -> str:
-    bills.cancel_order(shop(), order.id, operator=operator(), wait_s=_WAIT_S)
-    return f"Cancelled order {order.number}."
+    changed = bills.cancel_order(shop(), order.id, operator=operator(), wait_s=_WAIT_S)
+    return f"Cancelled order {order.number}." if changed.bill else f"Cancelled order {order.number}. {pending.NO_EMAIL}"
+
+
+@_change("waive")
+def waive(order: Order) -> str:
+    participant = forms.text("participant")
+    pending.waive(shop(), order.id, participant, operator=operator(), confirm=forms.text("confirm"), wait_s=_WAIT_S)
+    return f"Order {order.number} no longer waits for {participant}."
 
 
 @_change("returned")

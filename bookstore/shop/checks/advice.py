@@ -20,6 +20,8 @@ from utils.pb.order_executor_pb2 import GetExecutorStatusRequest, GetExecutorSta
 from utils.pb.order_executor_pb2_grpc import OrderExecutorServiceStub
 from utils.pb.order_queue_pb2 import GetOrderRequest, ListPendingOrdersRequest
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
+from utils.pb.stuck_order_pb2 import ListWaitsRequest
+from utils.pb.stuck_order_pb2_grpc import PendingOrderServiceStub
 from utils.pb.upgrade_pb2_grpc import UpgradeServiceStub
 from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
 from utils.rpc.channel import StubChannel
@@ -168,10 +170,13 @@ async def _about_pending_orders(channel: StubChannel) -> list[Advice]:
     if time.time() * 1_000 - record.order.accepted_at_ms < PENDING_MINUTES_MAX * 60_000:
         return []
     since = dates.in_utc(record.order.accepted_at_ms)
-    text = (
-        f"Order {order_number(oldest.position)} has been pending since {since}. It completes once the executors, the "
-        f"database and the payment service all work. If they do, search their logs for {oldest.order_id}."
-    )
+    text = f"Order {order_number(oldest.position)} has been pending since {since}."
+    with contextlib.suppress(ServiceError):
+        request = ListWaitsRequest(order_ids=[oldest.order_id])
+        for wait in (await PendingOrderServiceStub(channel).ListWaits(request, timeout=TIMEOUT_S)).waits:
+            # The advice about failing steps has the details. They change with each retry, unlike this text.
+            if not wait.is_failing:
+                text += f" {wait.text}"
     return [Advice(text)]
 
 
@@ -198,7 +203,8 @@ async def _with_order_number(text: str, queue: StubChannel | None) -> str:
         response = await OrderQueueServiceStub(queue).GetOrder(GetOrderRequest(order_id=about["id"]), timeout=TIMEOUT_S)
     except ServiceError:
         return text
-    return f"Order {order_number(response.record.position)} ({about['id']}){text[about.end() :]}"
+    number = order_number(response.record.position)
+    return f"Order {number} ({about['id']}){text[about.end() :].replace(about['id'], number)}"
 
 
 async def _about_dates(channel: StubChannel, command: FormatCommand) -> list[Advice]:

@@ -11,7 +11,7 @@ from msgspec import UNSET
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
-from bookstore.shop.sales import reports
+from bookstore.shop.sales import pending, reports
 from bookstore.shop.sales.order_facts import day_start_ms
 from bookstore.shop.sales.orders import get_order
 from shop_rules.accounts.ledger import entries_of
@@ -120,8 +120,14 @@ def settle_difference(
 
 
 def cancel_order(shop: Shop, order_id: str, *, operator: str, wait_s: float = 0) -> OrderRecord:
-    """Cancels an unpaid order, and waits up to `wait_s` until its copies are back. Money that arrived is refunded."""
-    require_bill(get_order(shop, order_id))
+    """Cancels an unpaid order, and waits up to `wait_s` until its copies are back. Money that arrived is refunded.
+
+    An order that is still pending has no bill, and is rejected instead. See `pending.cancel`.
+    """
+    record = get_order(shop, order_id)
+    if record.state is OrderState.PENDING or pending.is_cancelled(record):
+        return pending.cancel(shop, order_id, operator=operator, wait_s=wait_s)
+    require_bill(record)
     return change_bill(shop, order_id, Cancel(), operator, wait_s)
 
 

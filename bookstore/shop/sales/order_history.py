@@ -11,6 +11,7 @@ import msgspec
 from bookstore.shop.connection import TIMEOUT_S
 from bookstore.shop.errors import NotFoundError, RefusedError, UnavailableError
 from utils.api import plain_http
+from utils.clocks.history import WAIVED
 from utils.verification.events import STEPS
 
 _GIVEN_UP: Final = "The shop gave up an attempt to reserve the copies and the payment."
@@ -84,9 +85,15 @@ def describe(trace: Mapping[str, Any]) -> OrderHistory:
         host = event["host"]
         name = event["event"]
         if event.get("attempt") not in abandoned:
-            sentence = _SENTENCES.get(f"{host} {name}") or _SENTENCES.get(name) or f"{{host}}: {name}."
-            events.append(sentence.format(host=host.capitalize()))
+            events.append(_sentence(host, name))
         elif _GIVEN_UP not in events:
             events.append(_GIVEN_UP)
     unknown = [f"{it['epoch']}.{it['number']}" for it in trace["attempts"] if it["state"] == "unknown"]
     return OrderHistory(events, trace["pending"], [part["part"] for part in trace["missing"]], unknown)
+
+
+def _sentence(host: str, name: str) -> str:
+    if WAIVED in name:
+        return f"{name}."
+    sentence = _SENTENCES.get(f"{host} {name}") or _SENTENCES.get(name) or "{host}: {name}."
+    return sentence.format(host=host.capitalize(), name=name)

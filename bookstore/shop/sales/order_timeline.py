@@ -9,6 +9,7 @@ import msgspec
 from bookstore.shop.owner_money import with_amounts
 from bookstore.shop.sales.accounts import method_label
 from bookstore.shop.sales.order_facts import charge_name, is_counter_sale, money, sandbox_warning
+from bookstore.shop.sales.pending import waivers
 from shop_rules.accounts.ledger import entries_of
 from shop_rules.billing.lost_sales import is_restock_skipped
 from shop_rules.orders.timeline import timeline_of
@@ -122,6 +123,7 @@ def _checkout_events(record: OrderRecord) -> Iterator[TimelineEvent]:
         yield TimelineEvent(
             "The order was rejected. Nothing was charged.", 0, tuple(each.message for each in record.reasons)
         )
+    yield from (TimelineEvent(f"{waiver}.") for waiver in waivers(record))
     if order and (reasons := order.review_reasons):
         yield TimelineEvent("The order was flagged as possible fraud.", 0, tuple(reason.message for reason in reasons))
     if order and record.state is OrderState.APPROVED and record.bill is None:

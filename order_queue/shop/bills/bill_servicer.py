@@ -68,6 +68,8 @@ class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
 
     async def PollBills(self, request: pb.PollBillsRequest, context: CallContext) -> pb.PollBillsResponse:
         tasks_max = validation.handed_out_max("max_tasks", request.max_tasks)
+        # A leader that still replays its log would hand out steps that are already done.
+        await self._replica.until_ready(context)
         leaders = (self._replica.leading_term(), self._replica.claims.resets, validation.epoch(request.epoch))
         if leaders > self._scheduled_for:
             self._scheduled_for = leaders

@@ -26,6 +26,8 @@ class RefundServicer(ShopServicer, refund_pb2_grpc.RefundServiceServicer):
         held = validation.held_order_ids(request.held_order_ids)
         refunds_max = validation.handed_out_max("max_refunds", request.max_refunds)
         deadline = poll_deadline(request.wait_ms, context)
+        # A leader that still replays its log would hand out refunds that are already complete.
+        await self._replica.until_ready(context)
         while True:
             self._replica.leading_term()
             unfinished = (

@@ -41,7 +41,9 @@ def sends_a_decision_before_it_is_recorded(patch: pytest.MonkeyPatch) -> None:
 
     def eager(self: Coordinator) -> list[Action]:
         actions = decide(self)
-        return actions + (self._send_decisions(0) if actions and isinstance(actions[0], Propose) else [])
+        if actions and isinstance(actions[0], Propose):
+            actions += [SendDecision(name, self._decision_message()) for name in self._participants]
+        return actions
 
     patch.setattr(Coordinator, "_decide", eager)
 
@@ -65,7 +67,7 @@ def abandons_a_proposed_attempt(patch: pytest.MonkeyPatch) -> None:
 
     def impatient(self: Coordinator, action: Any) -> list[Action]:
         if isinstance(action, Propose) and self.state is AttemptState.COMMITTING:
-            return self._abandon([VoteKind.COMMIT, VoteKind.COMMIT])
+            return self._abandon()
         return failed(self, action)
 
     patch.setattr(Coordinator, "failed", impatient)
@@ -86,7 +88,7 @@ def counts_late_votes(patch: pytest.MonkeyPatch) -> None:
 def rejects_on_a_transient_fault(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a customer's order is rejected because one of our services was unavailable."""
 
-    def harsh(self: Coordinator, kinds: Sequence[VoteKind | None]) -> list[Action]:
+    def harsh(self: Coordinator) -> list[Action]:
         self.state = AttemptState.ABORTING
         self.decision = OrderDecision(self.attempt, self._position, commit=False)
         return [Propose(self.decision)]

@@ -25,9 +25,9 @@ VARIABLES: Final = {
 CONSTANTS: Final = {
     "db_node.database_machine._PART_KEYS": (1, 2),
     "db_node.decision_servicer.PAGE": (2, 5),
-    "order_executor.leader_epoch._COMMANDS_PER_ENTRY": (1, 3),
     "order_executor.leader_epoch.HELD_FACTOR": (1, 2),
     "order_executor.leader_epoch.PUBLISH_POSITIONS": (1, 4, 12),
+    "order_executor.steps._COMMANDS_PER_ENTRY": (1, 3),
     "order_queue.shop.completed.record_pages.CACHED_PAGES_MAX": (1, 2),
     "order_queue.shop.completed.record_pages.PAGE_BYTES": (1, 2_000),
     "order_queue.shop.machine._FLAT_PAGES_MAX": (0, 0, 2),

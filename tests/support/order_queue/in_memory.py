@@ -6,6 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from order_queue.claims import Claims
+from order_queue.pending_servicer import PendingOrderServicer
 from order_queue.servicer import QueueServicer
 from order_queue.shop import commands, log_format, validation
 from order_queue.shop.backup.archive_servicer import ArchiveServicer
@@ -96,6 +97,7 @@ class MemoryQueue:
         self.shared = (_Gate(self.consensus, self.machine), self.machine, self.claims, self.wakeups, bounds)
         self.replica = ShopReplica(*self.shared, archive=archive, texts=texts)
         self.servicer = QueueServicer(self.replica)
+        self.pending_servicer = PendingOrderServicer(self.replica, executors=())
         self._other_servicers = (
             ChangeServicer(self.replica),
             ArchiveServicer(self.replica),
@@ -103,6 +105,7 @@ class MemoryQueue:
             CustomerServicer(self.replica),
             FulfilmentServicer(self.replica),
             RefundServicer(self.replica),
+            self.pending_servicer,
             _FinishedUpgrade(),
         )
 

@@ -132,15 +132,14 @@ async def test_an_epoch_that_ended_is_not_led_again(monkeypatch: pytest.MonkeyPa
     assert len(setup.world.queue.polls) == polls
 
 
-async def test_an_unexpected_exception_stops_the_executor() -> None:
+async def test_an_exception_that_concerns_no_single_order_stops_the_executor(monkeypatch: pytest.MonkeyPatch) -> None:
     world = World()
-    world.queue.put(queued_order(1))
     setup = Setup(world)
 
-    async def fail(_method: str, _messages: Sequence[Message]) -> None:
+    async def fail(*_: object) -> None:
         raise ZeroDivisionError
 
-    world.payment.on_arrival = fail
+    monkeypatch.setattr(world.queue, "call", fail)
     with pytest.raises(ExceptionGroup):
         async with asyncio.timeout(10):
             await setup.executor.run()

@@ -83,7 +83,7 @@ async def test_each_call_to_a_participant_has_five_seconds(tmp_path: Path, monke
     monkeypatch.setattr("order_executor.node.RpcServer", mock.Mock())
     monkeypatch.setattr("order_executor.node.Links", mock.Mock())
     node = ExecutorNode(from_environment(ExecutorConfig, ENVIRONMENT | {"DATA_DIR": str(tmp_path)}))
-    for participant in node.executor._new_epoch(1)._participants.values():
+    for participant in node.executor._new_epoch(1).participants.values():
         await participant.prepare([], 0)
         await participant.decide([])
     assert [each.kwargs["timeout_s"] for each in call.await_args_list] == [5, 5, 5, 5]

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from order_executor.leader_epoch import LeaderEpoch
+from order_executor.steps import StepSender
 from tests.support.diagrams import assert_drawn
 from tests.support.order_executor.setup import Setup
 from tests.support.order_executor.world import Message, World, order_id, queued_order
@@ -45,7 +46,7 @@ def request(action: actions.Request) -> tuple[str, str]:
 def record(world: World, patch: pytest.MonkeyPatch) -> list[str]:
     """Returns a list that gets each request and response of a leader, and each change in a participant's resources."""
     lines: list[str] = []
-    take, send, voted = LeaderEpoch._take, LeaderEpoch._send, Coordinator.voted
+    take, send, voted = LeaderEpoch.take, StepSender.send, Coordinator.voted
     held = {"database": "0 reserved, 0 sold", "payment": "0 authorised, 0 captured"}
 
     def respond(participant: str, epoch: int, label: str) -> None:
@@ -69,22 +70,22 @@ def record(world: World, patch: pytest.MonkeyPatch) -> list[str]:
         respond(participant, coordinator.attempt.epoch, label)
         return voted(coordinator, participant, vote)
 
-    async def drawn_send(leader: LeaderEpoch, order: Any, action: actions.Request) -> list[actions.Action]:
+    async def drawn_send(sender: StepSender, order: Any, action: actions.Request) -> list[actions.Action]:
         recipient, label = request(action)
-        lines.append(arrow := f"leader_{leader.epoch}->>{recipient}: {label}")
+        lines.append(arrow := f"leader_{sender._epoch}->>{recipient}: {label}")
         try:
-            following = await send(leader, order, action)
+            following = await send(sender, order, action)
         except asyncio.CancelledError:
             lines[lines.index(arrow)] = arrow.replace("->>", "-x")
             raise
         if isinstance(action, actions.Propose):
-            lines.append(f"decision_log-->>leader_{leader.epoch}: recorded {decided(order.coordinator.decision)}")
+            lines.append(f"decision_log-->>leader_{sender._epoch}: recorded {decided(order.coordinator.decision)}")
         elif isinstance(action, actions.SendDecision):
-            respond(recipient, leader.epoch, "acknowledged")
+            respond(recipient, sender._epoch, "acknowledged")
         return following
 
-    patch.setattr(LeaderEpoch, "_take", drawn_take)
-    patch.setattr(LeaderEpoch, "_send", drawn_send)
+    patch.setattr(LeaderEpoch, "take", drawn_take)
+    patch.setattr(StepSender, "send", drawn_send)
     patch.setattr(Coordinator, "voted", drawn_vote)
     # Payment responds later in virtual time, so that the order of the two responses is fixed.
     world.payment.on_response = lambda *_: asyncio.sleep(0.002)

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from order_executor import leader_epoch
-from order_executor.leader_epoch import FINISHED_DELAY_S
+from order_executor.steps import FINISHED_DELAY_S
 from tests.support.order_executor.setup import Setup
 from tests.support.order_executor.world import World, queued_order
 from tests.support.waiting import eventually_async

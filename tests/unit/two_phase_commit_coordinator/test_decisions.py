@@ -195,3 +195,40 @@ def test_a_decision_for_an_evicted_order_is_settled_by_the_log(driver: Driver, d
     assert driver.coordinator.acknowledged(decision_message, answer) == [ConfirmFinished(attempt().order_id)]
     assert driver.coordinator.confirmed(POSITION + 1) == []
     assert driver.coordinator.is_finished
+
+
+def test_a_rejection_completes_without_a_silent_participant_but_is_resent_to_it() -> None:
+    driver = Driver(known=rejected())
+    to_database, to_payment = driver.coordinator.start()
+    assert isinstance(to_database, SendDecision)
+    assert isinstance(to_payment, SendDecision)
+    driver.acknowledge(DB, to_database.decision)
+    again = SendDecision(PAYMENT, to_payment.decision, tries=1)
+    assert driver.coordinator.failed(to_payment) == [again, Complete(ORDER, False, "", (NO_STOCK,))]
+    assert driver.coordinator.completed() == []
+    assert driver.acknowledge(PAYMENT, to_payment.decision) == [RecordAsFinished(ORDER)]
+
+
+def test_a_rejection_needs_no_acknowledgement_from_a_removed_participant() -> None:
+    known = OrderDecision(attempt(), POSITION, False, (NO_STOCK,), participants=(DB, PAYMENT, POINTS))
+    driver = Driver(known=known)
+    abort = Decision(attempt(), commit=False)
+    assert driver.coordinator.start() == [SendDecision(DB, abort), SendDecision(PAYMENT, abort)]
+    driver.acknowledge(DB, abort)
+    assert driver.acknowledge(PAYMENT, abort) == [Complete(ORDER, False, "", (NO_STOCK,))]
+    assert driver.coordinator.completed() == [RecordAsFinished(ORDER)]
+
+
+def test_only_an_added_participant_that_has_lost_its_vote_can_be_waived() -> None:
+    participants = (DB, PAYMENT, POINTS)
+    driver = Driver(OrderDecision(attempt(), POSITION, True, participants=participants), participants)
+    driver.coordinator.start()
+    commit = Decision(attempt(), commit=True)
+    driver.coordinator.failed(SendDecision(POINTS, commit))
+    assert driver.coordinator.waivable == []
+    for participant in participants:
+        driver.acknowledge(participant, commit, done=False)
+    assert driver.coordinator.waivable == [POINTS]
+    assert driver.coordinator.waived(POINTS) == []
+    driver.acknowledge(DB, commit)
+    assert driver.acknowledge(PAYMENT, commit, "CODE") == [Complete(ORDER, True, "CODE", ())]

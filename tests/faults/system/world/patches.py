@@ -33,6 +33,7 @@ from utils.observe import logging, metrics
 from utils.raft.io import failure, storage
 from utils.raft.io.disk_thread import DiskThread
 from utils.raft.io.node import RaftNode
+from utils.rpc import containment
 from utils.rpc.batching import Batcher
 from utils.runtime import portability
 from utils.storage.disk_watcher import CHECK_PAUSE_S, DiskWatcher
@@ -111,6 +112,7 @@ def _replace_network(system: System, patch: pytest.MonkeyPatch) -> None:
         patch.setattr(release.module("utils.rpc.peer"), "_peers", weakref.WeakValueDictionary())
     # An earlier run must not decide which refusals this one logs.
     patch.setattr("utils.rpc.gate._logged_at", {})
+    containment._failure_counter.cache_clear()
     library = Grpc(network)
     _replace_in_this_thread(patch, grpc.aio, "insecure_channel", library.insecure_channel)
     _replace_in_this_thread(patch, grpc.aio, "server", library.server)
