@@ -15,6 +15,7 @@ from tests.faults.model.messages import (
     Recorded,
     Silence,
     ToCoordinator,
+    Unanswered,
     Unknown,
     Voted,
 )
@@ -54,6 +55,9 @@ class State(NamedTuple):
     decision: OrderDecision | None = None
     acknowledged: frozenset[str] = frozenset()
     code: str = ""
+    # The participants that have not responded to a rejection in time, and whether the queue has stored the result.
+    silent: frozenset[str] = frozenset()
+    is_stored: bool = False
 
 
 Step: TypeAlias = tuple[State, list[Action]]
@@ -77,12 +81,16 @@ class ModelCoordinator:
                 return self._ask(state._replace(attempt=self._next(state)), known)
             case Unknown(decision) if state.phase is Phase.PROPOSED and decision == state.decision:
                 return self._abandon(state._replace(decision=None))
-            case Recorded(_, decision) if state.phase is Phase.PROPOSED:
+            # The response to the owner's cancellation can arrive before the coordinator has proposed anything.
+            case Recorded(_, decision) if state.phase in (Phase.PREPARING, Phase.ABANDONED, Phase.PROPOSED):
                 return self._take(state, decision)
-            case Acknowledged() if state.phase is Phase.DELIVERING and message.decision == _decision_message(state):
+            case Acknowledged(participant, decision) if _delivers(state, participant, decision):
                 return self._acknowledged(state, message)
+            case Unanswered(participant, decision) if _delivers(state, participant, decision):
+                state, actions = _conclude(state._replace(silent=state.silent | {participant}))
+                return state, [SendDecision(participant, decision), *actions]
             case Completed() if state.phase is Phase.COMPLETING:
-                return state, [RecordAsFinished(state.attempt.order_id)]
+                return _conclude(state._replace(is_stored=True))
             case Finished() if state.phase is Phase.COMPLETING:
                 return state._replace(phase=Phase.FINISHED), []
             case _:
@@ -92,6 +100,9 @@ class ModelCoordinator:
         if attempt.number == state.attempt.number:
             return state.phase is Phase.ABANDONED
         return attempt.number < state.attempt.number
+
+    def attempt(self, state: State) -> Attempt:
+        return state.attempt
 
     def is_finished(self, state: State) -> bool:
         return state.phase is Phase.FINISHED
@@ -166,12 +177,11 @@ class ModelCoordinator:
     def _take(self, state: State, decision: OrderDecision) -> Step:
         telling = State(state.attempt, state.position, Phase.DELIVERING, decision=decision)
         if Rule.COMPLETE_AFTER_ACKNOWLEDGED in self._without:
-            return telling._replace(phase=Phase.COMPLETING), [*_send_decisions(telling), _complete_early(telling)]
+            completing = telling._replace(phase=Phase.COMPLETING, acknowledged=frozenset(PARTICIPANTS))
+            return completing, [*_send_decisions(telling), _complete_early(telling)]
         return telling, _send_decisions(telling)
 
     def _acknowledged(self, state: State, message: Acknowledged) -> Step:
-        if message.participant in state.acknowledged:
-            return state, []
         if not message.acknowledgement.done:
             what = f"{message.participant} cannot apply the decision to this attempt"
             return state, [Alarm(state.attempt.order_id, what), SendDecision(message.participant, message.decision)]
@@ -179,9 +189,21 @@ class ModelCoordinator:
             acknowledged=state.acknowledged | {message.participant},
             code=message.acknowledgement.confirmation_code or state.code,
         )
-        if len(state.acknowledged) < len(PARTICIPANTS):
-            return state, []
+        return _conclude(state)
+
+
+def _delivers(state: State, participant: str, decision: Decision) -> bool:
+    is_recorded = state.phase in (Phase.DELIVERING, Phase.COMPLETING)
+    return is_recorded and participant not in state.acknowledged and decision == _decision_message(state)
+
+
+def _conclude(state: State) -> Step:
+    """The result needs an acknowledgement or a timeout of each participant. The last step needs acknowledgements."""
+    if state.phase is Phase.DELIVERING and len(state.acknowledged | state.silent) == len(PARTICIPANTS):
         return state._replace(phase=Phase.COMPLETING), [_complete(state)]
+    if state.is_stored and len(state.acknowledged) == len(PARTICIPANTS):
+        return state, [RecordAsFinished(state.attempt.order_id)]
+    return state, []
 
 
 def _kinds(state: State) -> list[VoteKind | None]:

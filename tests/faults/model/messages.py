@@ -34,11 +34,19 @@ OUT_OF_STOCK = Reason("out_of_stock", "")
 DECLINED = Reason("payment_declined", "")
 # The reason that a leader gives when it wrongly rejects an order after a transient fault.
 TROUBLE = Reason("trouble", "")
+CANCELLED = Reason("cancelled", "")
 
 
 @dataclass(frozen=True)
 class HandOut:
     """The queue dispatches an order. This message may reach any leader, and may arrive late or more than once."""
+
+    order_id: str
+
+
+@dataclass(frozen=True)
+class Cancel:
+    """The owner cancels an order. This message may reach any leader, at any moment and more than once."""
 
     order_id: str
 
@@ -90,6 +98,14 @@ class Acknowledged:
 
 
 @dataclass(frozen=True)
+class Unanswered:
+    """An Abort timed out. Only the scenarios with a cancellation have this message."""
+
+    participant: str
+    decision: Decision
+
+
+@dataclass(frozen=True)
 class Completed:
     """The queue confirms that it has stored the order's result."""
 
@@ -125,9 +141,9 @@ class LostDisk:
     participant: str
 
 
-ToCoordinator = Voted | Silence | TryAgain | Unknown | Recorded | Acknowledged | Completed | Finished
+ToCoordinator = Voted | Silence | TryAgain | Unknown | Recorded | Acknowledged | Unanswered | Completed | Finished
 ToParticipant = SendPrepare | SendDecision | PowerCut | LostDisk
-Message = HandOut | ToCoordinator | ToParticipant | Ask | Propose | RecordAsFinished | Complete | Alarm
+Message = HandOut | Cancel | ToCoordinator | ToParticipant | Ask | Propose | RecordAsFinished | Complete | Alarm
 
 
 class Standing(NamedTuple):

@@ -5,9 +5,11 @@ from typing import Any, NamedTuple, TypeAlias
 from tests.faults.model.customer import check_later_answer
 from tests.faults.model.invariants import Fault, check_participant
 from tests.faults.model.messages import (
+    CANCELLED,
     HEALED_EPOCH,
     Acknowledged,
     Ask,
+    Cancel,
     Completed,
     Finished,
     HandOut,
@@ -16,6 +18,7 @@ from tests.faults.model.messages import (
     PowerCut,
     Recorded,
     Silence,
+    Unanswered,
     Unknown,
     Voted,
     plain,
@@ -28,6 +31,7 @@ from utils.two_phase_commit.actions import (
     Alarm,
     Complete,
     ConfirmFinished,
+    OrderDecision,
     Propose,
     RecordAsFinished,
     SendDecision,
@@ -147,6 +151,8 @@ class Nodes:
             return leader, [], None
         if isinstance(message, Ask):
             return leader, self.answer(leader, message), None
+        if isinstance(message, Cancel):
+            return leader, self._cancellation(leader, message.order_id), None
         at = self._order_ids.index(_order_id(message))
         in_flight = leader.orders[at]
         known = self.parts.log.decision(leader.log, self._order_ids[at])
@@ -173,6 +179,18 @@ class Nodes:
         orders = (*leader.orders[:at], in_flight, *leader.orders[at + 1 :])
         return leader._replace(orders=orders), *self._sent(actions)
 
+    def _cancellation(self, leader: Leader, order_id: str) -> list[Message]:
+        """The leader proposes a rejection beside its coordinator, which hears of it only from the log's response."""
+        at = self._order_ids.index(order_id)
+        match leader.orders[at]:
+            case None | FullyAcknowledged():
+                attempt = Attempt(order_id, leader.epoch, 1)
+            case Abandoned(attempt):
+                pass
+            case state, _:
+                attempt = self.parts.coordinator.attempt(state)
+        return [Propose(OrderDecision(attempt, at + 1, commit=False, reasons=(CANCELLED,)))]
+
     def _sent(self, actions: list[Action]) -> tuple[list[Message], Fault | None]:
         sent: list[Message] = []
         fault = None
@@ -186,6 +204,8 @@ class Nodes:
                     )
                 case SendPrepare(_, attempt):
                     sent += [action, Silence(attempt)]
+                case SendDecision(participant, abort) if self._scenario.has_cancellation and not abort.commit:
+                    sent += [action, Unanswered(participant, abort)]
                 case Propose(decision) if Rule.UNKNOWN_IS_REPEATED in self._without:
                     sent += [action, Unknown(decision)]
                 case _:
@@ -223,6 +243,8 @@ def addressee(message: Message) -> str | int:
             return attempt.epoch
         case Unknown(decision):
             return decision.attempt.epoch
+        case Unanswered(_, abort):
+            return abort.attempt.epoch
         case Recorded(epoch):
             return epoch
         case _:
@@ -239,6 +261,6 @@ def _order_id(message: Any) -> str:
             return attempt.order_id
         case Unknown(decision) | Recorded(_, decision):
             return decision.order_id
-        case Acknowledged(_, decision):
+        case Acknowledged(_, decision) | Unanswered(_, decision):
             return decision.attempt.order_id
     raise AssertionError(message)

@@ -27,6 +27,7 @@ from tests.faults.model.messages import (
     Standing,
     ToCoordinator,
     ToParticipant,
+    Unanswered,
     Voted,
 )
 from tests.faults.model.participant import Resource, code_of
@@ -81,6 +82,8 @@ class RealCoordinator:
                 actions = coordinator.recorded(decision)
             case Acknowledged(participant, decision, acknowledgement):
                 actions = coordinator.acknowledged(SendDecision(participant, decision), acknowledgement)
+            case Unanswered(participant, decision):
+                actions = coordinator.failed(SendDecision(participant, decision))
             case Completed():
                 actions = coordinator.completed()
             case Finished():
@@ -89,6 +92,9 @@ class RealCoordinator:
 
     def has_abandoned(self, state: Any, attempt: Attempt) -> bool:
         return _restore(state, None).has_abandoned(attempt)
+
+    def attempt(self, state: Any) -> Attempt:
+        return _restore(state, None).attempt
 
     def is_finished(self, state: Any) -> bool:
         return _restore(state, None).is_finished
@@ -232,8 +238,6 @@ def real_parts(database: Resource, payment: Resource) -> Parts:
 def _frozen(value: Any) -> Hashable:
     if isinstance(value, dict):
         return dict, tuple(sorted(value.items()))
-    if isinstance(value, set):
-        return set, frozenset(value)
     hash(value)
     return None, value
 

@@ -1,6 +1,6 @@
 """State-space reduction: which states the explorer skips, and why skipping them hides no behaviour."""
 
-from tests.faults.model.messages import Acknowledged, Ask, Finished, HandOut, LostDisk, PowerCut
+from tests.faults.model.messages import Acknowledged, Ask, Cancel, Finished, HandOut, LostDisk, PowerCut
 from tests.faults.model.state import PLACES, State, bits_of
 from tests.faults.model.world import World
 from utils.two_phase_commit.actions import SendPrepare
@@ -84,7 +84,7 @@ class Reduction:
 
     def _is_live(self, state: State, message: int) -> bool:
         content, addressee = self._world.message(message), self._world.addressee(message)
-        if isinstance(content, HandOut | PowerCut | LostDisk):
+        if isinstance(content, HandOut | Cancel | PowerCut | LostDisk):
             return True
         if isinstance(content, Ask):
             return self._is_at(state, content.participant, content.attempt, "prepared")

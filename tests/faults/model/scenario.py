@@ -14,6 +14,8 @@ class Scenario:
     declined: tuple[int, ...] = ()
     has_power_cuts: bool = False
     has_lost_disk: bool = False
+    # Whether the owner may cancel the orders, and an Abort may time out, which lets a rejection complete without it.
+    has_cancellation: bool = False
     copies: int = 1
     # At most this many deposed leaders keep running. Other deposed leaders stop, but the messages that they sent stay
     # in the network.

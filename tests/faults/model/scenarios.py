@@ -24,6 +24,9 @@ LOST_DISK = Scenario("1x1-lost-disk", leaders=1, attempts=(1,), has_lost_disk=Tr
 LOST_DISK_TWICE = Scenario("1x2-lost-disk", leaders=1, has_lost_disk=True)
 LAST_COPY = Scenario("last-copy", leaders=1, attempts=(1, 1))
 LAST_COPY_DECLINED = Scenario("last-copy-declined", leaders=1, attempts=(1, 2), declined=(1,))
+CANCELLED = Scenario("1x2-cancelled", leaders=1, has_cancellation=True)
+CANCELLED_DURING_FAILOVER = Scenario("2x1-cancelled", attempts=(1,), has_cancellation=True)
+BULLY_CANCELLED = Scenario("bully-2x1-cancelled", attempts=(1,), has_cancellation=True, by_bully=True)
 TWO_BY_TWO = Scenario("2x2")
 DECLINED_TWICE = Scenario("2x2-declined", declined=(1,))
 THREE_LEADERS = Scenario("3x1", leaders=3, attempts=(1,), states_max=1_000_000)
@@ -36,8 +39,28 @@ BULLY_TWICE = Scenario("bully-2x2", by_bully=True)
 
 # In a scenario's name, "2x2" means two leaders with two attempts each. SHORT scenarios take seconds, and LONG scenarios
 # take minutes. All other scenarios need at least a quarter of an hour and gigabytes of memory, and are run manually.
-SHORT = (ONE_LEADER, TWO_LEADERS, DECLINED, POWER_CUTS, LOST_DISK, LAST_COPY, LAST_COPY_DECLINED, BULLY, BULLY_DECLINED)
-LONG = (TWO_BY_TWO, DECLINED_TWICE, THREE_LEADERS, TWO_OF_THREE, LAST_COPY_TWICE, BULLY_TWICE)
+SHORT = (
+    ONE_LEADER,
+    TWO_LEADERS,
+    DECLINED,
+    POWER_CUTS,
+    LOST_DISK,
+    LAST_COPY,
+    LAST_COPY_DECLINED,
+    BULLY,
+    BULLY_DECLINED,
+    CANCELLED,
+)
+LONG = (
+    TWO_BY_TWO,
+    DECLINED_TWICE,
+    THREE_LEADERS,
+    TWO_OF_THREE,
+    LAST_COPY_TWICE,
+    BULLY_TWICE,
+    CANCELLED_DURING_FAILOVER,
+    BULLY_CANCELLED,
+)
 SCENARIOS = {scenario.name: scenario for scenario in (*SHORT, *LONG, LOST_DISK_TWICE, THREE_LEADERS_WHOLE)}
 
 

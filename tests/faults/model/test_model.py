@@ -11,6 +11,7 @@ from tests.faults.model.rules import RULES, Rule
 from tests.faults.model.scenario import Scenario
 from tests.faults.model.scenarios import (
     BULLY,
+    CANCELLED,
     DECLINED,
     LAST_COPY,
     LONG,
@@ -78,6 +79,14 @@ def test_an_answer_given_before_the_queue_stores_it_agrees_with_the_outcome_and_
     world = world_of(scenario, without=frozenset({Rule.ANSWER_AFTER_STORED}))
     explored = Explorer(world, only=[FIRST_ANSWER_STANDS, READ_YOUR_PURCHASE]).run()
     assert explored.is_complete, f"\n{explored.counter_example}"
+
+
+def test_a_cancellation_is_safe_only_because_the_first_decision_wins() -> None:
+    world = world_of(CANCELLED, without=frozenset({Rule.FIRST_DECISION_WINS}))
+    example = Explorer(world).run().counter_example
+    assert example is not None
+    assert example.fault.guarantee == "one decision", f"\n{example}"
+    assert "the owner cancels" in str(example)
 
 
 @pytest.mark.parametrize("rule", [rule for rule in Rule if VIOLATIONS[rule].also])

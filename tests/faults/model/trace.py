@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from tests.faults.model.messages import (
     Acknowledged,
     Ask,
+    Cancel,
     Completed,
     Finished,
     HandOut,
@@ -13,6 +14,7 @@ from tests.faults.model.messages import (
     PowerCut,
     Recorded,
     Silence,
+    Unanswered,
     Unknown,
     Voted,
 )
@@ -41,7 +43,7 @@ def line(actor: str | int, message: Message | None, sent: Sequence[Message]) -> 
         return _OF_ELECTIONS.get(actor, f"leader {actor}, deposed, applies the log")
     who = f"leader {actor}" if isinstance(actor, int) else actor
     # Omit timeouts and inquiries from the trace, because the other messages imply them.
-    told = [say(item) for item in sent if not isinstance(item, Silence | Ask | Unknown)]
+    told = [say(item) for item in sent if not isinstance(item, Silence | Unanswered | Ask | Unknown)]
     return f"{who} <- {say(message)}" + (f"   -> {', '.join(told)}" if told else "")
 
 
@@ -49,6 +51,10 @@ def say(message: Message) -> str:  # noqa: C901 - one case per message type
     match message:
         case HandOut(order_id):
             return f"order {order_name(order_id)} is handed out"
+        case Cancel(order_id):
+            return f"the owner cancels order {order_name(order_id)}"
+        case Unanswered(participant, decision):
+            return f"timeout of Abort {attempt_name(decision.attempt)} to {participant}"
         case SendPrepare(participant, attempt):
             return f"Prepare {attempt_name(attempt)} to {participant}"
         case SendDecision(participant, decision):

@@ -26,12 +26,14 @@ from tests.faults.model.messages import (
     PARTICIPANTS,
     PAYMENT,
     Ask,
+    Cancel,
     HandOut,
     LostDisk,
     Message,
     PowerCut,
     Silence,
     Standing,
+    Unanswered,
     Unknown,
 )
 from tests.faults.model.nodes import Dead, Leader, Nodes, addressee
@@ -87,6 +89,8 @@ class World:
 
     def initial(self) -> State:
         messages: list[Message] = [HandOut(order_id) for order_id in self._order_ids]
+        if self.scenario.has_cancellation:
+            messages += map(Cancel, self._order_ids)
         for participant in PARTICIPANTS:
             if self.scenario.has_power_cuts:
                 messages.append(PowerCut(participant))
@@ -190,7 +194,7 @@ class World:
         patient: list[tuple[Step, State, Fault | None]] = []
         for step, after, fault in self.steps(state):
             message = self._messages.values[step.message]
-            if not isinstance(message, Silence | Unknown | PowerCut):
+            if not isinstance(message, Silence | Unanswered | Unknown | PowerCut):
                 (patient if isinstance(message, HandOut | TryAgain) else prompt).append((step, after, fault))
         yield from prompt
         yield from patient
