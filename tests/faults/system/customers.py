@@ -16,10 +16,19 @@ from utils.domain.order import BRAND_TEST_APPROVED, BRAND_TEST_DECLINED
 from utils.pb import order_pb2, order_queue_pb2 as pb
 from utils.pb.change_pb2_grpc import ChangeServiceStub
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
+from utils.pb.stuck_order_pb2 import CancelOrderRequest, ListWaitsRequest, WaiveRequest
+from utils.pb.stuck_order_pb2_grpc import PendingOrderServiceStub
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.detours import Origin
-from utils.rpc.errors import DeadlineExceeded, NotFound, ResourceExhausted, ServiceError, Unavailable
+from utils.rpc.errors import (
+    DeadlineExceeded,
+    FailedPrecondition,
+    NotFound,
+    ResourceExhausted,
+    ServiceError,
+    Unavailable,
+)
 
 STOCK: Final = {"plenty": 9_000, "some": 12, "last": 3}
 # The event of a customer whose order or rejection is stored.
@@ -52,6 +61,8 @@ class Order:
     # The first outcome that the customer saw.
     outcome: pb.OrderRecord | None = None
     is_refunded: bool = False
+    # Whether the owner has tried to cancel it. Its own decision may have come first.
+    is_cancelled: bool = False
     # A customer without an Idempotency-Key sends only one request.
     has_key: bool = True
     deadline_s: float = _DEADLINE_S
@@ -82,6 +93,7 @@ class Customers:
         channel: Any = ClusterChannel(system.configured_addresses(QUEUE), origin=origin, try_timeout_s=_TRY_TIMEOUT_S)
         self._queue: Any = OrderQueueServiceStub(channel)
         self._changes: Any = ChangeServiceStub(channel)
+        self._pending: Any = PendingOrderServiceStub(channel)
         self._arrivals: asyncio.Task[None] | None = None
         self._visits: set[asyncio.Task[object]] = set()
         # Each of these must get an outcome.
@@ -104,9 +116,13 @@ class Customers:
         if len(self._visits) < _WAITING_MAX:
             self._start_visit(self._buy_anything() if is_varied else self.buy())
 
+    def add_visitor_with(self, order: Order) -> None:
+        """Places an order from `new_order` in the background."""
+        self._start_visit(self._place(order))
+
     def add_hasty_visitor(self, *, deadline_s: float, copies: int = 1) -> None:
         """Places one order in the background, without a key. The queue responds as soon as it has stored the order."""
-        order = self._new_order({"plenty": copies}, BRAND_TEST_APPROVED)
+        order = self.new_order({"plenty": copies}, BRAND_TEST_APPROVED)
         order.request.wait_ms = 0
         order.has_key = False
         order.deadline_s = deadline_s
@@ -142,13 +158,13 @@ class Customers:
         self, basket: dict[str, int] | None = None, *, card: str = BRAND_TEST_APPROVED, discount_code: str = ""
     ) -> Order:
         """Places one order, and returns it once it is approved or rejected."""
-        order = self._new_order(basket or {"plenty": 1}, card)
+        order = self.new_order(basket or {"plenty": 1}, card)
         order.request.order.discount_code = discount_code
         await self._place(order)
         return order
 
-    async def submit(self, order: Order) -> pb.OrderRecord:
-        response: pb.EnqueueResponse = await self._call(self._queue.Enqueue, order.request)
+    async def submit(self, order: Order, *, expected: tuple[type[ServiceError], ...] = ()) -> pb.OrderRecord:
+        response: pb.EnqueueResponse = await self._call(self._queue.Enqueue, order.request, expected=expected)
         return response.record
 
     async def look_up(self, order: Order, **options: Any) -> pb.OrderRecord:
@@ -197,6 +213,26 @@ class Customers:
                 return
             await asyncio.sleep(_RETRY_S)
 
+    async def cancel(self, order: Order) -> None:
+        """The owner cancels a pending order. Raises FailedPrecondition if it is committed."""
+        order.is_cancelled = True
+        request = CancelOrderRequest(order_id=order.order_id, operator="owner")
+        try:
+            await self._call(self._pending.CancelOrder, request, expected=(FailedPrecondition,))
+        except FailedPrecondition:
+            order.is_cancelled = False
+            raise
+
+    async def waive(self, order: Order, participant: str) -> None:
+        """The owner does without an acknowledgement. Raises FailedPrecondition if that is not allowed."""
+        request = WaiveRequest(order_id=order.order_id, operator="owner", participant=participant)
+        await self._call(self._pending.WaiveAcknowledgement, request, expected=(FailedPrecondition,))
+
+    async def wait_of(self, order: Order) -> str:
+        """Returns what the list of pending orders says about the order."""
+        (wait,) = (await self._call(self._pending.ListWaits, ListWaitsRequest(order_ids=[order.order_id]))).waits
+        return str(wait.text)
+
     def longest_stall_s(self, since_s: float = 0.0) -> float:
         """Returns the longest time for which a customer waited while no order completed."""
         now_s = self._system.now_s
@@ -230,7 +266,7 @@ class Customers:
     async def _buy_anything(self) -> None:
         basket = {title: self._rng.randint(1, 2) for title in self._rng.choice(_BASKETS)}
         card = BRAND_TEST_DECLINED if self._rng.random() < _DECLINED_SHARE else BRAND_TEST_APPROVED
-        order = self._new_order(basket, card)
+        order = self.new_order(basket, card)
         order.has_key = self._rng.random() >= _KEYLESS_SHARE
         order.fails_verification = self._rng.random() < _FRAUD_SHARE
         order.deadline_s = self._rng.choice(_DEADLINES_S)
@@ -294,7 +330,7 @@ class Customers:
     def _note(self, what: str, order: Order, **fields: object) -> None:
         self._system.events.add("customer", what, order_id=order.order_id, **fields)
 
-    def _new_order(self, basket: dict[str, int], card: str) -> Order:
+    def new_order(self, basket: dict[str, int], card: str = BRAND_TEST_APPROVED) -> Order:
         return Order(self._request(basket, card), self._system.now_s)
 
     def _request(self, basket: dict[str, int], card: str) -> pb.EnqueueRequest:

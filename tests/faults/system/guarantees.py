@@ -96,6 +96,8 @@ def _check_reasons(shop: SimulatedShop, order: Order) -> None:
     is_declined = order.request.order.instrument.brand == BRAND_TEST_DECLINED
     assert not (is_declined and order.is_approved), f"guarantee 3: {order.order_id} is approved with a declined card"
     true_reasons = set()
+    if order.is_cancelled:
+        true_reasons.add("cancelled")
     if is_declined:
         true_reasons.add("payment_declined")
     for item in order.request.order.items:

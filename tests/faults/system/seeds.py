@@ -7,6 +7,8 @@ from functools import partial
 from typing import Final
 
 from tests.faults.system import aimed, failovers, faults, operations, resizing, starvation, thresholds, transfers
+from tests.faults.system.added_participant import add_fail_and_remove
+from tests.faults.system.failing_orders import fail_any_order
 from tests.faults.system.guarantees import RECOVERY_S_MAX, check_guarantees, until_repaired
 from tests.faults.system.lasting import FAILOVER_S_MAX
 from tests.faults.system.run import Scenario
@@ -147,11 +149,17 @@ async def _failovers(shop: SimulatedShop) -> None:
         assert stall_s <= FAILOVER_S_MAX, f"no order completed for {stall_s:.1f} s while only one node was faulty"
 
 
-_FAULT_PLOTS: Final[tuple[Scenario, ...]] = (
-    *(_failovers, _membership_change, _lost_majority, _lost_cluster),
-    *[_storm] * 4,
-    *[_aimed_faults] * 2,
-    *[resizing.grow_and_shrink] * 3,
+def _fault_plots(*storms: Scenario) -> tuple[Scenario, ...]:
+    return (
+        *(_failovers, _membership_change, _lost_majority, _lost_cluster),
+        *storms,
+        *[_aimed_faults] * 2,
+        *[resizing.grow_and_shrink] * 3,
+    )
+
+
+_FAULT_PLOTS: Final = (
+    _fault_plots(*[_storm] * 4) + _fault_plots(_storm, fail_any_order, add_fail_and_remove, _storm) * 2
 )
 _SLOW_PLOTS: Final[tuple[Scenario, ...]] = (
     *(transfers.import_a_batch, transfers.catch_up, starvation.starve_all_hosts, _slow_storm) * 2,
@@ -162,7 +170,7 @@ _TIMED_PLOTS: Final[tuple[Scenario, ...]] = (
     *(failovers.during_pauses, failovers.swallowing_connections) * 2,
     *(failovers.during_pauses, failovers.on_a_calm_machine),
 )
-_PLOTS: Final = _FAULT_PLOTS * 3 + _SLOW_PLOTS + _TIMED_PLOTS
+_PLOTS: Final = _FAULT_PLOTS + _SLOW_PLOTS + _TIMED_PLOTS
 _WITH_TIMED_FAILOVERS: Final = (_failovers, starvation.starve_all_hosts, starvation.starve_one_host, *_TIMED_PLOTS)
 _WITH_LARGE_DATA: Final = (transfers.import_a_batch, transfers.catch_up, transfers.read_the_books, _slow_storm)
 # These plots need clusters with a follower, or with a majority that survives one node.

@@ -3,9 +3,10 @@
 from collections.abc import Iterable
 from typing import Final
 
-from tests.faults.system import aimed, failovers, resizing, starvation, transfers
+from tests.faults.system import added_participant, aimed, failing_orders, failovers, resizing, starvation, transfers
 from tests.faults.system.world.events import Event
 from tests.faults.system.world.patches import FENCED
+from utils.rpc.containment import BUG_EVENT
 
 # Each state, with the text of the event that shows it.
 LOGGED: Final = {
@@ -16,6 +17,7 @@ LOGGED: Final = {
     "a participant asks about an attempt in doubt": "asked about attempts in doubt",
     "an order is refunded": "refunded",
     "calls take a detour": "calls take a detour around a faulty link",
+    "an order meets a bug": BUG_EVENT,
     "timeouts grow": "timeouts grow",
     "the queue refills PostgreSQL": "wrote order records that PostgreSQL lacked",
 }
@@ -37,6 +39,10 @@ _OBSERVED: Final = {
     "a deposed Bully leader writes a decision": FENCED,
     "payment rebuilds its journal between the votes": "AIMS AT a lost vote",
     "a snapshot is taken in the middle of an order": "AIMS AT a busy snapshot",
+    "the owner cancels a failing order": failing_orders.CANCELS,
+    "a failing order's bug is fixed": failing_orders.FIXES,
+    "an added participant fails to prepare a held order again": added_participant.PREPARES_AGAIN,
+    "an added participant is removed while it is down": added_participant.IS_REMOVED,
     "an import crosses a slow link": transfers.IMPORT,
     "a node catches up on a slow link": transfers.CATCH_UP,
     "a reader loads large pages on a slow link": transfers.READ,

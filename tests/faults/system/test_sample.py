@@ -33,6 +33,11 @@ def test_the_guarantees_hold_in_each_plot(seed: int) -> None:
     simulate(*seeds.plan(seed), seed=seed)
 
 
+def test_a_new_leader_of_the_queue_hands_out_no_refund_that_is_already_complete() -> None:
+    seed = 844_563_163_105
+    simulate(*seeds.plan(seed), seed=seed)
+
+
 def test_the_guarantees_hold_under_aimed_faults_with_small_thresholds() -> None:
     reached: set[str] = set()
     for seed in (8, 21):

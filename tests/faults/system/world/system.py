@@ -99,8 +99,8 @@ class System:
             for name in names:
                 self.add_node(cluster, name)
         # These two run the simulator's own clients.
-        self.orchestrator = self._add_host("orchestrator", asyncio.Event.wait)
-        self.terminal = self._add_host("terminal", asyncio.Event.wait)
+        self.orchestrator = self.add_host("orchestrator", asyncio.Event.wait)
+        self.terminal = self.add_host("terminal", asyncio.Event.wait)
 
     @property
     def now_s(self) -> float:
@@ -138,7 +138,7 @@ class System:
 
     def add_node(self, cluster: str, name: str) -> Host:
         """Returns a host that is not started yet. Unless it is a founding member, it will ask to join."""
-        node = self._add_host(name, self.setup.release.own(PROGRAMS[cluster]).main)
+        node = self.add_host(name, self.setup.release.own(PROGRAMS[cluster]).main)
         setup, rng = self.setup, random.Random(f"{name} {self.seed}")
         node.environment |= self._environment(cluster, name)
         node.environment |= {variable: rng.choice(values) for variable, values in setup.uneven_environment.items()}
@@ -153,7 +153,7 @@ class System:
         self.events.add(node.name, f"GETS RELEASE {release.name}")
         node.main = release.own(PROGRAMS[cluster]).main
 
-    def _add_host(self, name: str, main: Main) -> Host:
+    def add_host(self, name: str, main: Main) -> Host:
         self.hosts[name] = Host(name, main, self._root, self.network, self.events)
         return self.hosts[name]
 
