@@ -17,7 +17,8 @@ from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually
 from utils.api.sample_order import order_body
 
-pytestmark = pytest.mark.system
+# Not in CI: it starts a shop of its own, for a rare condition.
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 OWNER, PASSWORD = "orders@quay-books.example", "correct horse battery"
 SETTINGS = f"""

@@ -17,7 +17,8 @@ from utils.raft.io.files import OsFiles
 from utils.raft.io.snapshot_file import read_snapshot, write_snapshot
 from utils.runtime.version import VERSION
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
+# Not in CI: it starts a shop of its own, for a rare condition.
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(600)]
 
 NODE = "db-node2"
 ALL_COMPARED = "their peers: 9."

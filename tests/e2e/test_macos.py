@@ -23,7 +23,12 @@ from utils.api.sample_order import order_body
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT
 from utils.runtime import portability
 
-pytestmark = [pytest.mark.system, pytest.mark.skipif(not portability.is_linux(), reason="macOS needs no imitation")]
+# Not in CI: it starts a shop of its own, for a platform that CI only imitates.
+pytestmark = [
+    pytest.mark.not_in_ci,
+    pytest.mark.system,
+    pytest.mark.skipif(not portability.is_linux(), reason="macOS needs no imitation"),
+]
 
 
 @pytest.fixture

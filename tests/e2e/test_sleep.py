@@ -21,7 +21,9 @@ from tests.support.waiting import eventually
 from utils.api.sample_order import order_body
 from utils.cluster.topology import ORCHESTRATOR
 
+# Not in CI: it starts a shop of its own, for a rare condition.
 pytestmark = [
+    pytest.mark.not_in_ci,
     pytest.mark.system,
     needs(
         "cc", is_there=sys.platform == "linux" and bool(shutil.which("cc")), otherwise="needs Linux and a C compiler"

@@ -28,7 +28,8 @@ from tests.support.waiting import eventually
 from tests.support.whole_shop.live_shop import LiveShop, live_shop
 from utils.rpc.blocking import BlockingRuntime
 
-pytestmark = pytest.mark.system
+# Not in CI: it starts a shop of its own, for a rare condition.
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 PASSWORD = "correct horse battery"
 # Its author has no other book, and the nearest books share no subject with it, so only the vectors rank them.
 BOUGHT = next(book for book in load_catalogue() if book.title == "Dune")

@@ -20,7 +20,8 @@ from tests.support.waiting import eventually
 from utils.api.sample_order import order_body
 from utils.cluster.topology import HOST
 
-pytestmark = pytest.mark.system
+# Not in CI: it starts shops of its own, for a rare condition.
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 
 @pytest.fixture

@@ -33,7 +33,8 @@ from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually
 from utils.i18n.translation import catalogue
 
-pytestmark = [pytest.mark.system, needs_chromium]
+# Not in CI: it starts a shop of its own, and the other languages have unit tests.
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_chromium]
 
 MARKUP = "<u id=x>"
 SETTINGS = {
