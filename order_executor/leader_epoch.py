@@ -229,8 +229,9 @@ class LeaderEpoch:
             postponed.cancel()
         try:
             self._start(order_id, position, order, clock)
-        except Exception as error:  # noqa: BLE001 - the other orders go on
+        except Exception as bug:  # noqa: BLE001 - the other orders go on
             self._orders.pop(order_id, None)
+            error = report_bug(bug, ORDER_EXECUTOR, order_id)
             self._postpone(order_id, error, then=partial(self.take, order_id, position, order, clock))
         else:
             self.failing.succeeded(order_id, _TAKE)
@@ -252,7 +253,7 @@ class LeaderEpoch:
             with tracing.consumed("take order", {"bookstore.order_id": order_id, "bookstore.epoch": self.epoch}):
                 self.perform(taken, coordinator.start())
 
-    def _postpone(self, order_id: str, error: Exception, *, then: Callable[[], None]) -> None:
+    def _postpone(self, order_id: str, error: ServiceError, *, then: Callable[[], None]) -> None:
         """Sets aside an order that could not be started. It stays claimed until its turn comes, which calls `then`."""
 
         async def wait_for_turn() -> None:
@@ -260,7 +261,7 @@ class LeaderEpoch:
             del self._postponed[order_id]
             then()
 
-        self.failing.failed(order_id, _TAKE, report_bug(error, ORDER_EXECUTOR, order_id))
+        self.failing.failed(order_id, _TAKE, error)
         self.set_aside.add_failure(order_id)
         self._postponed[order_id] = self._tasks.create_task(wait_for_turn())
         self._placed.discard(order_id)

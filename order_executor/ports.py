@@ -9,7 +9,7 @@ import msgspec
 from utils.clocks.history import EventHistory, PackedClock
 from utils.domain.order import QueuedOrder
 from utils.domain.order_result import OrderResult
-from utils.rpc.errors import NotLeader
+from utils.rpc.errors import Internal, NotLeader
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command, DecisionLog
 from utils.two_phase_commit.messages import Compensation
@@ -27,8 +27,8 @@ class Claimed(msgspec.Struct, frozen=True):
 
     orders: Sequence[ClaimedOrder] = ()
     ended_below: int = 0
-    # The claimed orders that could not be converted, by id, each with its exception.
-    unreadable: Mapping[str, Exception] = {}
+    # The claimed orders that met a bug on their way from the queue, by id.
+    unreadable: Mapping[str, Internal] = {}
 
 
 class UnfinishedRefund(msgspec.Struct, frozen=True):

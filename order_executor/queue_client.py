@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from order_executor.ports import Claimed, ClaimedOrder, UnfinishedRefund
 from order_executor.retry_policy import step_timeout_s
-from utils.clocks.history import EventHistory
+from utils.clocks.history import ORDER_EXECUTOR, EventHistory
 from utils.cluster.witnesses import Gate
 from utils.domain.order import REASON_CODE_LENGTH_MAX, TEXT_LENGTH_MAX, Reason
 from utils.domain.order_result import OrderResult
@@ -14,6 +14,8 @@ from utils.pb.refund_pb2_grpc import RefundServiceStub
 from utils.raft.io.service_errors import raft_errors
 from utils.rpc import convert
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.containment import report_bug
+from utils.rpc.errors import Internal
 from utils.two_phase_commit.messages import Compensation
 
 
@@ -37,12 +39,13 @@ class OrderQueueClient:
         )
         response = await self._queue.Dequeue(request, timeout=wait_s + step_timeout_s())
         orders: list[ClaimedOrder] = []
-        unreadable: dict[str, Exception] = {}
+        unreadable = {order_id: Internal(message) for order_id, message in response.failed.items()}
         for message in response.orders:
             try:
                 orders.append(_claimed_order_from_proto(message))
-            except Exception as error:  # noqa: BLE001 - the leader reports it, and takes the other orders
-                unreadable[message.order.order_id] = error
+            except Exception as bug:  # noqa: BLE001 - the leader sets this order aside, and takes the others
+                order_id = message.order.order_id
+                unreadable[order_id] = report_bug(bug, ORDER_EXECUTOR, order_id)
         return Claimed(orders, response.ended_below, unreadable)
 
     async def complete(self, results: Sequence[OrderResult]) -> Sequence[None]:

@@ -6,7 +6,7 @@ fails only its own call. In the log, it would crash every node, and again at eac
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -26,7 +26,7 @@ from utils.identity.permissions import ORDER_QUEUE
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import order_queue_pb2 as pb
-from utils.rpc.containment import contained
+from utils.rpc.containment import contained, report_bug
 from utils.rpc.convert import onward_clock_to_proto, packed_history_from_proto, queued_order_to_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import Internal, NotLeader, ResourceExhausted
@@ -246,8 +246,13 @@ class QueueServicer(StatusServicer):
             return pb.DequeueResponse()
         first_pending = self._queue.first_pending_position()
         ended_below = first_pending if first_pending is not None else self._replica.last_applied + 1
-        opened = map(self._replica.open_record, records)
-        return pb.DequeueResponse(orders=_claimed_orders(opened), ended_below=ended_below)
+        response = pb.DequeueResponse(ended_below=ended_below)
+        for record in records:
+            try:
+                response.orders.append(_claimed_order(self._replica.open_record(record)))
+            except Exception as bug:  # noqa: BLE001 - the executor sets this order aside, and takes the others
+                response.failed[record.order_id] = report_bug(bug, ORDER_QUEUE, record.order_id).message
+        return response
 
     def _is_current(self, poll: int, term: int) -> bool:
         return self._claims.is_latest(poll) and self._node.status.term == term
@@ -280,14 +285,13 @@ def _log_fields(record: OrderRecord) -> dict[str, object]:
     }
 
 
-def _claimed_orders(records: Iterable[OrderRecord]) -> Iterable[pb.ClaimedOrder]:
-    for record in records:
-        assert record.order is not None, "a pending order has its content"
-        yield pb.ClaimedOrder(
-            order=queued_order_to_proto(record.order),
-            position=record.position,
-            clock=onward_clock_to_proto(record.history),
-        )
+def _claimed_order(record: OrderRecord) -> pb.ClaimedOrder:
+    assert record.order is not None, "a pending order has its content"
+    return pb.ClaimedOrder(
+        order=queued_order_to_proto(record.order),
+        position=record.position,
+        clock=onward_clock_to_proto(record.history),
+    )
 
 
 def _too_many_unpaid(limit: str) -> ResourceExhausted:

@@ -7,12 +7,12 @@ log differently. Try the command on a scratch copy of the state instead, before 
 import contextlib
 import functools
 import itertools
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Final
 
 from utils.observe import bugs, log_order
 from utils.observe.logging import get_logger
-from utils.rpc.errors import Internal
+from utils.rpc.errors import Internal, ServiceError
 
 log = get_logger()
 
@@ -36,12 +36,23 @@ def report_bug(error: Exception, service: str, order_id: str = "") -> Internal:
 
 
 @contextlib.contextmanager
-def contained(service: str, order_id: str = "") -> Iterator[None]:
-    """Raises the result of `report_bug` in place of any exception of the block, which must leave nothing half done."""
+def contained(
+    service: str, order_id: str = "", *, passes: Callable[[Exception], bool] = lambda _: False
+) -> Iterator[None]:
+    """Raises the result of `report_bug` in place of an exception of the block, which must leave nothing half done.
+
+    An exception that `passes` is raised unchanged.
+    """
     try:
         yield
     except Exception as error:
+        if passes(error):
+            raise
         raise report_bug(error, service, order_id) from error
+
+
+def is_service_error(error: Exception) -> bool:
+    return isinstance(error, ServiceError)
 
 
 @functools.lru_cache(maxsize=4_096)

@@ -13,7 +13,7 @@ from db_node.keyspace import Keyspace
 from order_executor import queue_client
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.order_in_flight import OrderInFlight
-from order_queue import queue_machine
+from order_queue import queue_machine, servicer
 from payment.payments import Payments
 from shop_rules.record.order_number import order_number
 from tests.faults.system.customers import Order
@@ -65,8 +65,10 @@ BUGS: Final = {
     "database/hold": Bug("database", Keyspace, "hold"),
     "database/release": Bug("database", Keyspace, "release"),
     "database/commit": Bug("database", Keyspace, "commit", is_after_commit=True),
+    "database/response": Bug("database", convert, "vote_to_proto"),
     "payment/hold": Bug("payment", Payments, "hold"),
     "payment/commit": Bug("payment", Payments, "commit", is_after_commit=True),
+    "queue/dequeue": Bug("order_queue", servicer, "_claimed_order"),
     "queue/complete": Bug("order_queue", queue_machine, "_with_result", is_after_commit=True),
 }
 

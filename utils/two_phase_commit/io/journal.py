@@ -14,7 +14,7 @@ import msgspec
 from utils.clocks.history import PAYMENT, EventHistory
 from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
 from utils.rpc.batching import Batcher
-from utils.rpc.containment import report_bug
+from utils.rpc.containment import contained
 from utils.rpc.errors import ResourceExhausted, ServiceError
 from utils.storage.disk_watcher import SLOW_WRITE_S, DiskWatcher
 from utils.storage.durable_files import sync_directory
@@ -314,16 +314,17 @@ class JournalledParticipant(Generic[Work]):
         self._journal.close()
 
     def _prepare(self, transaction: Transaction) -> Vote:
-        with self._contained(transaction.attempt.order_id):
+        # Even an Unavailable of the resource manager concerns only this order, and must not look like an outage.
+        with contained(self._host, transaction.attempt.order_id, passes=_is_storage_error):
             work = self._resource_manager.work(transaction)
             return self._core.prepare(transaction.attempt, transaction.position, work, transaction.clock)
 
     def _decide(self, decision: Decision) -> Acknowledgement:
-        with self._contained(decision.attempt.order_id):
+        with contained(self._host, decision.attempt.order_id, passes=_is_storage_error):
             return self._core.decide(decision)
 
     def _compensate(self, compensation: Compensation) -> Compensated:
-        with self._contained(compensation.order_id, refusals=(ServiceError,)):
+        with contained(self._host, compensation.order_id, passes=_is_refusal_or_storage_error):
             record = self.records.get(compensation.order_id)
             has_committed = record is not None and record.phase is Phase.COMMITTED
             # A participant that was added after the order has nothing to undo. Payment takes part in every order, so
@@ -331,19 +332,6 @@ class JournalledParticipant(Generic[Work]):
             if not has_committed and self._host != PAYMENT:
                 return Compensated()
             return self._resource_manager.compensate(compensation)
-
-    @contextlib.contextmanager
-    def _contained(self, order_id: str, refusals: tuple[type[ServiceError], ...] = ()) -> Iterator[None]:
-        """Raises Internal in place of any exception but a storage error or one of the `refusals`.
-
-        Even an Unavailable of the resource manager concerns only this order, and must not look like an outage.
-        """
-        try:
-            yield
-        except Exception as error:
-            if isinstance(error, refusals) or _is_storage_error(error):
-                raise
-            raise report_bug(error, self._host, order_id) from error
 
     async def _run_batch(self, requests: Sequence[Callable[[], Any]]) -> Sequence[Any]:
         loop = asyncio.get_running_loop()
@@ -395,3 +383,7 @@ def _is_storage_error(error: Exception) -> bool:
     # The lowest byte of an extended result code is its primary code.
     code = getattr(error, "sqlite_errorcode", None)
     return code is not None and (code & 0xFF) not in _STATEMENT_ERRORS
+
+
+def _is_refusal_or_storage_error(error: Exception) -> bool:
+    return isinstance(error, ServiceError) or _is_storage_error(error)

@@ -10,6 +10,7 @@ from utils.observe.logging import get_logger
 from utils.pb import story_pb2, story_pb2_grpc, two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
 from utils.pb.servicers import add_servicers
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.containment import contained, is_service_error
 from utils.rpc.convert import history_to_proto, order_id_from_proto, packed_history_from_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import Internal, InvalidArgument
@@ -130,6 +131,14 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
         add_servicers(server, self)
 
     async def Prepare(self, request: pb.PrepareRequest, context: CallContext) -> pb.PrepareResponse:
+        with contained(self._name, passes=is_service_error):
+            return await self._prepare(request)
+
+    async def Decide(self, request: pb.DecideRequest, context: CallContext) -> pb.DecideResponse:
+        with contained(self._name, passes=is_service_error):
+            return await self._decide(request)
+
+    async def _prepare(self, request: pb.PrepareRequest) -> pb.PrepareResponse:
         _check_size(len(request.transactions))
         transactions = [convert.transaction_from_proto(message) for message in request.transactions]
         if self._leads():
@@ -145,7 +154,7 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
         record_sent(self._name, votes)
         return pb.PrepareResponse(votes=[convert.vote_to_proto(vote) for vote in votes])
 
-    async def Decide(self, request: pb.DecideRequest, context: CallContext) -> pb.DecideResponse:
+    async def _decide(self, request: pb.DecideRequest) -> pb.DecideResponse:
         _check_size(len(request.decisions))
         decisions = [convert.decision_from_proto(message) for message in request.decisions]
         if self._leads():
