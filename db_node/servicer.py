@@ -215,8 +215,6 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             stale_ms=self._freshness.stale_ms,
         )
 
-    GetDatabaseStatus = GetStatus  # Release 1.5 calls it by this name.
-
     @property
     def _applied(self) -> int:
         # `status.last_applied` may lag behind the state machine, so take the higher of the two.

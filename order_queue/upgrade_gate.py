@@ -13,12 +13,10 @@ stale value only makes it write an older format.
 | An old release starts after the level rose. | It exits at the new format, and changes nothing. | its exit reason |
 
 No command is written below the floor level. A leader that finds a lower level first raises it with the same entry, and
-without the owner. Release 1.5 reads the floor, so the shop can still return to it.
+without the owner. The previous release does the same, so it leaves a shop below the floor only if it had to refuse.
 
 | what happens below the floor | the result |
 |---|---|
-| The followers run release 1.5, at level 15 or 16. | They apply the activation like one of their own. |
-| A node of release 1.5 leads. | It writes at the old level, and this release follows. |
 | The leader dies around the activation. | The entry is committed or not. No command of the floor precedes it. |
 | A member is slow or down. | The leader waits for MEMBER_TIMEOUT_S, and continues without it. |
 | A member runs release 1.0 or 1.1. | The leader refuses all commands, and `status` names the member. |
@@ -28,7 +26,6 @@ without the owner. Release 1.5 reads the floor, so the shop can still return to 
 | The database or PostgreSQL has a lower level. | The witnesses' next round raises it. |
 | They have a higher level, or a store has lost data. | The witnesses come first, so the activation hides no loss. |
 | An old backup is restored, or the shop is new. | It starts at the newest level. |
-| The shop returns to release 1.5. | That release finds a finished upgrade. |
 """
 
 import asyncio

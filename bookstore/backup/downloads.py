@@ -70,7 +70,7 @@ async def read_pieces(
 async def _read(
     stub: BackupServiceStub, capture: pb.CaptureStateResponse, service: str, offset: int
 ) -> pb.ReadCaptureResponse:
-    request = pb.ReadCaptureRequest(capture_id=capture.capture_id, offset=offset, tries_other_nodes=True)
+    request = pb.ReadCaptureRequest(capture_id=capture.capture_id, offset=offset)
     with naming(service):
         return await stub.ReadCapture(request, timeout=_TIMEOUT_S)
 
@@ -102,7 +102,7 @@ async def _pieces_from(
 
 async def release(stub: BackupServiceStub, capture: pb.CaptureStateResponse, size_bytes: int) -> None:
     """A failure is harmless, because the capture expires."""
-    request = pb.ReadCaptureRequest(capture_id=capture.capture_id, offset=size_bytes, tries_other_nodes=True)
+    request = pb.ReadCaptureRequest(capture_id=capture.capture_id, offset=size_bytes)
     with contextlib.suppress(ServiceError):
         await stub.ReadCapture(request, timeout=_RELEASE_TIMEOUT_S)
 
@@ -118,6 +118,6 @@ def naming(service: str) -> Iterator[None]:
 
 async def _renew(stubs: Mapping[str, BackupServiceStub], captures: Mapping[str, pb.CaptureStateResponse]) -> None:
     for name, capture in captures.items():
-        request = pb.ReadCaptureRequest(capture_id=capture.capture_id, only_renews=True, tries_other_nodes=True)
+        request = pb.ReadCaptureRequest(capture_id=capture.capture_id, only_renews=True)
         with naming(name):
             await stubs[name].ReadCapture(request, timeout=_TIMEOUT_S)

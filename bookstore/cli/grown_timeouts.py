@@ -29,7 +29,7 @@ _ADDRESS: Final = re.compile(r"\S+:\d+")
 
 
 async def describe(system: SystemState) -> list[str]:
-    """Returns one line for each cause. It omits a process that does not respond, or runs release 1.5 or earlier."""
+    """Returns one line for each cause. It omits a process that does not respond."""
     addresses = {process.name: f"{HOST}:{process.port}" for process in system.processes}
     asked = [name for name in addresses if name not in _NOT_ASKED]
     results = await asyncio.gather(*(_growth_of(system, name, addresses[name]) for name in asked))

@@ -44,7 +44,7 @@ class SystemState(msgspec.Struct, frozen=True):
     dev_socket: str = ""
     # The file with LAUNCHER_TOKEN. Releases up to 1.3 had none.
     token_file: str = ""
-    # Whether the services switch to mutual TLS when the shop goes live. Those of releases up to 1.5 do not.
+    # Whether the services switch to mutual TLS when the shop goes live.
     follows_tls_switch: bool = False
     # True if a node calls etcd without a client certificate.
     is_etcd_open: bool = False

@@ -8,7 +8,7 @@ from typing import Final
 
 from bookstore.shop.books.levels import DISPLAY_TIMEOUT_S
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from bookstore.shop.errors import NotConfiguredError, NotFoundError, RefusedError, ShopError, is_unknown_method
+from bookstore.shop.errors import NotConfiguredError, NotFoundError, RefusedError, ShopError
 from shop_rules.settings import stored
 from shop_rules.settings.schema import ShopSettings
 from utils.pb.fulfilment_pb2 import CheckShipmentsRequest
@@ -49,11 +49,5 @@ def packing_obstacle(shop: Shop) -> str:
 
 
 def _may_lack_shipments(shop: Shop) -> bool:
-    try:
-        response = shop.run(shop.fulfilment.CheckShipments, CheckShipmentsRequest(), timeout=TIMEOUT_S)
-    except ShopError as error:
-        if not is_unknown_method(error):
-            raise
-        # A queue of release 1.5 cannot tell.
-        return True
+    response = shop.run(shop.fulfilment.CheckShipments, CheckShipmentsRequest(), timeout=TIMEOUT_S)
     return bool(response.may_be_incomplete)

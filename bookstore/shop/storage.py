@@ -11,7 +11,7 @@ from typing import Final, TypeVar
 import msgspec
 
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from bookstore.shop.errors import NotFoundError, RefusedError, ShopError, is_unknown_method
+from bookstore.shop.errors import NotFoundError, RefusedError
 from bookstore.shop.shop_book import BookChange, ShopBook
 from shop_rules.catalogue import CatalogueBook, load_catalogue
 from shop_rules.catalogue.details import BookDetails, decode, details_of, encode
@@ -141,14 +141,7 @@ def read_entries(shop: Shop, wanted: Iterable[str], timeout_s: float = TIMEOUT_S
     """Yields the current entries of those keys that exist. `timeout_s` applies to each page."""
     unread = list(dict.fromkeys(wanted))
     while unread:
-        try:
-            entries, keys_read = shop.run(shop.database.read_many, unread, timeout_s=timeout_s)
-        except ShopError as error:
-            if not is_unknown_method(error):
-                raise
-            # A node of release 1.5 reads one key at a time.
-            yield from filter(None, (read_entry(shop, key, timeout_s) for key in unread))
-            return
+        entries, keys_read = shop.run(shop.database.read_many, unread, timeout_s=timeout_s)
         yield from entries
         unread = unread[keys_read:]
 

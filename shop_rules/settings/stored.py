@@ -4,8 +4,7 @@ The settings are one JSON document. A database value is too short for it, so the
 `settings:part:<n>`, and `settings:shop` holds a header. A writer must write all the keys in one transaction.
 
 What the shop itself notes about its settings is in *flags*, which are keys of their own. So they can be set without a
-document, and need no format version. A flag is set if its value is not empty. Release 1.5 ignores the flags, and
-clears them when it imports settings.
+document, and need no format version. A flag is set if its value is not empty.
 """
 
 import zlib

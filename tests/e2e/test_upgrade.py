@@ -33,7 +33,8 @@ RELEASES = {
     "1.2": "73c8774",
     "1.3": "e243b95",
     "1.4": "cbb886e",
-    "1.5": PREVIOUS_RELEASE,
+    "1.5": "214041d",
+    "2.0": PREVIOUS_RELEASE,
 }
 WITHOUT_BACKUP_AND_AUDIT = ("0.1", "0.2")
 UNFINISHED = "The upgrade is not finished"
@@ -107,14 +108,13 @@ def engine(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
         yield {"STORE": "etcd", "QUEUE": "etcd", "EXECUTOR_ELECTION": "etcd", "ETCD_ENDPOINTS": endpoints}
 
 
-def test_a_shop_of_release_1_5_at_level_15_reaches_the_floor_and_returns(
+def test_a_shop_of_release_1_5_at_level_15_reaches_the_floor_and_release_2_0_reads_it(
     tmp_path: Path, engine: dict[str, str]
 ) -> None:
     owner = Owner(tmp_path, "1.0", **(engine or {"MUTUAL_TLS": "on"}))
-    previous = code_of("1.5", tmp_path)
     with owner.running(owner.old_code):
         with_code = owner.sell(discountCode="ADA-40")
-    with owner.running(previous):
+    with owner.running(code_of("1.5", tmp_path)):
         owner.sell()
         assert UNFINISHED in owner.run("status")
     with owner.running(NEW_CODE):
@@ -122,7 +122,7 @@ def test_a_shop_of_release_1_5_at_level_15_reaches_the_floor_and_returns(
         owner.run("orders", "refund", with_code, "--reason", "Torn.")
         assert UNFINISHED not in owner.run("status")
         assert "nothing to finish" in owner.run("upgrade", "finish")
-    with owner.running(previous):
+    with owner.running(code_of("2.0", tmp_path)):
         assert "Torn." in owner.run("orders", "show", with_code)
         owner.run("orders", "erase", "--order", with_code)
         owner.sell()
@@ -164,8 +164,8 @@ def test_release_1_0_starts_again_with_the_copy_from_before_the_floor(tmp_path: 
         owner.sell()
 
 
-def test_a_shop_of_release_1_5_has_no_upgrade_to_finish_and_can_return(tmp_path: Path) -> None:
-    owner = Owner(tmp_path, "1.5", MUTUAL_TLS="on")
+def test_a_shop_of_release_2_0_has_no_upgrade_to_finish_and_can_return(tmp_path: Path) -> None:
+    owner = Owner(tmp_path, "2.0", MUTUAL_TLS="on")
     with owner.running(owner.old_code):
         old_order = owner.sell()
     with owner.running(NEW_CODE):
@@ -185,9 +185,13 @@ def test_a_shop_of_release_1_5_has_no_upgrade_to_finish_and_can_return(tmp_path:
 
 @needs_etcd
 @pytest.mark.parametrize("engine", ["etcd"], indirect=True)
-def test_a_shop_of_release_1_5_keeps_its_keys_in_etcd_beside_new_shops(tmp_path: Path, engine: dict[str, str]) -> None:
+@pytest.mark.parametrize("release", ["1.5", "2.0"])
+def test_an_older_shop_keeps_its_keys_in_etcd_beside_new_shops(
+    tmp_path: Path, engine: dict[str, str], release: str
+) -> None:
+    """Release 1.5 did not record which keys are its own. Either shop can then run release 2.0."""
     engine |= {"CLUSTER_NODES": "1"}
-    owner = Owner(tmp_path, "1.5", **engine)
+    owner = Owner(tmp_path, release, **engine)
     with owner.running(owner.old_code):
         old_order = owner.sell()
     with owner.running(NEW_CODE):
@@ -200,6 +204,6 @@ def test_a_shop_of_release_1_5_keeps_its_keys_in_etcd_beside_new_shops(tmp_path:
                     last_copy = http.post("/checkout", json=order_body(("Book F", 1))).json()
                 assert last_copy["status"] == "Order Approved"
             assert "Warning" not in output_of(other.data_directory, "reset")
-    with owner.running(owner.old_code):
+    with owner.running(owner.old_code if release == "2.0" else code_of("2.0", tmp_path)):
         assert "Torn." in owner.run("orders", "show", old_order)
         owner.sell()

@@ -23,10 +23,8 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import (
     DeadlineExceeded,
     InvalidArgument,
-    PermissionDenied,
     ServiceError,
     Unavailable,
-    Unimplemented,
 )
 from utils.rpc.transport import Credentials
 from utils.runtime.delays import Delay, process_delay
@@ -173,11 +171,7 @@ class DatabaseClient:
         if len(names) > BOOK_NAMES_MAX:
             return None
         request = book_index_pb2.FindBookKeysRequest(names=names, title_part=title_part)
-        try:
-            found = await self._book_index.FindBookKeys(request, timeout=timeout_s)
-        except (Unimplemented, PermissionDenied):
-            # Release 1.5 has no index. With TLS, it denies every method that it does not know.
-            return None
+        found = await self._book_index.FindBookKeys(request, timeout=timeout_s)
         return None if found.has_too_many else found
 
     async def read_revision(self, *, timeout_s: float) -> int:

@@ -132,7 +132,6 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "Transact": _OWNER,
         "ReadStockHistories": _OWNER,
         "GetStatus": (SAME, OPERATOR),
-        "GetDatabaseStatus": (SAME, OPERATOR),
         "Write": (OPERATOR, LAB),
         "WriteAll": (OPERATOR,),
         "DecrementStock": (OPERATOR,),

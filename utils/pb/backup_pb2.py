@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15utils/pb/backup.proto\x12\x0c\x62ookstore.v1\"\x15\n\x13\x43\x61ptureStateRequest\"Z\n\x14\x43\x61ptureStateResponse\x12\x12\n\ncapture_id\x18\x01 \x01(\t\x12\r\n\x05index\x18\x02 \x01(\x04\x12\x0c\n\x04term\x18\x03 \x01(\x04\x12\x11\n\tfile_name\x18\x04 \x01(\t\"h\n\x12ReadCaptureRequest\x12\x12\n\ncapture_id\x18\x01 \x01(\t\x12\x0e\n\x06offset\x18\x02 \x01(\x04\x12\x13\n\x0bonly_renews\x18\x03 \x01(\x08\x12\x19\n\x11tries_other_nodes\x18\x04 \x01(\x08\"7\n\x13ReadCaptureResponse\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\x12\x12\n\nsize_bytes\x18\x02 \x01(\x04\"\'\n\x11ResumeWorkRequest\x12\x12\n\ncapture_id\x18\x01 \x01(\t\"\x14\n\x12ResumeWorkResponse2\x8b\x02\n\rBackupService\x12U\n\x0c\x43\x61ptureState\x12!.bookstore.v1.CaptureStateRequest\x1a\".bookstore.v1.CaptureStateResponse\x12R\n\x0bReadCapture\x12 .bookstore.v1.ReadCaptureRequest\x1a!.bookstore.v1.ReadCaptureResponse\x12O\n\nResumeWork\x12\x1f.bookstore.v1.ResumeWorkRequest\x1a .bookstore.v1.ResumeWorkResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15utils/pb/backup.proto\x12\x0c\x62ookstore.v1\"\x15\n\x13\x43\x61ptureStateRequest\"Z\n\x14\x43\x61ptureStateResponse\x12\x12\n\ncapture_id\x18\x01 \x01(\t\x12\r\n\x05index\x18\x02 \x01(\x04\x12\x0c\n\x04term\x18\x03 \x01(\x04\x12\x11\n\tfile_name\x18\x04 \x01(\t\"f\n\x12ReadCaptureRequest\x12\x12\n\ncapture_id\x18\x01 \x01(\t\x12\x0e\n\x06offset\x18\x02 \x01(\x04\x12\x13\n\x0bonly_renews\x18\x03 \x01(\x08J\x04\x08\x04\x10\x05R\x11tries_other_nodes\"7\n\x13ReadCaptureResponse\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\x12\x12\n\nsize_bytes\x18\x02 \x01(\x04\"\'\n\x11ResumeWorkRequest\x12\x12\n\ncapture_id\x18\x01 \x01(\t\"\x14\n\x12ResumeWorkResponse2\x8b\x02\n\rBackupService\x12U\n\x0c\x43\x61ptureState\x12!.bookstore.v1.CaptureStateRequest\x1a\".bookstore.v1.CaptureStateResponse\x12R\n\x0bReadCapture\x12 .bookstore.v1.ReadCaptureRequest\x1a!.bookstore.v1.ReadCaptureResponse\x12O\n\nResumeWork\x12\x1f.bookstore.v1.ResumeWorkRequest\x1a .bookstore.v1.ResumeWorkResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -36,13 +36,13 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_CAPTURESTATERESPONSE']._serialized_start=62
   _globals['_CAPTURESTATERESPONSE']._serialized_end=152
   _globals['_READCAPTUREREQUEST']._serialized_start=154
-  _globals['_READCAPTUREREQUEST']._serialized_end=258
-  _globals['_READCAPTURERESPONSE']._serialized_start=260
-  _globals['_READCAPTURERESPONSE']._serialized_end=315
-  _globals['_RESUMEWORKREQUEST']._serialized_start=317
-  _globals['_RESUMEWORKREQUEST']._serialized_end=356
-  _globals['_RESUMEWORKRESPONSE']._serialized_start=358
-  _globals['_RESUMEWORKRESPONSE']._serialized_end=378
-  _globals['_BACKUPSERVICE']._serialized_start=381
-  _globals['_BACKUPSERVICE']._serialized_end=648
+  _globals['_READCAPTUREREQUEST']._serialized_end=256
+  _globals['_READCAPTURERESPONSE']._serialized_start=258
+  _globals['_READCAPTURERESPONSE']._serialized_end=313
+  _globals['_RESUMEWORKREQUEST']._serialized_start=315
+  _globals['_RESUMEWORKREQUEST']._serialized_end=354
+  _globals['_RESUMEWORKRESPONSE']._serialized_start=356
+  _globals['_RESUMEWORKRESPONSE']._serialized_end=376
+  _globals['_BACKUPSERVICE']._serialized_start=379
+  _globals['_BACKUPSERVICE']._serialized_end=646
 # @@protoc_insertion_point(module_scope)

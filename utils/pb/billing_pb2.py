@@ -28,7 +28,7 @@ from utils.pb import order_queue_pb2 as utils_dot_pb_dot_order__queue__pb2
 from utils.pb import vector_clock_pb2 as utils_dot_pb_dot_vector__clock__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16utils/pb/billing.proto\x12\x0c\x62ookstore.v1\x1a\x13utils/pb/bill.proto\x1a\x14utils/pb/order.proto\x1a\x1autils/pb/order_queue.proto\x1a\x1butils/pb/vector_clock.proto\"\x1e\n\x0eSetLiveRequest\x12\x0c\n\x04live\x18\x01 \x01(\x08\"\x11\n\x0fSetLiveResponse\"E\n\x10PollBillsRequest\x12\r\n\x05\x65poch\x18\x01 \x01(\x04\x12\x11\n\tmax_tasks\x18\x02 \x01(\r\x12\x0f\n\x07wait_ms\x18\x03 \x01(\r\"\x85\x01\n\x08\x42illTask\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\x12$\n\x04step\x18\x02 \x01(\x0b\x32\x16.bookstore.v1.BillStep\x12(\n\x05\x63lock\x18\x03 \x01(\x0b\x32\x19.bookstore.v1.VectorClock\":\n\x11PollBillsResponse\x12%\n\x05tasks\x18\x01 \x03(\x0b\x32\x16.bookstore.v1.BillTask\"\x83\x01\n\x11ReportBillRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12$\n\x04step\x18\x02 \x01(\x0b\x32\x16.bookstore.v1.BillStep\x12&\n\x05\x65vent\x18\x03 \x01(\x0b\x32\x17.bookstore.v1.BillEvent\x12\x0e\n\x06\x66\x61iled\x18\x04 \x01(\x08\",\n\x12ReportBillResponse\x12\x16\n\x0eknows_disputes\x18\x01 \x01(\x08\"+\n\x15MarkEventsReadRequest\x12\x12\n\nread_to_ms\x18\x01 \x01(\x04\",\n\x16MarkEventsReadResponse\x12\x12\n\nread_to_ms\x18\x01 \x01(\x04\":\n\x12PerformStepRequest\x12$\n\x04task\x18\x01 \x01(\x0b\x32\x16.bookstore.v1.BillTask\"=\n\x13PerformStepResponse\x12&\n\x05\x65vent\x18\x01 \x01(\x0b\x32\x17.bookstore.v1.BillEvent\"<\n\x19ListProviderEventsRequest\x12\x10\n\x08since_ms\x18\x01 \x01(\x04\x12\r\n\x05\x61\x66ter\x18\x02 \x01(\t\"\xae\x01\n\x1aListProviderEventsResponse\x12?\n\x07\x65ntries\x18\x01 \x03(\x0b\x32..bookstore.v1.ListProviderEventsResponse.Entry\x12\x0c\n\x04next\x18\x02 \x01(\t\x1a\x41\n\x05\x45ntry\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12&\n\x05\x65vent\x18\x02 \x01(\x0b\x32\x17.bookstore.v1.BillEvent\"\xa3\x01\n\x12ReadPaymentRequest\x12\x12\n\npayment_id\x18\x01 \x01(\t\x12\x39\n\x07listing\x18\x02 \x01(\x0e\x32(.bookstore.v1.ReadPaymentRequest.Listing\">\n\x07Listing\x12\x18\n\x14REFUNDS_AND_DISPUTES\x10\x00\x12\x0b\n\x07REFUNDS\x10\x01\x12\x0c\n\x08\x44ISPUTES\x10\x02\">\n\x13ReadPaymentResponse\x12\'\n\x06\x65vents\x18\x01 \x03(\x0b\x32\x17.bookstore.v1.BillEvent\"\x8d\x01\n\x14\x43heckProviderRequest\x12+\n\x06method\x18\x01 \x01(\x0e\x32\x1b.bookstore.v1.PaymentMethod\x12\x10\n\x08\x63urrency\x18\x02 \x01(\t\x12\x14\n\x0c\x61mount_cents\x18\x03 \x01(\x04\x12\r\n\x05\x66resh\x18\x04 \x01(\x08\x12\x11\n\twith_page\x18\x05 \x01(\x08\"\x17\n\x15\x43heckProviderResponse\"\"\n\x11ListLedgerRequest\x12\r\n\x05\x61\x66ter\x18\x01 \x01(\t\"\x96\x01\n\nLedgerLine\x12\x12\n\npayment_id\x18\x01 \x01(\t\x12\x11\n\tis_refund\x18\x02 \x01(\x08\x12\x14\n\x0c\x61mount_cents\x18\x03 \x01(\x04\x12\x10\n\x08\x63urrency\x18\x04 \x01(\t\x12\x10\n\x08order_id\x18\x05 \x01(\t\x12\x14\n\x0corder_number\x18\x06 \x01(\t\x12\x11\n\tshop_name\x18\x07 \x01(\t\"_\n\x12ListLedgerResponse\x12\'\n\x05lines\x18\x01 \x03(\x0b\x32\x18.bookstore.v1.LedgerLine\x12\x0c\n\x04next\x18\x02 \x01(\t\x12\x12\n\nis_sandbox\x18\x03 \x01(\x08\x32\xd1\x02\n\x0b\x42illService\x12\x46\n\x07SetLive\x12\x1c.bookstore.v1.SetLiveRequest\x1a\x1d.bookstore.v1.SetLiveResponse\x12L\n\tPollBills\x12\x1e.bookstore.v1.PollBillsRequest\x1a\x1f.bookstore.v1.PollBillsResponse\x12O\n\nReportBill\x12\x1f.bookstore.v1.ReportBillRequest\x1a .bookstore.v1.ReportBillResponse\x12[\n\x0eMarkEventsRead\x12#.bookstore.v1.MarkEventsReadRequest\x1a$.bookstore.v1.MarkEventsReadResponse2\xcd\x03\n\x0fProviderService\x12R\n\x0bPerformStep\x12 .bookstore.v1.PerformStepRequest\x1a!.bookstore.v1.PerformStepResponse\x12g\n\x12ListProviderEvents\x12\'.bookstore.v1.ListProviderEventsRequest\x1a(.bookstore.v1.ListProviderEventsResponse\x12R\n\x0bReadPayment\x12 .bookstore.v1.ReadPaymentRequest\x1a!.bookstore.v1.ReadPaymentResponse\x12X\n\rCheckProvider\x12\".bookstore.v1.CheckProviderRequest\x1a#.bookstore.v1.CheckProviderResponse\x12O\n\nListLedger\x12\x1f.bookstore.v1.ListLedgerRequest\x1a .bookstore.v1.ListLedgerResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16utils/pb/billing.proto\x12\x0c\x62ookstore.v1\x1a\x13utils/pb/bill.proto\x1a\x14utils/pb/order.proto\x1a\x1autils/pb/order_queue.proto\x1a\x1butils/pb/vector_clock.proto\"\x1e\n\x0eSetLiveRequest\x12\x0c\n\x04live\x18\x01 \x01(\x08\"\x11\n\x0fSetLiveResponse\"E\n\x10PollBillsRequest\x12\r\n\x05\x65poch\x18\x01 \x01(\x04\x12\x11\n\tmax_tasks\x18\x02 \x01(\r\x12\x0f\n\x07wait_ms\x18\x03 \x01(\r\"\x85\x01\n\x08\x42illTask\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\x12$\n\x04step\x18\x02 \x01(\x0b\x32\x16.bookstore.v1.BillStep\x12(\n\x05\x63lock\x18\x03 \x01(\x0b\x32\x19.bookstore.v1.VectorClock\":\n\x11PollBillsResponse\x12%\n\x05tasks\x18\x01 \x03(\x0b\x32\x16.bookstore.v1.BillTask\"\x83\x01\n\x11ReportBillRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12$\n\x04step\x18\x02 \x01(\x0b\x32\x16.bookstore.v1.BillStep\x12&\n\x05\x65vent\x18\x03 \x01(\x0b\x32\x17.bookstore.v1.BillEvent\x12\x0e\n\x06\x66\x61iled\x18\x04 \x01(\x08\"*\n\x12ReportBillResponseJ\x04\x08\x01\x10\x02R\x0eknows_disputes\"+\n\x15MarkEventsReadRequest\x12\x12\n\nread_to_ms\x18\x01 \x01(\x04\",\n\x16MarkEventsReadResponse\x12\x12\n\nread_to_ms\x18\x01 \x01(\x04\":\n\x12PerformStepRequest\x12$\n\x04task\x18\x01 \x01(\x0b\x32\x16.bookstore.v1.BillTask\"=\n\x13PerformStepResponse\x12&\n\x05\x65vent\x18\x01 \x01(\x0b\x32\x17.bookstore.v1.BillEvent\"<\n\x19ListProviderEventsRequest\x12\x10\n\x08since_ms\x18\x01 \x01(\x04\x12\r\n\x05\x61\x66ter\x18\x02 \x01(\t\"\xae\x01\n\x1aListProviderEventsResponse\x12?\n\x07\x65ntries\x18\x01 \x03(\x0b\x32..bookstore.v1.ListProviderEventsResponse.Entry\x12\x0c\n\x04next\x18\x02 \x01(\t\x1a\x41\n\x05\x45ntry\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12&\n\x05\x65vent\x18\x02 \x01(\x0b\x32\x17.bookstore.v1.BillEvent\"\xa3\x01\n\x12ReadPaymentRequest\x12\x12\n\npayment_id\x18\x01 \x01(\t\x12\x39\n\x07listing\x18\x02 \x01(\x0e\x32(.bookstore.v1.ReadPaymentRequest.Listing\">\n\x07Listing\x12\x18\n\x14REFUNDS_AND_DISPUTES\x10\x00\x12\x0b\n\x07REFUNDS\x10\x01\x12\x0c\n\x08\x44ISPUTES\x10\x02\">\n\x13ReadPaymentResponse\x12\'\n\x06\x65vents\x18\x01 \x03(\x0b\x32\x17.bookstore.v1.BillEvent\"\x8d\x01\n\x14\x43heckProviderRequest\x12+\n\x06method\x18\x01 \x01(\x0e\x32\x1b.bookstore.v1.PaymentMethod\x12\x10\n\x08\x63urrency\x18\x02 \x01(\t\x12\x14\n\x0c\x61mount_cents\x18\x03 \x01(\x04\x12\r\n\x05\x66resh\x18\x04 \x01(\x08\x12\x11\n\twith_page\x18\x05 \x01(\x08\"\x17\n\x15\x43heckProviderResponse\"\"\n\x11ListLedgerRequest\x12\r\n\x05\x61\x66ter\x18\x01 \x01(\t\"\x96\x01\n\nLedgerLine\x12\x12\n\npayment_id\x18\x01 \x01(\t\x12\x11\n\tis_refund\x18\x02 \x01(\x08\x12\x14\n\x0c\x61mount_cents\x18\x03 \x01(\x04\x12\x10\n\x08\x63urrency\x18\x04 \x01(\t\x12\x10\n\x08order_id\x18\x05 \x01(\t\x12\x14\n\x0corder_number\x18\x06 \x01(\t\x12\x11\n\tshop_name\x18\x07 \x01(\t\"_\n\x12ListLedgerResponse\x12\'\n\x05lines\x18\x01 \x03(\x0b\x32\x18.bookstore.v1.LedgerLine\x12\x0c\n\x04next\x18\x02 \x01(\t\x12\x12\n\nis_sandbox\x18\x03 \x01(\x08\x32\xd1\x02\n\x0b\x42illService\x12\x46\n\x07SetLive\x12\x1c.bookstore.v1.SetLiveRequest\x1a\x1d.bookstore.v1.SetLiveResponse\x12L\n\tPollBills\x12\x1e.bookstore.v1.PollBillsRequest\x1a\x1f.bookstore.v1.PollBillsResponse\x12O\n\nReportBill\x12\x1f.bookstore.v1.ReportBillRequest\x1a .bookstore.v1.ReportBillResponse\x12[\n\x0eMarkEventsRead\x12#.bookstore.v1.MarkEventsReadRequest\x1a$.bookstore.v1.MarkEventsReadResponse2\xcd\x03\n\x0fProviderService\x12R\n\x0bPerformStep\x12 .bookstore.v1.PerformStepRequest\x1a!.bookstore.v1.PerformStepResponse\x12g\n\x12ListProviderEvents\x12\'.bookstore.v1.ListProviderEventsRequest\x1a(.bookstore.v1.ListProviderEventsResponse\x12R\n\x0bReadPayment\x12 .bookstore.v1.ReadPaymentRequest\x1a!.bookstore.v1.ReadPaymentResponse\x12X\n\rCheckProvider\x12\".bookstore.v1.CheckProviderRequest\x1a#.bookstore.v1.CheckProviderResponse\x12O\n\nListLedger\x12\x1f.bookstore.v1.ListLedgerRequest\x1a .bookstore.v1.ListLedgerResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -48,39 +48,39 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_REPORTBILLREQUEST']._serialized_start=459
   _globals['_REPORTBILLREQUEST']._serialized_end=590
   _globals['_REPORTBILLRESPONSE']._serialized_start=592
-  _globals['_REPORTBILLRESPONSE']._serialized_end=636
-  _globals['_MARKEVENTSREADREQUEST']._serialized_start=638
-  _globals['_MARKEVENTSREADREQUEST']._serialized_end=681
-  _globals['_MARKEVENTSREADRESPONSE']._serialized_start=683
-  _globals['_MARKEVENTSREADRESPONSE']._serialized_end=727
-  _globals['_PERFORMSTEPREQUEST']._serialized_start=729
-  _globals['_PERFORMSTEPREQUEST']._serialized_end=787
-  _globals['_PERFORMSTEPRESPONSE']._serialized_start=789
-  _globals['_PERFORMSTEPRESPONSE']._serialized_end=850
-  _globals['_LISTPROVIDEREVENTSREQUEST']._serialized_start=852
-  _globals['_LISTPROVIDEREVENTSREQUEST']._serialized_end=912
-  _globals['_LISTPROVIDEREVENTSRESPONSE']._serialized_start=915
-  _globals['_LISTPROVIDEREVENTSRESPONSE']._serialized_end=1089
-  _globals['_LISTPROVIDEREVENTSRESPONSE_ENTRY']._serialized_start=1024
-  _globals['_LISTPROVIDEREVENTSRESPONSE_ENTRY']._serialized_end=1089
-  _globals['_READPAYMENTREQUEST']._serialized_start=1092
-  _globals['_READPAYMENTREQUEST']._serialized_end=1255
-  _globals['_READPAYMENTREQUEST_LISTING']._serialized_start=1193
-  _globals['_READPAYMENTREQUEST_LISTING']._serialized_end=1255
-  _globals['_READPAYMENTRESPONSE']._serialized_start=1257
-  _globals['_READPAYMENTRESPONSE']._serialized_end=1319
-  _globals['_CHECKPROVIDERREQUEST']._serialized_start=1322
-  _globals['_CHECKPROVIDERREQUEST']._serialized_end=1463
-  _globals['_CHECKPROVIDERRESPONSE']._serialized_start=1465
-  _globals['_CHECKPROVIDERRESPONSE']._serialized_end=1488
-  _globals['_LISTLEDGERREQUEST']._serialized_start=1490
-  _globals['_LISTLEDGERREQUEST']._serialized_end=1524
-  _globals['_LEDGERLINE']._serialized_start=1527
-  _globals['_LEDGERLINE']._serialized_end=1677
-  _globals['_LISTLEDGERRESPONSE']._serialized_start=1679
-  _globals['_LISTLEDGERRESPONSE']._serialized_end=1774
-  _globals['_BILLSERVICE']._serialized_start=1777
-  _globals['_BILLSERVICE']._serialized_end=2114
-  _globals['_PROVIDERSERVICE']._serialized_start=2117
-  _globals['_PROVIDERSERVICE']._serialized_end=2578
+  _globals['_REPORTBILLRESPONSE']._serialized_end=634
+  _globals['_MARKEVENTSREADREQUEST']._serialized_start=636
+  _globals['_MARKEVENTSREADREQUEST']._serialized_end=679
+  _globals['_MARKEVENTSREADRESPONSE']._serialized_start=681
+  _globals['_MARKEVENTSREADRESPONSE']._serialized_end=725
+  _globals['_PERFORMSTEPREQUEST']._serialized_start=727
+  _globals['_PERFORMSTEPREQUEST']._serialized_end=785
+  _globals['_PERFORMSTEPRESPONSE']._serialized_start=787
+  _globals['_PERFORMSTEPRESPONSE']._serialized_end=848
+  _globals['_LISTPROVIDEREVENTSREQUEST']._serialized_start=850
+  _globals['_LISTPROVIDEREVENTSREQUEST']._serialized_end=910
+  _globals['_LISTPROVIDEREVENTSRESPONSE']._serialized_start=913
+  _globals['_LISTPROVIDEREVENTSRESPONSE']._serialized_end=1087
+  _globals['_LISTPROVIDEREVENTSRESPONSE_ENTRY']._serialized_start=1022
+  _globals['_LISTPROVIDEREVENTSRESPONSE_ENTRY']._serialized_end=1087
+  _globals['_READPAYMENTREQUEST']._serialized_start=1090
+  _globals['_READPAYMENTREQUEST']._serialized_end=1253
+  _globals['_READPAYMENTREQUEST_LISTING']._serialized_start=1191
+  _globals['_READPAYMENTREQUEST_LISTING']._serialized_end=1253
+  _globals['_READPAYMENTRESPONSE']._serialized_start=1255
+  _globals['_READPAYMENTRESPONSE']._serialized_end=1317
+  _globals['_CHECKPROVIDERREQUEST']._serialized_start=1320
+  _globals['_CHECKPROVIDERREQUEST']._serialized_end=1461
+  _globals['_CHECKPROVIDERRESPONSE']._serialized_start=1463
+  _globals['_CHECKPROVIDERRESPONSE']._serialized_end=1486
+  _globals['_LISTLEDGERREQUEST']._serialized_start=1488
+  _globals['_LISTLEDGERREQUEST']._serialized_end=1522
+  _globals['_LEDGERLINE']._serialized_start=1525
+  _globals['_LEDGERLINE']._serialized_end=1675
+  _globals['_LISTLEDGERRESPONSE']._serialized_start=1677
+  _globals['_LISTLEDGERRESPONSE']._serialized_end=1772
+  _globals['_BILLSERVICE']._serialized_start=1775
+  _globals['_BILLSERVICE']._serialized_end=2112
+  _globals['_PROVIDERSERVICE']._serialized_start=2115
+  _globals['_PROVIDERSERVICE']._serialized_end=2576
 # @@protoc_insertion_point(module_scope)

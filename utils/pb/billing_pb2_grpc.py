@@ -295,7 +295,7 @@ class ProviderServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ReadPayment(self, request, context):
-        """Reads the refunds and disputes of one payment, from release 1.5 on. Fails with NOT_FOUND if the payment is unknown.
+        """Reads the refunds and disputes of one payment. Fails with NOT_FOUND if the payment is unknown.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

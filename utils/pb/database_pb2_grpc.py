@@ -84,11 +84,6 @@ class DatabaseServiceStub:
                 request_serializer=utils_dot_pb_dot_database__pb2.GetDatabaseStatusRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_database__pb2.GetDatabaseStatusResponse.FromString,
                 _registered_method=True)
-        self.GetDatabaseStatus = channel.unary_unary(
-                '/bookstore.v1.DatabaseService/GetDatabaseStatus',
-                request_serializer=utils_dot_pb_dot_database__pb2.GetDatabaseStatusRequest.SerializeToString,
-                response_deserializer=utils_dot_pb_dot_database__pb2.GetDatabaseStatusResponse.FromString,
-                _registered_method=True)
 
 
 class DatabaseServiceServicer:
@@ -166,13 +161,6 @@ class DatabaseServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
-    def GetDatabaseStatus(self, request, context):
-        """The same as GetStatus. Only release 1.5 calls it.
-        """
-        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
-        context.set_details('Method not implemented!')
-        raise NotImplementedError('Method not implemented!')
-
 
 def add_DatabaseServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -223,11 +211,6 @@ def add_DatabaseServiceServicer_to_server(servicer, server):
             ),
             'GetStatus': grpc.unary_unary_rpc_method_handler(
                     servicer.GetStatus,
-                    request_deserializer=utils_dot_pb_dot_database__pb2.GetDatabaseStatusRequest.FromString,
-                    response_serializer=utils_dot_pb_dot_database__pb2.GetDatabaseStatusResponse.SerializeToString,
-            ),
-            'GetDatabaseStatus': grpc.unary_unary_rpc_method_handler(
-                    servicer.GetDatabaseStatus,
                     request_deserializer=utils_dot_pb_dot_database__pb2.GetDatabaseStatusRequest.FromString,
                     response_serializer=utils_dot_pb_dot_database__pb2.GetDatabaseStatusResponse.SerializeToString,
             ),
@@ -500,33 +483,6 @@ class DatabaseService:
             request,
             target,
             '/bookstore.v1.DatabaseService/GetStatus',
-            utils_dot_pb_dot_database__pb2.GetDatabaseStatusRequest.SerializeToString,
-            utils_dot_pb_dot_database__pb2.GetDatabaseStatusResponse.FromString,
-            options,
-            channel_credentials,
-            insecure,
-            call_credentials,
-            compression,
-            wait_for_ready,
-            timeout,
-            metadata,
-            _registered_method=True)
-
-    @staticmethod
-    def GetDatabaseStatus(request,
-            target,
-            options=(),
-            channel_credentials=None,
-            call_credentials=None,
-            insecure=False,
-            compression=None,
-            wait_for_ready=None,
-            timeout=None,
-            metadata=None):
-        return grpc.experimental.unary_unary(
-            request,
-            target,
-            '/bookstore.v1.DatabaseService/GetDatabaseStatus',
             utils_dot_pb_dot_database__pb2.GetDatabaseStatusRequest.SerializeToString,
             utils_dot_pb_dot_database__pb2.GetDatabaseStatusResponse.FromString,
             options,

@@ -301,8 +301,8 @@ class _Multiplex(multiplex_pb2_grpc.MultiplexServiceServicer):
         for part in (calls.read(request_iterator), calls.drained()):
             calls.tasks.start(part).add_done_callback(lambda _: calls.outbox.close())
         try:
-            batch = multiplex_pb2.OutcomeBatch(reads_fragments=True)
             while messages := await calls.outbox.take():
+                batch = multiplex_pb2.OutcomeBatch()
                 for message in messages:
                     if isinstance(message, multiplex_pb2.Outcome):
                         batch.outcomes.append(message)
@@ -313,7 +313,6 @@ class _Multiplex(multiplex_pb2_grpc.MultiplexServiceServicer):
                         yield multiplex_pb2.OutcomeBatch(fragment=fragment)
                 else:
                     yield batch
-                batch = multiplex_pb2.OutcomeBatch()
         finally:
             await calls.tasks.close()
 

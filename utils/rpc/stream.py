@@ -73,7 +73,6 @@ class Stream:
         self._transferred_bytes = 0
         self._fragment_arrived_at = -math.inf
         self._outbox: Outbox[CallBatch] = Outbox()
-        self._outbox.put(CallBatch(reads_fragments=True))
         self._lingering = Calls()
         self._may_write = asyncio.Event()
         # The peer has owed a response since this time, as long as the `_watch` timer is set.

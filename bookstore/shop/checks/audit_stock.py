@@ -6,7 +6,6 @@ both times, and none of the book's orders was between its step in the database a
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from typing import Final
 
 import msgspec
 
@@ -14,16 +13,12 @@ from bookstore.shop import storage
 from bookstore.shop.books.catalogue import list_books
 from bookstore.shop.books.levels import Level
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from bookstore.shop.errors import ShopError
 from shop_rules.accounts import audit as rules
 from shop_rules.orders.copies import changing_copies, committed_copies, taken_copies
 from shop_rules.record.order_record import OrderRecord
 from utils.db_client import keys
 from utils.db_client.client import BookStock
 from utils.domain.lab_orders import is_lab_key
-
-# With mutual TLS, a node denies the methods that it does not know.
-_NOT_UPGRADED: Final = ("unimplemented", "permission_denied")
 
 
 class StockReport(msgspec.Struct, frozen=True):
@@ -39,9 +34,7 @@ class StockAudit:
 
     def __init__(self, shop: Shop) -> None:
         self._shop = shop
-        first = _read_stock(shop)
-        self._is_upgraded = first is not None
-        self._stock = first or {}
+        self._stock = _read_stock(shop)
         # Only the copies of the orders that the book's history leaves to their own records.
         self._taken: Counter[str] = Counter()
         self._committed: Counter[str] = Counter()
@@ -61,8 +54,6 @@ class StockAudit:
 
     def finish(self, *, are_orders_lost: bool = False) -> StockReport:
         """If PostgreSQL has lost orders, they may explain any difference, so a difference is only noted."""
-        if not self._is_upgraded:
-            return StockReport(0, [], ["Not checked: the stock, because the database's upgrade is not finished."])
         recorded = {key for key, stock in self._stock.items() if stock.history}
         differing = self._differences()
         short = [key for key, stock in self._stock.items() if stock.entry.missing]
@@ -98,7 +89,7 @@ class StockAudit:
         return int(entry.value) - entry.missing
 
     def _changed(self, suspects: set[str]) -> set[str]:
-        now = (_read_stock(self._shop) or {}) if suspects else {}
+        now = _read_stock(self._shop) if suspects else {}
         return {key for key in suspects if key not in now or now[key].entry.version != self._stock[key].entry.version}
 
     def _shortage(self, key: str, title: str, *, is_exact: bool) -> str:
@@ -120,12 +111,7 @@ class StockAudit:
                 yield f"Not checked: the stock of books {what} ({count:,})."
 
 
-def _read_stock(shop: Shop) -> Mapping[str, BookStock] | None:
-    """Returns the stock by book key, or None if the database's primary is too old to have histories."""
-    try:
-        books = shop.run(shop.database.read_stock_histories, timeout_s=TIMEOUT_S)
-    except ShopError as error:
-        if error.code in _NOT_UPGRADED:
-            return None
-        raise
+def _read_stock(shop: Shop) -> Mapping[str, BookStock]:
+    """Returns the stock by book key."""
+    books = shop.run(shop.database.read_stock_histories, timeout_s=TIMEOUT_S)
     return {book.entry.key.removeprefix(keys.STOCK_PREFIX): book for book in books}

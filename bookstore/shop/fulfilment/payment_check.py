@@ -11,7 +11,6 @@ A payment is confirmed once Stripe has listed its refunds and its disputes, and 
 | The key is refused, lacks a permission, or does not know the payment. | Unconfirmed, without a retry. |
 | Only one of the two listings fails. | Unconfirmed, and the owner also learns what the other one has found. |
 | Stripe is so slow that a batch takes too long. | Its last orders are unconfirmed, and wait for the next. |
-| The payment service is of release 1.5. | Each request lists both, and fails if either listing does. |
 
 Nothing is recorded here, because only the executors may report Stripe's events to the queue.
 """

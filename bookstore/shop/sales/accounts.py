@@ -19,7 +19,7 @@ from shop_rules.record.order_record import OrderRecord
 from shop_rules.settings.schema import ShopSettings
 from utils.domain.order import IN_SHOP, PaymentMethod, Tender
 from utils.i18n.countries import country_name
-from utils.pb.fulfilment_pb2 import ReopenPeriodRequest
+from utils.pb.fulfilment_pb2 import ReopenPeriodRequest, SumSalesRequest
 from utils.rpc.mirror import struct_from_proto
 
 _Key = TypeVar("_Key", str, int, Decimal, tuple[bool, str])
@@ -96,7 +96,8 @@ def entry_sums(shop: Shop, first_day: date, last_day: date, time_zone: str = "")
 
 def period_sums(shop: Shop, boundaries_ms: Sequence[int]) -> list[EntrySum]:
     """Like `entry_sums`, for the periods between ascending Unix times."""
-    response = reports.request_sums(shop, shop.fulfilment.SumEntries, boundaries_ms)
+    request = SumSalesRequest(boundaries_ms=boundaries_ms)
+    response = shop.run(shop.fulfilment.SumEntries, request, timeout=orders.FULFILMENT_TIMEOUT_S)
     return [struct_from_proto(one, EntrySum) for one in response.sums]
 
 

@@ -1,6 +1,5 @@
 """Looks up, lists and searches orders."""
 
-import contextlib
 import itertools
 import re
 import time
@@ -11,7 +10,7 @@ from typing import Final
 import msgspec
 
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from bookstore.shop.errors import InvalidInputError, NotFoundError, ShopError, UnavailableError, is_unknown_method
+from bookstore.shop.errors import InvalidInputError, NotFoundError, ShopError, UnavailableError
 from bookstore.shop.sales.order_facts import day_start_ms
 from shop_rules.orders.order_lists import LISTS
 from shop_rules.orders.order_status import Status
@@ -121,23 +120,10 @@ def get_orders(shop: Shop, order_ids: Iterable[str]) -> dict[str, OrderRecord]:
     wanted = list(filter(ORDER_ID.fullmatch, dict.fromkeys(order_ids)))
     records: list[OrderRecord] = []
     for start in range(0, len(wanted), PAGE_SIZE_MAX):
-        records += _get_page(shop, wanted[start : start + PAGE_SIZE_MAX])
+        request = GetOrdersRequest(order_ids=wanted[start : start + PAGE_SIZE_MAX])
+        page = shop.run(shop.fulfilment.GetOrders, request, timeout=TIMEOUT_S)
+        records += map(shop.record_of, page.orders)
     return {record.order_id: record for record in records}
-
-
-def _get_page(shop: Shop, order_ids: list[str]) -> list[OrderRecord]:
-    try:
-        response = shop.run(shop.fulfilment.GetOrders, GetOrdersRequest(order_ids=order_ids), timeout=TIMEOUT_S)
-        return [shop.record_of(message) for message in response.orders]
-    except ShopError as error:
-        if not is_unknown_method(error):
-            raise
-    # A queue of release 1.5 returns one order at a time.
-    records = []
-    for order_id in order_ids:
-        with contextlib.suppress(NotFoundError):
-            records.append(get_order(shop, order_id))
-    return records
 
 
 def iter_orders(
@@ -216,13 +202,7 @@ def count_orders(shop: Shop, filters: Mapping[str, OrderFilter], limit: int, tim
         if not (wanted.contact or wanted.customer)
     }
     request = CountOrdersRequest(filters=requests, limit=limit)
-    try:
-        counts = dict(shop.run(shop.fulfilment.CountOrders, request, timeout=FULFILMENT_TIMEOUT_S).counts)
-    except ShopError as error:
-        if not is_unknown_method(error):
-            raise
-        # A queue of release 1.5 cannot count.
-        counts = {}
+    counts = dict(shop.run(shop.fulfilment.CountOrders, request, timeout=FULFILMENT_TIMEOUT_S).counts)
     for name in filters.keys() - counts.keys():
         counts[name] = sum(1 for _ in itertools.islice(iter_matching(shop, filters[name], time_zone), limit))
     return counts

@@ -7,23 +7,21 @@ money counts only in a shop that is not live.
 import time
 from collections.abc import Sequence
 from datetime import date, datetime, timedelta
-from typing import Final, TypeVar
+from typing import Final
 from zoneinfo import ZoneInfo
 
 from bookstore.shop.connection import Shop
-from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
+from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.sales.order_facts import day_start_ms
 from bookstore.shop.sales.orders import FULFILMENT_TIMEOUT_S, PAGE_SIZE_MAX, OrderFilter, check_days, find_orders
 from shop_rules.accounts.sales import Sales
 from shop_rules.record.bill import Bill
 from shop_rules.record.order_record import OrderRecord
 from utils.pb.fulfilment_pb2 import SumSalesRequest
-from utils.rpc.channel import UnaryMethod
 from utils.rpc.mirror import struct_from_proto
 
 DAYS_MAX: Final = 366
 MAIL_LATE_AFTER_S: Final = 15 * 60
-_Response = TypeVar("_Response")
 
 
 def today(time_zone: str = "") -> date:
@@ -43,18 +41,6 @@ def days_until(last_day: date, days: int, time_zone: str = "") -> tuple[list[dat
     first_day = last_day - timedelta(days - 1)
     boundaries = [day_start_ms(first_day, time_zone, days_later=number) for number in range(days + 1)]
     return [first_day + timedelta(number) for number in range(days)], boundaries
-
-
-def request_sums(
-    shop: Shop, method: UnaryMethod[SumSalesRequest, _Response], boundaries_ms: Sequence[int]
-) -> _Response:
-    """Calls SumSales or SumEntries. Raises UnavailableError if the queue is too old to have the method."""
-    try:
-        return shop.run(method, SumSalesRequest(boundaries_ms=boundaries_ms), timeout=FULFILMENT_TIMEOUT_S)
-    except ShopError as error:
-        if error.code == "unimplemented":
-            raise UnavailableError("totals are available once all parts of the shop have been upgraded") from error
-        raise
 
 
 def sales_totals(shop: Shop, first_day: date, last_day: date, time_zone: str = "") -> list[Sales]:
@@ -86,5 +72,6 @@ def _last_event_ms(record: OrderRecord, now_ms: int) -> int:
 
 
 def _sums(shop: Shop, boundaries_ms: Sequence[int]) -> list[Sales]:
-    response = request_sums(shop, shop.fulfilment.SumSales, boundaries_ms)
+    request = SumSalesRequest(boundaries_ms=boundaries_ms)
+    response = shop.run(shop.fulfilment.SumSales, request, timeout=FULFILMENT_TIMEOUT_S)
     return [struct_from_proto(sales, Sales) for sales in response.sales]

@@ -107,7 +107,7 @@ class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
                 self._read_again(order_id, tried, has_failed=request.failed)
             else:
                 self._schedule.back_off((order_id, tried))
-        return pb.ReportBillResponse(knows_disputes=True)
+        return pb.ReportBillResponse()
 
     async def MarkEventsRead(
         self, request: pb.MarkEventsReadRequest, context: CallContext

@@ -201,7 +201,6 @@ async def list_orders(
     return pb.ListOrdersResponse(
         orders=[replica.message_of(record, with_delivery=True) for record in page],
         next=last.position if last else 0,
-        is_filtered=True,
     )
 
 

@@ -82,8 +82,6 @@ class KubernetesShop:
         self._apply_secrets(_RELEASED_CODE)
         self._kubectl("apply", "--kustomize", _OVERLAY)
         self._finish_installation()
-        # The guide of release 0.5 asked for this ConfigMap, so an older shop still has it.
-        self._kubectl("apply", "--filename", _MANIFESTS / "joining.yaml")
 
     def upgrade(self, say: Callable[[str], None]) -> None:
         """Upgrades to the checkout. The command is killed once, while the queue has nodes of both versions."""

@@ -15,7 +15,7 @@ from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.thresholds import CAPACITIES
 from tests.faults.system.world.postgres import POSTGRES
 from tests.faults.system.world.releases import CURRENT, is_from_earlier_release
-from tests.faults.system.world.system import PAYMENT, QUEUE
+from tests.faults.system.world.system import PAYMENT
 from utils.db_client.keys import stock_key
 from utils.domain.order import BRAND_TEST_DECLINED
 from utils.pb.order_queue_pb2 import OrderRecord
@@ -186,11 +186,8 @@ async def _check_replicas(shop: SimulatedShop) -> None:
 
 async def _check_format_level(shop: SimulatedShop) -> None:
     level = await shop.format_level()
-    lowest = (CURRENT if shop.has_finished_upgrade else shop.setup.release).level
-    levels = {max(lowest, FLOOR_LEVEL)}
-    if any(is_from_earlier_release(node.main) for node in shop.clusters[QUEUE]):
-        levels.add(lowest)
-    assert level in levels, f"the format level is {level}, not {' or '.join(map(str, sorted(levels)))}"
+    expected = max((CURRENT if shop.has_finished_upgrade else shop.setup.release).level, FLOOR_LEVEL)
+    assert level == expected, f"the format level is {level}, not {expected}"
 
 
 async def _check_status(shop: SimulatedShop) -> None:

@@ -1,4 +1,4 @@
-"""Upgrades from the previous release, with its real code. A node that exits at a format fails its test."""
+"""Upgrades from earlier releases, with their real code. A node that exits at a format fails its test."""
 
 import asyncio
 
@@ -20,8 +20,9 @@ from tests.faults.system.run import simulate
 from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.upgrades import erasable_order, erase, switch
 from tests.faults.system.world.host import Host
-from tests.faults.system.world.releases import CURRENT, EARLIER, PREVIOUS, PREVIOUS_AT_15, PREVIOUS_AT_16, Release
-from tests.faults.system.world.system import DATABASE, PAYMENT, QUEUE, Setup
+from tests.faults.system.world.loop import current_process
+from tests.faults.system.world.releases import CURRENT, OLD_AT_15, OLD_AT_16, PREVIOUS, Release
+from tests.faults.system.world.system import DATABASE, EXECUTORS, PAYMENT, QUEUE, Setup
 from tests.support.order_queue.words import change_request
 from utils.cluster import upgrades as members
 from utils.pb.backup_pb2 import CaptureStateRequest
@@ -76,28 +77,35 @@ async def lose_queue_and_accept(shop: SimulatedShop) -> None:
         await queue.AcceptStoreLoss(AcceptStoreLossRequest(stores=[QUEUE]), timeout=30)
 
 
+async def stop_and_install(shop: SimulatedShop, nodes: list[Host], release: Release) -> None:
+    """Stops all the nodes before it starts any with `release`. Unlike `switch`, it does not wait until they work."""
+    with faults.together(map(faults.dead, nodes)):
+        for node in nodes:
+            shop.install(node, release)
+        await asyncio.sleep(1)
+
+
 async def refusal(shop: SimulatedShop) -> str:
     with pytest.raises(FailedPrecondition) as refused:
         await upgrade.finish(shop.addresses(QUEUE))
     return refused.value.message
 
 
-@pytest.mark.parametrize(("release", "seed"), [("1.5", 0), ("1.5", 1), ("1.5-level-15", 2), ("1.5-level-16", 3)])
-def test_the_guarantees_hold_through_random_upgrades_and_downgrades(release: str, seed: int) -> None:
-    simulate(*upgrades.plan(seed, EARLIER[release]), seed=seed)
+@pytest.mark.parametrize("seed", range(4))
+def test_the_guarantees_hold_through_random_upgrades_and_downgrades(seed: int) -> None:
+    simulate(*upgrades.plan(seed, PREVIOUS), seed=seed)
 
 
-@pytest.mark.parametrize(("previous", "payment_nodes"), [(PREVIOUS, 1), (PREVIOUS_AT_16, 1), (PREVIOUS_AT_15, 3)])
+@pytest.mark.parametrize("payment_nodes", [1, 3])
 def test_a_shop_upgrades_node_by_node_while_it_sells_and_goes_back(
-    previous: Release, payment_nodes: int, monkeypatch: pytest.MonkeyPatch
+    payment_nodes: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(machine, "_FLAT_PAGES_MAX", -1)
 
     async def scenario(shop: SimulatedShop) -> None:
-        assert await shop.format_level() == previous.level
         order = await erasable_order(shop)
         shop.customers.start(3, is_varied=True)
-        for release in (CURRENT, previous):
+        for release in (CURRENT, PREVIOUS):
             for node in shop.nodes:
                 await switch(shop, [node], release)
                 await shop.customers.buy(discount_code="ADA-40")
@@ -109,26 +117,48 @@ def test_a_shop_upgrades_node_by_node_while_it_sells_and_goes_back(
         assert COMMAND not in await shop.status()
         await check_guarantees(shop)
 
-    simulate(scenario, Setup(release=previous, payment_nodes=payment_nodes))
+    simulate(scenario, Setup(release=PREVIOUS, payment_nodes=payment_nodes))
 
 
-@pytest.mark.parametrize("previous", [PREVIOUS_AT_15, PREVIOUS_AT_16])
-def test_a_new_leader_raises_its_old_followers_to_the_floor_although_one_is_silent(previous: Release) -> None:
+@pytest.mark.parametrize(("down", "bully"), [(PAYMENT, False), (DATABASE, False), (PAYMENT, True)])
+def test_the_previous_release_finishes_a_cancellation_that_a_participant_has_missed(down: str, bully: bool) -> None:
     async def scenario(shop: SimulatedShop) -> None:
-        new, silent = shop.followers(QUEUE)
-        await switch(shop, [new], CURRENT)
-        await shop.customers.buy()
-        assert await shop.format_level() == previous.level
-        with faults.silent(silent):
-            await lead(shop, new)
-            async with shop.within(10, "the shop sells"):
+        await switch(shop, shop.clusters[QUEUE], CURRENT)
+        order = shop.customers.new_order({"plenty": 1})
+        with faults.together(map(faults.dead, shop.clusters[down])):
+            shop.customers.add_visitor_with(order)
+            await asyncio.sleep(1)
+            with pytest.raises(FailedPrecondition, match="the executors are not upgraded yet"):
+                await shop.customers.cancel(order)
+            await stop_and_install(shop, shop.clusters[EXECUTORS], CURRENT)
+            async with shop.within(20, "the order is cancelled"):
+                await shop.customers.cancel(order)
+                await shop.customers.until_served()
+            await stop_and_install(shop, [*shop.clusters[EXECUTORS], *shop.clusters[QUEUE]], PREVIOUS)
+        await check_guarantees(shop)
+        assert [reason.code for reason in (await shop.customers.look_up(order)).reasons] == ["cancelled"]
+
+    simulate(scenario, Setup(release=PREVIOUS, bully=bully))
+
+
+@pytest.mark.parametrize(("old", "payment_nodes"), [(OLD_AT_15, 1), (OLD_AT_15, 3), (OLD_AT_16, 1)])
+def test_an_old_shop_reaches_the_floor_although_a_node_is_down(old: Release, payment_nodes: int) -> None:
+    async def scenario(shop: SimulatedShop) -> None:
+        order = await erasable_order(shop)
+        assert await shop.format_level() == old.level
+        late = shop.followers(QUEUE)[0]
+        with faults.dead(late):
+            await stop_and_install(shop, shop.nodes, CURRENT)
+            async with shop.within(15, "the shop sells"):
                 await shop.customers.buy()
         await until_repaired(shop)
-        await lead(shop, silent)
-        assert await shop.format_level() == FLOOR_LEVEL
+        await lead(shop, late)
+        assert await journal_version(shop) == 6
+        await erase(shop, order)
+        assert COMMAND not in await shop.status()
         await check_guarantees(shop)
 
-    simulate(scenario, Setup(release=previous))
+    simulate(scenario, Setup(release=old, payment_nodes=payment_nodes))
 
 
 @pytest.mark.parametrize("delay_ms", [0, 1, 5])
@@ -136,58 +166,66 @@ def test_the_leader_can_lose_power_around_the_activation(delay_ms: int, monkeypa
     activation = log_format.activation
 
     async def scenario(shop: SimulatedShop) -> None:
+        leaders = []
+
         def cut_power_soon(level: int) -> bytes:
             monkeypatch.setattr(log_format, "activation", activation)
-            shop.loop.schedule(delay_ms * 1_000, new.cut_power)
+            leaders.append(current_process())
+            shop.loop.schedule(delay_ms * 1_000, shop.hosts[current_process().name].cut_power)
             return activation(level)
 
-        new = shop.followers(QUEUE)[0]
-        await switch(shop, [new], CURRENT)
+        await shop.customers.buy()
         monkeypatch.setattr(log_format, "activation", cut_power_soon)
+        await stop_and_install(shop, shop.nodes, CURRENT)
         shop.customers.start(3, is_varied=True)
-        process = new.process
-        await lead(shop, new)
-        await shop.until(lambda: new.process is not process, "the leader loses power", POLL_S + 5)
+        await shop.until(lambda: any(leader.has_vanished for leader in leaders), "the leader loses power", POLL_S + 5)
         await check_guarantees(shop)
 
-    simulate(scenario, Setup(release=PREVIOUS_AT_15))
+    simulate(scenario, Setup(release=OLD_AT_15))
 
 
-def test_the_floor_waits_until_every_node_can_decrypt_the_texts() -> None:
+def test_a_shop_that_the_previous_release_left_below_the_floor_reaches_it_once_every_node_has_the_key() -> None:
     async def scenario(shop: SimulatedShop) -> None:
-        keyless = shop.clusters[QUEUE][0]
+        async def check_that_the_floor_waits() -> None:
+            await asyncio.sleep(POLL_S)
+            with pytest.raises(ServiceError):
+                await shop.format_level()
+            assert f"TEXT_KEY of its peers is missing on {keyless.name}" in await shop.status()
+            assert "format level activated" not in [event.text for event in shop.events.all[upgraded_at:]]
+
+        await shop.customers.buy()
+        upgraded_at = len(shop.events.all)
+        keyless, *others = shop.clusters[QUEUE]
         key = keyless.environment.pop("TEXT_KEY")
-        for node in shop.clusters[QUEUE]:
+        await stop_and_install(shop, shop.nodes, PREVIOUS)
+        await check_that_the_floor_waits()
+        for node in others:
             shop.install(node, CURRENT)
-        with faults.together(map(faults.dead, shop.clusters[QUEUE])):
-            await asyncio.sleep(1)
-        await asyncio.sleep(POLL_S)
-        with pytest.raises(ServiceError):
-            await shop.format_level()
-        assert f"TEXT_KEY of its peers is missing on {keyless.name}" in await shop.status()
-        assert "format level activated" not in [event.text for event in shop.events.all]
+            node.terminate()
+            await check_that_the_floor_waits()
         keyless.environment["TEXT_KEY"] = key
         await switch(shop, [keyless], CURRENT)
         await shop.customers.buy(discount_code="ADA-40")
         await check_guarantees(shop)
 
-    simulate(scenario, Setup(release=PREVIOUS_AT_15))
+    simulate(scenario, Setup(release=OLD_AT_15))
 
 
-@pytest.mark.parametrize("previous", [PREVIOUS, PREVIOUS_AT_15])
-def test_the_floor_hides_no_loss_of_the_queue_and_the_shop_can_still_return(previous: Release) -> None:
+@pytest.mark.parametrize("earlier", [PREVIOUS, OLD_AT_15])
+def test_the_floor_hides_no_loss_of_the_queue_and_the_previous_release_still_runs(earlier: Release) -> None:
     async def scenario(shop: SimulatedShop) -> None:
         await shop.customers.buy()
-        for node in shop.clusters[QUEUE]:
-            shop.install(node, CURRENT)
+        # Otherwise the executors report the lost order again after their restart, which raises a second alarm.
+        await asyncio.sleep(1)
+        await stop_and_install(shop, shop.nodes, CURRENT)
         await lose_queue_and_accept(shop)
         assert any(event.text.startswith(LOST_STORE) for event in shop.events.all)
-        await switch(shop, shop.nodes, previous)
+        await switch(shop, shop.nodes, PREVIOUS)
         assert await shop.format_level() == FLOOR_LEVEL
         async with shop.within(10, "the shop sells"):
             await shop.customers.buy()
 
-    simulate(scenario, Setup(release=previous))
+    simulate(scenario, Setup(release=earlier))
 
 
 @pytest.mark.usefixtures("later_level")
@@ -200,10 +238,10 @@ def test_the_previous_release_can_return_until_a_later_level_is_active() -> None
         assert COMMAND in await shop.status()
         for cluster in shop.raft_clusters:
             await shop.cluster("snapshot", cluster)
-        await switch(shop, shop.nodes, PREVIOUS_AT_15)
+        await switch(shop, shop.nodes, PREVIOUS)
         await check_guarantees(shop)
 
-    simulate(scenario, Setup(release=PREVIOUS_AT_15))
+    simulate(scenario, Setup(release=PREVIOUS))
 
 
 @pytest.mark.usefixtures("later_level")

@@ -12,24 +12,17 @@ from tests.support.released import NEW_CODE, PREVIOUS_RELEASE, released_code
 pytestmark = pytest.mark.not_in_ci
 
 # The previous release serves these methods, but never calls them.
-_NEVER_CALLED = (
-    "MarkSent", "TakeBackSent", "MarkReady", "SetNote", "CorrectDelivery", "ErasePersonalData", "SendMailAgain",
-    "CloseWithdrawals", "RequestRefund", "ChangeBill", "AddBooking", "WithdrawOrder", "SendLink", "AddWithdrawal",
-    "GetFormat",
-)  # fmt: skip
-# It never sets these fields, or ignores them when it receives them.
-_UNUSED_FIELDS = {
-    "Notification": ("events",),
-    "ListOrdersRequest": (
-        "to_be_sent", "is_sent", "needs_attention", "needs_review", "has_waiting_mail", "to_be_packed", "is_ready",
-        "has_open_withdrawal",
-    ),
-    # Without this field, it assumes that the sender's timeouts are the usual ones.
-    "raft.Message": ("stretch",),
-    "raft.MessageBatch": ("direct_port", "direct_version"),
-}  # fmt: skip
-# It sets these, but they only raised a queue's format, which the floor level now does.
-_UNUSED_FIELDS |= {"ChangeOrderRequest": ("knows_timelines",), "GetActiveLevelRequest": ("written_level",)}
+_NEVER_CALLED = ("GetDatabaseStatus",)
+# It sets these fields for release 1.5, and never reads them.
+_UNUSED_FIELDS = (
+    "CallBatch.reads_fragments",
+    "ListOrdersResponse.is_filtered",
+    "OutcomeBatch.reads_fragments",
+    "ReadCaptureRequest.tries_other_nodes",
+    "ReportBillResponse.knows_disputes",
+    "raft.AppendEntriesRequest.serves_read_index",
+    "raft.MessageBatch.reads_fragments",
+)
 # Two versions of a .proto file cannot be loaded into one process. The arguments are the methods to leave out.
 _DESCRIBE = """
 import importlib, pathlib, sys
@@ -56,8 +49,7 @@ for path in pathlib.Path("utils/pb").glob("*_pb2.py"):
                 types = (rpc.input_type.full_name, rpc.output_type.full_name)
                 print(rpc.full_name, *types, rpc.client_streaming, rpc.server_streaming)
     for message in file.message_types_by_name.values():
-        if message.name.removesuffix("Request").removesuffix("Response") not in sys.argv[1:]:
-            describe(message)
+        describe(message)
 """
 
 
@@ -72,13 +64,14 @@ def release(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def test_only_what_the_previous_release_does_not_use_is_gone(release: Path) -> None:
-    # Only the request of AddBooking has a Booking.
-    gone = definitions(release, *_NEVER_CALLED, "Booking") - definitions(NEW_CODE)
-    unused = [f"bookstore.v1.{message}.{field}" for message, fields in _UNUSED_FIELDS.items() for field in fields]
-    assert sorted(line.split()[0] for line in gone) == sorted(unused)
+    gone = definitions(release, *_NEVER_CALLED) - definitions(NEW_CODE)
+    assert {line.split()[0].removeprefix("bookstore.v1.") for line in gone} == set(_UNUSED_FIELDS)
 
 
-def test_the_previous_release_builds_no_request_for_a_method_that_is_gone(release: Path) -> None:
-    request = re.compile(rf"\b({'|'.join(_NEVER_CALLED)}|ChangeOrder)Request\(")
-    called = {method for file in release.rglob("*.py") for method in request.findall(file.read_text())}
-    assert called == {"ChangeOrder"}
+def test_the_previous_release_calls_no_method_and_reads_no_field_that_is_gone(release: Path) -> None:
+    # GetStatus is in use, and shows that the search works.
+    names = ["GetStatus", *_NEVER_CALLED, *(field.rpartition(".")[2] for field in _UNUSED_FIELDS)]
+    # The storefront's query of books has a property with the name of one field.
+    use = re.compile(rf"(?<!query)\.({'|'.join(names)})\b")
+    sources = (file for file in release.rglob("*.py") if "_pb2" not in file.name)
+    assert {name for file in sources for name in use.findall(file.read_text())} == {"GetStatus"}

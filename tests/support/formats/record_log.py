@@ -248,7 +248,7 @@ def record(commit: str, version: int, orders: int, code: Path) -> RecordedLog:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description="Adds a release's log to tests/support/formats/logs.")
-    parser.add_argument("release", help="such as 1.5")
+    parser.add_argument("release", help="such as 2.0")
     parser.add_argument("commit")
     parser.add_argument("version", type=int, help="the newest version of its queue's commands")
     parser.add_argument("--orders", type=int, default=400)

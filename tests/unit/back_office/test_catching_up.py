@@ -11,14 +11,13 @@ from bookstore.shop.fulfilment import packing
 from bookstore.shop.settings import reopen
 from bookstore.shop.storage import read_settings
 from order_queue.shop.commands import SetLive
-from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
 from shop_rules.settings.schema import ShopSettings
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.selling import LIVE, copies, sell
 from tests.support.back_office.stocking import HOBBIT
 from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import store
-from utils.rpc.errors import PermissionDenied, Unavailable, Unimplemented
+from utils.rpc.errors import Unavailable
 
 
 def restore(office: LocalOffice, settings: ShopSettings) -> None:
@@ -93,14 +92,3 @@ def test_without_the_database_only_a_restored_live_shop_stops_packing(
     printed = office.queue.output("pack", second)
     assert (office.queue.record(second).is_sent, "--database-nodes" in printed) == (packs, not packs)
     assert "nothing to pack" not in printed
-
-
-@pytest.mark.parametrize("refusal", [Unimplemented, PermissionDenied], ids=["without TLS", "with TLS"])
-def test_without_the_database_a_queue_of_release_1_5_ships_only_a_confirmed_order(
-    office: LocalOffice, refusal: type[Exception]
-) -> None:
-    number = office.queue.paid_order("prepayment")
-    with mock.patch.object(FulfilmentServicer, "CheckShipments", side_effect=refusal("unknown method")):
-        assert office.queue.run("ship", number)[1] == Containing("--database-nodes", f"--confirm {number}")
-        office.queue.output("ship", number, "--confirm", number)
-    assert office.queue.record(number).is_sent

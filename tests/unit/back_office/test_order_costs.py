@@ -1,4 +1,4 @@
-"""A job on a few orders makes the same calls in a large shop as in a small one. Servers of 1.5 give the same result."""
+"""A job on a few orders makes the same calls in a large shop as in a small one."""
 
 import re
 from collections import Counter
@@ -15,7 +15,6 @@ from bookstore.back_office.pages import orders as pages
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.fulfilment import packing, parcels
 from db_node.servicer import DatabaseServicer
-from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
 from shop_rules.catalogue.details import BookDetails, encode
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import ADA
@@ -25,7 +24,6 @@ from utils.db_client.client import Operation
 from utils.db_client.keys import details_key, stock_key
 from utils.domain.movements import MovementCause, MovementKind
 from utils.domain.order import PricedItem
-from utils.rpc.errors import PermissionDenied, Unimplemented
 
 
 @dataclass
@@ -81,15 +79,6 @@ def sell(office: LocalOffice, count: int) -> list[str]:
 
 def number_of(office: LocalOffice, order_id: str) -> str:
     return office.queue.harness.records[order_id].number
-
-
-@pytest.fixture(params=[None, Unimplemented, PermissionDenied], ids=["2.0", "1.5", "1.5 with TLS"])
-def release(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    if request.param:
-        unknown = mock.AsyncMock(side_effect=request.param("unknown method"))
-        monkeypatch.setattr(FulfilmentServicer, "GetOrders", unknown)
-        monkeypatch.setattr(FulfilmentServicer, "CountOrders", unknown)
-        monkeypatch.setattr(DatabaseServicer, "ReadMany", unknown)
 
 
 def test_packing_one_order_reads_only_that_order_and_its_book(office: LocalOffice, tmp_path: Path) -> None:
@@ -162,8 +151,7 @@ def test_a_postcode_that_is_also_an_order_number_is_found(office: LocalOffice) -
     assert listed(office.get("/office/orders", q=digits, everywhere=1)) == [long, first]
 
 
-@pytest.mark.usefixtures("release")
-def test_each_release_of_the_queue_gives_the_same_counts(office: LocalOffice, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_tabs_count_their_orders_up_to_a_limit(office: LocalOffice, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pages, "_COUNT_MAX", 2)
     sell(office, 3)
     office.queue.order()
@@ -172,8 +160,7 @@ def test_each_release_of_the_queue_gives_the_same_counts(office: LocalOffice, mo
     assert "To pack 2+ Unpaid 2 " in office.get("/office/").text
 
 
-@pytest.mark.usefixtures("release")
-def test_each_release_of_the_servers_gives_the_same_parcels(
+def test_packing_reads_every_page_of_orders_and_books(
     office: LocalOffice, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("db_node.servicer.ENTRIES_MAX", 2)

@@ -4,7 +4,6 @@ import contextlib
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from unittest import mock
 
 import pytest
 from msgspec.structs import replace
@@ -206,17 +205,6 @@ def test_a_refund_is_reported_although_the_key_may_not_read_disputes(cards: Card
     cards.stripe.forbidden = {"disputes.list"}
     text = press(cards.office, number, SHIP).text
     assert ("Stripe has a refund" in text, "lacks a permission" in text, cards.is_sent(number)) == (True, True, False)
-
-
-def test_a_payment_service_of_release_1_5_is_understood(cards: CardShop) -> None:
-    (good, _), (disputed, page) = cards.sell(), cards.sell()
-    cards.stripe.dispute(page)
-    read = cards.office.shop.provider.ReadPayment
-    cards.office.shop.provider = mock.Mock(
-        ReadPayment=lambda request, timeout: read(type(request)(payment_id=request.payment_id), timeout)
-    )
-    assert pack(cards.office).count("Stripe has a dispute") == 1
-    assert (cards.is_sent(good), cards.is_sent(disputed)) == (True, False)
 
 
 @pytest.mark.parametrize("action", ["ship", "ready", "collected"])

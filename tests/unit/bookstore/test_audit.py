@@ -40,7 +40,6 @@ from tests.unit.bookstore.audited_books import Books, attempt
 from utils.domain.order import BillTerms, PaymentMethod, PricedItem, Seller, Tender
 from utils.pb.archive_pb2 import CheckArchiveResponse
 from utils.pb.witness_pb2 import AcceptStoreLossResponse, Finding, Verdict
-from utils.rpc.errors import PermissionDenied, ServiceError, Unimplemented
 from utils.two_phase_commit.messages import Decision
 
 
@@ -402,12 +401,6 @@ def test_an_upgraded_shop_is_clean_before_and_after_a_books_first_movement(sales
     sales.refund(1, "Kelp")
     sales.sell(5, "Kelp")
     assert sales.findings() == (1, [], [])
-
-
-@pytest.mark.parametrize("error", [Unimplemented("no such method"), PermissionDenied("no rule allows it")])
-def test_a_database_that_is_not_upgraded_is_noted(sales: Sales, error: ServiceError) -> None:
-    sales.database.ReadStockHistories = AsyncMock(side_effect=error)
-    assert sales.findings() == (0, [], [Containing("Not checked", "stock", "upgrade")])
 
 
 def test_stock_in_flight_is_no_mismatch(sales: Sales, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -18,7 +18,6 @@ from tests.support.bookstore.local_database import import_text, run
 from tests.support.logos import logo
 from utils.db_client.client import BOOK_NAMES_MAX
 from utils.db_client.keys import details_key, stock_key
-from utils.rpc.errors import PermissionDenied, Unimplemented
 
 TITLES = ("C", "C++", "C#", "…", "!", "Éclair", "eclair", "Straße", "It", "Little Men", "snake_case", "三体", HOBBIT)
 
@@ -148,17 +147,10 @@ def test_the_index_finds_the_books_of_a_snapshot(shop, database, monkeypatch):
     assert len(candidates.read_named(shop, ["Kelp", "Fern", "Moss"]).books) == 3
 
 
-@pytest.mark.parametrize("refusal", [Unimplemented, PermissionDenied, None])
-def test_all_books_are_read_if_the_index_is_missing_or_finds_too_many(refusal, shop, database, monkeypatch):
-    async def refuse(*_):
-        raise refusal("this is release 1.5")
-
+def test_all_books_are_read_if_the_index_finds_too_many(shop, monkeypatch):
     add(shop, condition="Poor")
     add(shop)
-    if refusal:
-        monkeypatch.setattr(database.book_index, "FindBookKeys", refuse)
-    else:
-        monkeypatch.setattr(book_index, "FOUND_MAX", 1)
+    monkeypatch.setattr(book_index, "FOUND_MAX", 1)
     with pytest.raises(InvalidInputError, match="several books"):
         catalogue.remove_book(shop, "Kelp")
     with pytest.raises(RefusedError, match="already sells"):

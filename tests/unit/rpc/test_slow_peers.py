@@ -7,9 +7,9 @@ from collections.abc import AsyncIterator
 import pytest
 
 from tests.support.rpc.serving import Get, stub_of
-from tests.unit.rpc.memory_network import SILENT, Host, MemoryNetwork, _Pipe
+from tests.unit.rpc.memory_network import SILENT, Host, MemoryNetwork
 from utils.pb.fragment_pb2 import Fragment
-from utils.pb.multiplex_pb2 import CallBatch, Outcome, OutcomeBatch
+from utils.pb.multiplex_pb2 import Outcome, OutcomeBatch
 from utils.rpc import errors
 from utils.rpc.channel import Channel
 from utils.rpc.fragments import Reassembly
@@ -83,20 +83,6 @@ async def test_a_call_times_out_once_its_bytes_stop(network: MemoryNetwork, chan
     with pytest.raises(errors.DeadlineExceeded):
         await call
     assert 2.5 < now() < 3.1
-
-
-async def test_both_ends_announce_that_they_read_fragments(channel: Channel, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Otherwise release 1.5 would send them whole batches."""
-    announced, send = set(), _Pipe.send
-
-    def note(pipe: _Pipe, batch: CallBatch | OutcomeBatch) -> None:
-        if batch.reads_fragments:
-            announced.add(type(batch))
-        send(pipe, batch)
-
-    monkeypatch.setattr(_Pipe, "send", note)
-    await echo(channel, "small")
-    assert announced == {CallBatch, OutcomeBatch}
 
 
 def test_fragments_cannot_exceed_the_limit_of_a_message() -> None:

@@ -42,8 +42,6 @@ def add_message(batch: raft_pb2.MessageBatch, message: messages.RaftMessage) -> 
     """Builds the message inside the batch, because protobuf copies a part by serializing and parsing it."""
     fields = {field: value for field, value in asdict(message.body).items() if value}
     entries = fields.pop("entries", ())
-    if isinstance(message.body, messages.AppendEntriesRequest):
-        fields["serves_read_index"] = True
     proto = batch.messages.add(
         sender=message.sender,
         recipient=message.recipient,

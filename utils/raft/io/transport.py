@@ -403,9 +403,7 @@ class _PeerLink:
             yield batch
 
     def _empty_batch(self) -> raft_pb2.MessageBatch:
-        return raft_pb2.MessageBatch(
-            cluster_id=self._cluster_id, sender_address=self._addresses.own, reads_fragments=True
-        )
+        return raft_pb2.MessageBatch(cluster_id=self._cluster_id, sender_address=self._addresses.own)
 
 
 def _needs_response(messages: Sequence[RaftMessage]) -> bool:

@@ -13,7 +13,6 @@ from tests.faults.system.world.disk import Disk
 from tests.faults.system.world.events import Events
 from tests.faults.system.world.loop import Clock, HostProcess
 from tests.faults.system.world.network import Network
-from tests.faults.system.world.releases import is_from_earlier_release
 from utils.config import ConfigError
 from utils.raft.io.failure import DISK_FAILED
 from utils.raft.io.log_file import StorageFullError
@@ -118,23 +117,20 @@ class Host:
             self.kill()
 
     async def _run(self, process: HostProcess) -> None:
-        main = self.main
         try:
-            await main(process.stopping)
+            await self.main(process.stopping)
         except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 a real process would end too
             self.events.add(self.name, "CRASHES", error=repr(error))
             is_from_disk = self.disk.has_failed and isinstance(error, _DISK_ERRORS)
-            if not is_from_disk and not self._had_to_restart(main, error):
+            if not is_from_disk and not self._had_to_restart(error):
                 self.events.fail(f"{self.name} crashed: {error!r}\n{traceback.format_exc()}")
         self.kill()
 
-    def _had_to_restart(self, main: Main, error: BaseException) -> bool:
-        """Earlier releases never step down. This one exits only if the epochs were lost, or if no node took over."""
+    def _had_to_restart(self, error: BaseException) -> bool:
+        """An executor exits only if the epochs were lost, or if no node took over."""
         refusal = _DELIBERATE_RESTART.search(str(error))
         if refusal is None:
             return False
-        if is_from_earlier_release(main):
-            return True
         latest = {event.text: event for event in self.events.all if event.source == self.name}
         epoch = int(refusal[1])
         if epoch < latest["no longer leading"].fields["epoch"]:

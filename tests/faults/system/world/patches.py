@@ -101,12 +101,13 @@ def _replace_network(system: System, patch: pytest.MonkeyPatch) -> None:
         return [await network.resolve(host)]
 
     simulating = threading.current_thread()
-    # Another test may have left a client on a thread of its own. Its errors would count as bugs of the simulated shop.
-    patch.setattr(
-        "utils.runtime.delays.this_process",
-        lambda: current_process() if threading.current_thread() is simulating else asyncio.get_running_loop(),
-    )
+
+    def this_process() -> object:
+        """Another test may have left a client on a thread of its own, whose errors would count as bugs of the shop."""
+        return current_process() if threading.current_thread() is simulating else asyncio.get_running_loop()
+
     for release in system.releases:
+        patch.setattr(release.module("utils.runtime.delays"), "this_process", this_process)
         patch.setattr(release.module("utils.rpc.names"), "_ip_addresses", ip_addresses)
         # A killed process releases no peer, and the key of each one would keep the whole run in memory.
         patch.setattr(release.module("utils.rpc.peer"), "_peers", weakref.WeakValueDictionary())

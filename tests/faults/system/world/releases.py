@@ -1,4 +1,4 @@
-"""The code that a simulated host runs: this checkout, or the previous release from the repository's history.
+"""The code that a simulated host runs: this checkout, or an earlier release from the repository's history.
 
 A release is imported as a package of its own, with its own protobuf pool. Hosts exchange only bytes.
 """
@@ -17,14 +17,17 @@ from typing import Any, Final
 
 from google.protobuf.descriptor_pool import DescriptorPool
 
-from tests.faults.system.world.loop import current_process
 from tests.support.released import PREVIOUS_RELEASE, released_code
 from utils.storage.format_levels import NEWEST_LEVEL
 
 PACKAGES: Final = ("utils", "order_queue", "order_executor", "db_node", "payment", "shop_rules")
 _PREFIX: Final = "release_"
-# The modules of this checkout that have another name in the previous release.
-_PREVIOUS_NAMES: Final = {"utils.runtime.portability": "utils.portability"}
+_RELEASE_1_5: Final = "214041dd"
+# The modules of this checkout that have another name in a release, by its commit.
+_OTHER_NAMES: Final = {
+    PREVIOUS_RELEASE: {},
+    _RELEASE_1_5: {"utils.runtime.portability": "utils.portability", "utils.runtime.delays": "utils.stretch"},
+}
 
 
 @dataclass(frozen=True, eq=False)
@@ -38,7 +41,7 @@ class Release:
     def module(self, name: str) -> Any:
         if not self.commit:
             return importlib.import_module(name)
-        return importlib.import_module(f"{_extracted(self)}.{_PREVIOUS_NAMES.get(name, name)}")
+        return importlib.import_module(f"{_extracted(self)}.{_OTHER_NAMES[self.commit].get(name, name)}")
 
     def own(self, current: Any) -> Any:
         """Returns the release's counterpart of a module or class of this checkout."""
@@ -48,10 +51,12 @@ class Release:
 
 
 CURRENT: Final = Release("current", level=NEWEST_LEVEL)
-PREVIOUS: Final = Release("1.5", PREVIOUS_RELEASE, level=17)
-PREVIOUS_AT_16: Final = Release("1.5-level-16", PREVIOUS_RELEASE, level=16)
-PREVIOUS_AT_15: Final = Release("1.5-level-15", PREVIOUS_RELEASE, level=15)
-EARLIER: Final = {release.name: release for release in (PREVIOUS, PREVIOUS_AT_16, PREVIOUS_AT_15)}
+PREVIOUS: Final = Release("2.0", PREVIOUS_RELEASE, level=17)
+# The releases that can run beside this checkout.
+EARLIER: Final = {PREVIOUS.name: PREVIOUS}
+# Release 1.5 was the last that wrote below the floor. Its shop must stop for an upgrade to this checkout.
+OLD_AT_16: Final = Release("1.5-level-16", _RELEASE_1_5, level=16)
+OLD_AT_15: Final = Release("1.5-level-15", _RELEASE_1_5, level=15)
 
 
 def is_from_earlier_release(function: object) -> bool:
@@ -74,8 +79,6 @@ def _extracted(release: Release) -> str:
     vars(package).update(__path__=[str(root)], POOL=DescriptorPool())
     # Release 1.5 has this module, which would install their aliases for this checkout's modules.
     sys.modules[f"{name}.utils.moved"] = ModuleType("moved")
-    # Otherwise the release's processes would share their connections and their timeouts.
-    vars(importlib.import_module(f"{name}.utils.stretch")).update(this_process=current_process)
     return name
 
 

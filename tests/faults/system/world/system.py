@@ -17,7 +17,7 @@ from tests.faults.system.world.host import PORT, Host, Main, address_of
 from tests.faults.system.world.loop import SystemLoop
 from tests.faults.system.world.network import Network
 from tests.faults.system.world.postgres import Postgres
-from tests.faults.system.world.releases import CURRENT, Release
+from tests.faults.system.world.releases import CURRENT, PREVIOUS, Release
 from utils.cluster import topology
 
 QUEUE: Final = "order_queue"
@@ -79,7 +79,10 @@ class Setup:
 class System:
     def __init__(self, seed: int, setup: Setup, root: Path) -> None:
         self.setup = setup
-        self.releases = list(dict.fromkeys((CURRENT, setup.release)))
+        # A shop of an older release can pass through the previous one.
+        self.releases = (
+            [CURRENT] if setup.release is CURRENT else list(dict.fromkeys((CURRENT, PREVIOUS, setup.release)))
+        )
         self.rng = random.Random(seed)
         self.loop = SystemLoop(self.rng, setup.iteration_us)
         self.events = Events(self.loop)

@@ -61,11 +61,6 @@ def test_a_message_arrives_as_it_was_sent(body: Body) -> None:
     assert message_from_proto(raft_pb2.Message.FromString(wire)) == message
 
 
-def test_a_leader_tells_a_follower_of_release_1_5_that_it_serves_read_indexes() -> None:
-    heartbeat = RaftMessage("node_1", "node_2", AppendEntriesRequest(1, 0, 0, (), 0))
-    assert message_to_proto(heartbeat).append_entries_request.serves_read_index
-
-
 @pytest.mark.parametrize("founding_id", [None, 0, 2**63 - 1])
 def test_the_founding_id_of_an_old_log_differs_from_no_id(founding_id: int | None) -> None:
     wire = message_to_proto(RaftMessage("node_1", "node_2", TimeoutNowRequest(1), founding_id)).SerializeToString()
