@@ -45,7 +45,7 @@ FROM base AS common
 RUN useradd --system --uid 10001 bookstore && install --directory --owner=bookstore /data /run/live /run/recording /run/supervisor
 WORKDIR /app
 ENV PATH=/opt/venv/bin:$PATH PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 OPENBLAS_NUM_THREADS=1 \
-    GRPC_VERBOSITY=ERROR GRPC_EXPERIMENTS=-event_engine_client,-event_engine_listener BIND_HOST=0.0.0.0
+    GRPC_VERBOSITY=ERROR BIND_HOST=0.0.0.0
 COPY --from=packages /opt/venv /opt/venv
 
 FROM common AS services

@@ -17,7 +17,7 @@ async def main(stopping: asyncio.Event) -> None:
     config = from_environment(FrontendConfig)
     configure_logging("frontend", config.node_id)
     # Each connection may need a second one to the orchestrator, or a file. The rest is headroom.
-    portability.allow_open_files(3 * CONNECTIONS_MAX)
+    portability.limit_open_files(3 * CONNECTIONS_MAX)
     await PageServer(config.bind_host, config.port, config.orchestrator_port, config.launcher_token).run(stopping)
 
 

@@ -81,7 +81,7 @@ class Proxy:
     def __init__(self, host: str, port: int, unavailable: Path, token: str = "") -> None:
         self._url = httpx2.URL(scheme="http", host=host, port=port)
         self._unavailable = unavailable.read_bytes()
-        # The server already limits the number of connections, so this HTTP client needs no limit.
+        # The limit on open files already bounds the connections, so this HTTP client needs no limit.
         # httpx2 scans its idle connections for each request, so it keeps only a few.
         limits = httpx2.Limits(max_connections=None, max_keepalive_connections=20)
         self._http = httpx2.AsyncClient(limits=limits, headers={launcher_token.HEADER: token.encode()}, trust_env=False)

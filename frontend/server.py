@@ -26,8 +26,8 @@ from utils.runtime.tasks import Service
 log = get_logger()
 
 PAGE: Final = Path(__file__).with_name("page")
-# Connections beyond this limit wait for a free slot. It is far above the long polls that one visitor may have open.
-CONNECTIONS_MAX: Final = 1024
+# The process may open enough files for this many connections. It is far above the long polls of one visitor.
+CONNECTIONS_MAX: Final = 2048
 HEADER_TIMEOUT_MS: Final = 15_000
 _START_S_MAX: Final = 60.0
 # Maps each wildcard listen address to the loopback address that reaches the server from the same machine.
@@ -57,7 +57,6 @@ class PageServer(Service):
             address=host,
             port=self.port,
             http1_settings=HTTP1Settings(header_read_timeout=HEADER_TIMEOUT_MS),
-            backpressure=CONNECTIONS_MAX,
         )
 
     async def _start_parts(self, stack: contextlib.AsyncExitStack) -> None:

@@ -9,7 +9,7 @@ from utils.imports import no_garbage_collection
 
 with no_garbage_collection():
     from granian.http import HTTP1Settings
-    from granian.server.embed import Server
+    from granian.server.embed.asyncio import Server
 
     from orchestrator.composition import compose
     from orchestrator.config import OrchestratorConfig
@@ -37,7 +37,7 @@ SERVER_EXIT_S = 0.5
 HEADER_TIMEOUT_MS = 10_000
 HEADER_BYTES_MAX = 16 * 1024
 BACKLOG = 1024
-# File descriptors reserved for things other than client connections: gRPC channels, logs, event loops.
+# File descriptors for things other than client connections: gRPC channels, logs, event loops.
 _OTHER_FILES = 256
 
 
@@ -63,15 +63,10 @@ class Orchestrator(Service):
         )
         server = _server(edge, runtime, config)
         serving, _ = await stack.enter_async_context(
-            background(self._serve(server), _time_out_stalled_clients(config.port, config.response_timeout_s))
+            background(server.serve(), _time_out_stalled_clients(config.port, config.response_timeout_s))
         )
         stack.push_async_callback(edge.close)
         stack.push_async_callback(self._drain, server, edge, serving)
-
-    async def _serve(self, server: Server) -> None:
-        await server.serve()
-        if not self._shutdown.has_begun:
-            raise RuntimeError("the server exited unexpectedly")
 
     async def _drain(self, server: Server, edge: Edge, serving: asyncio.Task[None]) -> None:
         _exit_within(STOP_S_MAX)
@@ -87,7 +82,7 @@ async def main(stopping: asyncio.Event) -> None:
     config = from_environment(OrchestratorConfig)
     configure_logging("orchestrator", config.node_id)
     _check_port(config.bind_host, config.port)
-    portability.allow_open_files(config.http_connections + _OTHER_FILES)
+    portability.limit_open_files(config.http_connections + _OTHER_FILES)
     await Orchestrator(config).run(stopping)
     log.info("stopped")
 
@@ -104,7 +99,6 @@ def _server(edge: Edge, runtime: BlockingRuntime, config: OrchestratorConfig) ->
         port=config.port,
         http1_settings=HTTP1Settings(header_read_timeout=HEADER_TIMEOUT_MS, max_buffer_size=HEADER_BYTES_MAX),
         backlog=BACKLOG,
-        backpressure=config.http_connections,
     )
     server.on_startup(lambda: log.info("serving", address=config.bind_host, port=config.port))
     return server

@@ -62,8 +62,9 @@ class OrchestratorConfig(VerificationConfig):
     http_threads: int = variable("HTTP_THREADS", default=256, minimum=4, maximum=1024)
     # The maximum number of requests in flight from one client IP address.
     http_threads_per_address: int = variable("HTTP_THREADS_PER_ADDRESS", default=128, minimum=1, maximum=1024)
-    # Connections beyond this limit wait for a free slot. A connection that sends nothing for 10 s is closed.
-    http_connections: int = variable("HTTP_CONNECTIONS", default=2048, minimum=16, maximum=65536)
+    # The process may open this many files for its clients' connections, and 256 more. Further connections wait. A
+    # connection that sends nothing for 10 s is closed.
+    http_connections: int = variable("HTTP_CONNECTIONS", default=4096, minimum=16, maximum=65536)
     # The time to send a request's body. It must be shorter than the drain timeout at shutdown (DRAIN_S).
     body_timeout_s: float = variable("BODY_TIMEOUT_S", default=5.0, minimum=0.1, maximum=6)
     # The connection is closed if the client stops reading the response for this long.

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from playwright.sync_api import Browser
 
 # Some tests open more connections than macOS's default limit of 256 open files.
-allow_open_files(4_096)
+allow_open_files(8_192)
 
 # Hypothesis deadlines are off because they would measure the machine, not the code. Every run tries the same examples.
 # `pytest --hypothesis-profile=random` tries new examples.

@@ -20,6 +20,7 @@ with no_garbage_collection():
     from utils.observe.logging import configure_logging, get_logger
     from utils.rpc.service import run_service
     from utils.rpc.transport import listen
+    from utils.runtime import portability
     from utils.runtime.tasks import background
 
 if TYPE_CHECKING:
@@ -94,12 +95,13 @@ async def main(stopping: asyncio.Event) -> None:
     finisher = threading.Timer(_FINISHER_DELAY_S, _finish_going_live, (config,))
     finisher.daemon = True
     finisher.start()
+    # Half of the files are for uploads, logs and the connections to the services.
+    portability.limit_open_files(2 * CONNECTIONS_MAX)
     server = http_server(
         Gateway(_loader(config, shared), config.trusted_proxies),
         address=config.bind_host,
         port=config.port,
         http1_settings=HTTP1Settings(header_read_timeout=HEADER_TIMEOUT_MS),
-        backpressure=CONNECTIONS_MAX,
     )
     server.on_startup(lambda: log.info("serving", address=config.bind_host, port=config.port))
     deadline = threading.Timer(STOP_S_MAX, os._exit, (0,))

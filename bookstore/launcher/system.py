@@ -9,8 +9,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final, Literal
 
-import grpc
-
 from bookstore.launcher import etcd_keys
 from bookstore.launcher.environment import inherited_by, with_own
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
@@ -244,14 +242,7 @@ def _library_defaults() -> dict[str, str]:
         "OPENBLAS_NUM_THREADS": "1",
         # gRPC's own log lines are not in our log format.
         "GRPC_VERBOSITY": "ERROR",
-        "GRPC_EXPERIMENTS": _grpc_experiments(),
     }
-
-
-def _grpc_experiments() -> str:
-    """Selects gRPC's older I/O poller, which uses a sixth less CPU time per call. Servers lost it in 1.86."""
-    has_older_poller = grpc.__version__.startswith("1.85.")
-    return "-event_engine_client,-event_engine_listener" if has_older_poller else ""
 
 
 def _addresses(nodes: tuple[str, ...], ports: Mapping[str, int]) -> str:

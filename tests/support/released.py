@@ -14,7 +14,7 @@ NEW_CODE = Path(__file__).parents[2]
 def released_code(directory: Path, *packages: str, commit: str = OLD_COMMIT) -> Path:
     """Extracts the released version of `packages` into `directory`, and returns the directory.
 
-    One crash of the first two releases is patched. Skips the test if the git history is not available.
+    It is patched to run on today's packages. Skips the test if the git history is not available.
     """
     try:
         archive = subprocess.check_output(["git", "archive", commit, *packages], cwd=NEW_CODE)
@@ -22,6 +22,7 @@ def released_code(directory: Path, *packages: str, commit: str = OLD_COMMIT) -> 
         skip_without("git-history", f"needs git and a clone that has commit {commit}")
     subprocess.run(["tar", "-xf", "-"], input=archive, cwd=directory, check=True)
     _keep_first_certificate(directory / "utils" / "rpc" / "transport.py")
+    _use_granian_3(directory)
     return directory
 
 
@@ -30,3 +31,11 @@ def _keep_first_certificate(transport: Path) -> None:
     if transport.exists():
         code = transport.read_text()
         transport.write_text(code.replace("(self._server(), self._server,", "(self._server(), lambda: None,"))
+
+
+def _use_granian_3(directory: Path) -> None:
+    """Releases up to 2.0 import the embedded server from where Granian 2 had it."""
+    for module in directory.rglob("*.py"):
+        code = module.read_bytes()
+        if b"granian.server.embed import" in code:
+            module.write_bytes(code.replace(b"granian.server.embed import", b"granian.server.embed.asyncio import"))

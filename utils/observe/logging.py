@@ -184,11 +184,7 @@ class _LibraryLines(logging.Handler):
             message = record.getMessage()
         except (TypeError, ValueError):
             message = str(record.msg)
-        # Granian puts the traceback of a failed request into its message.
-        event, heading, traceback = message.partition("\nTraceback (most recent call last):")
-        fields = {"event": event, "exc_info": record.exc_info}
-        if heading:
-            fields["exception"] = heading.lstrip() + traceback
+        fields = {"event": message, "exc_info": record.exc_info}
         _collect(None, record.levelname.lower(), fields, is_from_library=True)
         return True
 

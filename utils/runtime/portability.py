@@ -20,7 +20,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-# An open-file limit that is high enough for every process except the orchestrator. The default on macOS is only 256.
+# An open-file limit that is high enough for every process except the HTTP servers. The default on macOS is only 256.
 OPEN_FILES: Final = 1024
 
 # This is macOS's OPEN_MAX. macOS may refuse a higher soft limit, even if it reports no hard limit.
@@ -80,12 +80,18 @@ def cut_beginning(descriptor: int, length: int) -> bool:
 
 def allow_open_files(count: int = OPEN_FILES) -> None:
     """Raises the soft limit on open files to `count`, or as far as allowed. Child processes inherit the limit."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if soft != resource.RLIM_INFINITY and soft < count:
+        limit_open_files(count)
+
+
+def limit_open_files(count: int) -> None:
+    """Raises or lowers the soft limit on open files to `count`, or as close to it as allowed."""
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = count if hard == resource.RLIM_INFINITY else min(count, hard)
     if sys.platform == "darwin":
         wanted = min(wanted, _MACOS_OPEN_FILES_MAX)
-    if soft != resource.RLIM_INFINITY and soft < wanted:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+    resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 
 
 def set_send_timeout(port: int, timeout_s: float) -> bool:

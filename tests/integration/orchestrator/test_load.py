@@ -9,15 +9,19 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
 import httpx
+import psutil
 import pytest
 
 from tests.integration.orchestrator.cluster import Cluster, Held, outcome
 from tests.integration.orchestrator.conftest import Orchestrator, running_orchestrator
 from tests.support.orchestrator.fakes import body
 from tests.support.platforms import needs_linux, needs_loopback_aliases
+from tests.support.waiting import eventually
 from utils.pb import fraud_detection_pb2 as fraud, order_queue_pb2 as queue
 
 STALLED = 64
+# The smallest HTTP_CONNECTIONS, and the files that the orchestrator adds for its other needs.
+OPEN_FILES = 16 + 256
 TIMEOUT_S = 60
 PAGE = "http://localhost:8080"
 TEXT = json.dumps(body()).encode()
@@ -49,13 +53,13 @@ def test_idle_connections_are_closed_and_free_their_slots(cluster: Cluster, tmp_
     Some send nothing, some stop in the middle of the headers, and some go quiet after their first response.
     """
     with (
-        running_orchestrator(cluster, tmp_path, HTTP_CONNECTIONS="18") as server,
+        running_orchestrator(cluster, tmp_path, HTTP_CONNECTIONS="16") as server,
         contextlib.ExitStack() as connections,
     ):
-        silent = [connections.enter_context(server.connect()) for _ in range(18)]
-        for connection in silent[6:]:
+        silent = [connections.enter_context(server.connect()) for _ in range(OPEN_FILES)]
+        for connection in silent[6:18]:
             connection.sendall(b"GET /healthz HTTP/1.1\r\nHost: shop\r\n")
-        for connection in silent[12:]:
+        for connection in silent[12:18]:
             connection.sendall(b"\r\n")
             assert connection.recv(65_536).startswith(b"HTTP/1.1 200")
         response = httpx.post(f"{server.url}/checkout", json=body(), timeout=TIMEOUT_S, trust_env=False)
@@ -65,14 +69,16 @@ def test_idle_connections_are_closed_and_free_their_slots(cluster: Cluster, tmp_
 
 @needs_linux("TCP_USER_TIMEOUT")
 def test_clients_that_do_not_read_their_responses_are_disconnected(cluster: Cluster, tmp_path: Path) -> None:
-    """The clients use up all connection slots, and request more data than fits in the socket buffers."""
-    with (
-        running_orchestrator(cluster, tmp_path, HTTP_CONNECTIONS="16", ANSWER_TIMEOUT_S="1") as server,
-        contextlib.ExitStack() as connections,
-    ):
-        for _ in range(16):
-            not_reading = connections.enter_context(server.connect())
-            not_reading.sendall(b"GET /books HTTP/1.1\r\nHost: shop\r\n\r\n" * 200)
+    """The client requests more data than fits in the socket buffers."""
+    with running_orchestrator(cluster, tmp_path, ANSWER_TIMEOUT_S="1") as server, server.connect() as not_reading:
+
+        def is_connected() -> bool:
+            connections = psutil.Process(server.process.pid).net_connections()
+            return not_reading.getsockname() in [connection.raddr for connection in connections]
+
+        eventually(is_connected, "the server accepts the connection")
+        not_reading.sendall(b"GET /books HTTP/1.1\r\nHost: shop\r\n\r\n" * 200)
+        eventually(lambda: not is_connected(), "the server closes the connection")
         response = httpx.post(f"{server.url}/checkout", json=body(), timeout=TIMEOUT_S, trust_env=False)
         assert response.json()["status"] == "Order Approved"
 

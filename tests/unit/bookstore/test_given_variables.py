@@ -36,7 +36,7 @@ def test_every_variable_that_the_launcher_sets_is_accounted_for(tmp_path: Path) 
     os.environ.clear()
     own = {name for environment in start(tmp_path).values() for name in environment if not name.startswith("PYTHON")}
     honoured = {"SAMPLE_BOOKS", "CORS_ORIGINS", "SHOP_URL", "BACK_OFFICE_URL", "MUTUAL_TLS"}
-    of_libraries = {"OPENBLAS_NUM_THREADS", "GRPC_VERBOSITY", "GRPC_EXPERIMENTS"}
+    of_libraries = {"OPENBLAS_NUM_THREADS", "GRPC_VERBOSITY"}
     assert own - {*reserved_variables.REFUSED, *reserved_variables.IGNORED} == honoured | of_libraries
 
 

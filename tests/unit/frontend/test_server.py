@@ -19,6 +19,7 @@ from frontend.proxy import FORM_BYTES_MAX
 from frontend.server import PAGE, PageServer
 from tests.support.frontend.fake_orchestrator import FakeOrchestrator
 from tests.support.frontend.serving import served
+from tests.support.open_files import held_connections
 from tests.support.plain_socket import answered
 from tests.support.platforms import needs_ipv6
 from tests.support.waiting import TIMEOUT_S, eventually
@@ -155,14 +156,12 @@ def test_a_form_above_the_limit_is_refused(http: httpx.Client) -> None:
     assert f"client_max_body_size {FORM_BYTES_MAX // 1024}k;" in NGINX.read_text()
 
 
-def test_idle_clients_do_not_block_others(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "CONNECTIONS_MAX", 2)
+def test_idle_clients_are_disconnected_and_do_not_block_others(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "HEADER_TIMEOUT_MS", 200)
-    with served(8081) as server, contextlib.ExitStack() as silent:
-        for _ in range(5):
-            silent.enter_context(socket.create_connection(("127.0.0.1", server.port)))
+    with served(8081) as server, held_connections(server.port, 5) as silent:
         response = httpx.get(f"http://127.0.0.1:{server.port}/healthz", trust_env=False, timeout=TIMEOUT_S)
         assert response.json() == {"status": "ok"}
+        assert {connection.recv(1) for connection in silent} == {b""}
 
 
 def test_a_client_that_trickles_its_headers_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -47,9 +47,9 @@ def test_only_routine_lines_about_orders_wait_and_the_order_of_lines_is_kept() -
     ]  # fmt: skip
 
 
-def test_a_traceback_in_the_message_of_a_library_becomes_the_exception() -> None:
-    (line,) = logged(r"logging.error('failed\nTraceback (most recent call last):\nKeyError')")
-    assert (line["event"], line["exception"]) == ("failed", "Traceback (most recent call last):\nKeyError")
+def test_the_exception_of_a_library_is_logged() -> None:
+    (line,) = logged("logging.error('failed', exc_info=KeyError('title'))")
+    assert (line["event"], line["exception"]) == ("failed", "KeyError: 'title'")
 
 
 def test_waiting_lines_are_written_at_exit_masked_and_with_the_time_of_their_event() -> None:

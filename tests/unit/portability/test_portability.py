@@ -109,6 +109,14 @@ def test_the_limit_of_open_files_is_raised_as_far_as_macos_allows(
     assert limits == [(each, hard) for each in raised_to]
 
 
+def test_a_server_lowers_a_higher_limit_of_open_files(monkeypatch: pytest.MonkeyPatch) -> None:
+    limits: list[tuple[int, int]] = []
+    monkeypatch.setattr(resource, "getrlimit", lambda _: (1_048_576, 1_048_576))
+    monkeypatch.setattr(resource, "setrlimit", lambda _, new: limits.append(new))
+    portability.limit_open_files(4_352)
+    assert limits == [(4_352, 1_048_576)]
+
+
 def test_a_child_survives_after_its_watchdog_is_stopped() -> None:
     with subprocess.Popen(["sleep", "60"]) as child:
         with portability.killed_if_orphaned(child.pid):
