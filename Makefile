@@ -100,7 +100,7 @@ check-types: setup
 
 check-interfaces: setup
 	@$(VENV)/bin/lint-imports
-	@$(VENV)/bin/lint-imports --config tests/import_rules.toml
+	@$(VENV)/bin/lint-imports tests/import_rules.toml
 	@$(VENV)/bin/deptry .
 	@$(PYTHON) -m utils.pb.generate --check
 	@$(PYTHON) -m docs.builder --check

@@ -104,7 +104,7 @@ def _frozen(value: Any, owners: tuple[int, ...]) -> Hashable:
     if isinstance(value, _Resource):
         return value._held, value._done
     if isinstance(value, _thread.LockType | _thread.RLock):
-        return type(value), isinstance(value, _thread.LockType) and value.locked()
+        return type(value).__name__, isinstance(value, _thread.LockType) and value.locked()
     if callable(value) and hasattr(value, "__qualname__"):
         code: Hashable = getattr(value, "__code__", value.__qualname__)
         return code
@@ -122,4 +122,5 @@ def _frozen(value: Any, owners: tuple[int, ...]) -> Hashable:
         _, arguments, *rest = value.__reduce_ex__(4)
     except TypeError:
         raise TypeError(f"the marker cannot look into a {type(value).__name__}, so keep plain data instead") from None
-    return type(value), _frozen([arguments, *(list(it) if hasattr(it, "__next__") else it for it in rest)], owners)
+    kind: type = type(value)
+    return kind, _frozen([arguments, *(list(it) if hasattr(it, "__next__") else it for it in rest)], owners)

@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -244,9 +245,13 @@ def _book(record: RowRecord, header: Header, offers: OfferReader) -> BookRow:
         description=attributes.optional_text(record, "description"),
         book_id=attributes.identifier(record, "id"),
         sku=attributes.identifier(record, "sku"),
-        **{name: attributes.optional_text(record, name) for name in TEXT_FIELDS if name in record.cells} | offer,
+        **_optional_texts(record) | offer,
     )
     return replace(book, condition="Used") if USED in record.cells and not works.is_one_off(book.condition) else book
+
+
+def _optional_texts(record: RowRecord) -> dict[str, Any]:
+    return {name: attributes.optional_text(record, name) for name in TEXT_FIELDS if name in record.cells}
 
 
 def _check_fields(names: Iterable[str], valid: Sequence[str], argument: str) -> None:

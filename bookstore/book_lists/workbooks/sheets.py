@@ -42,7 +42,9 @@ def read_workbook(data: bytes) -> FileTables:
         check_size(0, sum(sheet.height * sheet.width for sheet in marks.values()))
         with python_calamine.load_workbook(io.BytesIO(data)) as workbook:
             tables = [
-                _table(workbook.get_sheet_by_name(sheet.name), marks.get(sheet.name, SheetMarks()))
+                _table(
+                    workbook.get_sheet_by_name(sheet.name, load_merged_cells=False), marks.get(sheet.name, SheetMarks())
+                )
                 for sheet in workbook.sheets_metadata
                 if sheet.typ == python_calamine.SheetTypeEnum.WorkSheet
             ]
