@@ -11,7 +11,7 @@ from lab.board import Board
 from lab.customers import Customers
 from lab.faults.injector import Faults
 from lab.promises import Promises
-from lab.scenarios import bully, commit, services
+from lab.scenarios import bully, commit, failing_order, services
 from lab.scenarios.events import either, happened, state
 from lab.scenarios.run import Disturbed, NotObserved, Run, listed
 from lab.timeline import TimelineStep
@@ -30,6 +30,7 @@ SCENARIOS: Final[Mapping[str, Callable[[Run], Awaitable[None]]]] = {
     "majority": services.majority,
     "slow-verification": services.slow_verification,
     "partitioned-leader": commit.partitioned_leader,
+    "failing-order": failing_order.failing_order,
     "bully": bully.leader_returns,
 }
 # The experiments that need a certain engine, and the cluster that must run it.

@@ -12,7 +12,7 @@ import msgspec
 from lab.faults import in_process
 from lab.faults.in_protocols import messages_of
 from lab.timeline import Timeline
-from utils.cluster.topology import NODE_PREFIXES, cluster_of
+from utils.cluster.topology import NODE_PREFIXES, PAYMENT, cluster_of
 
 DURATION_S_MAX: Final = 60
 
@@ -25,6 +25,7 @@ class FaultKind(StrEnum):
     ONE_WAY_PARTITION = "deafen"
     SLOW = "slow"
     DISK = "disk"
+    BUG = "bug"
     DIE_AT = "die-at"
     PAUSE_AT = "pause-at"
     # These three are over as soon as they have begun.
@@ -57,6 +58,8 @@ def check(fault: Fault) -> None:
     points = [str(point) for point in in_process.points_of(cluster)]
     if fault.kind is FaultKind.DISK and not points:
         raise ValueError(f"{fault.process} writes nothing that an order waits for")
+    if fault.kind is FaultKind.BUG and fault.process != PAYMENT:
+        raise ValueError(f"only {PAYMENT} can be given a bug")
     needs_point = fault.kind in _AT_POINTS or (fault.kind is FaultKind.PARTITION and fault.point != "")
     if (fault.point in points) is not needs_point:
         raise ValueError(f"{fault.process} has no crash point {fault.point!r}")

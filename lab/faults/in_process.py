@@ -1,4 +1,4 @@
-"""In-process faults: a process crashes or pauses at a named crash point, has a slow disk, or loses a message.
+"""In-process faults: a process crashes or pauses at a named crash point, has a slow disk or a bug, or loses a message.
 
 The services contain no fault injection code. `python -m lab.faults.in_process order_queue` patches the RPC and disk
 layers and then runs the module. A fault is armed by creating a file with its name in the directory INNER_FAULTS. The
@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from lab.faults import hook_settings, in_protocols
+from utils.clocks import history
 from utils.cluster.topology import PAYMENT, cluster_of
 from utils.observe import recording
 from utils.observe.logging import flush_logs
@@ -60,6 +61,7 @@ POINTS: Final = [
 ]
 SLOW_DISK: Final = "slow-disk"
 SLOW_SYNC_S: Final = 0.2
+BUG: Final = "bug"
 
 _ARMED, _TRIGGERED = "armed", "triggered"
 _SERVICES = {"queue": "order_queue", "database": "db_node", "payment": PAYMENT}
@@ -79,7 +81,7 @@ def points_of(cluster: str) -> list[Point]:
 
 
 def arm(directory: Path, label: str, end: signal.Signals = signal.SIGKILL, fault: str = "") -> None:
-    """Arms a fault. `label` is SLOW_DISK, a label of in_protocols.py, or a crash point.
+    """Arms a fault. `label` is SLOW_DISK, BUG, a label of in_protocols.py, or a crash point.
 
     At a crash point, the process sends itself the signal `end`, and `fault` is the fault's name in the recording.
     """
@@ -118,6 +120,8 @@ def install() -> None:
     else:
         service = next(name for name, module in _SERVICES.items() if module == cluster)
         _wrap_service(trap, service)
+    if cluster == PAYMENT:
+        _wrap_hold(trap)
 
 
 def _services_by_address() -> dict[str, str]:
@@ -131,6 +135,7 @@ def _services_by_address() -> dict[str, str]:
 class _Trap:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
+        self._failing_order_id = ""
 
     def passed(self, *point: str) -> None:
         try:
@@ -153,6 +158,16 @@ class _Trap:
         with contextlib.suppress(FileNotFoundError):
             armed.rename(self._directory / _TRIGGERED)
         return True
+
+    def fails(self, order_id: str) -> bool:
+        """Returns True for the first order that meets the armed bug, until the bug is disarmed."""
+        if not (self._directory / f"{_ARMED}-{BUG}").exists():
+            return False
+        if not self._failing_order_id:
+            self._failing_order_id = order_id
+            with contextlib.suppress(FileNotFoundError):
+                (self._directory / _TRIGGERED).touch()
+        return order_id == self._failing_order_id
 
     def synced(self) -> None:
         if (self._directory / f"{_ARMED}-{SLOW_DISK}").exists():
@@ -179,6 +194,21 @@ def _wrap_disk(trap: _Trap) -> None:
     _wrap(OsFile, "sync", slow_sync)
     _wrap(OsFile, "sync_data", slow_sync)
     _wrap(Journal, "transaction", slow_commit)
+
+
+def _wrap_hold(trap: _Trap) -> None:
+    from payment.payments import Payments  # noqa: PLC0415
+
+    payments: Any = Payments
+    hold = payments.hold
+
+    def hold_with_bug(self: Payments, attempt: Any, work: Any) -> Any:
+        if trap.fails(attempt.order_id):
+            recording.happened("raised", participant=history.PAYMENT, **attempt.log_fields)
+            raise KeyError("a bug that the lab has injected")
+        return hold(self, attempt, work)
+
+    payments.hold = hold_with_bug
 
 
 def _wrap_calls(trap: _Trap, services: Mapping[str, str]) -> None:

@@ -58,6 +58,7 @@ class Faults:
             FaultKind.ONE_WAY_PARTITION: partial(_lose, links, percent=packet_loss.ALL, both_ways=False),
             FaultKind.SLOW: partial(_lose, links, percent=LOST_PERCENT_WHEN_SLOW, both_ways=True),
             FaultKind.DISK: _slow_disk,
+            FaultKind.BUG: _bug,
             FaultKind.DIE_AT: partial(_end_at, signal.SIGKILL),
             FaultKind.PAUSE_AT: partial(_end_at, signal.SIGSTOP),
             FaultKind.CAMPAIGN: momentary.campaign,
@@ -194,6 +195,16 @@ async def _slow_disk(process: Process, others: list[Process], run: FaultRun) -> 
             run.show("waiting for its next write", for_s=run.fault.duration_s)
             await until(lambda: in_process.has_sprung(folder))
             run.show(f"process {process.pid} takes {in_process.SLOW_SYNC_S} s longer for each fsync")
+            await asyncio.Event().wait()
+
+
+async def _bug(process: Process, others: list[Process], run: FaultRun) -> None:
+    async with restarted_with_hooks(process, others, run, must_lead=False) as folder:
+        with run.in_effect():
+            in_process.arm(folder, in_process.BUG)
+            run.show("waiting for the next order", for_s=run.fault.duration_s)
+            await until(lambda: in_process.has_sprung(folder))
+            run.show(f"process {process.pid} raises a KeyError for one order")
             await asyncio.Event().wait()
 
 

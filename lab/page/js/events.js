@@ -10,7 +10,7 @@ export const [MILESTONE, PROTOCOL, REPLICATION, HEARTBEAT, SILENT] = [0, 1, 2, 3
 export const LATE_MS = 500;
 
 const PARTICIPANTS = { database: "db_node", payment: "payment-service" };
-const ORDER_EVENTS = ["received", "verified", "evicted", "accepted", "completed", "decided", "resolved", "standing", "response", "outcome", "promises checked"];
+const ORDER_EVENTS = ["received", "verified", "evicted", "accepted", "completed", "decided", "resolved", "raised", "standing", "response", "outcome", "promises checked"];
 const BOOKKEEPING = ["entries created", "entries loaded", "in doubt loaded"];
 const ROLES = { leader: "becomes leader", candidate: "becomes a candidate", "pre-candidate": "starts a pre-vote", follower: "becomes a follower" };
 const BULLY_ROLES = {
@@ -18,7 +18,7 @@ const BULLY_ROLES = {
 };
 const FAULTS = {
   kill: "is killed", down: "is killed and kept down", pause: "is paused", cut: "is partitioned", deafen: "is partitioned one way",
-  slow: "has a slow network", disk: "has a slow disk", "die-at": "dies", "pause-at": "is paused",
+  slow: "has a slow network", disk: "has a slow disk", bug: "has a bug for the next order", "die-at": "dies", "pause-at": "is paused",
 };
 // These faults are over as soon as they have begun.
 const MOMENTARY = {
@@ -26,7 +26,7 @@ const MOMENTARY = {
 };
 const ENDS = {
   pause: "resumes", "pause-at": "resumes", cut: "is no longer partitioned", deafen: "is no longer partitioned",
-  slow: "has a normal network again", disk: "has a normal disk again",
+  slow: "has a normal network again", disk: "has a normal disk again", bug: "has no bug any more",
 };
 const HAPPENINGS = {
   "fault armed": ({ point, message }, node) => (message ? `will lose the next incoming ${message}` : `has a crash point set${where(node, point)}`),
@@ -51,6 +51,7 @@ const HAPPENINGS = {
   decided: (fields) => `has durably decided to ${decision(fields)} ${order(fields)}`,
   "decision found": (fields) => `finds the decision to ${decision(fields)} ${order(fields)} in its log`,
   "decision refused": (fields) => `cannot record a decision for ${order(fields)}`,
+  raised: (fields) => `raises an exception for ${order(fields)}`,
   resolved: (fields) => `applies the decision to ${decision(fields)} ${order(fields)}`,
   "entries created": ({ contents }) => `creates ${entries(contents[0][0], contents.at(-1)[0])}`,
   "entries loaded": () => "tells the lab what its log contains",

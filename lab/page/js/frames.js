@@ -6,14 +6,14 @@ const CONTENTS_KEPT = 200;
 const ELECTIONS_KEPT = 3;
 const ORDERS_KEPT = 30;
 const FATAL_FAULTS = ["kill", "down", "die-at"];
-const CONDITIONS = { pause: "paused", "pause-at": "paused", cut: "partitioned", deafen: "one-way", slow: "slow", disk: "slow" };
+const CONDITIONS = { pause: "paused", "pause-at": "paused", cut: "partitioned", deafen: "one-way", slow: "slow", disk: "slow", bug: "buggy" };
 // The events leave out fields that have these values.
 const DEFAULTS = { leader: "", voted_for: "", commit_index: 0, last_index: 0, terms: [], match_index: {}, timeout_ms: 0, timer_ms: 0, is_vote_restored: false };
 const NEW_NODE = { ...DEFAULTS, role: "", term: 0, condition: "up", since_ms: 0, isRunning: true, isKilled: false, fault: "", armed: "", elections: [], contents: [] };
 
 /**
  * `nodes[name]` has the fields of the process's latest state event, and:
- * - `condition`: "up", "down", "paused", "partitioned", "one-way", "slow", "disk full" or "silent", since `since_ms`;
+ * - `condition`: "up", "down", "paused", "partitioned", "one-way", "slow", "buggy", "disk full" or "silent", since `since_ms`;
  * - `fault` and `armed`: the kind of its active fault, and of the fault that waits at a crash point;
  * - `isKilled`: true from a fatal fault until the fault ends or a new process starts;
  * - `elections`: its latest candidacies, as { term, votes, isWon };

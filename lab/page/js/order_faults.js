@@ -15,6 +15,7 @@ const FAULTS = {
   deafen: { mark: "fault", begins: "is behind a one-way partition", ends: "is no longer partitioned" },
   slow: { mark: "fault", begins: "has a slow network", ends: "has a normal network again" },
   disk: { mark: "fault", begins: "has a slow disk", ends: "has a normal disk again" },
+  bug: { mark: "fault", begins: "has a bug", ends: "has no bug any more" },
 };
 // The lab did not cause these conditions. An example is a container that was paused with Docker.
 const CONDITIONS = {

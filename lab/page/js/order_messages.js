@@ -82,6 +82,7 @@ export function messageRows(recorded, events, isCompleted) {
     if (toRequest) response(event, toRequest);
     else if (event.kind === "sent" && event.message in RESPONSES) request(event);
     else if (isMessage(event, "received", "Resolution")) addOrCount(event, `${event.node} is in doubt, asks, and is told: ${event.fields.resolution}`);
+    else if (event.what === "raised") rows.push(rowAt(event, `${event.node} raises an exception instead of voting`));
     else if (event.what === "decision found") rows.push(rowAt(event, `${event.node} finds the decision in its log`, { finds: decided }));
     else if (event.what === "decision refused") rows.push(rowAt(event, `${event.node} cannot record a decision: ${epochText(event.fields.epoch)} is over`));
   }

@@ -9,7 +9,7 @@ const compareAttempts = (a, b) => a.epoch - b.epoch || a.attempt - b.attempt;
 
 /**
  * Returns the frame's `standings` after `event`, newest order first. A standing has the fields of a Prepare, and:
- * - `phase`: "working", "prepared", "busy", "refused", "committed" or "aborted";
+ * - `phase`: "working", "prepared", "busy", "refused", "failed", "committed" or "aborted";
  * - `coordinator`: the Prepare's sender, as { name, term }, and `hasAsked`: whether the participant has sent Resolve;
  * - `isLoaded`: whether the participant had voted before the recording began, so that no `coordinator` is known;
  * - `isHolding`: whether it holds the order's resources;
@@ -52,6 +52,7 @@ function changeOf(before, { kind, message, what, fields, peer }, nodes) {
       // What made the participant refuse this Prepare is older than the standing.
       if (before.phase === "working" && !(fields.vote in AFTER_VOTE)) return fields.vote === "refused" ? { phase: "refused" } : settle(true);
       return before.phase !== "aborted" && fields.vote in AFTER_VOTE && { phase: AFTER_VOTE[fields.vote], isHolding: fields.vote === "commit" };
+    case "raised": return { phase: "failed" };
     case "sent Resolve": return { hasAsked: true };
     case "received Decide": return { isTold: true, ...fields.commit && { commits: fields } };
     case "sent Acknowledgement":

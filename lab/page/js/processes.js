@@ -15,6 +15,7 @@ const FAULTS = {
   deafen: ["One-way partition", "It can send, but all packets to it are dropped."],
   slow: ["Slow network", "A random quarter of the packets is lost and has to be retransmitted."],
   disk: ["Slow disk", "It is restarted, and each fsync takes 0.2 s longer."],
+  bug: ["Give it a bug", "It is restarted, and raises an exception whenever it prepares the next order."],
 };
 const FAULTS_AT_POINT = {
   "die-at": ["Let it die there", "It is restarted and made leader. It dies when an order reaches this point."],
@@ -29,7 +30,7 @@ const FAULTS_OF_MESSAGES = { drop: ["Drop the next one", "The first drop or time
 const LISTS = { faults: FAULTS, "faults-of-elections": FAULTS_OF_ELECTIONS, "faults-of-messages": FAULTS_OF_MESSAGES, "faults-at-point": FAULTS_AT_POINT };
 const WORDS = {
   kill: "killed", down: "kept down", pause: "paused", cut: "partitioned", deafen: "partitioned one way",
-  slow: "slow network", disk: "slow disk", "die-at": "dies at a point", "pause-at": "freezes at a point",
+  slow: "slow network", disk: "slow disk", bug: "buggy", "die-at": "dies at a point", "pause-at": "freezes at a point",
   timeout: "timing out", campaign: "starting an election", drop: "losing a message",
 };
 const processes = {};
@@ -92,6 +93,7 @@ function choose(name) {
   byId("inner").hidden = !points.length;
   // With Bully or etcd, a node has no log on its own disk.
   byId("faults-disk").parentElement.hidden = !points.length || ["bully", "etcd"].includes(engine);
+  byId("faults-bug").parentElement.hidden = name !== "payment-service";
   // The hooks that lose packets are Python code.
   for (const kind of ["cut", "deafen", "slow"]) byId(`faults-${kind}`).parentElement.hidden = name === "postgres";
   byId("faults-of-elections").hidden = engine !== "raft";

@@ -1,4 +1,4 @@
-"""Tests the slow-disk fault in a subprocess, because its hooks patch classes globally.
+"""Tests the slow disk and the bug in a subprocess, because their hooks patch classes globally.
 
 tests/faults/chaos/test_crash_points.py tests the crash points.
 """
@@ -8,7 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from lab.faults.in_process import SLOW_DISK, arm, has_sprung
+from lab.faults.in_process import BUG, SLOW_DISK, arm, has_sprung
 
 WRITE = """
 import sys
@@ -34,3 +34,29 @@ def test_only_a_process_with_fault_hooks_has_a_slow_disk(tmp_path: Path) -> None
     assert not has_sprung(faults)
     write(tmp_path, INNER_FAULTS=str(faults))
     assert has_sprung(faults)
+
+
+HOLD = """
+import sqlite3
+from lab.faults import in_process
+from payment.payments import Charge, Payments
+from tests.support.two_phase_commit.builders import attempt
+from utils.domain.order import PaymentInstrument, PaymentMethod
+in_process.install()
+payments = Payments(sqlite3.connect(":memory:"), None)
+for order in (1, 2, 1):
+    try:
+        print(payments.hold(attempt(order=order), Charge(100, PaymentInstrument(PaymentMethod.STRIPE, "", ""))).kind)
+    except KeyError:
+        print("raised")
+"""
+
+
+def test_the_bug_fails_only_the_first_order_and_only_while_it_is_armed(tmp_path: Path) -> None:
+    def hold() -> list[str]:
+        environment = {**os.environ, "NODE_ID": "payment-service", "INNER_FAULTS": str(tmp_path)}
+        return subprocess.check_output([sys.executable, "-c", HOLD], env=environment, text=True).split()
+
+    assert hold() == ["commit"] * 3
+    arm(tmp_path, BUG)
+    assert hold() == ["raised", "commit", "raised"]
