@@ -37,7 +37,7 @@ const EXPERIMENTS = {
   "partitioned-leader": ["Partition the executors' leader during an order", "What becomes of a partitioned leader's entries?",
     "A leader can append without a majority, but it cannot commit. When logs conflict, the current leader's log wins, and a follower deletes its conflicting entries. Only entries that were never committed can conflict.",
     "order_executor"],
-  "failing-order": ["Give payment a bug that one order triggers", "Does one bad order stop the others?",
+  "failing-order": ["Give payment a bug that a single order triggers", "Does one bad order stop the others?",
     "An exception for one order fails only that order's attempt. It is no vote, so the order is neither rejected nor committed. The order holds nothing between its attempts, and is retried with backoff until the code is fixed or the owner cancels it.",
     "order_executor"],
   bully: ["Kill the leader that Bully has elected, and let it return", "Who leads if nobody counts votes?",

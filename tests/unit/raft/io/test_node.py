@@ -139,7 +139,9 @@ async def test_a_state_machine_that_raises_ends_the_process(exits: "asyncio.Queu
             await node.changed()
         with mock.patch.object(machine, "apply", side_effect=ZeroDivisionError):
             proposal = asyncio.create_task(node.propose(b"", timeout_s=_WAIT_S))
-            assert (await exits.get())[0] == 70
+            status, message = await exits.get()
+        # The runbook finds the command by this index.
+        assert (status, message.split()[-1]) == (70, str(node.read_log(0, 1).last_index - 1))
         assert not proposal.done()
     # The stop has failed the proposal, but its task may not have run since.
     await asyncio.wait([proposal], timeout=1)
