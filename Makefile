@@ -144,21 +144,33 @@ screenshots: setup ## Takes the screenshots of the manual and the README in docs
 
 ##@ Measure
 
-bench: setup ## Measures how fast a bookstore takes orders and what they cost, beside DBOS and, if installed, Temporal
+# The Python on the PATH may be old, or built without optimisations, and both change the ratios. So comparisons run on
+# conda-forge's optimised build of the newest supported version, in an environment of its own.
+BENCH_INSTALLATION := build/newest-python
+BENCH_VENV := build/newest-venv
+BENCH_PYTHON := $(BENCH_VENV)/bin/python
+
+bench-python: setup
+	@$(PYTHON) -m tests.support.fetch_python $(NEWEST_PYTHON) $(BENCH_INSTALLATION)
+	@PATH="$(CURDIR)/$(BENCH_INSTALLATION)/bin:$$PATH" $(MAKE) --no-print-directory bench-packages \
+		OLDEST_PYTHON=$(NEWEST_PYTHON) VENV=$(BENCH_VENV)
+	@$(BENCH_PYTHON) -c 'import sys; print(f"Measuring on Python {sys.version}, in {sys.base_prefix}.")'
+
+bench-packages: setup
 	@$(call install_packages,--group rivals)
+
+bench: bench-packages ## Measures how fast a bookstore takes orders and what they cost, beside DBOS and, if installed, Temporal
 	@$(PYTHON) -m benchmarks.checkout
 
-bench-ratios: setup ## Measures only orders/s and latency, against unreplicated and replicated DBOS (SECONDS=n, RUNS=n)
-	@$(call install_packages,--group rivals)
-	@$(PYTHON) -m benchmarks.comparison $(if $(SECONDS),--seconds $(SECONDS)) $(if $(RUNS),--runs $(RUNS))
+bench-ratios: bench-python ## Measures only orders/s and latency, against unreplicated and replicated DBOS (SECONDS=n, RUNS=n)
+	@$(BENCH_PYTHON) -m benchmarks.comparison $(if $(SECONDS),--seconds $(SECONDS)) $(if $(RUNS),--runs $(RUNS))
 
-bench-rush: setup ## Lets 1,000 buyers order 100 copies, and then overloads the shop and DBOS (SHOPS="ours polling commit ...", PLOT=file.svg)
-	@$(call install_packages,--group rivals)
+bench-rush: bench-packages ## Lets 1,000 buyers order 100 copies, and then overloads the shop and DBOS (SHOPS="ours polling commit ...", PLOT=file.svg)
 	@$(PYTHON) -m benchmarks.rush
 	@$(PYTHON) -m benchmarks.overload $(SHOPS) $(if $(PLOT),--plot $(PLOT))
 
-bench-against: setup ## Compares the speed of other commits and this checkout, each with the previous one (COMMIT="id ...", ROUNDS=n)
-	@$(PYTHON) -m benchmarks.against $(or $(COMMIT),HEAD) $(if $(ROUNDS),--rounds $(ROUNDS))
+bench-against: bench-python ## Compares the speed of other commits and this checkout, each with the previous one (COMMIT="id ...", ROUNDS=n)
+	@$(BENCH_PYTHON) -m benchmarks.against $(or $(COMMIT),HEAD) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 bench-instructions: setup ## Counts the instructions per order with Valgrind, which shows small gains (ONLY="orchestrator clusters idle")
 	@$(PYTHON) -m benchmarks.instructions $(ONLY)

@@ -1,4 +1,4 @@
-"""`python -m tests.support.fetch_python VERSION FOLDER` installs a Python from conda-forge, for CI."""
+"""`python -m tests.support.fetch_python VERSION FOLDER` installs a Python from conda-forge, for CI and benchmarks."""
 
 import asyncio
 import os
