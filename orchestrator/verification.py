@@ -98,6 +98,9 @@ class Verification:
         self._client.forget(run, verdict.clock, findings.keys())
         if not verdict.reasons:
             _require_approval(calls)
+        elif not _failure(calls[VerificationService.FRAUD_DETECTION]):
+            # A check that fraud detection did not wait for has failed, so that service takes the order for a good one.
+            verdict.retract()
         return verdict
 
     def _call_services(self, order: PricedCheckout, run: VerificationRun) -> dict[VerificationService, Future[Finding]]:

@@ -1,7 +1,6 @@
 """The experiments that kill or pause the queue, the database or a verification service."""
 
 import asyncio
-from itertools import pairwise
 from typing import Final
 
 from lab.customers import CUSTOMERS
@@ -10,7 +9,7 @@ from lab.scenarios.elections import tell_election, tell_probes
 from lab.scenarios.events import Event, happened, received, sent, state, to
 from lab.scenarios.run import Run, listed, short
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT
-from utils.verification.events import CAUSAL_ORDER, FRAUD_DETECTION, SERVICES, events_of
+from utils.verification.events import CAUSAL_ORDER, CLOCK_OF, FRAUD_DETECTION, PREREQUISITES, SERVICES
 
 QUEUE: Final = "order_queue"
 DATABASE: Final = "db_node"
@@ -129,9 +128,8 @@ async def slow_verification(run: Run) -> None:
         paused,
     )
     purchase = await run.customers.order()
-    first_blocked = CAUSAL_ORDER.index(events_of(FRAUD_DETECTION)[0])
-    free = [event.value for event in CAUSAL_ORDER[:first_blocked]]
-    blocked = [event.value for event in CAUSAL_ORDER[first_blocked:]]
+    blocked = [event.value for event in CAUSAL_ORDER if CLOCK_OF[event][FRAUD_DETECTION]]
+    free = [event.value for event in CAUSAL_ORDER if event not in blocked]
     last_free = await run.expect(f"event {free[-1]}", happened("verified", event=free[-1]), after=paused)
     run.order_id = last_free["fields"]["order_id"]
     is_verified = happened("verified", order_id=run.order_id)
@@ -143,8 +141,8 @@ async def slow_verification(run: Run) -> None:
         f"{_clock(early[0])}.",
         early[0],
     )
-    for cause, event in pairwise(early):
-        _tell_next_event(run, cause, event)
+    for event in early[1:]:
+        _tell_next_event(run, event, early)
     run.tell(
         f"{_seconds(resumed['at_ms'] - last_free['at_ms'])} later, fraud detection resumes. "
         f"Event {blocked[0]} has not happened yet, and neither have {listed(blocked[1:])}.",
@@ -156,21 +154,23 @@ async def slow_verification(run: Run) -> None:
         for name in blocked
     ]
     run.require(f"{listed(blocked)}, in this order", _letters(run.seen(is_verified, after=resumed)) == blocked)
-    for cause, event in pairwise([early[-1], *late]):
-        _tell_next_event(run, cause, event)
+    for event in late:
+        _tell_next_event(run, event, [*early, *late])
     await _tell_final_clock(run, late[-1])
 
 
-def _tell_next_event(run: Run, cause: Event, event: Event) -> None:
-    earlier, later = _letters([cause, event])
-    if event["node"] == cause["node"]:
-        run.tell(f"Event {later} follows at the same service, which ticks its own entry: {_clock(event)}.", event)
-    else:
+def _tell_next_event(run: Run, event: Event, verified: list[Event]) -> None:
+    name = event["fields"]["event"]
+    causes = [each for each in verified if each["fields"]["event"] in PREREQUISITES[name]]
+    if remote := [cause for cause in causes if cause["node"] != event["node"]]:
+        clocks = listed([_clock(cause) for cause in remote])
         run.tell(
-            f"Event {later} has waited for {earlier}. {event['node']} merges the clock {_clock(cause)}, "
+            f"Event {name} has waited for {listed(_letters(causes))}. {event['node']} merges the clock {clocks}, "
             f"and ticks its own entry: {_clock(event)}.",
             event,
         )
+    else:
+        run.tell(f"Event {name} follows at the same service, which ticks its own entry: {_clock(event)}.", event)
 
 
 async def _tell_final_clock(run: Run, last: Event) -> None:

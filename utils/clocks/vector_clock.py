@@ -72,7 +72,8 @@ class VectorClock:
         return not self <= other and not other <= self
 
     def __le__(self, other: "VectorClock") -> bool:
-        return all(count <= other[process] for process, count in self._entries.items())
+        theirs = other._entries
+        return all(count <= theirs.get(process, 0) for process, count in self._entries.items())
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, VectorClock) and self._entries == other._entries

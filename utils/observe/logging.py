@@ -131,6 +131,11 @@ def get_logger() -> Any:
     return _Logger()
 
 
+def debug_is_on() -> bool:
+    """Lets a hot path skip the work of preparing a debug line."""
+    return _level == "DEBUG"
+
+
 def uptime_s() -> float:
     """Returns the time since `configure_logging`, or infinity in a program that is not a service."""
     return time.monotonic() - _configured_at

@@ -1,12 +1,12 @@
-"""Declares the events of a verification, and their order. docs/develop/recipes.md shows how to add one."""
+"""Declares the events of a verification, and their prerequisites. docs/develop/recipes.md shows how to change them."""
 
 import enum
-from collections import Counter
 from dataclasses import dataclass
 from functools import cache
 from typing import Final
 
 from utils.clocks.vector_clock import VectorClock
+from utils.verification.graph import event_counts
 
 TRANSACTION_VERIFICATION: Final = "transaction_verification"
 FRAUD_DETECTION: Final = "fraud_detection"
@@ -35,7 +35,15 @@ class Step:
     in_history: str
 
 
-CAUSAL_ORDER: Final = (Event.A, Event.B, Event.D, Event.C, Event.E, Event.F)
+# The events that each event waits for. Two events are concurrent if neither waits for the other, even indirectly.
+PREREQUISITES: Final[dict[Event, list[Event]]] = {
+    Event.A: [],
+    Event.B: [Event.A],
+    Event.D: [Event.B],
+    Event.C: [Event.D],
+    Event.E: [Event.C],
+    Event.F: [Event.E],
+}
 
 STEPS: Final = {
     Event.A: Step(
@@ -79,18 +87,24 @@ STEPS: Final = {
 # The service in which each event happens.
 OWNER: Final = {event: STEPS[event].service for event in Event}
 
-# The event that has to happen before each event.
-PREREQUISITE: Final[dict[Event, Event | None]] = dict(zip(CAUSAL_ORDER, (None, *CAUSAL_ORDER), strict=False))
+_COUNTS: Final = event_counts(PREREQUISITES, OWNER, last=Event.F)
 
-# Each event's clock is known in advance: it counts each service's events up to this one. In the order of SERVICES, A is
-# [1,0,0], B [2,0,0], D [2,1,0], C [3,1,0], E [3,2,0] and F [3,2,1].
-CLOCK_OF: Final = {
-    event: VectorClock(Counter(OWNER[each] for each in CAUSAL_ORDER[:count]))
-    for count, event in enumerate(CAUSAL_ORDER, start=1)
-}
+# All events, each after its prerequisites. Concurrent events may happen in another order than this.
+CAUSAL_ORDER: Final = tuple(_COUNTS)
+
+# Each event's clock is known in advance: it counts each service's events that lead to this one. For example, A is
+# [1,0,0], B [2,0,0] and D [2,1,0], in the order of SERVICES.
+CLOCK_OF: Final = {event: VectorClock(counts) for event, counts in _COUNTS.items()}
 
 
 @cache
 def events_of(service: str) -> tuple[Event, ...]:
     """Returns the events that `service` performs, in causal order."""
     return tuple(event for event in CAUSAL_ORDER if OWNER[event] == service)
+
+
+@cache
+def services_waiting_for(event: Event) -> tuple[str, ...]:
+    """Returns the other services that have an event with this prerequisite."""
+    waiting = {OWNER[later] for later in CAUSAL_ORDER if event in PREREQUISITES[later]}
+    return tuple(sorted(waiting - {OWNER[event]}))

@@ -1,6 +1,6 @@
 """Notifies the other verification services of local events, and retries until each notification is delivered.
 
-An event is sent only to the service that waits for it; a stop is sent to both peers. Each notification carries the
+An event is sent only to the services that wait for it; a stop is sent to both peers. Each notification carries the
 sender's latest clock, so it supersedes the earlier ones.
 
 While a call to a peer is in flight, notifications of other runs are batched for up to `HOLD_S`.
@@ -21,7 +21,7 @@ from utils.runtime.delays import grown_s
 from utils.runtime.retries import retry
 from utils.runtime.tasks import Tasks
 from utils.verification import wire
-from utils.verification.events import OWNER, PREREQUISITE, SUGGESTIONS, Event
+from utils.verification.events import SUGGESTIONS, Event, services_waiting_for
 from utils.verification.runs import LocalRun
 
 log = get_logger()
@@ -34,9 +34,6 @@ SENDERS_MAX = 64
 _SEND_AGAIN_S = 0.05
 _TRANSIENT = (Unavailable, DeadlineExceeded, ResourceExhausted)
 
-# Maps each event to the service that is waiting for it.
-_WAITING = {prerequisite: OWNER[event] for event, prerequisite in PREREQUISITE.items() if prerequisite is not None}
-
 
 class Notifier:
     """Sends notifications to peers, with a separate `_Sender` for each peer address."""
@@ -46,9 +43,8 @@ class Notifier:
         self._closing = Tasks()
 
     def notify_event(self, run: LocalRun, event: Event) -> None:
-        address = run.peers.get(_WAITING.get(event, ""))
-        if address is not None:
-            self._sender(address).submit(run)
+        for service in services_waiting_for(event):
+            self._sender(run.peers[service]).submit(run)
 
     def notify_model(self, run: LocalRun) -> None:
         """Notifies the suggestions service that the run uses a generative model."""

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import REASONS_MAX, Reason
 from utils.observe import recording, tracing
-from utils.observe.logging import get_logger
+from utils.observe.logging import debug_is_on, get_logger
 from utils.pb import verification_pb2 as pb, verification_pb2_grpc
 from utils.pb.servicers import add_servicers
 from utils.rpc.convert import clock_to_proto
@@ -21,7 +21,7 @@ from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument, ResourceExhausted, Unavailable
 from utils.rpc.server import RpcServer
 from utils.verification import wire
-from utils.verification.events import PREREQUISITE, Event, events_of
+from utils.verification.events import PREREQUISITES, Event, events_of
 from utils.verification.notifier import Notifier
 from utils.verification.run_state import ImpossibleNotificationError, RunOutcome
 from utils.verification.runs import LocalRun, RunId, RunLimits, RunTable
@@ -40,15 +40,15 @@ class RejectionError(Exception):
 
 @dataclass(frozen=True)
 class Check:
-    """Describes one event. If the event fails, the order is rejected, and no later event happens.
+    """Describes one event. If the event fails, the order is rejected, and no event that waits for it happens.
 
-    `work` starts after the prerequisite event. The event happens when `work` returns, and fails if it raises
+    `work` starts after the prerequisites. The event happens when `work` returns, and fails if it raises
     RejectionError. Stopping the run cancels `work`.
 
     `reasons` is for a stateless check, whose result is known in advance. Any reason makes the event fail. These reasons
     are reported even if the event is never reached, so that a customer sees all mistakes in the form together.
 
-    `prepare` is for work that cannot reject the order, and need not wait for the prerequisite event. It gets the run,
+    `prepare` is for work that cannot reject the order, and need not wait for the prerequisites. It gets the run,
     so that it can wait for an earlier event. Stopping the run cancels it too.
     """
 
@@ -195,7 +195,7 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
             with tracing.span(f"event {check.event}"):
                 if check.prepare is not None and not run.stopped.is_set():
                     await run.until_stopped(check.prepare(run))
-                await run.prerequisite(check.event)
+                await run.prerequisites(check.event)
                 if run.stopped.is_set():
                     break
                 if reasons := check.reasons or await _work(run, check):
@@ -222,13 +222,16 @@ async def _work(run: LocalRun, check: Check) -> Sequence[Reason]:
 
 
 def _record(run: LocalRun, event: Event) -> None:
+    clock = run.own_events[event]
     if recording.is_on():
-        recording.happened("verified", order_id=run.run_id.order_id, event=event.value, clock=run.clock.counts)
-    log.debug("event happened", **run.run_id._asdict(), event_name=event, clock=run.clock.counts)
+        recording.happened("verified", order_id=run.run_id.order_id, event=event.value, clock=clock.counts)
+    if debug_is_on():
+        log.debug("event happened", **run.run_id._asdict(), event_name=event, clock=clock.counts)
 
 
 def _unavailable(run: LocalRun, checks: Sequence[Check]) -> Unavailable:
     event = checks[len(run.own_events)].event
-    if run.knows(PREREQUISITE[event]):
+    missing = [prerequisite for prerequisite in PREREQUISITES[event] if not run.knows(prerequisite)]
+    if not missing:
         return Unavailable(f"event {event} was not done by the deadline")
-    return Unavailable(f"event {event} waits for {PREREQUISITE[event]}, which did not happen by the deadline")
+    return Unavailable(f"event {event} waits for {' and '.join(missing)}, which did not happen by the deadline")

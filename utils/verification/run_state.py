@@ -1,17 +1,19 @@
 """One service's state for one verification run. This module enforces the causal protocol and does no I/O.
 
-1. An event may happen when the service's clock has reached its prerequisite's clock. It ticks the service's entry.
+1. An event may happen when the service's clock has reached its prerequisites' clocks. It ticks the service's entry.
 2. The receiver of a notification merges the sender's clock, so duplicated and reordered notifications are harmless.
 3. After a service has stopped a run, no event of the run happens there.
 4. After a stop or its last event, a service reports its clock to the orchestrator, and merges no more notifications. A
    late one could bring events that the orchestrator never heard of, and the clock would then exceed the final clock.
+5. An event's own clock counts only the events that it has waited for. The service may have heard of a concurrent event
+   already, but the check has not used that news, and two concurrent events must not look ordered by chance.
 """
 
 from dataclasses import dataclass
 
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import Reason
-from utils.verification.events import CLOCK_OF, OWNER, PREREQUISITE, SERVICES, Event, events_of
+from utils.verification.events import CLOCK_OF, OWNER, PREREQUISITES, SERVICES, Event, events_of
 
 
 class ImpossibleNotificationError(Exception):
@@ -45,15 +47,18 @@ class RunState:
         self.service = service
         # This service's events so far, in order, each with its vector clock.
         self.own_events: dict[Event, VectorClock] = {}
+        # All that this service has done or heard of.
         self.clock = VectorClock()
+        self._first_clock = self.clock
         self.stop_cause: str | None = None
 
-    def knows(self, event: Event | None) -> bool:
-        """Returns whether the clock proves that `event` has happened. None means "no prerequisite"."""
-        return event is None or CLOCK_OF[event] <= self.clock
+    def knows(self, event: Event) -> bool:
+        """Returns whether the clock proves that `event` has happened."""
+        return CLOCK_OF[event] <= self.clock
 
     def receive(self, clock: VectorClock) -> None:
-        """Merges the clock of a message from the orchestrator."""
+        """Merges the clock with which the orchestrator starts the run."""
+        self._first_clock = clock
         self.clock = self.clock.merge(clock)
 
     def merge_notification(self, sender: str, clock: VectorClock) -> None:
@@ -69,8 +74,10 @@ class RunState:
         assert OWNER[event] == self.service, f"{event} is not an event of {self.service}"
         assert self.stop_cause is None, f"{event} after the run was stopped"
         assert event not in self.own_events, f"{event} twice"
-        assert self.knows(PREREQUISITE[event]), f"{event} before {PREREQUISITE[event]}"
-        self.clock = self.own_events[event] = self.clock.tick(self.service)
+        for prerequisite in PREREQUISITES[event]:
+            assert self.knows(prerequisite), f"{event} before {prerequisite}"
+        self.clock = self.clock.tick(self.service)
+        self.own_events[event] = self._first_clock.merge(CLOCK_OF[event])  # See rule 5.
 
     def stop(self, cause: str) -> bool:
         """Stops the run and records the cause. If the run was already stopped, returns False and changes nothing."""

@@ -16,7 +16,7 @@ from typing import NamedTuple
 from utils.clocks.vector_clock import VectorClock
 from utils.observe.logging import get_logger
 from utils.rpc.errors import AlreadyExists, FailedPrecondition, InvalidArgument, ResourceExhausted
-from utils.verification.events import PREREQUISITE, SERVICES, Event
+from utils.verification.events import PREREQUISITES, SERVICES, Event
 from utils.verification.run_state import RunState
 
 log = get_logger()
@@ -76,11 +76,12 @@ class LocalRun(RunState):
         self._changed.set()
         return super().stop(cause)
 
-    async def prerequisite(self, event: Event) -> None:
-        """Waits until the prerequisite of `event` has happened or the run is stopped."""
-        await self.wait_for(PREREQUISITE[event])
+    async def prerequisites(self, event: Event) -> None:
+        """Waits until all prerequisites of `event` have happened, or the run is stopped."""
+        for prerequisite in PREREQUISITES[event]:
+            await self.wait_for(prerequisite)
 
-    async def wait_for(self, event: Event | None) -> None:
+    async def wait_for(self, event: Event) -> None:
         """Waits until the clock shows that `event` has happened, or the run is stopped."""
         while not (self.knows(event) or self.stopped.is_set()):
             self._changed.clear()

@@ -153,8 +153,15 @@ function withWaits(rows) {
     const waitedMs = row.atMs - (sinceMs ?? row.atMs);
     sinceMs = Math.max(row.atMs, sinceMs ?? 0);
     if (waitedMs < WAIT_MS_MIN) return [row];
-    const done = VERIFICATION.indexOf(rows.slice(0, index).findLast((each) => each.event)?.event);
-    const next = done < 0 ? undefined : rows.slice(index).find((each) => each.event && each.event === VERIFICATION[done + 1]);
+    const next = awaitedStep(rows.slice(0, index), rows.slice(index));
     return [{ mark: "wait", text: next ? `The order waits ${seconds(waitedMs)} for ${next.event}` : `${seconds(waitedMs)} pass` }, row];
   });
+}
+
+/** Returns the first row below that has a step which the current verification run lacks, if the order is being verified. */
+function awaitedStep(above, below) {
+  const events = above.map((row) => row.event).filter(Boolean);
+  if (!VERIFICATION.includes(events.at(-1))) return undefined;
+  const done = events.slice(Math.max(0, events.lastIndexOf("received")));
+  return below.find((row) => VERIFICATION.includes(row.event) && row.event !== "received" && !done.includes(row.event));
 }

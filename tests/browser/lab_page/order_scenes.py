@@ -12,7 +12,7 @@ from utils.clocks.history import DATABASE, ORCHESTRATOR, ORDER_EXECUTOR, ORDER_Q
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import Reason
 from utils.domain.order_result import OrderState
-from utils.verification.events import CAUSAL_ORDER, OWNER
+from utils.verification.events import CAUSAL_ORDER, OWNER, Event
 
 ORDER_ID: Final = "4f1d2c3b-4a59-4877-8695-a4b3c2d1e0f1"
 NODES: Final = {DATABASE: "db-node1", PAYMENT: "payment-service"}
@@ -53,8 +53,12 @@ class Scene:
             self._tick(ORCHESTRATOR, "received")
             self.happen(ORCHESTRATOR, "received")
         for step in (step for step in CAUSAL_ORDER if step in steps):
-            self._tick(OWNER[step], step.value, self._stored[-1].host)
-            self.happen(OWNER[step], "verified", event=step.value)
+            self.verify_after(step, self._stored[-1].host)
+
+    def verify_after(self, step: Event, *heard: str) -> None:
+        """Plays one step that merges only the clocks of the hosts in `heard`."""
+        self._tick(OWNER[step], step.value, *heard)
+        self.happen(OWNER[step], "verified", event=step.value)
 
     def abandon_verification(self) -> None:
         self._stored.clear()
@@ -203,5 +207,16 @@ def fraud_detection_is_paused() -> Scene:
     scene.wait(600)
     scene.happen("fraud_detection", "fault ended", fault="pause")
     scene.verify("DCEF")
+    scene.enqueue()
+    return finish(scene)
+
+
+def two_checks_are_concurrent() -> Scene:
+    """C and D both follow B, and C is slow."""
+    scene = Scene()
+    scene.verify("ABD")
+    scene.wait(600)
+    scene.verify_after(Event.C)
+    scene.verify("EF")
     scene.enqueue()
     return finish(scene)

@@ -170,6 +170,19 @@ def test_a_call_that_the_channel_repeats_arrives_again(page: Page) -> None:
     assert arrows_to(page, AGAIN) == [[f"order_executor_1 decides to commit, {FIRST}"]]
 
 
+def test_two_checks_that_do_not_wait_for_each_other_are_marked_as_concurrent(page: Page) -> None:
+    show(page, order_scenes.two_checks_are_concurrent())
+    check_paths(page)
+    page.locator(".order-row", has_text="C: the means of payment").click()
+    assert rows(page)[2:7] == [
+        "B: the user data is checked [1 2 0 0 0 0 0 0] before",
+        "D: the user is checked for fraud [1 2 1 0 0 0 0 0] concurrent",
+        "The order waits 0.6 s for C",
+        "C: the means of payment is checked [1 3 0 0 0 0 0 0] selected",
+        "E: the means of payment is checked for fraud [1 3 2 0 0 0 0 0] after",
+    ]
+
+
 def test_a_pause_shows_the_wait_for_event_d(page: Page) -> None:
     show(page, order_scenes.fraud_detection_is_paused())
     assert rows(page)[:14] == [

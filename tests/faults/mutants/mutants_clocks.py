@@ -32,6 +32,4 @@ def merge_overwrites(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_RUN_STATE}the_clock_alone_releases_an_event")
 def compares_one_entry(patch: pytest.MonkeyPatch) -> None:
     """Mutant: only one entry of the prerequisite's clock is compared, so a clock that lacks event C releases F."""
-    patch.setattr(
-        RunState, "knows", lambda self, event: not event or CLOCK_OF[event][OWNER[event]] <= self.clock[OWNER[event]]
-    )
+    patch.setattr(RunState, "knows", lambda self, event: CLOCK_OF[event][OWNER[event]] <= self.clock[OWNER[event]])

@@ -30,6 +30,20 @@ print(verification_steps.script())
 print(order_history._SENTENCES["G"])
 """
 
+VERIFY_AN_ORDER = """
+from contextlib import closing
+
+from tests.integration.verification.checkouts import VerificationStage, order
+from utils.clocks.history import unpack
+from utils.rpc.blocking import BlockingRuntime
+
+with closing(BlockingRuntime()) as runtime, closing(VerificationStage(runtime)) as shop:
+    verdict = shop.verification.verify(order(), timeout_s=30)
+    shop.wait_until_gone()
+events = [unpack(event) for event in verdict.history]
+print(verdict.reasons, [x.name + y.name for x in events for y in events if x.clock.concurrent_with(y.clock)])
+"""
+
 CARRY_THE_NEW_FIELD = """
 from order_queue.shop import log_format
 from order_queue.shop.commands import Bounds, Enqueue
@@ -69,6 +83,11 @@ def test_a_seventh_check_is_shown_everywhere_once_it_is_declared(tmp_path: Path)
     assert "G: the street was checked." in output
     assert '"G": "the street is checked"' in output
     assert '["received", "A", "B", "D", "C", "E", "G", "F"]' in output
+
+
+def test_two_changed_lines_make_c_and_d_concurrent_and_no_other_events(tmp_path: Path) -> None:
+    follow("Run two checks concurrently", tmp_path)
+    assert "() ['CD', 'DC']" in python_output(tmp_path, "-c", VERIFY_AN_ORDER).splitlines()
 
 
 @pytest.mark.skipif("plastic_free" in QueuedOrder.__struct_fields__, reason="the recipe was followed")

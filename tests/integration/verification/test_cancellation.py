@@ -30,8 +30,10 @@ from tests.integration.verification.checkouts import (
 )
 from tests.support.waiting import eventually
 from utils.clocks.vector_clock import VectorClock
+from utils.domain.order import Reason
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.errors import InvalidArgument
+from utils.verification.peer import RejectionError
 from utils.verification.wire import outcome_to_proto
 
 
@@ -230,3 +232,20 @@ def test_only_accepted_orders_count_against_a_neighbour(
             verdict.retract()
             eventually(lambda: not shop.services.detector._counted, "the order is retracted", TIMEOUT_S)
     assert bool(verify("mari@example.com").review_reasons) == (refusal is None)
+
+
+def test_an_order_that_fails_a_check_after_those_for_fraud_is_retracted(
+    opened: Callable[..., VerificationStage], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shop = opened()
+    counted = []
+
+    async def reject() -> None:
+        counted.extend(shop.services.detector._counted)
+        raise RejectionError([Reason("po_box", "Enter a street.")])
+
+    shop.services.suggestions.work = reject
+    monkeypatch.setattr("orchestrator.verification.SUGGESTIONS_S", 30)
+    assert shop.verification.verify(order(), timeout_s=30).reasons
+    assert counted
+    eventually(lambda: not shop.services.detector._counted, "the order is retracted", TIMEOUT_S)

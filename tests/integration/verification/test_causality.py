@@ -24,7 +24,6 @@ from utils.verification.events import (
     CAUSAL_ORDER,
     CLOCK_OF,
     FRAUD_DETECTION as FD,
-    PREREQUISITE,
     SERVICES,
     SUGGESTIONS as SG,
     TRANSACTION_VERIFICATION as TV,
@@ -173,7 +172,7 @@ async def test_a_missing_prerequisite_raises_unavailable_instead_of_rejecting(
     assert [str(outcome) for outcome in (verified, detected, suggested)] == [
         Containing("C waits for D", "deadline"),
         Containing("D waits for B", "deadline"),
-        Containing(f"F waits for {PREREQUISITE[Event.F]}", "deadline"),
+        Containing(f"F waits for {CAUSAL_ORDER[-2]}", "deadline"),
     ]
     assert {type(outcome) for outcome in (verified, detected, suggested)} == {Unavailable}
 
@@ -198,7 +197,7 @@ async def test_no_order_passes_with_a_broken_clock(
     assert [str(error).partition(",")[0] for error in errors] == [
         f"event {blocked}",
         "event D waits for B",
-        f"event F waits for {PREREQUISITE[Event.F]}",
+        f"event F waits for {CAUSAL_ORDER[-2]}",
     ]
 
 

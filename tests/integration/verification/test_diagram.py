@@ -11,7 +11,7 @@ from tests.support.diagrams import assert_drawn
 from utils.clocks.vector_clock import VectorClock
 from utils.pb.verification_pb2 import ForgetRequest, ForgetResponse, Notification, RunStart
 from utils.rpc.blocking import BlockingRuntime
-from utils.verification.events import CLOCK_OF, PREREQUISITE, SERVICES, Event
+from utils.verification.events import CLOCK_OF, PREREQUISITES, SERVICES, Event
 from utils.verification.peer import Check, VerificationPeer
 from utils.verification.run_state import RunOutcome, RunState
 
@@ -45,9 +45,9 @@ def test_the_diagram_of_an_orders_clocks_shows_a_real_run(monkeypatch: pytest.Mo
             return super()._forget(request)
 
     def drawn_happen(run: RunState, event: Event) -> None:
-        gate = f"{vector(CLOCK_OF[needed])} ≤ {vector(run.clock)}<br/>" if (needed := PREREQUISITE[event]) else ""
+        gate = "".join(f"{vector(CLOCK_OF[needed])} ≤ {vector(run.clock)}<br/>" for needed in PREREQUISITES[event])
         happen(run, event)
-        chain.append(f"Note over {run.service}: {gate}{event} ticks to {vector(run.clock)}")
+        chain.append(f"Note over {run.service}: {gate}{event} ticks to {vector(run.own_events[event])}")
 
     monkeypatch.setattr(f"{VerificationServices.__module__}.VerificationPeer", Drawn)
     monkeypatch.setattr(RunState, "happen", drawn_happen)

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from itertools import pairwise
 from typing import Any
 
 import httpx
@@ -10,7 +9,7 @@ import httpx
 from bookstore.testing.running import RunningSystem
 from tests.support.shiviz import LoggedEvent, parse
 from tests.support.waiting import eventually
-from utils.verification.events import CAUSAL_ORDER, OWNER, SERVICES, SUGGESTIONS, Event, events_of
+from utils.verification.events import CAUSAL_ORDER, OWNER, PREREQUISITES, SERVICES, SUGGESTIONS, Event, events_of
 
 TIMEOUT_S = 60.0
 
@@ -85,5 +84,7 @@ def assert_each_happened_before_the_next(exported: list[LoggedEvent]) -> None:
     happened = [event for event in CAUSAL_ORDER if found[event]]
     assert happened in (list(CAUSAL_ORDER), list(CAUSAL_ORDER[: CAUSAL_ORDER.index(Event.F)])), happened
     assert len(chain) == len(happened), f"an event happened twice: {chain}"
-    for earlier, later in pairwise(chain):
-        assert earlier.happened_before(later), (earlier, later)
+    logged = dict(zip(happened, chain, strict=True))
+    for event, later in logged.items():
+        for prerequisite in PREREQUISITES[event]:
+            assert logged[prerequisite].happened_before(later), (logged[prerequisite], later)

@@ -1,7 +1,5 @@
 """Tests the rules that make the events of a verification run happen in causal order."""
 
-from itertools import pairwise
-
 import pytest
 from hypothesis import given, strategies as st
 
@@ -11,7 +9,7 @@ from utils.verification.events import (
     CLOCK_OF,
     FRAUD_DETECTION as FD,
     OWNER,
-    PREREQUISITE,
+    PREREQUISITES,
     SERVICES,
     SUGGESTIONS as SG,
     TRANSACTION_VERIFICATION as TV,
@@ -26,8 +24,12 @@ Notice = tuple[str, VectorClock]
 BEFORE_F = CLOCK_OF[CAUSAL_ORDER[-2]].entries
 
 
+def is_due(state: RunState, event: Event) -> bool:
+    return not state.knows(event) and all(map(state.knows, PREREQUISITES[event]))
+
+
 def test_the_causal_order_is_that_of_the_design() -> None:
-    """If you add a check, add its row here. The other tests derive their expectations from CAUSAL_ORDER."""
+    """If you change the graph, change these rows. The other tests derive their expectations from the graph."""
     design = [
         ("A", TV, [1, 0, 0]),
         ("B", TV, [2, 0, 0]),
@@ -47,14 +49,16 @@ def test_any_delivery_orders_the_events_causally(data: st.DataObject) -> None:
     """Notifications may be lost, repeated or late. The events still happen in causal order."""
     states = {service: RunState(service) for service in SERVICES}
     flying: list[Notice] = []
-    happened: list[tuple[Event, VectorClock]] = []
+    happened: dict[Event, VectorClock] = {}
     for _ in range(data.draw(st.integers(0, 40))):
-        ready = [e for e in CAUSAL_ORDER if not states[OWNER[e]].knows(e) and states[OWNER[e]].knows(PREREQUISITE[e])]
+        ready = [event for event in CAUSAL_ORDER if is_due(states[OWNER[event]], event)]
         if ready and (not flying or data.draw(st.booleans())):
             event = data.draw(st.sampled_from(ready))
             state = states[OWNER[event]]
             state.happen(event)
-            happened.append((event, state.clock))
+            clock = happened[event] = state.own_events[event]
+            assert clock == CLOCK_OF[event]
+            assert all(happened[prerequisite].happened_before(clock) for prerequisite in PREREQUISITES[event])
             flying.append((OWNER[event], state.clock))
         elif flying:
             sender, clock = data.draw(st.sampled_from(flying))
@@ -64,10 +68,6 @@ def test_any_delivery_orders_the_events_causally(data: st.DataObject) -> None:
             has_events_left = len(receiver.own_events) < len(events_of(receiver.service))
             assert receiver.clock == (before.merge(clock) if has_events_left else before)
             assert receiver.clock[receiver.service] == len(receiver.own_events), "receiving does not tick"
-    assert tuple(event for event, _ in happened) == CAUSAL_ORDER[: len(happened)]
-    assert all(clock == CLOCK_OF[event] for event, clock in happened)
-    for (_, earlier), (_, later) in pairwise(happened):
-        assert earlier.happened_before(later)
 
 
 @pytest.mark.parametrize(
@@ -83,7 +83,7 @@ def test_any_delivery_orders_the_events_causally(data: st.DataObject) -> None:
 def test_the_clock_alone_releases_an_event(clock: dict[str, int], is_released: bool) -> None:
     state = RunState(SG)
     state.merge_notification(FD, VectorClock(clock))
-    assert state.knows(PREREQUISITE[Event.F]) is is_released
+    assert is_due(state, Event.F) is is_released
 
 
 @pytest.mark.parametrize(
@@ -113,7 +113,7 @@ def test_the_clock_of_a_services_last_event_stays_its_clock() -> None:
     """Suggestions fails at F and notifies both peers, after transaction verification has reported its clock."""
     state = RunState(TV)
     last = events_of(TV)[-1]
-    for event in CAUSAL_ORDER[: CAUSAL_ORDER.index(last) + 1]:
+    for event in (event for event in CAUSAL_ORDER if CLOCK_OF[event] <= CLOCK_OF[last]):
         if OWNER[event] == TV:
             state.happen(event)
         else:

@@ -43,7 +43,7 @@ async def test_early_notifications_and_stops_take_effect_when_the_run_begins() -
     pending.merge_notification(TRANSACTION_VERIFICATION, B_CLOCK)
     pending_and_stopped.stop("name_missing")
     with runs.begin(run_id(1), VectorClock({"orchestrator": 1}), 1) as run:
-        await run.prerequisite(Event.D)
+        await run.prerequisites(Event.D)
         assert run.clock == VectorClock({"orchestrator": 1, TRANSACTION_VERIFICATION: 2})
         assert not run.stopped.is_set()
     with runs.begin(run_id(2), NOTHING, 1) as stopped:
@@ -111,7 +111,7 @@ async def test_eviction_stops_an_active_run() -> None:
     runs = table()
     with runs.begin(run_id(1), NOTHING, 1) as run:
         runs.evict(run_id(1))
-        await run.prerequisite(Event.D)
+        await run.prerequisites(Event.D)
         assert run.stop_cause == "forgotten"
     runs.close()
 
