@@ -17,11 +17,11 @@ LOGGED: Final = {
     "a participant asks about an attempt in doubt": "asked about attempts in doubt",
     "an order is refunded": "refunded",
     "calls take a detour": "calls take a detour around a faulty link",
-    "an order meets a bug": BUG_EVENT,
     "timeouts grow": "timeouts grow",
     "the queue refills PostgreSQL": "wrote order records that PostgreSQL lacked",
 }
 _OBSERVED: Final = {
+    "an order meets a bug": BUG_EVENT,
     "decisions are garbage-collected": "COLLECTS DECISIONS",
     "the queue writes a paged snapshot": "WRITES A PAGED SNAPSHOT",
     "the queue restores a paged snapshot": "READS A PAGED SNAPSHOT",
