@@ -17,7 +17,6 @@ import itertools
 import math
 import random
 import statistics
-import subprocess
 import tempfile
 import time
 from collections.abc import Iterator, Mapping, Sequence
@@ -29,6 +28,7 @@ from benchmarks.processes import Usage, growth
 from benchmarks.shops import running_ours
 from benchmarks.turns import WaitingShop
 from tests.support.environment import isolate
+from tests.support.released import archive_of, unpack
 
 ROOT: Final = Path(__file__).parents[1]
 CHECKOUT: Final = "this checkout"
@@ -54,9 +54,7 @@ def code_of(version: str) -> Iterator[Path]:
         yield ROOT
         return
     with tempfile.TemporaryDirectory(prefix="bookstore-bench-") as directory:
-        archive = subprocess.check_output(["git", "archive", version], cwd=ROOT)
-        subprocess.run(["tar", "-xf", "-"], input=archive, cwd=directory, check=True)
-        yield Path(directory)
+        yield unpack(archive_of(version), Path(directory))
 
 
 def _round(shops: Sequence[Sequence[WaitingShop]], load_s: float, latency_s: float) -> Round:

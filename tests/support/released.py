@@ -14,12 +14,21 @@ NEW_CODE = Path(__file__).parents[2]
 def released_code(directory: Path, *packages: str, commit: str = OLD_COMMIT) -> Path:
     """Extracts the released version of `packages` into `directory`, and returns the directory.
 
-    It is patched to run on today's packages. Skips the test if the git history is not available.
+    Skips the test if the git history is not available.
     """
     try:
-        archive = subprocess.check_output(["git", "archive", commit, *packages], cwd=NEW_CODE)
+        archive = archive_of(commit, *packages)
     except (OSError, subprocess.CalledProcessError):
         skip_without("git-history", f"needs git and a clone that has commit {commit}")
+    return unpack(archive, directory)
+
+
+def archive_of(commit: str, *packages: str) -> bytes:
+    return subprocess.check_output(["git", "archive", commit, *packages], cwd=NEW_CODE)
+
+
+def unpack(archive: bytes, directory: Path) -> Path:
+    """Unpacks a commit's code into `directory`, patches it to run on today's packages, and returns the directory."""
     subprocess.run(["tar", "-xf", "-"], input=archive, cwd=directory, check=True)
     _keep_first_certificate(directory / "utils" / "rpc" / "transport.py")
     _use_granian_3(directory)
