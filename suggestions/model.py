@@ -5,14 +5,19 @@ The hub's client caches the files, so later calls need no network.
 
 import sys
 from pathlib import Path
+from typing import Final
 
-from huggingface_hub import hf_hub_download, try_to_load_from_cache
+from huggingface_hub import constants, hf_hub_download, try_to_load_from_cache
 
 from suggestions.encoder import ENGLISH, MODELS, EncoderError, Model
+
+# Users of a mirror set HF_HUB_ETAG_TIMEOUT to decades, but httpx2 raises an OverflowError beyond 24 days.
+_TIMEOUT_MAX_S: Final = 86_400
 
 
 def fetch(model: Model = ENGLISH) -> Path:
     """Returns the directory of the model files, downloading any that are not cached. Raises EncoderError."""
+    constants.HF_HUB_ETAG_TIMEOUT = min(constants.HF_HUB_ETAG_TIMEOUT, _TIMEOUT_MAX_S)
     try:
         paths = [
             _cached(model, name) or hf_hub_download(model.repository, name, revision=model.revision)

@@ -58,6 +58,8 @@ def hub(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Hub]:
     with Hub() as hub:
         monkeypatch.setenv("HF_ENDPOINT", f"http://127.0.0.1:{hub.server_port}")
         monkeypatch.setenv("HF_HOME", str(tmp_path))
+        # Some mirrors need so long for their first response that their users set a timeout of decades.
+        monkeypatch.setenv("HF_HUB_ETAG_TIMEOUT", "1500000000")
         monkeypatch.setenv("NO_PROXY", "127.0.0.1")
         threading.Thread(target=hub.serve_forever).start()
         yield hub
@@ -71,7 +73,7 @@ async def test_a_failed_download_is_retried_and_then_cached(
 ) -> None:
     monkeypatch.setattr(query_encoder, "FETCH_RETRY_S", 0.01)
     hub.refusals = 1
-    folder = await find_model("", model)
+    folder = await asyncio.wait_for(find_model("", model), 120)
     assert hub.refusals == 0
     paths = [f"/sentence-transformers/{model.name}/resolve/{model.revision}/{name}" for name in model.files]
     assert [(folder / name).read_text() for name in model.files] == paths
