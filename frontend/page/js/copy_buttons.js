@@ -6,17 +6,26 @@ import { button, element, write } from "./messages.js";
 const status = element("p", "visually-hidden");
 status.setAttribute("role", "status");
 document.querySelector("main").append(status);
+// Each button, with the name of the detail that it copies.
+const buttons = new Map();
 
 for (const detail of document.querySelectorAll("dd[data-copy]")) {
   const name = detail.previousElementSibling.textContent;
   const copyButton = button(_("Copy"), async () => {
     if (await copy(detail)) {
-      document.querySelectorAll("[data-copy] button").forEach((each) => write(each, each === copyButton ? _("Copied") : _("Copy")));
+      buttons.forEach((itsName, each) => label(each, itsName, each === copyButton));
       write(status, _("Copied: %(name)s", { name }));
     }
   });
-  copyButton.setAttribute("aria-label", _("Copy %(name)s", { name }));
+  label(copyButton, name, false);
+  buttons.set(copyButton, name);
   detail.append(copyButton);
+}
+
+// A button's accessible name contains its visible text, so that a customer can address it by voice.
+function label(copyButton, name, isCopied) {
+  write(copyButton, isCopied ? _("Copied") : _("Copy"));
+  copyButton.setAttribute("aria-label", isCopied ? _("Copied: %(name)s", { name }) : _("Copy %(name)s", { name }));
 }
 
 // Resolves with true if the text is on the clipboard.

@@ -20,9 +20,8 @@ def test_the_iban_and_the_reference_can_be_copied(browser: Browser, url: str, ha
     tab.goto(url.rstrip("/") + customer.path)
     assert tab.locator("#order-state button").count() == 2
     for name, text in (("IBAN", "GB82WEST12345698765432"), ("Reference", customer.number)):
-        button = tab.get_by_role("button", name=f"Copy {name}")
-        button.click()
-        expect(button).to_have_text("Copied")
+        tab.get_by_role("button", name=f"Copy {name}").click()
+        expect(tab.get_by_role("button", name=f"Copied: {name}")).to_have_text("Copied")
         assert tab.evaluate("getSelection().isCollapsed") is has_clipboard_api
         tab.fill("#search", "")
         tab.press("#search", "ControlOrMeta+v")
