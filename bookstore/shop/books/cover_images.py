@@ -47,6 +47,13 @@ def decode_image(data: bytes, size_max: tuple[int, int]) -> Image.Image:
         raise InvalidInputError(f"the image is damaged or incomplete ({error})") from error
 
 
+def scaled_down(image: Image.Image, size_max: tuple[float, float]) -> Image.Image:
+    """Returns the image within `size_max`. Pillow's `thumbnail` would round the short side of a thin strip to 0."""
+    scale = min(1, size_max[0] / image.width, size_max[1] / image.height)
+    width, height = (max(1, round(side * scale)) for side in image.size)
+    return image.resize((width, height), Image.Resampling.LANCZOS, reducing_gap=2.0)
+
+
 def on_background(image: Image.Image, colour: str) -> Image.Image:
     """Returns an RGBA image as RGB."""
     opaque = Image.new("RGB", image.size, colour)
@@ -85,7 +92,7 @@ def _normalised(image: Image.Image, size_max: tuple[int, int]) -> Image.Image:
         ImageOps.exif_transpose(image, in_place=True)
     profile = image.info.get("icc_profile")
     image = _in_8_bits(image)
-    image.thumbnail(size_max, Image.Resampling.LANCZOS)
+    image = scaled_down(image, size_max)
     alpha = image.getchannel("A") if image.mode in ("LA", "RGBA") else None
     colours = _in_srgb(image if alpha is None else image.convert(image.mode.removesuffix("A")), profile)
     # Copying the pixels to a new image drops all metadata, such as the place where a photo was taken.

@@ -8,7 +8,7 @@ from typing import IO, Final, NamedTuple
 
 from PIL import Image, ImageOps
 
-from bookstore.shop.books.cover_images import decode_image, on_background, read_image_file
+from bookstore.shop.books.cover_images import decode_image, on_background, read_image_file, scaled_down
 from bookstore.shop.errors import InvalidInputError
 
 SIZE_MAX: Final = (600, 240)
@@ -36,9 +36,9 @@ _REFUSED: Final = {
 def encode_logo(file: IO[bytes]) -> bytes:
     """Returns the image upright, without margins and metadata, and within both limits. Raises InvalidInputError."""
     image = _for_light_paper(_without_margins(_decoded(file, _WORKING_SIZE, "logo")))
-    image.thumbnail(SIZE_MAX, Image.Resampling.LANCZOS)
+    image = scaled_down(image, SIZE_MAX)
     while len(png := _png(image)) > BYTES_MAX and len(png := _png(image.quantize())) > BYTES_MAX:
-        image.thumbnail((image.width * 0.85, image.height * 0.85), Image.Resampling.LANCZOS)
+        image = scaled_down(image, (image.width * 0.85, image.height * 0.85))
     return png
 
 
