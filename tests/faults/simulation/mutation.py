@@ -163,6 +163,8 @@ def _run(what: Sequence[str], *plugins: object, options: Sequence[str] = ()) -> 
         "-q",
         "-p",
         "no:cacheprovider",
+        # pytest runs several times in this process, so its plugins are already imported.
+        "-Wignore::pytest.PytestAssertRewriteWarning",
         f"--timeout={_TIMEOUT_S}",
         "--rootdir",
         str(_ROOT),
