@@ -163,6 +163,9 @@ class _Verification(_Servicer):
     async def default_DetectFraud(self, request: Any) -> Any:
         return fraud.DetectFraudResponse(outcome=outcome(transaction_verification=3, fraud_detection=2), risk_score=7)
 
+    async def default_RetractOrder(self, request: Any) -> Any:
+        return fraud.RetractOrderResponse()
+
     async def default_SuggestBooks(self, request: Any) -> Any:
         return suggestions.SuggestBooksResponse(
             outcome=outcome(transaction_verification=3, fraud_detection=2, suggestions=1),
