@@ -20,8 +20,8 @@ from benchmarks.fraud_scenarios import Scenarios
 from fraud_detection.config import FraudDetectionConfig
 from fraud_detection.detector import Detector
 from fraud_detection.fingerprint import Fingerprints
-from shop_rules.catalogue import load_catalogue
 from tests.support.environment import isolate
+from utils.catalogue import load_catalogue
 
 USUAL_SEED: Final = 48_611
 PRECISION_MIN: Final = 0.95

@@ -8,7 +8,7 @@ from typing import Final
 
 from benchmarks.fraud_people import COUNTRIES, DISPOSABLE_MAIL, FREE_MAIL, People, Person
 from fraud_detection.rules import Instrument, OrderFacts
-from shop_rules.catalogue import CatalogueBook
+from utils.catalogue import CatalogueBook
 from utils.domain.order import Customer, OrderItem
 
 DAY_S: Final = 86_400.0

@@ -14,13 +14,13 @@ from benchmarks.drive import TITLES, LoadPhase, drive
 from bookstore.shop import storage
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, ShopError, UnavailableError
-from shop_rules.settings.stored import HEADER_KEY
 from utils.config import ConfigError, from_environment, variable
 from utils.db_client.client import Operation
 from utils.db_client.keys import details_key, stock_key
 from utils.domain.movements import MovementKind
 from utils.identity.config import TlsConfig
 from utils.rpc.transport import credentials_from
+from utils.settings.stored import HEADER_KEY
 
 ROUND_S: Final = 10.0
 # A book with fewer copies gets this many more. No round sells that many copies of one book.

@@ -37,14 +37,13 @@ from benchmarks.processes import running, running_postgres, wait_until
 from bookstore.launcher.system import free_ports
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
+from bookstore.shop.rules.accounts.ledger import entries_of
+from bookstore.shop.rules.record.bill import REVIEW, Bill, BillNotice, Closing
+from bookstore.shop.rules.record.mail import Mail, MailKind
+from bookstore.shop.rules.record.shop_record import SentMark, ShopRecord
 from bookstore.shop.sales import accounts, ledger_export
 from bookstore.shop.sales.orders import OrderFilter, find_orders, list_orders
-from order_queue.shop.records.record_store import RecordStore
-from shop_rules.accounts.ledger import entries_of
-from shop_rules.record.bill import REVIEW, Bill, BillNotice, Closing
-from shop_rules.record.mail import Mail, MailKind
-from shop_rules.record.order_record import OrderRecord, SentMark
-from shop_rules.settings.schema import ShopSettings
+from order_queue.records.record_store import RecordStore
 from tests.support.environment import isolate
 from utils.cluster.topology import HOST
 from utils.domain.delivery import Delivery
@@ -59,6 +58,7 @@ from utils.domain.order import (
     Reason,
 )
 from utils.domain.order_result import OrderState
+from utils.settings.schema import ShopSettings
 
 Days = tuple[date, date]
 
@@ -106,7 +106,7 @@ def sealed_address(number: int) -> bytes:
     return CUSTOMERS.sealed(Delivery(Customer(name, f"{number // 3}@example.com"), address, "Standard"), id_of(number))
 
 
-def sample(number: int) -> OrderRecord:
+def sample(number: int) -> ShopRecord:
     """Most orders are paid and shipped. One in 20 has lapsed, and one in 20 was rejected."""
     order_id, chance = id_of(number), random.Random(number)
     title = "The Bestseller" if number % 10 == 0 else f"The {' '.join(chance.sample(WORDS, 3))}"
@@ -123,7 +123,7 @@ def sample(number: int) -> OrderRecord:
     paid = Bill(1_250, received_cents=1_250, is_paid=True)
     # An event history and an address make a row as wide as a real one.
     history, address = tuple(chance.randbytes(40) for _ in range(25)), sealed_address(number)
-    record = OrderRecord(order_id, OrderState.APPROVED, number, bytes(32), order=order, ended_index=number, bill=paid)
+    record = ShopRecord(order_id, OrderState.APPROVED, number, bytes(32), order=order, ended_index=number, bill=paid)
     record = replace(record, history=history, delivery=address)
     if number <= RARE:
         held = replace(paid, notices=(BillNotice(REVIEW, "Review this order."),))

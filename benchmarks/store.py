@@ -15,7 +15,7 @@ from psycopg_pool import ConnectionPool
 from stdnum import luhn
 
 from benchmarks.drive import APPROVED, COPIES, REJECTED
-from shop_rules.catalogue import load_catalogue
+from utils.catalogue import load_catalogue
 from utils.domain.money import SHIPPING_CENTS
 
 CONNECTIONS: Final = 16

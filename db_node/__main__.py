@@ -7,7 +7,7 @@ from utils.imports import no_garbage_collection
 with no_garbage_collection():
     from db_node.config import DatabaseConfig
     from db_node.node import DatabaseNode
-    from shop_rules.catalogue import sample_books
+    from utils.catalogue import sample_books
     from utils.config import from_environment
     from utils.observe.logging import configure_logging
     from utils.rpc.service import run_service

@@ -12,8 +12,8 @@ import msgspec
 
 from db_node.database_machine import DatabaseMachine
 from db_node.keyspace import KEYS_MAX
-from shop_rules.catalogue import load_catalogue
-from shop_rules.catalogue.details import own_book_id
+from utils.catalogue import load_catalogue
+from utils.catalogue.details import own_book_id
 from utils.db_client.client import BOOK_NAMES_MAX
 from utils.db_client.keys import DETAILS_PREFIX, PRICE_PREFIX, details_key, price_key, without_suffix
 from utils.domain import spelling

@@ -5,7 +5,7 @@ from typing import Final
 
 from db_node.database_machine import DatabaseMachine
 from db_node.keyspace import Keyspace
-from shop_rules.catalogue import details
+from utils.catalogue import details
 from utils.db_client.keys import details_key
 from utils.domain.lab_orders import is_lab_key
 from utils.observe import metrics

@@ -15,7 +15,7 @@ from db_node.freshness import Freshness
 from db_node.replicated_participant import ReplicatedParticipant
 from db_node.servicer import DatabaseServicer
 from db_node.witness import DatabaseWitness
-from shop_rules.catalogue import CatalogueBook
+from utils.catalogue import CatalogueBook
 from utils.clocks.history import DATABASE
 from utils.cluster.backup_service import BackupServicer, capture_machine
 from utils.cluster.digest_service import DigestServicer, ObservedMachine

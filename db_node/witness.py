@@ -10,7 +10,6 @@ from db_node.json_values import accepted_losses_in, is_identity, is_live_identit
 from db_node.keyspace import KEYS_MAX
 from db_node.remembered_requests import RequestId
 from db_node.values import LoggedOperation, Refusal
-from shop_rules.settings import stored as stored_settings
 from utils.cluster.witnesses import WITNESS_TIMEOUT_S
 from utils.db_client.keys import IDENTITY_KEY
 from utils.identity.permissions import DB_NODE
@@ -19,6 +18,7 @@ from utils.raft.consensus import Consensus
 from utils.raft.io.service_errors import raft_errors
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition
+from utils.settings import stored as stored_settings
 from utils.two_phase_commit.convert import attempt_from_proto
 from utils.two_phase_commit.known_orders import known_order, newest_orders
 

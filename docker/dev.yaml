@@ -20,7 +20,6 @@ x-from-source: &from-source
     - ./payment:/app/payment:ro,z
     - ./suggestions:/app/suggestions:ro,z
     - ./transaction_verification:/app/transaction_verification:ro,z
-    - ./shop_rules:/app/shop_rules:ro,z
     - ./utils:/app/utils:ro,z
 
 x-reloading: &reloading

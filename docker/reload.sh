@@ -8,8 +8,8 @@ fi
 
 package=${3%%.*}
 case $package in
-bookstore) watched="bookstore orchestrator payment shop_rules utils" ;;
-*) watched="$package shop_rules utils" ;;
+bookstore) watched="bookstore orchestrator payment utils" ;;
+*) watched="$package bookstore/shop utils" ;;
 esac
 
 # A mounted folder keeps the host's owner and modes.

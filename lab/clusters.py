@@ -6,7 +6,7 @@ from typing import Final
 
 from lab.board import Board
 from lab.timeline import Timeline
-from shop_rules.record.order_number import order_number
+from utils.domain.order_number import order_number
 from utils.observe.recording import StateChanged
 from utils.pb import order_queue_pb2, order_queue_pb2_grpc, raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel

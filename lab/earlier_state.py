@@ -14,9 +14,9 @@ import msgspec
 
 from lab.board import Board
 from lab.timeline import LAB, Timeline
-from shop_rules.record.order_number import order_number
 from utils.clocks.history import DATABASE
 from utils.domain.order import PaymentMethod
+from utils.domain.order_number import order_number
 from utils.observe import recording
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.pb.in_doubt_pb2 import AttemptInDoubt

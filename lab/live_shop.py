@@ -13,10 +13,10 @@ from collections.abc import Callable, Coroutine, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from shop_rules.settings import stored
 from utils.db_client.client import DatabaseClient
 from utils.rpc.errors import ServiceError
 from utils.runtime.tasks import background
+from utils.settings import stored
 
 POLL_INTERVAL_S: Final = 1.0
 _TIMEOUT_S: Final = 3.0

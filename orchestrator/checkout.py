@@ -11,6 +11,7 @@ from typing import Any, Final, Protocol
 
 from msgspec.structs import replace
 
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.clients.groups import OrderGroups
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import Deadline, ShutdownDeadline
@@ -26,7 +27,6 @@ from orchestrator.status.order_lookup import (
 )
 from orchestrator.status.recent_orders import RecentOrders
 from orchestrator.verification import Verdict
-from shop_rules.record.order_record import OrderRecord
 from utils.domain.order import QueuedOrder, UnpaidLimits
 from utils.domain.order_result import OrderState
 from utils.domain.reasons import may_quote_request, without_typed_text
@@ -137,7 +137,7 @@ class CheckoutFlow(OrderLookup):
             client=client,
         )
 
-    def accept(self, ticket: Ticket, body: Mapping[str, Any]) -> OrderRecord:
+    def accept(self, ticket: Ticket, body: Mapping[str, Any]) -> ShopRecord:
         """Returns the queue's record of the accepted or rejected order. An earlier request may have created the record.
 
         ComponentUnavailable means that this request ordered nothing, although an earlier one may have. OrderUnconfirmed
@@ -154,14 +154,14 @@ class CheckoutFlow(OrderLookup):
             raise
         log.info("request received", order_id=ticket.order_id, items=len(sale.request.items), keyed=ticket.keyed)
 
-        def place() -> OrderRecord:
+        def place() -> ShopRecord:
             with self._groups.in_progress(ticket.order_id):
                 return self._place(ticket, sale, fingerprint)
 
         if not ticket.keyed:
             return place()
 
-        def accept_once() -> OrderRecord:
+        def accept_once() -> ShopRecord:
             earlier = self._earlier(ticket, may_be_stale=True) if self._recent.needs_lookup(ticket.order_id) else None
             if earlier is None or _lacks_typed_text(earlier):
                 try:
@@ -177,7 +177,7 @@ class CheckoutFlow(OrderLookup):
 
         return self._flights.run(ticket.order_id, fingerprint, accept_once, timeout_s=ticket.accept_by.remaining_s())
 
-    def _place(self, ticket: Ticket, sale: Sale, fingerprint: bytes) -> OrderRecord:
+    def _place(self, ticket: Ticket, sale: Sale, fingerprint: bytes) -> ShopRecord:
         priced = sale.price(ticket.order_id)
         verdict = self._verify(ticket, priced)
         if verdict.reasons:
@@ -213,7 +213,7 @@ class CheckoutFlow(OrderLookup):
 
     def _enqueue(
         self, ticket: Ticket, sale: Sale, order: QueuedOrder, fingerprint: bytes, verdict: Verdict
-    ) -> OrderRecord:
+    ) -> ShopRecord:
         """The channel may deliver the order more than once. The queue deduplicates by order id."""
         delivery = self._sealer.seal(sale.request.delivery.encoded(), order.order_id)
         with self._long_poll_slot(ticket.waits) as may_wait:
@@ -234,7 +234,7 @@ class CheckoutFlow(OrderLookup):
                 log.warning("the queue refuses an order", order_id=order.order_id, error=error.message)
                 raise problems.ComponentUnavailable(_UPGRADE_NOT_FINISHED) from error
 
-    def _reject(self, ticket: Ticket, fingerprint: bytes, verdict: Verdict) -> OrderRecord:
+    def _reject(self, ticket: Ticket, fingerprint: bytes, verdict: Verdict) -> ShopRecord:
         """Records the rejection in the queue, so that a retry gets the same response."""
         stored = without_typed_text(verdict.reasons)
         timeout_s = ticket.accept_by.remaining_s(CALL_TIMEOUT_S if ticket.keyed else _BEST_EFFORT_TIMEOUT_S)
@@ -246,7 +246,7 @@ class CheckoutFlow(OrderLookup):
             log.warning("a rejection could not be recorded", order_id=ticket.order_id, error=error.message)
             if ticket.keyed:
                 raise problems.ComponentUnavailable(_UNAVAILABLE) from error
-            return OrderRecord(
+            return ShopRecord(
                 ticket.order_id,
                 OrderState.REJECTED,
                 0,
@@ -258,7 +258,7 @@ class CheckoutFlow(OrderLookup):
             record = replace(record, reasons=verdict.reasons)
         return _same_body(record, fingerprint)
 
-    def _earlier(self, ticket: Ticket, *, may_be_stale: bool) -> OrderRecord | None:
+    def _earlier(self, ticket: Ticket, *, may_be_stale: bool) -> ShopRecord | None:
         """Returns the order from an earlier request with this idempotency key, so that a retry can skip verification.
 
         A stale read is cheaper, but can miss an order that was just accepted. A miss is safe, because the order is
@@ -295,12 +295,12 @@ def _verified(priced: PricedCheckout, verdict: Verdict) -> QueuedOrder:
     return priced.accepted(verdict.instrument, verdict.books, verdict.risk_score, verdict.clock, review_reasons)
 
 
-def _lacks_typed_text(record: OrderRecord) -> bool:
+def _lacks_typed_text(record: ShopRecord) -> bool:
     """Whether a retry must be verified again to get the first response's wording. The stored outcome still stands."""
     return record.order is None and any(map(may_quote_request, record.reasons))
 
 
-def _same_body(record: OrderRecord, fingerprint: bytes) -> OrderRecord:
+def _same_body(record: ShopRecord, fingerprint: bytes) -> ShopRecord:
     if record.fingerprint != fingerprint:
         raise problems.KeyReused("This Idempotency-Key was used for another order; use a new one.")
     return record

@@ -37,7 +37,7 @@ from orchestrator.shop.storefront.pages import catalogue_pages
 from orchestrator.shop.storefront.site import Site
 from orchestrator.status.order_lookup import CheckoutLimits
 from orchestrator.verification import Verification
-from shop_rules.catalogue import sample_books
+from utils.catalogue import sample_books
 from utils.clocks.history import DATABASE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.cluster.topology import split_addresses
 from utils.rpc.blocking import BlockingRuntime

@@ -10,6 +10,7 @@ from flask import Blueprint, Response, g, request
 from msgspec.structs import asdict
 from werkzeug.http import parse_dict_header, parse_list_header, parse_options_header
 
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.checkout import Ticket
 from orchestrator.clients.history import HistoryClient
 from orchestrator.history_responses import clock_response, event_text, trace_response
@@ -32,7 +33,6 @@ from orchestrator.shop.responses import book_response, json_response
 from orchestrator.status.shiviz import shiviz_log
 from orchestrator.web.admission import LEASE_S, SLOT, Slot
 from orchestrator.web.json_body import decode_object
-from shop_rules.record.order_record import OrderRecord
 from utils.api.origins import ALIAS
 from utils.domain.order import ORDER_ID
 from utils.domain.order_result import OrderState
@@ -239,7 +239,7 @@ class Routes:
         body |= responses.error_response("not_ready", f"not ready: {', '.join(unready)}")
         return json_response(body, status=503, headers={"Retry-After": "1"})
 
-    def _accepted(self, *, waits: bool, wait_s: float | None = None) -> tuple[Ticket, OrderRecord]:
+    def _accepted(self, *, waits: bool, wait_s: float | None = None) -> tuple[Ticket, ShopRecord]:
         environ = request.environ
         client = Client(
             address=request.remote_addr or "",
@@ -258,13 +258,13 @@ class Routes:
         _trace_outcome(record)
         return ticket, record
 
-    def _hold_slot_while_pending(self, record: OrderRecord) -> None:
+    def _hold_slot_while_pending(self, record: ShopRecord) -> None:
         """The client may poll another orchestrator, or never, so admission control watches the order itself."""
         slot: Slot | None = request.environ.get(SLOT)
         if slot is not None and record.state is OrderState.PENDING:
             slot.completion = self.checkout.watch(record.order_id, wait_s=LEASE_S)
 
-    def _order(self, record: OrderRecord, **fields: str) -> Response:
+    def _order(self, record: ShopRecord, **fields: str) -> Response:
         _trace_outcome(record)
         settings = self.cache.known_settings(_SETTINGS_WAIT_S)
         body = responses.order_response(record, settings) | fields
@@ -273,7 +273,7 @@ class Routes:
             body["summary"] = summary_of(record, settings)
         return json_response(body)
 
-    def _refuse_short_key(self, record: OrderRecord | None = None) -> None:
+    def _refuse_short_key(self, record: ShopRecord | None = None) -> None:
         """Raises KeyInvalid unless the shop is a demonstration, and `record` is no real order."""
         if not responses.shows_internals(self.cache.settings(), record):
             raise problems.KeyInvalid(
@@ -284,7 +284,7 @@ class Routes:
     def _problem(self, problem: problems.Problem) -> Response:
         return responses.problem_response(problem, self.cache.known_settings())
 
-    def _page_link(self, record: OrderRecord) -> dict[str, str]:
+    def _page_link(self, record: ShopRecord) -> dict[str, str]:
         """The page shows the address, so its path is only for a client that has placed the order or knows its key."""
         return {"orderPath": self.links.page_path(record.order_id)} if self.links and record.order else {}
 
@@ -300,7 +300,7 @@ class Routes:
         raise problems.NotPublic("This shop does not publish the event history of this order.")
 
 
-def _trace_outcome(record: OrderRecord) -> None:
+def _trace_outcome(record: ShopRecord) -> None:
     tracing.annotate_outcome(record.state.value, (reason.code for reason in record.reasons))
 
 

@@ -1,7 +1,7 @@
 """The queue's StoryService: returns an order's event history, and the executor that has claimed the order."""
 
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from order_queue.replica import known
-from order_queue.shop.replica import ShopReplica
 from utils.pb import story_pb2 as pb, story_pb2_grpc
 from utils.rpc.convert import history_to_proto, order_id_from_proto
 from utils.rpc.dispatch import CallContext

@@ -2,14 +2,14 @@
 
 from collections.abc import Iterable
 
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_queue.node_state import QueueNodeState
-from shop_rules.record.order_record import OrderRecord
 from utils.domain.order_result import OrderResult, OrderState
 from utils.observe import recording
 from utils.pb import order_queue_pb2 as pb
 
 
-def record_for_lab(record: OrderRecord) -> None:
+def record_for_lab(record: ShopRecord) -> None:
     """A retry is recorded too, because the first leader may have died right after the commit. The lab drops repeats."""
     if not recording.is_on():
         return

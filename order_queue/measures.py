@@ -2,9 +2,9 @@
 
 import time
 
-from order_queue.shop.machine import ShopMachine
-from order_queue.shop.records.totals import CountingMachine, Outcome, outcome_of
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.records.totals import CountingMachine, Outcome, outcome_of
 from utils.domain.order_result import OrderState
 from utils.observe import metrics
 from utils.observe.metrics import Figure
@@ -41,7 +41,7 @@ def watch(node: Consensus, machine: ShopMachine, counting: CountingMachine) -> N
     metrics.watch("bookstore.orders.unmailed", lambda: len(machine.work.next_mails))
 
 
-def measure(record: OrderRecord) -> None:
+def measure(record: ShopRecord) -> None:
     """Records the metrics of an order that has just been accepted or completed."""
     if record.state is OrderState.PENDING:
         metrics.record("bookstore.orders.accepted")

@@ -8,9 +8,9 @@ import contextlib
 from collections.abc import AsyncIterator, Sequence
 from typing import Final
 
+from order_queue import validation
 from order_queue.queue_commands import QueueCommand
 from order_queue.replica import QueueReplica, known, partly_done, poll_deadline
-from order_queue.shop import validation
 from utils.domain.order_result import OrderState
 from utils.pb import stuck_order_pb2 as pb, stuck_order_pb2_grpc
 from utils.pb.stuck_order_pb2_grpc import StuckOrderServiceStub

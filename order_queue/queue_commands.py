@@ -5,7 +5,7 @@ Each command's tag and field names are part of the on-disk format (docs/referenc
 
 import msgspec
 
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from utils.clocks.history import EventHistory
 from utils.domain.order import QueuedOrder, Reason, UnpaidLimits
 from utils.domain.order_result import OrderResult
@@ -24,7 +24,7 @@ class Enqueue(msgspec.Struct, frozen=True, tag="Enqueue"):
     bounds: Bounds
     # The order's event history from verification.
     history: EventHistory = msgspec.field(default=(), name="story")
-    # The encrypted delivery details. See `OrderRecord.delivery`.
+    # The encrypted delivery details. See `ShopRecord.delivery`.
     delivery: bytes = b""
     # Set for an order with a real payment method.
     unpaid_limits: UnpaidLimits | None = None
@@ -52,7 +52,7 @@ class CompleteOrders(msgspec.Struct, frozen=True, tag="Complete", omit_defaults=
 class Registered(msgspec.Struct, frozen=True):
     """The order's record. `is_new` is False if an earlier command created it."""
 
-    record: OrderRecord
+    record: ShopRecord
     is_new: bool
 
 
@@ -80,11 +80,11 @@ class ResultAlarm(msgspec.Struct, frozen=True):
     """
 
     result: OrderResult
-    kept: OrderRecord | None
+    kept: ShopRecord | None
 
 
 class Completed(msgspec.Struct, frozen=True):
-    records: tuple[OrderRecord, ...]
+    records: tuple[ShopRecord, ...]
     alarms: tuple[ResultAlarm, ...]
 
 

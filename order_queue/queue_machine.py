@@ -16,6 +16,7 @@ from typing import Protocol
 from msgspec import msgpack
 from msgspec.structs import replace
 
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_queue.order_heap import OrderHeap
 from order_queue.queue_commands import (
     Bounds,
@@ -31,7 +32,6 @@ from order_queue.queue_commands import (
     ResultAlarm,
     UnpaidLimitExceeded,
 )
-from shop_rules.record.order_record import OrderRecord
 from utils.clocks.history import ORDER_QUEUE, append_event, last_clock, unpack_clock
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order_result import OrderResult, OrderState
@@ -40,7 +40,7 @@ from utils.domain.order_result import OrderResult, OrderState
 class CompletedOrders(Protocol):
     """Keeps the completed orders. It is part of the replicated state, so it must be deterministic too."""
 
-    def completed_record(self, order_id: str) -> OrderRecord | None:
+    def completed_record(self, order_id: str) -> ShopRecord | None:
         """Returns None unless the order is completed and still in memory."""
 
     def is_evicted(self, order_id: str) -> bool:
@@ -49,13 +49,13 @@ class CompletedOrders(Protocol):
     def refusal(self, command: Enqueue | RecordRejection) -> Full | UnpaidLimitExceeded | None:
         """Returns the shop's reason to refuse a new order, or None."""
 
-    def on_pending(self, record: OrderRecord) -> None:
+    def on_pending(self, record: ShopRecord) -> None:
         """Is called for each order that is enqueued, or restored from a snapshot."""
 
-    def on_rejected(self, record: OrderRecord) -> None:
+    def on_rejected(self, record: ShopRecord) -> None:
         """Stores an order that verification rejected."""
 
-    def on_completed(self, pending: OrderRecord, completed: OrderRecord, command: CompleteOrders) -> OrderRecord:
+    def on_completed(self, pending: ShopRecord, completed: ShopRecord, command: CompleteOrders) -> ShopRecord:
         """Stores an order that the executors completed, and returns it with the shop's additions."""
 
 
@@ -65,7 +65,7 @@ class QueueCore:
     def __init__(self, shop: CompletedOrders, *, ageing: int = 0) -> None:
         self._shop = shop
         self._heap = OrderHeap(ageing=ageing)
-        self._pending: dict[str, OrderRecord] = {}
+        self._pending: dict[str, ShopRecord] = {}
         # The encoded size of each pending order, and their sum.
         self._sizes: dict[str, int] = {}
         self.pending_bytes = 0
@@ -79,7 +79,7 @@ class QueueCore:
             case CompleteOrders():
                 return self._complete(index, command)
 
-    def first_pending(self, count: int, *, excluding: Collection[str] = ()) -> list[OrderRecord]:
+    def first_pending(self, count: int, *, excluding: Collection[str] = ()) -> list[ShopRecord]:
         """Returns up to `count` pending orders in dequeue order, without removing them."""
         return [self._pending[order_id] for order_id in self._heap.first(count, excluding=excluding)]
 
@@ -87,7 +87,7 @@ class QueueCore:
         """Counts the pending orders that come before the given order. Raises KeyError if that order is not pending."""
         return self._heap.ahead_of(order_id, excluding=excluding)
 
-    def oldest_pending(self) -> OrderRecord | None:
+    def oldest_pending(self) -> ShopRecord | None:
         # Dictionaries keep insertion order, so the first record has the lowest position.
         return next(iter(self._pending.values()), None)
 
@@ -95,7 +95,7 @@ class QueueCore:
         oldest = self.oldest_pending()
         return None if oldest is None else oldest.position
 
-    def pending_record(self, order_id: str) -> OrderRecord | None:
+    def pending_record(self, order_id: str) -> ShopRecord | None:
         return self._pending.get(order_id)
 
     @property
@@ -109,11 +109,11 @@ class QueueCore:
         """Removes an order, if it is pending, without a result. This is only for the recovery from a loss of data."""
         self._pop(order_id)
 
-    def snapshot(self) -> list[OrderRecord]:
+    def snapshot(self) -> list[ShopRecord]:
         """Returns the pending orders, sorted by position. They are the whole state, because they define the heap."""
         return sorted(self._pending.values(), key=lambda record: record.position)
 
-    def restore(self, pending: Iterable[OrderRecord]) -> None:
+    def restore(self, pending: Iterable[ShopRecord]) -> None:
         self._pending = {}
         self._sizes = {}
         self.pending_bytes = 0
@@ -132,7 +132,7 @@ class QueueCore:
 
     def _enqueue(self, index: int, command: Enqueue) -> Registered:
         order = command.order
-        record = OrderRecord(
+        record = ShopRecord(
             order.order_id,
             OrderState.PENDING,
             index,
@@ -145,7 +145,7 @@ class QueueCore:
         self._push(record)
         return Registered(record, is_new=True)
 
-    def _push(self, record: OrderRecord) -> None:
+    def _push(self, record: ShopRecord) -> None:
         assert record.order is not None, "a pending order has its content"
         self._pending[record.order_id] = record
         self._heap.push(record.order_id, quantity=record.order.quantity, position=record.position)
@@ -153,7 +153,7 @@ class QueueCore:
         self.pending_bytes += self._sizes[record.order_id]
         self._shop.on_pending(record)
 
-    def _pop(self, order_id: str) -> OrderRecord | None:
+    def _pop(self, order_id: str) -> ShopRecord | None:
         record = self._pending.pop(order_id, None)
         if record is not None:
             self._heap.remove(order_id)
@@ -161,7 +161,7 @@ class QueueCore:
         return record
 
     def _reject(self, index: int, command: RecordRejection) -> Registered:
-        record = OrderRecord(
+        record = ShopRecord(
             command.order_id,
             OrderState.REJECTED,
             index,
@@ -175,7 +175,7 @@ class QueueCore:
         return Registered(record, is_new=True)
 
     def _complete(self, index: int, command: CompleteOrders) -> Completed:
-        completed: list[OrderRecord] = []
+        completed: list[ShopRecord] = []
         alarms: list[ResultAlarm] = []
         for result in command.results:
             pending = self._pop(result.order_id)
@@ -189,7 +189,7 @@ class QueueCore:
         return Completed(tuple(completed), tuple(alarms))
 
 
-def _with_result(record: OrderRecord, result: OrderResult, index: int) -> OrderRecord:
+def _with_result(record: ShopRecord, result: OrderResult, index: int) -> ShopRecord:
     clock = last_clock(record.history).merge(unpack_clock(result.clock))
     return replace(
         record,

@@ -6,11 +6,11 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from typing import Any, Generic, TypeVar
 
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_queue.claims import Claims
 from order_queue.node_state import QueueNodeState
 from order_queue.queue_commands import Bounds, Full
 from order_queue.wakeups import Wakeups, completion_of, loop_time
-from shop_rules.record.order_record import OrderRecord
 from utils.domain.order import QueuedOrder
 from utils.pb import order_queue_pb2
 from utils.raft.consensus import Consensus
@@ -73,13 +73,13 @@ class QueueReplica(ABC, Generic[_Command_contra]):
                 raise NotLeaderError(status.leader_id, status.leader_address)
         return status.term
 
-    async def read(self, order_id: str) -> OrderRecord | None:
+    async def read(self, order_id: str) -> ShopRecord | None:
         """Returns the record from memory or PostgreSQL, or None for an unknown order. Raises Unavailable."""
         if self.machine.is_evicted(order_id):
             return await self.read_archived(order_id)
         return self.machine.record(order_id)
 
-    async def until_completed(self, order_id: str, deadline: float) -> OrderRecord | None:
+    async def until_completed(self, order_id: str, deadline: float) -> ShopRecord | None:
         """Returns the record once the order is no longer in progress, or the deadline has passed. Raises NotLeader."""
         record = self.machine.record(order_id)
         while record is not None and record.is_in_progress and (remaining := remaining_s(deadline)) > 0:
@@ -89,7 +89,7 @@ class QueueReplica(ABC, Generic[_Command_contra]):
         return record
 
     @abstractmethod
-    async def read_archived(self, order_id: str) -> OrderRecord:
+    async def read_archived(self, order_id: str) -> ShopRecord:
         """Reads an evicted order's record from PostgreSQL. Raises Unavailable."""
 
     @abstractmethod
@@ -101,11 +101,11 @@ class QueueReplica(ABC, Generic[_Command_contra]):
         """Returns a new order as the active format level stores it, for example with encrypted texts."""
 
     @abstractmethod
-    def open_record(self, record: OrderRecord) -> OrderRecord:
+    def open_record(self, record: ShopRecord) -> ShopRecord:
         """Decrypts the record's texts."""
 
     @abstractmethod
-    def message_of(self, record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
+    def message_of(self, record: ShopRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
         """Returns the record as callers get it, with its texts decrypted."""
 
 
@@ -121,7 +121,7 @@ def partly_done() -> Iterator[None]:
         raise Unavailable(f"the call was interrupted, and may have taken effect: {error.message}") from error
 
 
-def known(order_id: str, record: OrderRecord | None) -> OrderRecord:
+def known(order_id: str, record: ShopRecord | None) -> ShopRecord:
     """Returns the record, or raises NotFound if there is none."""
     if record is None:
         raise NotFound(f"order {order_id} is not known")

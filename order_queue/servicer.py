@@ -11,15 +11,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from order_queue import queue_commands as commands
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue import queue_commands as commands, validation
 from order_queue.lab_reports import record_for_lab, record_results_for_lab
 from order_queue.measures import measure
 from order_queue.replica import QueueReplica, known, now_ms, poll_deadline, queue_full, remaining_s
-from order_queue.shop import validation
 from order_queue.starvation import starvation
 from order_queue.status_servicer import StatusServicer
 from order_queue.wakeups import WORK
-from shop_rules.record.order_record import OrderRecord
 from utils.clocks.history import last_clock
 from utils.domain.order_result import OrderResult, OrderState
 from utils.identity.permissions import ORDER_QUEUE
@@ -183,7 +182,7 @@ class QueueServicer(StatusServicer):
 
     async def _register(
         self, order_id: str, command: commands.Enqueue | commands.RecordRejection, context: CallContext
-    ) -> OrderRecord:
+    ) -> ShopRecord:
         """Raises ResourceExhausted or Internal only if the order has no record."""
         try:
             return await self._propose_order(order_id, command, context)
@@ -197,7 +196,7 @@ class QueueServicer(StatusServicer):
 
     async def _propose_order(
         self, order_id: str, command: commands.Enqueue | commands.RecordRejection, context: CallContext
-    ) -> OrderRecord:
+    ) -> ShopRecord:
         # If the queue is full, refuse the order before it reaches the log. Only the leader makes this check, because
         # a follower's count of orders may be stale.
         if self._node.status.ready:
@@ -236,7 +235,7 @@ class QueueServicer(StatusServicer):
             raise _too_many_unpaid("per_contact")
         return replace(command, unpaid_limits=replace(limits, per_contact=_UNLIMITED))
 
-    def _poll_response(self, records: Sequence[OrderRecord]) -> pb.DequeueResponse:
+    def _poll_response(self, records: Sequence[ShopRecord]) -> pb.DequeueResponse:
         """Builds the response to a poll. Its `ended_below` field says that all orders at lower positions are completed.
 
         `ended_below` is correct even on a deposed leader: completion is final, and new orders get higher positions.
@@ -257,10 +256,10 @@ class QueueServicer(StatusServicer):
     def _is_current(self, poll: int, term: int) -> bool:
         return self._claims.is_latest(poll) and self._node.status.term == term
 
-    def _next_orders(self, orders_max: int) -> list[OrderRecord]:
+    def _next_orders(self, orders_max: int) -> list[ShopRecord]:
         return [] if self._wakeups.is_paused else self._queue.first_pending(orders_max, excluding=self._claims.held)
 
-    def _hand_out(self, poll: int, orders_max: int) -> list[OrderRecord]:
+    def _hand_out(self, poll: int, orders_max: int) -> list[ShopRecord]:
         """Claims and returns the next orders, or none if they were all completed in the meantime.
 
         There is no await between choosing and claiming the orders, so no other poll can get the same orders.
@@ -274,7 +273,7 @@ class QueueServicer(StatusServicer):
         return records
 
 
-def _log_fields(record: OrderRecord) -> dict[str, object]:
+def _log_fields(record: ShopRecord) -> dict[str, object]:
     """`bookstore logs --order` finds the id for an order number in these fields."""
     return {
         "order_id": record.order_id,
@@ -285,7 +284,7 @@ def _log_fields(record: OrderRecord) -> dict[str, object]:
     }
 
 
-def _claimed_order(record: OrderRecord) -> pb.ClaimedOrder:
+def _claimed_order(record: ShopRecord) -> pb.ClaimedOrder:
     assert record.order is not None, "a pending order has its content"
     return pb.ClaimedOrder(
         order=queued_order_to_proto(record.order),

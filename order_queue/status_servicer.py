@@ -1,10 +1,9 @@
 """The methods of OrderQueueService that show the queue's state to operators and the lab."""
 
-from order_queue import queue_commands as commands
+from order_queue import queue_commands as commands, validation
 from order_queue.capacity import capacity_problem
 from order_queue.lab_reports import completed_for_lab
 from order_queue.replica import QueueReplica
-from order_queue.shop import validation
 from order_queue.starvation import STARVING, starvation
 from utils.pb import order_queue_pb2 as pb, order_queue_pb2_grpc
 from utils.rpc.dispatch import CallContext

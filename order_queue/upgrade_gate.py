@@ -33,9 +33,9 @@ import contextlib
 from collections.abc import Mapping
 from typing import Any, Final
 
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from order_queue import log_format
 from order_queue.config import QueueConfig
-from order_queue.shop import log_format
-from order_queue.shop.machine import ShopMachine
 from utils.cluster import upgrades
 from utils.cluster.witnesses import HaltedError
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE

@@ -8,8 +8,6 @@ from functools import partial
 from utils.imports import no_garbage_collection
 
 with no_garbage_collection():
-    from shop_rules.catalogue import sample_books
-    from shop_rules.catalogue.covers import ALL_COVERS
     from suggestions.backlog import Backlog
     from suggestions.book_store import BookStore
     from suggestions.book_writer import BookWriter
@@ -29,6 +27,8 @@ with no_garbage_collection():
     from suggestions.stock import StockWatcher
     from suggestions.vectoriser import Vectoriser
     from suggestions.vectors import VectorWorker
+    from utils.catalogue import sample_books
+    from utils.catalogue.covers import ALL_COVERS
     from utils.config import from_environment
     from utils.db_client.client import DatabaseClient
     from utils.generative_ai.client import open_generative_ai

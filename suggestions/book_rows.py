@@ -5,7 +5,7 @@ from typing import Final
 
 import msgspec
 
-from shop_rules.catalogue import CatalogueBook
+from utils.catalogue import CatalogueBook
 from utils.domain import spelling
 
 # An entry of a B-tree index holds at most 2,704 bytes.

@@ -9,10 +9,10 @@ import msgspec
 import psycopg
 from pgvector import Vector
 
-from shop_rules.catalogue import CatalogueBook
 from suggestions.book_rows import BookColumns, digest_of, row_of, text_of
 from suggestions.encoder import ENGLISH, Model
 from suggestions.postgres import Postgres, TableMissingError, execute_with_vectors
+from utils.catalogue import CatalogueBook
 from utils.domain.spelling import without_accents
 from utils.storage.pgvector_version import PGVECTOR_MIN
 from utils.storage.postgres import Connection

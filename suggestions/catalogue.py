@@ -5,13 +5,13 @@ from collections.abc import AsyncGenerator, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from shop_rules.catalogue import CatalogueBook
-from shop_rules.catalogue.details import book_of, decode, own_book_id
-from shop_rules.settings import stored
 from suggestions.listings import Listings
+from utils.catalogue import CatalogueBook
+from utils.catalogue.details import book_of, decode, own_book_id
 from utils.db_client.client import DatabaseClient, DatabaseEntry
 from utils.db_client.keys import DETAILS_PREFIX
 from utils.db_client.watch import Watcher
+from utils.settings import stored
 
 CURRENT_S: Final = 10.0
 _PREFIXES: Final = (stored.PREFIX, DETAILS_PREFIX)

@@ -2,9 +2,9 @@
 
 from typing import Final
 
-from shop_rules.catalogue.covers import COVER_BYTES_MAX, DIGEST, digest_of
 from suggestions.cover_store import CoverStore
 from suggestions.postgres import StoreUnavailableError
+from utils.catalogue.covers import COVER_BYTES_MAX, DIGEST, digest_of
 from utils.observe.logging import get_logger
 from utils.pb import covers_pb2, covers_pb2_grpc
 from utils.rpc.dispatch import CallContext

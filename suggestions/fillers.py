@@ -6,12 +6,12 @@ from itertools import chain
 from random import Random
 from typing import Final
 
-from shop_rules.catalogue.audience import is_for_children, is_only_for_adults
-from shop_rules.catalogue.volumes import plain, significant_words, volume_number_of
 from suggestions.listings import Candidate, Listing, Listings
 from suggestions.people import people_of
 from suggestions.sales import WorkSales
 from suggestions.topic import STOP_WORDS
+from utils.catalogue.audience import is_for_children, is_only_for_adults
+from utils.catalogue.volumes import plain, significant_words, volume_number_of
 
 # These are added to a book's similarity. Each basket draws its own share of the first, so that lists vary.
 _BEST_SELLER_BONUS: Final = 0.6

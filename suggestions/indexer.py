@@ -13,13 +13,13 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from typing import Final
 
-from shop_rules.catalogue import CatalogueBook
 from suggestions.backlog import Backlog
 from suggestions.book_writer import BookWriter
 from suggestions.catalogue import LiveCatalogue, Update
 from suggestions.lost_covers import LostCovers
 from suggestions.postgres import StoreUnavailableError
 from suggestions.ticks import until_next_tick_s
+from utils.catalogue import CatalogueBook
 from utils.observe import startup
 from utils.observe.logging import get_logger
 from utils.rpc.errors import ServiceError

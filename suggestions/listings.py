@@ -8,10 +8,10 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from shop_rules.catalogue import CatalogueBook, is_sample
-from shop_rules.catalogue.audience import is_for_children
-from shop_rules.catalogue.volumes import Volume, phrases_of, volumes_of
 from suggestions.people import Person, people_of, share_person
+from utils.catalogue import CatalogueBook, is_sample
+from utils.catalogue.audience import is_for_children
+from utils.catalogue.volumes import Volume, phrases_of, volumes_of
 from utils.domain.order import Book
 
 # These limits make the cost of finding candidates independent of the size of the catalogue.

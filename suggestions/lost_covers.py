@@ -4,8 +4,8 @@ import itertools
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from shop_rules.catalogue import CatalogueBook
 from suggestions.book_writer import BookWriter
+from utils.catalogue import CatalogueBook
 from utils.observe.logging import get_logger
 
 log = get_logger()

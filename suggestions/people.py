@@ -5,7 +5,7 @@ from difflib import SequenceMatcher
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from shop_rules.catalogue.authors import authors_of, bare_name, has_coauthors, is_nobody, natural_order
+from utils.catalogue.authors import authors_of, bare_name, has_coauthors, is_nobody, natural_order
 from utils.domain import spelling
 
 _WORD: Final = re.compile(r"[^\W\d_]+")

@@ -6,14 +6,14 @@ from enum import StrEnum
 from functools import lru_cache
 from typing import Final
 
-from shop_rules.catalogue import is_sample
-from shop_rules.catalogue.audience import is_for_children
-from shop_rules.catalogue.volumes import plain
 from suggestions.listings import Candidate, Listing, are_samples
 from suggestions.people import have_same_author, people_of
 from suggestions.sales import WorkSales
 from suggestions.series import Place, later_volumes, places_in_series
 from suggestions.works import Works
+from utils.catalogue import is_sample
+from utils.catalogue.audience import is_for_children
+from utils.catalogue.volumes import plain
 
 # Two descriptions are related from this cosine similarity on. Books on different subjects need more.
 _SIMILARITY_MIN: Final = 0.35

@@ -9,11 +9,11 @@ from typing import Final, Literal
 
 from stdnum import isbn
 
-from shop_rules.catalogue import placeholders
 from suggestions.book_store import BookStore
 from suggestions.encoder import ENGLISH
 from suggestions.query_encoder import EncoderBusyError, QueryEncoder
 from suggestions.topic import topic_of
+from utils.catalogue import placeholders
 from utils.domain.order import Book
 from utils.domain.spelling import code, without_accents
 from utils.observe.counters import count

@@ -7,7 +7,9 @@ from functools import lru_cache
 from itertools import chain, islice, zip_longest
 from typing import Final, NamedTuple
 
-from shop_rules.catalogue.volumes import (
+from suggestions.listings import Listing
+from suggestions.people import people_of, share_person
+from utils.catalogue.volumes import (
     Volume,
     first_word_of,
     phrases_of,
@@ -17,8 +19,6 @@ from shop_rules.catalogue.volumes import (
     volume_number_of,
     volumes_of,
 )
-from suggestions.listings import Listing
-from suggestions.people import people_of, share_person
 
 # Each of these books of a basket is compared with every candidate, on the event loop.
 VOLUMES_COMPARED_MAX: Final = 8

@@ -4,11 +4,11 @@ from collections.abc import Container, Iterable, Mapping, Sequence
 from itertools import takewhile
 from typing import NamedTuple
 
-from shop_rules.catalogue import placeholders
 from suggestions.fillers import fillers
 from suggestions.listings import Candidate, Listing, Listings
 from suggestions.ranking import SuggestionReason, arranged
 from suggestions.sales import WorkSales
+from utils.catalogue import placeholders
 
 
 class Taste(NamedTuple):

@@ -6,7 +6,7 @@ from functools import lru_cache
 from itertools import product, takewhile
 from typing import Final, NamedTuple
 
-from shop_rules.catalogue.volumes import (
+from utils.catalogue.volumes import (
     NUMBERED_EDITION,
     WORD_VALUES,
     Volume,
@@ -16,7 +16,7 @@ from shop_rules.catalogue.volumes import (
     volumes_of,
     without_marked_volumes,
 )
-from shop_rules.catalogue.works import loose_title
+from utils.catalogue.works import loose_title
 from utils.domain import spelling
 
 _NUMBER_WORD: Final = re.compile(rf"\b(?:{'|'.join(WORD_VALUES)})\b")

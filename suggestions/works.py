@@ -1,6 +1,6 @@
 """Recognises the editions of a work.
 
-This is looser than shop_rules/catalogue/works.py, which imports and stock use. A wrong match here costs one suggestion,
+This is looser than utils/catalogue/works.py, which imports and stock use. A wrong match here costs one suggestion,
 but there it would merge the stock of two books.
 """
 

@@ -8,5 +8,5 @@ ROOT: Final = Path(__file__).parents[1]
 # An installed shop has no pyproject.toml from which to read this list. A test checks that the two agree.
 PACKAGES: Final = (
     "bookstore", "db_node", "fraud_detection", "frontend", "lab", "orchestrator", "order_executor", "order_queue",
-    "payment", "shop_rules", "suggestions", "transaction_verification", "utils",
+    "payment", "suggestions", "transaction_verification", "utils",
 )  # fmt: skip

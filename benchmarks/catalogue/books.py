@@ -11,7 +11,7 @@ from typing import Final
 
 from stdnum import ean
 
-from shop_rules.catalogue import load_catalogue
+from utils.catalogue import load_catalogue
 
 _DESCRIPTION_WORDS: Final = 60
 _COLUMNS: Final = (

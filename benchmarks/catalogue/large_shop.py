@@ -16,7 +16,7 @@ from bookstore.launcher import postgres
 from bookstore.launcher.system import POSTGRES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import CLUSTERS, RPC_TIMEOUT_S, runtime
-from shop_rules.catalogue import load_catalogue
+from utils.catalogue import load_catalogue
 from utils.cluster.node_status import ask_status
 from utils.rpc.channel import Channel
 

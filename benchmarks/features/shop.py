@@ -22,10 +22,10 @@ from bookstore.shop.books.exports import export_books
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.fulfilment import packing
+from bookstore.shop.rules.invoices import rendering
 from bookstore.shop.sales import bills, exports, invoices, ledger_export, orders
 from bookstore.shop.shop_book import ShopBook
 from bookstore.testing.running import RunningSystem
-from shop_rules.invoices import rendering
 from tests.support.logos import logo
 from tests.support.waiting import eventually
 from utils.api.sample_order import order_body

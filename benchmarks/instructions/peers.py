@@ -7,9 +7,9 @@ from typing import Final
 
 from google.protobuf.message import Message
 
-from shop_rules.convert import order_record_to_proto
-from shop_rules.record.entries import Entry, EntryKind
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.rules.convert import order_record_to_proto
+from bookstore.shop.rules.record.entries import Entry, EntryKind
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from utils.clocks.history import ORCHESTRATOR
 from utils.db_client.keys import price_key, stock_key
 from utils.domain.order_result import OrderState
@@ -26,7 +26,7 @@ TITLE: Final = "The Great Gatsby"
 _CARD: Final = order_pb2.PaymentInstrument(method=order_pb2.PAYMENT_METHOD_CARD, brand="visa", last_four="1111")
 _BOOKS: Final = [order_pb2.Book(book_id=str(number), title="Emma", author="Jane Austen") for number in range(5)]
 _LEDGER: Final = tuple(Entry(kind, 1, 1_000, method="card") for kind in (EntryKind.SALE, EntryKind.PAYMENT))
-_APPROVED: Final = order_record_to_proto(OrderRecord("", OrderState.APPROVED, 1, b"", entries=_LEDGER))
+_APPROVED: Final = order_record_to_proto(ShopRecord("", OrderState.APPROVED, 1, b"", entries=_LEDGER))
 
 
 async def respond(method: str, request: bytes, *, timeout_s: float) -> bytes:

@@ -15,8 +15,8 @@ from typing import Final
 
 from benchmarks.links.link import Link
 from benchmarks.processes import running
-from bookstore.book_lists.rows import BookRows
 from bookstore.launcher.ports import reserve_ports
+from bookstore.shop.book_lists.rows import BookRows
 from bookstore.shop.books import imports
 from bookstore.shop.connection import Shop
 from tests.support.waiting import eventually_async

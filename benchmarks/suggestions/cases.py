@@ -5,7 +5,7 @@ from typing import Any, Final
 
 import msgspec
 
-from shop_rules.catalogue import CatalogueBook, load_catalogue
+from utils.catalogue import CatalogueBook, load_catalogue
 
 # The kinds of queries that describe a book, rather than name it, start with this word.
 MEANING: Final = "meaning"

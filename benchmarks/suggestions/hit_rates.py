@@ -37,12 +37,12 @@ from benchmarks.suggestions.volumes import Named, first_volumes, next_volumes
 from bookstore.launcher import postgres
 from bookstore.launcher.system import POSTGRES
 from bookstore.testing.running import RunningSystem
-from shop_rules.catalogue.works import names_of_work
 from suggestions.recommender import NEAR_AGE_S_MAX
 from suggestions.sales import REFRESH_INTERVAL_S
 from tests.support.environment import isolate
 from tests.support.waiting import eventually
 from utils.api.sample_order import order_body
+from utils.catalogue.works import names_of_work
 
 SALES: Final = 2_000
 _CLIENTS: Final = 4

@@ -13,7 +13,6 @@ from benchmarks.processes import running_postgres
 from orchestrator.shop.catalogue.discovery import Discovery
 from orchestrator.shop.index.book_query import BookQuery
 from orchestrator.shop.index.catalogue import Catalogue
-from shop_rules.catalogue import CatalogueBook
 from suggestions.book_rows import text_of
 from suggestions.book_store import BookStore
 from suggestions.book_writer import BookWriter
@@ -21,6 +20,7 @@ from suggestions.encoder import Model
 from suggestions.query_encoder import QueryEncoder, find_model, open_encoder
 from suggestions.searcher import Found, Searcher
 from suggestions.vectors import VectorWorker
+from utils.catalogue import CatalogueBook
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import price_key, stock_key
 

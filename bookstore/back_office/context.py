@@ -17,8 +17,8 @@ from bookstore.back_office.store import Store
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from bookstore.shop.storage import read_settings
-from shop_rules.settings.schema import DEMONSTRATION, ShopSettings
 from utils.observe.logging import get_logger
+from utils.settings.schema import DEMONSTRATION, ShopSettings
 
 log = get_logger()
 

@@ -13,15 +13,15 @@ from bookstore.back_office.context import config, display_settings
 from bookstore.back_office.stock_display import claims_on, levels_of
 from bookstore.shop import owner_money
 from bookstore.shop.books.browsing import is_one_off
+from bookstore.shop.rules.record.order_states import TEMPLATE_STATES
 from bookstore.shop.sales.accounts import kind_label, method_label
 from bookstore.shop.sales.order_facts import local_datetime
-from shop_rules.catalogue.attributes import ATTRIBUTES, PER_COPY_FIELDS, TEXT_FIELDS
-from shop_rules.record.order_number import order_number
-from shop_rules.record.order_states import TEMPLATE_STATES
-from shop_rules.text.display import english_locale
+from utils.catalogue.attributes import ATTRIBUTES, PER_COPY_FIELDS, TEXT_FIELDS
 from utils.domain.delivery import is_tracking_url
 from utils.domain.money import format_cents
 from utils.domain.order import Tender
+from utils.domain.order_number import order_number
+from utils.text.display import english_locale
 
 # Each entry of the menu has a label, and the blueprints that belong to it. It links to the first one's index.
 _MENU: Final = {

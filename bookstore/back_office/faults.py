@@ -4,10 +4,10 @@ from bookstore.back_office.config import BackOfficeConfig
 from bookstore.shop.checks import health, public_certificate
 from bookstore.shop.checks.health import HealthProblem
 from bookstore.shop.connection import Shop
-from shop_rules.settings.schema import ShopSettings
 from utils.cluster.topology import split_addresses
 from utils.config import from_environment
 from utils.etcd.config import OPEN_ETCD
+from utils.settings.schema import ShopSettings
 from utils.storage.postgres_stand_in import StandIn
 
 

@@ -1,6 +1,6 @@
 """Captures a consistent cut of a running shop: a state of every service from which all unfinished work completes.
 
-1. The queue is captured, and pauses (order_queue/shop/backup). Whatever the queue knows to be done is in all
+1. The queue is captured, and pauses (order_queue/backup). Whatever the queue knows to be done is in all
    later captures. Whatever the other services do from now on is unfinished work in the queue's capture, so a restored
    shop repeats it, and every such step is idempotent.
 2. The participants are captured concurrently, between two captures of the decision log. If those two are equal, each
@@ -31,7 +31,7 @@ from bookstore.backup import tables
 from bookstore.backup.archive import ArchivedTable
 from bookstore.backup.concurrency import concurrently
 from bookstore.backup.downloads import naming, read_pieces, release
-from order_queue.shop.backup.backup_servicer import PAUSE_S_MAX
+from order_queue.backup.backup_servicer import PAUSE_S_MAX
 from utils.identity.permissions import ORDER_EXECUTOR, ORDER_QUEUE
 from utils.pb import backup_pb2 as pb
 from utils.pb.backup_pb2_grpc import BackupServiceStub

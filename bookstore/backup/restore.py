@@ -19,16 +19,16 @@ from bookstore.backup.ownership import ORDER_ID_KEY
 from bookstore.backup.target import Target
 from bookstore.launcher import participants
 from bookstore.shop.errors import InvalidInputError, RefusedError
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.rules.billing.bill_rules import new_bill
+from bookstore.shop.rules.billing.bill_steps import BillStep, StepKind, next_step
+from bookstore.shop.rules.changes.outbox import FinishMail
+from bookstore.shop.rules.record.mail import MailState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.database_machine import DatabaseMachine
-from order_queue.shop import commands, log_format
-from order_queue.shop.machine import ShopMachine
+from order_queue import log_format
 from order_queue.witnesses import marks_store
-from shop_rules.billing.bill_rules import new_bill
-from shop_rules.billing.bill_steps import BillStep, StepKind, next_step
-from shop_rules.changes.outbox import FinishMail
-from shop_rules.record.mail import MailState
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings import stored
 from utils.cluster.topology import NODE_PREFIXES, PAYMENT
 from utils.db_client.keys import OFFICE_TOKENS_PREFIX
 from utils.domain.order_result import OrderState
@@ -38,6 +38,7 @@ from utils.raft.core.messages import LogBase, RaftSnapshot
 from utils.raft.core.ready import HardState
 from utils.raft.io.log_file import StorageFullError
 from utils.raft.io.storage import FileStorage
+from utils.settings import stored
 from utils.storage.durable_files import create_file, sync_directory
 from utils.storage.format_levels import NEWEST_LEVEL, Stored, version_at
 from utils.storage.formats import FormatTooNewError
@@ -279,7 +280,7 @@ def restored_queue(state: bytes, index: int, restored: Restored) -> tuple[bytes,
     return encode(), index + SKIPPED_INDEXES
 
 
-def _lapsing(record: OrderRecord, restored: Restored) -> OrderRecord:
+def _lapsing(record: ShopRecord, restored: Restored) -> ShopRecord:
     """Makes a card order without a payment page overdue. The executors then close its bill, and return its copies.
 
     A pending order cannot simply be rejected, because its commit may be decided.

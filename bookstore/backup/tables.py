@@ -14,7 +14,7 @@ from psycopg.sql import SQL, Identifier, Literal
 
 from bookstore.backup.archive import ArchivedTable
 from bookstore.shop.errors import InvalidInputError, UnavailableError
-from order_queue.shop.records import record_schema
+from order_queue.records import record_schema
 from suggestions import cover_store
 from utils.storage import postgres
 from utils.storage.schema import migrate

@@ -28,9 +28,9 @@ from fraud_detection.second_opinion import RISK, features
 from orchestrator.clients.verification import SUGGESTIONS_MAX
 from orchestrator.config import VerificationConfig
 from orchestrator.status.order_lookup import CheckoutLimits
-from shop_rules.catalogue import load_catalogue
 from suggestions.chooser import Chooser
 from suggestions.recommender import CANDIDATES, RESERVE_S
+from utils.catalogue import load_catalogue
 from utils.cluster.topology import ORCHESTRATOR
 from utils.config import ConfigError, from_environment
 from utils.domain.order import Address, Book, Customer, OrderItem

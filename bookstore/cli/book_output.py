@@ -10,7 +10,7 @@ from bookstore.cli.table import print_table, table_of
 from bookstore.shop.books.catalogue import EDITABLE
 from bookstore.shop.books.levels import Level
 from bookstore.shop.shop_book import BookChange, ShopBook
-from shop_rules.text.money_text import display_amount
+from utils.text.money_text import display_amount
 
 LISTED_MAX: Final = 200
 SHOWN_MAX: Final = 20

@@ -23,8 +23,8 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError, ShopError
 from bookstore.shop.sales import accounts, ledger_export
 from bookstore.shop.storage import read_settings
-from shop_rules.settings.schema import ShopSettings
-from shop_rules.text.money_text import display_amount
+from utils.settings.schema import ShopSettings
+from utils.text.money_text import display_amount
 
 
 def add_parser(commands: Commands) -> None:

@@ -11,8 +11,8 @@ from bookstore.cli.nodes import Commands, addressed_nodes, exit_on
 from bookstore.launcher.merged_logs import MergedLogs, logged_order_id
 from bookstore.launcher.state import read_state
 from bookstore.shop.errors import ShopError
-from shop_rules.record.order_number import position_of
 from utils.cluster.topology import PAYMENT, cluster_of
+from utils.domain.order_number import position_of
 from utils.identity import permissions
 
 _FOLLOW_INTERVAL_S: Final = 0.5

@@ -4,7 +4,7 @@ import argparse
 import re
 from typing import Final
 
-from shop_rules.record.order_number import position_of
+from utils.domain.order_number import position_of
 
 _START_OF_ID: Final = re.compile(r"[0-9a-f]{8,32}")
 

@@ -8,9 +8,9 @@ from bookstore.cli.orders_output import say
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from bookstore.shop.fulfilment import delivery
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import emails, orders
 from bookstore.shop.storage import read_settings
-from shop_rules.record.order_record import OrderRecord
 
 
 def add_parsers(actions: Commands) -> None:
@@ -22,7 +22,7 @@ def add_parsers(actions: Commands) -> None:
     resend.add_argument("message", type=int, metavar="MESSAGE", help="the number that `orders emails` shows")
 
 
-def show_emails(record: OrderRecord) -> None:
+def show_emails(record: ShopRecord) -> None:
     for email in emails.emails_of(record):
         copy = f", sent again as message {email.resent_as}" if email.resent_as else ""
         print(f"{email.number:3}. {email.name}: {email.state}{copy}")

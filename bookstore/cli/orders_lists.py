@@ -13,10 +13,10 @@ from bookstore.cli.export_file import export_file
 from bookstore.cli.nodes import Commands
 from bookstore.cli.orders_output import show_list
 from bookstore.shop.connection import Shop
+from bookstore.shop.rules.orders.order_status import Status
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import exports, orders, pending, reports
-from shop_rules.orders.order_status import Status
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.text.money_text import display_amount
+from utils.text.money_text import display_amount
 
 
 def add_parsers(actions: Commands) -> None:
@@ -82,7 +82,7 @@ def _list(shop: Shop, arguments: argparse.Namespace, time_zone: str) -> None:
     show_list(pending.with_waits(shop, _filtered(shop, arguments, time_zone, lab=arguments.lab)), time_zone)
 
 
-def _filtered(shop: Shop, given: argparse.Namespace, time_zone: str, *, lab: bool | None) -> Iterator[OrderRecord]:
+def _filtered(shop: Shop, given: argparse.Namespace, time_zone: str, *, lab: bool | None) -> Iterator[ShopRecord]:
     """The options of `_add_filters` are stored under the names of OrderFilter's fields."""
     fields = {name: value for name, value in vars(given).items() if name in orders.OrderFilter.__struct_fields__}
     return orders.iter_matching(
@@ -93,11 +93,11 @@ def _filtered(shop: Shop, given: argparse.Namespace, time_zone: str, *, lab: boo
 class _Counted:
     """Counts the orders that pass through it."""
 
-    def __init__(self, records: Iterable[OrderRecord]) -> None:
+    def __init__(self, records: Iterable[ShopRecord]) -> None:
         self._records = records
         self.count = 0
 
-    def __iter__(self) -> Iterator[OrderRecord]:
+    def __iter__(self) -> Iterator[ShopRecord]:
         for record in self._records:
             self.count += 1
             yield record

@@ -13,15 +13,15 @@ from bookstore.cli.orders_output import read_settings_or_warn, say, show_order
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError
 from bookstore.shop.owner_money import with_amounts
+from bookstore.shop.rules.accounts.ledger import entries_of
+from bookstore.shop.rules.billing.lost_sales import NOT_RESTOCKED, is_restock_skipped
+from bookstore.shop.rules.changes.money import KeepRest
+from bookstore.shop.rules.orders.order_status import OrderProblem, has_problem
+from bookstore.shop.rules.record.bill import OWED, RETURNED, Bill, BillState, RefundState
+from bookstore.shop.rules.record.order_states import FulfilmentState, Transition
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import bills, orders, pending, refunds
 from bookstore.shop.sales.order_facts import due_cents, money, unshipped_leftovers
-from shop_rules.accounts.ledger import entries_of
-from shop_rules.billing.lost_sales import NOT_RESTOCKED, is_restock_skipped
-from shop_rules.changes.money import KeepRest
-from shop_rules.orders.order_status import OrderProblem, has_problem
-from shop_rules.record.bill import OWED, RETURNED, Bill, BillState, RefundState
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import FulfilmentState, Transition
 from utils.domain.money import format_cents
 from utils.domain.order import PaymentMethod, Tender
 from utils.domain.order_result import OrderState
@@ -157,7 +157,7 @@ def _settle(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     print(_standing(record))
 
 
-def _standing(record: OrderRecord) -> str:
+def _standing(record: ShopRecord) -> str:
     """Says where the order's money stands, and which commands come next."""
     bill = bills.require_bill(record)
     if bill.closing:
@@ -170,7 +170,7 @@ def _standing(record: OrderRecord) -> str:
     return f"{paid} It has refunds: `orders show` lists them." if bill.refunds else paid
 
 
-def _standing_when_cancelled(record: OrderRecord, bill: Bill) -> str:
+def _standing_when_cancelled(record: ShopRecord, bill: Bill) -> str:
     advice = "Nothing is owed to the customer."
     left_cents = bill.received_cents - bill.refunded_cents
     if left_cents > 0:
@@ -179,7 +179,7 @@ def _standing_when_cancelled(record: OrderRecord, bill: Bill) -> str:
     return f"Order {record.number} was cancelled, and stays cancelled. It has received {received}. {advice}"
 
 
-def _standing_with_difference(record: OrderRecord, bill: Bill) -> str:
+def _standing_with_difference(record: ShopRecord, bill: Bill) -> str:
     number = record.number
     received = money(record, bill.received_cents)
     difference = money(record, abs(bill.difference_cents))
@@ -269,7 +269,7 @@ def _refund_part(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     _report(part.record, given.wait, part.refund_id)
 
 
-def _report(record: OrderRecord, wait_s: float, refund_id: str = "") -> None:
+def _report(record: ShopRecord, wait_s: float, refund_id: str = "") -> None:
     """Says what has become of a cancellation, and of the refund with this id or else of all refunds."""
     bill = bills.require_bill(record)
     requested = [refund for refund in bill.refunds if refund_id in ("", refund.refund_id)]
@@ -301,7 +301,7 @@ def _not_complete(what: str, wait_s: float) -> str:
     return f"The {what} is not complete after {wait_s:g} s. It continues in the background."
 
 
-def _how_to_repay(record: OrderRecord, owed_cents: int) -> str:
+def _how_to_repay(record: ShopRecord, owed_cents: int) -> str:
     command = f"orders refunded {record.number}"
     return f"A refund of {money(record, owed_cents)} is owed: return the money yourself, then run `{command}`."
 

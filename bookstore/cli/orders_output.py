@@ -12,6 +12,15 @@ from bookstore.shop.customers import CustomerData, address_lines
 from bookstore.shop.errors import NotConfiguredError, ShopError
 from bookstore.shop.fulfilment.packing import tracking_label
 from bookstore.shop.owner_money import with_amounts
+from bookstore.shop.rules.accounts.ledger import entries_of, paid_by
+from bookstore.shop.rules.billing.lost_sales import is_restock_skipped
+from bookstore.shop.rules.invoices.document import title_of
+from bookstore.shop.rules.orders.order_status import status_of
+from bookstore.shop.rules.record.bill import OWED, Bill, BillRefund, BillState, RefundState
+from bookstore.shop.rules.record.entries import EntryKind
+from bookstore.shop.rules.record.order_states import FulfilmentState
+from bookstore.shop.rules.record.shop_record import ShopRecord, WholeRefund
+from bookstore.shop.rules.record.withdrawal import Withdrawal
 from bookstore.shop.sales.accounts import kind_label, method_label
 from bookstore.shop.sales.exports import summary
 from bookstore.shop.sales.order_facts import (
@@ -29,20 +38,11 @@ from bookstore.shop.sales.order_timeline import CLOSINGS
 from bookstore.shop.sales.pending import Wait
 from bookstore.shop.sales.withdrawals import refund_by_ms, unsettled
 from bookstore.shop.storage import read_settings
-from shop_rules.accounts.ledger import entries_of, paid_by
-from shop_rules.billing.lost_sales import is_restock_skipped
-from shop_rules.invoices.document import title_of
-from shop_rules.orders.order_status import status_of
-from shop_rules.record.bill import OWED, Bill, BillRefund, BillState, RefundState
-from shop_rules.record.entries import EntryKind
-from shop_rules.record.order_record import OrderRecord, WholeRefund
-from shop_rules.record.order_states import FulfilmentState
-from shop_rules.record.withdrawal import Withdrawal
-from shop_rules.settings.schema import ShopSettings
-from shop_rules.text import addresses
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order import QueuedOrder
 from utils.domain.order_result import OrderState
+from utils.settings.schema import ShopSettings
+from utils.text import addresses
 
 # Control characters and direction overrides, with which a customer's text could rewrite the screen.
 _CONTROLS: Final = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
@@ -75,7 +75,7 @@ def read_settings_or_warn(shop: Shop) -> ShopSettings:
         return ShopSettings()
 
 
-def show_list(records: Iterator[tuple[OrderRecord, Wait | None]], time_zone: str) -> None:
+def show_list(records: Iterator[tuple[ShopRecord, Wait | None]], time_zone: str) -> None:
     """Prints each order as it arrives, and what a pending one is waiting for."""
     # If the first page fails, a heading alone would look like an empty list.
     first = list(itertools.islice(records, 1))
@@ -96,7 +96,7 @@ def show_list(records: Iterator[tuple[OrderRecord, Wait | None]], time_zone: str
             say(f"  {wait.text}")
 
 
-def _handover(record: OrderRecord) -> str:
+def _handover(record: ShopRecord) -> str:
     if record.fulfilment is FulfilmentState.RETURNED:
         return "returned"
     if record.fulfilment is FulfilmentState.COLLECTED:
@@ -104,7 +104,7 @@ def _handover(record: OrderRecord) -> str:
     return "ready" if record.is_ready else ""
 
 
-def _payment(record: OrderRecord) -> str:
+def _payment(record: ShopRecord) -> str:
     if (bill := record.bill) is None:
         return "simulated" if record.state is OrderState.APPROVED else ""
     if is_overdue(record):
@@ -112,7 +112,7 @@ def _payment(record: OrderRecord) -> str:
     return "refund owed" if bill.state is BillState.REFUND_OWED else bill.state.value
 
 
-def show_order(record: OrderRecord, time_zone: str = "") -> None:
+def show_order(record: ShopRecord, time_zone: str = "") -> None:
     test = " (a test order: it is never packed or counted)" if record.is_test else ""
     print(f"order {record.order_id}: {status_of(record)}{test}")
     if record.order is not None:
@@ -130,7 +130,7 @@ def show_order(record: OrderRecord, time_zone: str = "") -> None:
         print(f"  email: {mails}")
 
 
-def _show_reasons(record: OrderRecord) -> None:
+def _show_reasons(record: ShopRecord) -> None:
     for reason in record.reasons:
         say(f"  {reason.message} ({reason.code})")
     if record.order is not None:
@@ -149,7 +149,7 @@ def _show_simulated_refund(refund: WholeRefund, time_zone: str) -> None:
     print(f"  {copies}; {progress}")
 
 
-def _show_entries(record: OrderRecord, time_zone: str) -> None:
+def _show_entries(record: ShopRecord, time_zone: str) -> None:
     for number, entry in enumerate(entries_of(record), 1):
         facts = (
             local_time(entry.at_ms, time_zone),
@@ -163,7 +163,7 @@ def _show_entries(record: OrderRecord, time_zone: str) -> None:
         say(f"  entry {number}: {', '.join(filter(None, facts))}")
 
 
-def _show_marks(record: OrderRecord, time_zone: str) -> None:
+def _show_marks(record: ShopRecord, time_zone: str) -> None:
     if ready := record.ready:
         say(f"  marked as ready by {ready.operator} at {local_time(ready.at_ms, time_zone)}: {ready.packing_list}")
     if (sent := record.sent) is None or is_counter_sale(record):
@@ -177,7 +177,7 @@ def _show_marks(record: OrderRecord, time_zone: str) -> None:
         say(f"  {tracking_label(sent.tracking_url)}: {sent.tracking_url}")
 
 
-def _show_contents(record: OrderRecord, order: QueuedOrder, time_zone: str) -> None:
+def _show_contents(record: ShopRecord, order: QueuedOrder, time_zone: str) -> None:
     amounts = order.amounts
     is_billed = order.terms is not None
     total = money(record, amounts.total_cents)
@@ -188,7 +188,7 @@ def _show_contents(record: OrderRecord, order: QueuedOrder, time_zone: str) -> N
     _show_placement(record, order, time_zone)
 
 
-def _show_lines(record: OrderRecord, order: QueuedOrder) -> None:
+def _show_lines(record: ShopRecord, order: QueuedOrder) -> None:
     amounts = order.amounts
     is_billed = order.terms is not None
     for number, item in enumerate(order.items, 1):
@@ -205,7 +205,7 @@ def _show_lines(record: OrderRecord, order: QueuedOrder) -> None:
         print(f"  the total includes {money(record, amounts.tax_cents)} tax at {amounts.tax_percent} %")
 
 
-def _show_placement(record: OrderRecord, order: QueuedOrder, time_zone: str) -> None:
+def _show_placement(record: ShopRecord, order: QueuedOrder, time_zone: str) -> None:
     terms = order.terms
     payment = order.instrument.method if terms else f"{order.instrument.brand} {order.instrument.last_four}"
     if terms and terms.operator:
@@ -215,7 +215,7 @@ def _show_placement(record: OrderRecord, order: QueuedOrder, time_zone: str) -> 
     print(f"  placed at {local_time(order.accepted_at_ms, time_zone)}, {payment}{code}")
 
 
-def _bill_facts(record: OrderRecord, bill: Bill, time_zone: str) -> list[str]:
+def _bill_facts(record: ShopRecord, bill: Bill, time_zone: str) -> list[str]:
     facts = [_payment(record)]
     if bill.state is BillState.DUE:
         facts.append(f"to be paid by {local_time(bill.due_at_ms, time_zone)}")
@@ -240,7 +240,7 @@ def _bill_facts(record: OrderRecord, bill: Bill, time_zone: str) -> list[str]:
     return facts
 
 
-def _show_bill(record: OrderRecord, bill: Bill, time_zone: str) -> None:
+def _show_bill(record: ShopRecord, bill: Bill, time_zone: str) -> None:
     print(f"  bill: {'; '.join(_bill_facts(record, bill, time_zone))}")
     if provider_id := bill.payment_id or bill.session_id:
         print(f"  at the provider: {provider_id}")
@@ -251,7 +251,7 @@ def _show_bill(record: OrderRecord, bill: Bill, time_zone: str) -> None:
         say(f"  notice ({'released' if notice.released else state}): {with_amounts(notice.text)}")
 
 
-def _show_refund(record: OrderRecord, bill: Bill, refund: BillRefund, time_zone: str) -> None:
+def _show_refund(record: ShopRecord, bill: Bill, refund: BillRefund, time_zone: str) -> None:
     state = ", ".join(filter(None, (_REFUND_STATES[refund.state], refund.provider_id, refund.detail)))
     if refund.state in OWED and bill.is_disputed:
         state = "not made, and the payment is disputed"
@@ -271,7 +271,7 @@ def _show_refund(record: OrderRecord, bill: Bill, refund: BillRefund, time_zone:
         print(f"    for the {charge_name(record)}")
 
 
-def show_withdrawals(record: OrderRecord, customers: CustomerData | None, time_zone: str) -> None:
+def show_withdrawals(record: ShopRecord, customers: CustomerData | None, time_zone: str) -> None:
     for withdrawal in record.withdrawals:
         kind = "withdrawal" if withdrawal.is_verified else "unverified withdrawal"
         state = _withdrawal_state(record, withdrawal, time_zone)
@@ -283,13 +283,13 @@ def show_withdrawals(record: OrderRecord, customers: CustomerData | None, time_z
         print(f"  {hold}the 14 days for a refund end on {local_time(due_ms, time_zone)[:10]}")
 
 
-def _withdrawal_state(record: OrderRecord, withdrawal: Withdrawal, time_zone: str) -> str:
+def _withdrawal_state(record: ShopRecord, withdrawal: Withdrawal, time_zone: str) -> str:
     if withdrawal.closed_at_ms:
         return f"dealt with by {withdrawal.closed_by} at {local_time(withdrawal.closed_at_ms, time_zone)}"
     return "open" if withdrawal in unsettled(record) else "the order is cancelled or refunded"
 
 
-def _show_statement(record: OrderRecord, withdrawal: Withdrawal, customers: CustomerData | None) -> None:
+def _show_statement(record: ShopRecord, withdrawal: Withdrawal, customers: CustomerData | None) -> None:
     statement = customers.statement(record, withdrawal) if customers else None
     if statement is None:
         cause = "encrypted with another key" if withdrawal.statement else "erased"
@@ -301,13 +301,13 @@ def _show_statement(record: OrderRecord, withdrawal: Withdrawal, customers: Cust
         say(f"    comment: {statement.comment}")
 
 
-def show_note(record: OrderRecord, customers: CustomerData | None) -> None:
+def show_note(record: ShopRecord, customers: CustomerData | None) -> None:
     if record.note:
         text = customers and customers.note(record)
         say(f"  private note: {text}" if text else "  the private note is encrypted with another key")
 
 
-def show_delivery(record: OrderRecord, customers: CustomerData | None) -> None:
+def show_delivery(record: ShopRecord, customers: CustomerData | None) -> None:
     if record.is_erased:
         print("  the customer's data is erased")
     elif not record.delivery:

@@ -11,9 +11,9 @@ from bookstore.cli.orders_money import TENDERS
 from bookstore.cli.orders_output import read_settings_or_warn, say, show_delivery, show_withdrawals
 from bookstore.shop.connection import Shop
 from bookstore.shop.fulfilment import collection, delivery, packing
+from bookstore.shop.rules.record.order_states import FulfilmentState
 from bookstore.shop.sales import notes, orders, withdrawals
 from bookstore.shop.sales.order_facts import due_cents, money
-from shop_rules.record.order_states import FulfilmentState
 from utils.domain.order import Address
 
 

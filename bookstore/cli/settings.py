@@ -30,9 +30,9 @@ from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, Un
 from bookstore.shop.settings import SettingsPreview
 from bookstore.shop.settings_file.writing import Difference
 from bookstore.shop.storage import ConflictError
-from shop_rules.settings.schema import ShopSettings
 from utils.api import plain_http
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT
+from utils.settings.schema import ShopSettings
 
 STOREFRONT_TIMEOUT_S: Final = 15.0
 _POLL_INTERVAL_S: Final = 0.1

@@ -15,7 +15,6 @@ from bookstore.launcher.system import PAGE, POSTGRES
 from bookstore.shop.checks import closed_shop, providers
 from bookstore.shop.checks.advice import Advice, advise
 from bookstore.shop.checks.clusters import FormatCommand, plain_command
-from shop_rules.settings import stored
 from utils.api import problem_list
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT
 from utils.db_client.client import DatabaseClient
@@ -25,6 +24,7 @@ from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
+from utils.settings import stored
 from utils.storage.formats import FormatTooNewError
 from utils.storage.postgres_stand_in import StandIn
 

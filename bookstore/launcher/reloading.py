@@ -12,7 +12,7 @@ from bookstore.launcher.system import POSTGRES
 from utils.cluster.topology import BACK_OFFICE
 from utils.source import PACKAGES, ROOT
 
-_SHARED: Final = ("utils", "shop_rules")
+_SHARED: Final = ("utils", "bookstore/shop")
 _OF_BACK_OFFICE: Final = ("bookstore", "orchestrator", "payment")
 _OF_LAUNCHER: Final = ("bookstore/launcher", "bookstore/cli/up.py", "lab")
 

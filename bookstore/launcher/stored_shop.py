@@ -22,10 +22,8 @@ import msgspec
 
 from bookstore.launcher import backups, etcd_keys
 from bookstore.launcher.state import LIVE_MARKER
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from db_node.database_machine import DatabaseMachine
-from order_queue.shop.machine import ShopMachine
-from shop_rules.settings import stored
-from shop_rules.settings.schema import ShopSettings
 from utils.cluster.topology import CLUSTER_NODES_MAX, nodes_of
 from utils.config import ConfigError, from_environment
 from utils.db_client.keys import IDENTITY_KEY
@@ -39,6 +37,8 @@ from utils.raft.core.messages import LogEntryKind
 from utils.raft.io.snapshots import SnapshotSchedule
 from utils.raft.io.storage import FileStorage, StoredState
 from utils.raft.state_machine import StateMachine
+from utils.settings import stored
+from utils.settings.schema import ShopSettings
 from utils.storage.format_levels import FLOOR_LEVEL
 from utils.storage.formats import FormatTooNewError
 

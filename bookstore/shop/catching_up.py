@@ -9,9 +9,9 @@ from typing import Final
 from bookstore.shop.books.levels import DISPLAY_TIMEOUT_S
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import NotConfiguredError, NotFoundError, RefusedError, ShopError
-from shop_rules.settings import stored
-from shop_rules.settings.schema import ShopSettings
 from utils.pb.fulfilment_pb2 import CheckShipmentsRequest
+from utils.settings import stored
+from utils.settings.schema import ShopSettings
 
 WAITING: Final = "The shop's latest changes are lost, so it sells and packs nothing until you have caught up."
 STEPS: Final = (

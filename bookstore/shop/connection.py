@@ -7,9 +7,8 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn, ParamSpec, Protocol, Sel
 import msgspec
 
 from bookstore.shop import errors
-from shop_rules.convert import order_record_from_proto
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.sealed_texts import open_texts, with_discount_code
+from bookstore.shop.rules.convert import order_record_from_proto
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from utils.cluster.topology import split_addresses
 from utils.cluster.witnesses import ABSTAINS, problem_of
 from utils.db_client.client import DatabaseClient
@@ -38,11 +37,12 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import ReplicaChannel
 from utils.rpc.transport import Credentials
+from utils.storage.sealed_texts import open_texts, with_discount_code
 from utils.storage.sealing import Sealer
 
 if TYPE_CHECKING:
     from bookstore.shop.customers import CustomerData
-    from shop_rules.changes.change import Change
+    from bookstore.shop.rules.changes.change import Change
 
 TIMEOUT_S: Final = 10.0
 # A change to an old order also reads it from PostgreSQL.
@@ -170,17 +170,17 @@ class Shop:
 
     def run_for_order(
         self, call: Callable[_P, Awaitable[_OrderResponse]], *arguments: _P.args, **options: _P.kwargs
-    ) -> OrderRecord:
+    ) -> ShopRecord:
         """Like `run`, but returns the order in the response."""
         return self.record_of(self.run(call, *arguments, **options).record)
 
-    def record_of(self, message: order_queue_pb2.OrderRecord) -> OrderRecord:
+    def record_of(self, message: order_queue_pb2.OrderRecord) -> ShopRecord:
         """Converts an order from the queue, and decrypts any texts of release 1.1 that the queue could not."""
         sealer = self.customers.sealer if self.customers else Sealer(())
         record = with_discount_code(order_record_from_proto(message), sealer)
         return open_texts(record, sealer)
 
-    def change(self, order_id: str, change: "Change", *, operator: str, wait_s: float = 0) -> OrderRecord:
+    def change(self, order_id: str, change: "Change", *, operator: str, wait_s: float = 0) -> ShopRecord:
         """Makes a change to an order, and waits up to `wait_s` for the executors' part. Idempotent.
 
         Raises InvalidInputError, and RefusedError if the order's state does not allow the change.

@@ -1,14 +1,14 @@
 """Decrypts and encrypts the customer data in orders."""
 
 from bookstore.shop import customer_matching
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.withdrawal import Statement, Withdrawal, statement_owner
-from shop_rules.text import addresses
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from bookstore.shop.rules.record.withdrawal import Statement, Withdrawal, statement_owner
 from utils.cluster.witnesses import fingerprint
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
 from utils.domain.keyed_hashes import customer_hash, keyed_hash
 from utils.storage.sealing import CannotOpenError, Sealer
+from utils.text import addresses
 
 
 class CustomerData:
@@ -20,7 +20,7 @@ class CustomerData:
         self.key_fingerprint = fingerprint(order_id_key)
         self.sealer = Sealer([*delivery_key.split(), order_id_key])
 
-    def delivery(self, record: OrderRecord) -> Delivery | None:
+    def delivery(self, record: ShopRecord) -> Delivery | None:
         """Returns None if the order has no delivery data, or if the data was encrypted with another key."""
         try:
             return Delivery.decoded(self.sealer.open(record.delivery, record.order_id))
@@ -30,7 +30,7 @@ class CustomerData:
     def sealed(self, delivery: Delivery, order_id: str) -> bytes:
         return self.sealer.seal(delivery.encoded(), order_id)
 
-    def note(self, record: OrderRecord) -> str | None:
+    def note(self, record: ShopRecord) -> str | None:
         """Returns the owner's private note, which may be empty, or None if it was encrypted with another key."""
         try:
             return self.sealer.open(record.note, _note_owner(record.order_id)).decode() if record.note else ""
@@ -40,7 +40,7 @@ class CustomerData:
     def sealed_note(self, text: str, order_id: str) -> bytes:
         return self.sealer.seal(text.encode(), _note_owner(order_id)) if text else b""
 
-    def statement(self, record: OrderRecord, withdrawal: Withdrawal) -> Statement | None:
+    def statement(self, record: ShopRecord, withdrawal: Withdrawal) -> Statement | None:
         """Returns None if the statement is erased, or was encrypted with another key."""
         try:
             return Statement.decoded(self.sealer.open(withdrawal.statement, statement_owner(record.order_id)))
@@ -54,7 +54,7 @@ class CustomerData:
     def keyed_hash(self, purpose: str, data: bytes) -> bytes:
         return keyed_hash(self._order_id_key, purpose, data)
 
-    def was_placed_by(self, record: OrderRecord, contact: str) -> bool:
+    def was_placed_by(self, record: ShopRecord, contact: str) -> bool:
         """Returns whether the order belongs to the customer with this email address or phone number."""
         if record.order and record.order.customer_hash == self.hash_of(contact):
             return True
@@ -62,7 +62,7 @@ class CustomerData:
         delivery = None if "@" in contact else self.delivery(record)
         return delivery is not None and customer_matching.has_phone(delivery, contact)
 
-    def mentions(self, record: OrderRecord, text: str) -> bool:
+    def mentions(self, record: ShopRecord, text: str) -> bool:
         """Like `was_placed_by`, but `text` can also be a name or a postcode. Different people can match one text."""
         if record.order and record.order.customer_hash == self.hash_of(text):
             return True

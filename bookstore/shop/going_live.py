@@ -21,15 +21,15 @@ from bookstore.shop.books import recounts, stock
 from bookstore.shop.books.recounts import GOING_LIVE
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import UnavailableError
+from bookstore.shop.rules.billing.bill_events import Received
+from bookstore.shop.rules.billing.bill_steps import next_step
+from bookstore.shop.rules.changes.money import RefundAll
+from bookstore.shop.rules.orders.copies import changing_copies, committed_copies, ordered_copies
+from bookstore.shop.rules.orders.order_status import is_test_or_practice
+from bookstore.shop.rules.record.bill import OWED
+from bookstore.shop.rules.record.order_states import PaymentState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import bills, orders
-from shop_rules.billing.bill_events import Received
-from shop_rules.billing.bill_steps import next_step
-from shop_rules.changes.money import RefundAll
-from shop_rules.orders.copies import changing_copies, committed_copies, ordered_copies
-from shop_rules.orders.order_status import is_test_or_practice
-from shop_rules.record.bill import OWED
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import PaymentState
 from utils.db_client.client import Operation
 from utils.db_client.keys import GOING_LIVE_KEY
 from utils.domain.movements import MovementKind
@@ -65,7 +65,7 @@ def return_copies(shop: Shop) -> bool:
     return is_last_round
 
 
-def _close(shop: Shop, record: OrderRecord) -> OrderRecord:
+def _close(shop: Shop, record: ShopRecord) -> ShopRecord:
     """Requests the refund or cancellation of an order that still has copies."""
     bill = record.bill
     is_closed = (bill.closing or not record.items_left) if bill else record.refund
@@ -79,7 +79,7 @@ def _close(shop: Shop, record: OrderRecord) -> OrderRecord:
     return shop.change(record.order_id, RefundAll(_REASON, restock), operator=GOING_LIVE)
 
 
-def _finish(shop: Shop, record: OrderRecord) -> None:
+def _finish(shop: Shop, record: ShopRecord) -> None:
     """Waits for the executors, and then does what they cannot. Raises UnavailableError if they take too long."""
     if record.state is OrderState.PENDING:
         request = GetOrderRequest(order_id=record.order_id, wait_ms=int(_WAIT_S * 1_000))
@@ -97,11 +97,11 @@ def _finish(shop: Shop, record: OrderRecord) -> None:
         bills.confirm_refunds(shop, record.order_id, owed, operator=GOING_LIVE)
 
 
-def _awaits_executors(record: OrderRecord) -> bool:
+def _awaits_executors(record: ShopRecord) -> bool:
     return next_step(record.bill) is not None if record.bill else bool(changing_copies(record))
 
 
-def _restock_others(shop: Shop, record: OrderRecord) -> None:
+def _restock_others(shop: Shop, record: ShopRecord) -> None:
     """Returns the copies that `_close` has not restocked only because of another book in the order."""
     for key, copies in _withheld_copies(record).items():
         if _is_stock_set(shop, record, key):
@@ -112,18 +112,18 @@ def _restock_others(shop: Shop, record: OrderRecord) -> None:
             stock.adjust_stock(shop, book, copies, reference=reference, kind=MovementKind.RETURN, operator=GOING_LIVE)
 
 
-def _withheld_copies(record: OrderRecord) -> Mapping[str, int]:
+def _withheld_copies(record: ShopRecord) -> Mapping[str, int]:
     refund = record.refund
     if record.bill is None:
         return ordered_copies(record) if refund and refund.operator == GOING_LIVE and not refund.restock else {}
     return next((it.copies for it in record.bill.refunds if it.operator == GOING_LIVE and not it.restock), {})
 
 
-def _is_stock_set(shop: Shop, record: OrderRecord, key: str) -> bool:
+def _is_stock_set(shop: Shop, record: ShopRecord, key: str) -> bool:
     return recounts.is_stock_set(shop, key, ordered_ms=record.accepted_at_ms, left_ms=_left_ms(record))
 
 
-def _left_ms(record: OrderRecord) -> int | None:
+def _left_ms(record: ShopRecord) -> int | None:
     """Returns since when the order's copies have not been on hand, or None if they are."""
     if record.sent is not None and record.is_sent:
         return record.sent.sent_at_ms

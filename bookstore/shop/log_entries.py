@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from db_node import database_machine
-from order_queue.shop import log_format
+from order_queue import log_format
 from payment import payment_machine
 from utils.db_client.keys import IDENTITY_KEY, OFFICE_PREFIX, SETTINGS_PREFIX
 from utils.domain.redaction import HIDDEN, redacted

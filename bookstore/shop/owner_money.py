@@ -4,7 +4,7 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Final
 
-from shop_rules.text.money_text import display_amount, rewrite_amounts
+from utils.text.money_text import display_amount, rewrite_amounts
 
 # The value is a function, because most requests write no amount, and the locale takes a read of the settings.
 locale: Final[ContextVar[Callable[[], str]]] = ContextVar("locale", default=lambda: "en")

@@ -29,13 +29,13 @@ from bookstore.shop.settings_file.reading import InvalidSettingsError, read_file
 from bookstore.shop.settings_file.writing import Difference, differences, export_settings
 from bookstore.shop.shop_book import ShopBook
 from bookstore.shop.storage import read_settings
-from shop_rules.settings import stored
-from shop_rules.settings.schema import EVERYWHERE, ShopSettings
 from utils.cluster.upgrades import require_active
 from utils.db_client import keys
 from utils.db_client.client import Operation
 from utils.i18n.translation import ENGLISH, LANGUAGES
 from utils.pb.billing_pb2 import SetLiveRequest
+from utils.settings import stored
+from utils.settings.schema import EVERYWHERE, ShopSettings
 from utils.storage.format_levels import Stored
 
 __all__ = [

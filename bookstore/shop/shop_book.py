@@ -6,8 +6,8 @@ import msgspec
 from msgspec.structs import replace
 
 from bookstore.shop import owner_money
-from shop_rules.catalogue.attributes import DETAIL_FIELDS
-from shop_rules.catalogue.details import BookDetails, own_book_id
+from utils.catalogue.attributes import DETAIL_FIELDS
+from utils.catalogue.details import BookDetails, own_book_id
 from utils.db_client.keys import without_suffix
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order import TITLE_LENGTH_MAX

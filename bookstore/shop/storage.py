@@ -13,16 +13,16 @@ import msgspec
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import NotFoundError, RefusedError
 from bookstore.shop.shop_book import BookChange, ShopBook
-from shop_rules.catalogue import CatalogueBook, load_catalogue
-from shop_rules.catalogue.details import BookDetails, decode, details_of, encode
-from shop_rules.settings import stored as stored_settings
-from shop_rules.settings.schema import ShopSettings
+from utils.catalogue import CatalogueBook, load_catalogue
+from utils.catalogue.details import BookDetails, decode, details_of, encode
 from utils.db_client import keys
 from utils.db_client.client import DatabaseEntry, Operation
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.movements import MovementCause, MovementKind
 from utils.domain.shop_identity import ShopIdentity
 from utils.rpc.errors import FailedPrecondition, PermissionDenied
+from utils.settings import stored as stored_settings
+from utils.settings.schema import ShopSettings
 from utils.storage.formats import FormatTooNewError
 
 BOOK_PREFIXES: Final = (keys.DETAILS_PREFIX, keys.PRICE_PREFIX, keys.STOCK_PREFIX, keys.CURRENCY_PREFIX)

@@ -144,7 +144,7 @@ def _sku(title: str) -> str:
 
 
 def _book_list() -> FilePayload:
-    samples = {book["title"]: book for book in json.loads((ROOT / "shop_rules/catalogue/books.json").read_bytes())}
+    samples = {book["title"]: book for book in json.loads((ROOT / "utils/catalogue/books.json").read_bytes())}
     writer = csv.writer(text := io.StringIO())
     writer.writerow(("Title", "Author", "Price", "Copies", "SKU", "Shelf", "Year", "Subjects", "Description"))
     for number, (title, copies) in enumerate(STOCK.items(), 1):

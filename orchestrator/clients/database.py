@@ -5,12 +5,12 @@ from typing import Final
 
 import msgspec
 
-from shop_rules.settings import stored
 from utils.db_client.client import DatabaseClient, DatabaseEntry
 from utils.db_client.keys import DETAILS_CHANGED, DETAILS_PREFIX, PRICE_PREFIX, STOCK_PREFIX, price_key, stock_key
 from utils.db_client.watch import Changes, Watcher
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.errors import NotFound
+from utils.settings import stored
 
 TIMEOUT_S: Final = 3.0
 

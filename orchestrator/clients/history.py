@@ -6,9 +6,9 @@ from typing import Final
 
 import msgspec
 
+from bookstore.shop.rules.convert import order_record_from_proto
 from orchestrator.model.history import Claim, CollectedHistory
 from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
-from shop_rules.convert import order_record_from_proto
 from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE
 from utils.domain.order_result import OrderState
 from utils.identity.permissions import ORCHESTRATOR

@@ -9,11 +9,10 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
+from bookstore.shop.rules.convert import order_record_from_proto
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.clients.groups import OrderGroups
 from orchestrator.deadline import ShutdownDeadline
-from shop_rules.convert import order_record_from_proto
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.sealed_texts import open_texts
 from utils.clocks.history import EventHistory
 from utils.domain.order import QueuedOrder, Reason, UnpaidLimits
 from utils.identity.permissions import ORCHESTRATOR
@@ -31,6 +30,7 @@ from utils.rpc.convert import queued_order_to_proto, reason_to_proto
 from utils.rpc.detours import Origin
 from utils.rpc.errors import DeadlineExceeded, ServiceError
 from utils.rpc.mirror import fields_of
+from utils.storage.sealed_texts import open_texts
 from utils.storage.sealing import Sealer
 
 _Response = TypeVar("_Response")
@@ -78,7 +78,7 @@ class BlockingOrderQueue:
         wait_s: float,
         timeout_s: float,
         unpaid_limits: UnpaidLimits | None = None,
-    ) -> OrderRecord:
+    ) -> ShopRecord:
         """Enqueues the order and returns its record. If the order id already has a record, returns that record.
 
         Waits up to `wait_s` for the order to complete. `delivery` must already be encrypted.
@@ -107,7 +107,7 @@ class BlockingOrderQueue:
         history: EventHistory,
         *,
         timeout_s: float,
-    ) -> OrderRecord:
+    ) -> ShopRecord:
         """Records the rejection and returns its record. If the order id already has a record, returns that record."""
         request = pb.RecordRejectionRequest(
             order_id=order_id,
@@ -128,7 +128,7 @@ class BlockingOrderQueue:
         check_bill: bool = False,
         with_delivery: bool = False,
         from_leader: bool = False,
-    ) -> OrderRecord:
+    ) -> ShopRecord:
         """Returns the order, waiting up to `wait_s` while it is in progress. Raises NotFound.
 
         A read with `may_be_stale` is cheaper, but can miss the latest changes. With `check_bill`, the provider is
@@ -161,13 +161,13 @@ class BlockingOrderQueue:
         # The call outlives the request, so it stays out of the request's trace.
         return Context().run(self._runtime.submit, call())
 
-    def find_order(self, position: int, *, timeout_s: float) -> OrderRecord:
+    def find_order(self, position: int, *, timeout_s: float) -> ShopRecord:
         """Returns the approved order at this position, with its encrypted data. Raises NotFound."""
         request = customer_pb2.FindOrderRequest(position=position)
         return self._opened(self._run(self._customers.FindOrder(request, timeout=timeout_s)).record)
 
-    def change(self, order_id: str, change: msgspec.Struct, *, timeout_s: float) -> OrderRecord:
-        """Makes a customer's change (shop_rules/changes). Raises FailedPrecondition if the order refuses it."""
+    def change(self, order_id: str, change: msgspec.Struct, *, timeout_s: float) -> ShopRecord:
+        """Makes a customer's change. Raises FailedPrecondition if the order refuses it."""
         text = msgspec.json.encode(change).decode()
         request = change_pb2.ChangeOrderRequest(order_id=order_id, change=text)
         return self._opened(self._run(self._changes.ChangeOrder(request, timeout=timeout_s)).record)
@@ -179,5 +179,5 @@ class BlockingOrderQueue:
             raise DeadlineExceeded("the queue did not respond before the shutdown deadline")
         return response.result()
 
-    def _opened(self, message: pb.OrderRecord) -> OrderRecord:
+    def _opened(self, message: pb.OrderRecord) -> ShopRecord:
         return open_texts(order_record_from_proto(message), self._sealer)

@@ -5,7 +5,7 @@ from typing import Final
 
 import msgspec
 
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from utils.clocks.history import DATABASE, PAYMENT, HistoryEvent
 
 # Maps a participant's event to its vote.
@@ -23,7 +23,7 @@ class Claim(msgspec.Struct, frozen=True):
 
 
 class CollectedHistory(msgspec.Struct, frozen=True):
-    record: OrderRecord
+    record: ShopRecord
     events: tuple[HistoryEvent, ...]
     claim: Claim | None = None
     # The current two-phase commit attempt, if an executor is processing the order and has not reached a decision.

@@ -6,7 +6,7 @@ A 5xx status never means that an order was rejected.
 from collections.abc import Sequence
 from typing import ClassVar, Final, Self
 
-from shop_rules.catalogue import CatalogueBook
+from utils.catalogue import CatalogueBook
 from utils.domain.order import Reason
 
 

@@ -12,16 +12,16 @@ from typing import Final
 
 import msgspec
 
+from bookstore.shop.rules.billing.bill_terms import terms_for
 from orchestrator.clients.provider import ProviderClient
 from orchestrator.identity import Client, Identities
 from orchestrator.model.problems import ComponentUnavailable, RequestInvalid, TooManyUnpaid
-from shop_rules.billing.bill_terms import terms_for
-from shop_rules.settings.schema import ShopSettings
 from utils.api.origins import storefront_origin
 from utils.domain.order import PaymentMethod, QueuedOrder, Reason, UnpaidLimits
 from utils.i18n.translation import N_
 from utils.observe.logging import get_logger
 from utils.rpc.errors import FailedPrecondition, ServiceError
+from utils.settings.schema import ShopSettings
 
 log = get_logger()
 

@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.checkout import CheckoutFlow, Sleep, Ticket, Verifier
 from orchestrator.clients.groups import OrderGroups
 from orchestrator.clients.order_queue import BlockingOrderQueue
@@ -17,12 +18,11 @@ from orchestrator.shop.customers.cancellation import CancellingLookup
 from orchestrator.shop.pricing import check_currency, price_items
 from orchestrator.shop.schemas import parse_checkout
 from orchestrator.status.order_lookup import CheckoutLimits
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings.charges import charges_for
-from shop_rules.settings.schema import ShopSettings
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import IN_SHOP, QueuedOrder, UnpaidLimits
 from utils.rpc.errors import ResourceExhausted
+from utils.settings.charges import charges_for
+from utils.settings.schema import ShopSettings
 from utils.storage.sealing import Sealer
 
 
@@ -69,7 +69,7 @@ class ShopCheckout(CheckoutFlow, CancellingLookup):
         self._books = books
         self._require_intact = require_intact
 
-    def accept(self, ticket: Ticket, body: Mapping[str, Any]) -> OrderRecord:
+    def accept(self, ticket: Ticket, body: Mapping[str, Any]) -> ShopRecord:
         # With the wrong key, a repeated checkout would get another order id.
         self._require_intact()
         return super().accept(ticket, body)

@@ -6,11 +6,11 @@ from typing import Any, Final
 from orchestrator.model.problems import NotOffered, OrdersPaused
 from orchestrator.shop.customer_messages import advice
 from orchestrator.shop.schemas import CheckoutDraft, read_checkout
-from shop_rules.settings.schema import ShopSettings
-from shop_rules.settings.territories import separate_territory
 from utils.domain.order import Address, OrderItem, Reason
 from utils.i18n.countries import translated_country_name
 from utils.i18n.translation import _, use_locale
+from utils.settings.schema import ShopSettings
+from utils.settings.territories import separate_territory
 from utils.verification import rules
 from utils.verification.address_rules import address_rules
 

@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from typing import Final
 
 from orchestrator.model import problems
-from shop_rules.settings.schema import ShopSettings
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, Reason
 from utils.i18n.translation import ENGLISH, N_, _, language_of, use_locale
+from utils.settings.schema import ShopSettings
 
 _QUOTED_TITLE: Final = re.compile("“(.+)”")
 # The database has one code for too few copies and for none. Only its message tells them apart.

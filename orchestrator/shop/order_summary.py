@@ -11,20 +11,20 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 
+from bookstore.shop.rules.accounts.ledger import country_of
+from bookstore.shop.rules.billing.bill_terms import payee_of
+from bookstore.shop.rules.record.bill import Bill, Closing, RefundState
+from bookstore.shop.rules.record.disputes import DisputeState
+from bookstore.shop.rules.record.order_states import UNSENT, WITH_CUSTOMER, FulfilmentState, PaymentState
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from bookstore.shop.rules.record.withdrawal import Withdrawal
 from orchestrator.shop.customer_messages import advice
 from orchestrator.shop.responses import public_reasons
-from shop_rules.accounts.ledger import country_of
-from shop_rules.billing.bill_terms import payee_of
-from shop_rules.record.bill import Bill, Closing, RefundState
-from shop_rules.record.disputes import DisputeState
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import UNSENT, WITH_CUSTOMER, FulfilmentState, PaymentState
-from shop_rules.record.withdrawal import Withdrawal
-from shop_rules.settings.schema import ShopSettings
-from shop_rules.text.display import display_date, display_deadline
-from shop_rules.text.money_text import display_amount
 from utils.domain.order import IN_SHOP, PaymentMethod
 from utils.i18n.translation import _, pgettext, use_locale
+from utils.settings.schema import ShopSettings
+from utils.text.display import display_date, display_deadline
+from utils.text.money_text import display_amount
 
 
 class Summary(msgspec.Struct, frozen=True):
@@ -36,7 +36,7 @@ class Summary(msgspec.Struct, frozen=True):
     details: tuple[tuple[str, str], ...]
 
 
-def summary_of(record: OrderRecord, shop: ShopSettings, *, is_collection: bool = False) -> Summary:
+def summary_of(record: ShopRecord, shop: ShopSettings, *, is_collection: bool = False) -> Summary:
     """Only the address tells that a simulated or an old order is for collection, so pass that if it is known."""
     with use_locale(shop.locale):
         words = OrderWords(record, shop, is_collection or is_for_collection(record))
@@ -44,12 +44,12 @@ def summary_of(record: OrderRecord, shop: ShopSettings, *, is_collection: bool =
         return Summary(heading, tuple(paragraphs), tuple(row for row in words.details() if row[1]))
 
 
-def is_for_collection(record: OrderRecord) -> bool:
+def is_for_collection(record: ShopRecord) -> bool:
     pays_there = record.order is not None and record.order.instrument.method is PaymentMethod.ON_COLLECTION
     return pays_there or record.ready is not None or country_of(record) == IN_SHOP
 
 
-def after_withdrawal(record: OrderRecord, withdrawal: Withdrawal | None = None) -> str:
+def after_withdrawal(record: ShopRecord, withdrawal: Withdrawal | None = None) -> str:
     """Says what follows from this withdrawal, or from any verified one, in the current language. It may be empty."""
     is_open = withdrawal in record.open_withdrawals if withdrawal else record.is_withdrawn
     if is_open and record.is_sent:
@@ -78,7 +78,7 @@ def zone_of(shop: ShopSettings) -> tzinfo:
 
 
 class OrderWords:
-    def __init__(self, record: OrderRecord, shop: ShopSettings, is_collection: bool = False) -> None:
+    def __init__(self, record: ShopRecord, shop: ShopSettings, is_collection: bool = False) -> None:
         self._record, self._shop, self._is_collection = record, shop, is_collection
         self._payment, self._fulfilment = record.payment, record.fulfilment
         # A simulated payment has no amounts to report.

@@ -9,11 +9,11 @@ from orchestrator.model.stages import RequestedItem
 from orchestrator.shop.catalogue.book_finder import BookFinder
 from orchestrator.shop.index.catalogue import CatalogueEntry
 from orchestrator.shop.schemas import field_invalid
-from shop_rules.catalogue.order_items import priced_item
-from shop_rules.settings.schema import ShopSettings
+from utils.catalogue.order_items import priced_item
 from utils.db_client.keys import LAB_EDITION
 from utils.domain.lab_orders import is_lab_key
 from utils.domain.order import QUANTITY_MAX, TITLE_LENGTH_MAX, OrderItem, PricedItem
+from utils.settings.schema import ShopSettings
 
 
 class PricedItems(msgspec.Struct, frozen=True):

@@ -8,8 +8,8 @@ from orchestrator.shop.catalogue.book_finder import BookFinder
 from orchestrator.shop.pricing import check_currency, price_items
 from orchestrator.shop.responses import amounts_response
 from orchestrator.shop.schemas import parse_quote
-from shop_rules.settings.charges import charges_for, items_cents
-from shop_rules.settings.schema import ShopSettings
+from utils.settings.charges import charges_for, items_cents
+from utils.settings.schema import ShopSettings
 
 
 def quote(body: Mapping[str, Any], books: BookFinder, current_settings: Callable[[], ShopSettings]) -> dict[str, Any]:

@@ -7,19 +7,19 @@ from typing import Any, Final
 import msgspec
 from flask import Response
 
+from bookstore.shop.rules.billing.bill_terms import payee_of
+from bookstore.shop.rules.record.bill import Bill, BillState
+from bookstore.shop.rules.record.shop_record import ShopRecord, WholeRefund
 from orchestrator.model.problems import BookAmbiguous, Problem, TotalRaised
 from orchestrator.shop.customer_messages import pause_notice, problem_message, translated_reasons, without_accusation
-from shop_rules.billing.bill_terms import payee_of
-from shop_rules.record.bill import Bill, BillState
-from shop_rules.record.order_record import OrderRecord, WholeRefund
-from shop_rules.settings.country import home_country
-from shop_rules.settings.schema import DEMONSTRATION, ShopSettings
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.amounts import Amounts
 from utils.domain.delivery import DeliveryOption
 from utils.domain.money import decimals
 from utils.domain.order import Book, PaymentMethod, QueuedOrder, Reason
 from utils.domain.order_result import OrderState
+from utils.settings.country import home_country
+from utils.settings.schema import DEMONSTRATION, ShopSettings
 
 # The `status` field of a response for each order state.
 STATUSES: Final = {
@@ -41,7 +41,7 @@ def order_location(order_id: str) -> str:
     return f"/v2/orders/{order_id}"
 
 
-def shows_internals(settings: ShopSettings | None, record: OrderRecord | None = None) -> bool:
+def shows_internals(settings: ShopSettings | None, record: ShopRecord | None = None) -> bool:
     """Returns whether a response may have risk scores, clocks, traces, node names and refund reasons.
 
     Only a demonstration shop shows them, and never for a real order, because the settings may be outdated. A shop
@@ -51,13 +51,13 @@ def shows_internals(settings: ShopSettings | None, record: OrderRecord | None = 
     return settings is not None and not settings.is_live and not is_real
 
 
-def public_reasons(record: OrderRecord, settings: ShopSettings | None) -> tuple[Reason, ...]:
+def public_reasons(record: ShopRecord, settings: ShopSettings | None) -> tuple[Reason, ...]:
     if shows_internals(settings, record):
         return record.reasons
     return tuple(dict.fromkeys(map(without_accusation, record.reasons)))
 
 
-def public_suggestions(record: OrderRecord, settings: ShopSettings | None) -> tuple[Book, ...]:
+def public_suggestions(record: ShopRecord, settings: ShopSettings | None) -> tuple[Book, ...]:
     """Only a demonstration shows suggestions that may depend on the purchases of the contact that somebody typed."""
     order = record.order
     if order is not None and (order.has_basket_only_suggestions or shows_internals(settings, record)):
@@ -65,7 +65,7 @@ def public_suggestions(record: OrderRecord, settings: ShopSettings | None) -> tu
     return ()
 
 
-def order_response(record: OrderRecord, settings: ShopSettings | None = DEMONSTRATION) -> dict[str, Any]:
+def order_response(record: ShopRecord, settings: ShopSettings | None = DEMONSTRATION) -> dict[str, Any]:
     """Returns a body that conforms to the OpenAPI schema `Order`, and also to `EndedOrder` for a completed order."""
     internals = shows_internals(settings, record)
     order = record.order
@@ -102,7 +102,7 @@ def order_response(record: OrderRecord, settings: ShopSettings | None = DEMONSTR
     return body | _handover_response(record)
 
 
-def _handover_response(record: OrderRecord) -> dict[str, str]:
+def _handover_response(record: ShopRecord) -> dict[str, str]:
     if record.sent is not None and record.is_sent:
         return {"collectedAt" if record.sent.is_collected else "sentAt": _time(record.sent.sent_at_ms)}
     return {"readyAt": _time(record.ready.at_ms)} if record.ready and record.can_be_collected else {}

@@ -13,9 +13,6 @@ import msgspec
 
 from orchestrator.model.problems import NotOffered, RequestInvalid
 from orchestrator.model.stages import CheckoutRequest, RequestedItem, payment_method_of
-from shop_rules.settings.charges import options_named, options_serving, preferred_options
-from shop_rules.settings.schema import DEMONSTRATION, ShopSettings
-from shop_rules.settings.territories import separate_territory
 from utils.domain import spelling
 from utils.domain.delivery import ADDRESS_SPELLING, Delivery, DeliveryOption
 from utils.domain.order import (
@@ -30,6 +27,9 @@ from utils.domain.order import (
     PaymentMethod,
 )
 from utils.i18n.countries import country_code
+from utils.settings.charges import options_named, options_serving, preferred_options
+from utils.settings.schema import DEMONSTRATION, ShopSettings
+from utils.settings.territories import separate_territory
 from utils.verification.rules import wrong_country
 
 _NUMBER_LENGTH_MAX: Final = 64

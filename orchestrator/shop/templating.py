@@ -4,17 +4,17 @@ from typing import Any
 
 import jinja2
 
+from bookstore.shop.rules.record.order_states import TEMPLATE_STATES
 from orchestrator.shop.order_summary import after_withdrawal, refunding_cents
-from shop_rules.record.order_states import TEMPLATE_STATES
-from shop_rules.sealed_texts import UNREADABLE
-from shop_rules.text import links
-from shop_rules.text.addresses import address_lines
-from shop_rules.text.delivery_names import delivery_label
-from shop_rules.text.display import display_rate, display_title
 from utils.domain.delivery import is_tracking_url
 from utils.i18n import translation
 from utils.i18n.templates import environment_for
 from utils.i18n.translation import _
+from utils.storage.sealed_texts import UNREADABLE
+from utils.text import links
+from utils.text.addresses import address_lines
+from utils.text.delivery_names import delivery_label
+from utils.text.display import display_rate, display_title
 
 
 def templates_of(package: str, **options: Any) -> jinja2.Environment:

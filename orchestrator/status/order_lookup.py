@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Final
 
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import Deadline, ShutdownDeadline
 from orchestrator.identity import Identities
@@ -15,7 +16,6 @@ from orchestrator.model.problems import (
     OrderNotFound,
 )
 from orchestrator.status.single_flight import SingleFlight
-from shop_rules.record.order_record import OrderRecord
 from utils.domain.order import ORDER_ID, Reason
 from utils.observe.logging import get_logger
 from utils.rpc.errors import (
@@ -69,7 +69,7 @@ class OrderLookup:
         self._flights = SingleFlight()
         self._waiting = threading.BoundedSemaphore(self._limits.waiting_max)
 
-    def outcome(self, idempotency_key: str) -> OrderRecord:
+    def outcome(self, idempotency_key: str) -> ShopRecord:
         """Returns the outcome of the checkout with this idempotency key.
 
         If the queue has not accepted the order yet, the checkout is withdrawn. The withdrawal is recorded in the queue
@@ -88,7 +88,7 @@ class OrderLookup:
         log.info("outcome requested", order_id=order_id, state=record.state)
         return record
 
-    def wait_for_completion(self, record: OrderRecord, deadline: Deadline) -> OrderRecord:
+    def wait_for_completion(self, record: ShopRecord, deadline: Deadline) -> ShopRecord:
         """Waits while the order is in progress. Returns it as it is if the deadline passes or no slot is free."""
         if not record.is_in_progress:
             return record
@@ -99,7 +99,7 @@ class OrderLookup:
         """See `BlockingOrderQueue.watch`."""
         return self._queue.watch(order_id, wait_s=wait_s)
 
-    def _poll(self, deadline: Deadline, record: OrderRecord) -> OrderRecord:
+    def _poll(self, deadline: Deadline, record: ShopRecord) -> ShopRecord:
         """A node ends each long poll after a few seconds, so that a hung node can be told from a slow order."""
         try:
             while record.is_in_progress and (wait_s := deadline.remaining_s()) > 0:
@@ -110,7 +110,7 @@ class OrderLookup:
             log.warning("polling an accepted order failed", order_id=record.order_id, error=error.message)
         return record
 
-    def order(self, order_id: str, *, wait_s: float, with_delivery: bool = False) -> OrderRecord:
+    def order(self, order_id: str, *, wait_s: float, with_delivery: bool = False) -> ShopRecord:
         """Returns the order, waiting up to `wait_s` for it to complete. Raises OrderNotFound, ComponentUnavailable."""
         record = self._find(order_id, from_leader=True, check_bill=True, with_delivery=with_delivery)
         if record.bill is not None:
@@ -122,7 +122,7 @@ class OrderLookup:
 
     def _find(
         self, order_id: str, *, from_leader: bool, check_bill: bool = False, with_delivery: bool = False
-    ) -> OrderRecord:
+    ) -> ShopRecord:
         if not ORDER_ID.fullmatch(order_id):
             raise OrderNotFound("This is not a valid order id.")
         try:

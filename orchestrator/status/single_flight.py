@@ -7,8 +7,8 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Future, wait
 
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.model.problems import ComponentUnavailable, KeyReused
-from shop_rules.record.order_record import OrderRecord
 
 
 class SingleFlight:
@@ -20,17 +20,17 @@ class SingleFlight:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         # The fingerprint and the result of each order's first request.
-        self._flights: dict[str, tuple[bytes, Future[OrderRecord]]] = {}
+        self._flights: dict[str, tuple[bytes, Future[ShopRecord]]] = {}
 
     def run(
-        self, order_id: str, fingerprint: bytes, accept: Callable[[], OrderRecord], *, timeout_s: float
-    ) -> OrderRecord:
+        self, order_id: str, fingerprint: bytes, accept: Callable[[], ShopRecord], *, timeout_s: float
+    ) -> ShopRecord:
         """Calls `accept`, unless another request for the same order is already in flight.
 
         In that case, waits for the other request and shares its result or exception. Raises KeyReused if the two
         requests have different bodies, and ComponentUnavailable after `timeout_s`.
         """
-        own: Future[OrderRecord] = Future()
+        own: Future[ShopRecord] = Future()
         with self._lock:
             first_fingerprint, first = self._flights.setdefault(order_id, (fingerprint, own))
         if first_fingerprint != fingerprint:

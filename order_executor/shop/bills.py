@@ -22,15 +22,15 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from bookstore.shop.rules.billing.bill_events import PROVIDER_EVENTS_KEPT_MS, BillEvent, NotOpened, Restocked
+from bookstore.shop.rules.billing.bill_steps import BillStep, StepKind
+from bookstore.shop.rules.billing.lost_sales import skipped_restock
+from bookstore.shop.rules.convert import event_from_proto, event_to_proto, order_record_from_proto
+from bookstore.shop.rules.record.order_states import PaymentState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_executor.failing_steps import FailingSteps
 from order_executor.retry_policy import REFUND_POLL_WAIT_S, step_timeout_s, until_answered
 from order_executor.shop.unread_events import UnreadEvents
-from shop_rules.billing.bill_events import PROVIDER_EVENTS_KEPT_MS, BillEvent, NotOpened, Restocked
-from shop_rules.billing.bill_steps import BillStep, StepKind
-from shop_rules.billing.lost_sales import skipped_restock
-from shop_rules.convert import event_from_proto, event_to_proto, order_record_from_proto
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import PaymentState
 from utils.clocks.history import DATABASE, ORDER_EXECUTOR, PAYMENT
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
@@ -131,7 +131,7 @@ class Bills:
         if isinstance(refusal := await self._report(report), ServiceError):
             _alarm("alarm: the queue refused a bill's event", record.order_id, refusal)
 
-    async def _restock(self, record: OrderRecord, refund_id: str, clock: bytes) -> Restocked:
+    async def _restock(self, record: ShopRecord, refund_id: str, clock: bytes) -> Restocked:
         assert record.order is not None
         assert record.bill is not None
         whole = part = Compensation(

@@ -21,9 +21,9 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from order_queue.claims import Claims
-from order_queue.shop.machine import ShopMachine
-from order_queue.shop.records.record_store import STORE_ERRORS
+from order_queue.records.record_store import STORE_ERRORS
 from order_queue.upgrade_gate import activate
 from order_queue.wakeups import Wakeups
 from order_queue.witnesses import rules

@@ -3,7 +3,7 @@
 import asyncio
 from typing import Final
 
-from order_queue.shop.records.archive_store import ArchiveStore
+from order_queue.records.archive_store import ArchiveStore
 from utils.pb.witness_pb2 import KnownOrder, Marks
 
 # The table is no step of the schema, so an earlier version keeps working. It is in no backup: the queue fills it again.

@@ -9,9 +9,9 @@ from collections.abc import Iterator, Mapping
 import msgspec
 from msgspec.structs import asdict, replace
 
-from order_queue.shop.machine import ShopMachine
-from shop_rules.record.order_number import order_number
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from utils.cluster.witnesses import KEY, NAMES, POSTGRES
+from utils.domain.order_number import order_number
 from utils.domain.shop_identity import ShopIdentity
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.pb.witness_pb2 import Finding, KnownOrder, Marks

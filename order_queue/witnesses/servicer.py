@@ -7,17 +7,18 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue.open_work import OpenWork
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue import log_format
+from order_queue.completed.retention import is_captured
+from order_queue.records.record_store import STORE_ERRORS
 from order_queue.replica import RAFT_TIMEOUT_S, partly_done
-from order_queue.shop import commands, log_format
-from order_queue.shop.completed.open_work import OpenWork
-from order_queue.shop.completed.retention import is_captured
-from order_queue.shop.records.record_store import STORE_ERRORS
 from order_queue.witnesses import rules
 from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.rules import Heard
-from shop_rules.record.order_number import order_number
-from shop_rules.record.order_record import OrderRecord
 from utils.cluster.witnesses import ACCEPTABLE, KEY, POSTGRES, names
+from utils.domain.order_number import order_number
 from utils.identity import spiffe
 from utils.identity.permissions import DB_NODE, ORCHESTRATOR, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.observe.logging import get_logger
@@ -197,7 +198,7 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
             return 0
         # The orders in PostgreSQL's marks come last, so that the finding stays if this is interrupted.
         last_ids = {order.order_id for order in heard[POSTGRES].orders}
-        last: list[OrderRecord] = []
+        last: list[ShopRecord] = []
         restored = 0
         after = 0
         while records := await postgres.page(after, _PAGE):
@@ -206,7 +207,7 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
             after = records[-1].position
         return restored + await self._adopt(last)
 
-    async def _adopt(self, records: list[OrderRecord]) -> int:
+    async def _adopt(self, records: list[ShopRecord]) -> int:
         """An order with open work goes back into memory, even if it was evicted. Of any other, the id suffices."""
         work = OpenWork()
         active = []

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import msgspec
 
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_queue.witnesses.marks_store import MarksStore
-from shop_rules.record.order_record import OrderRecord
 from utils.observe.logging import get_logger
 from utils.pb.witness_pb2 import Marks
 from utils.storage.durable_files import write_durably
@@ -50,7 +50,7 @@ class StandInMarks(MarksStore):
             await super().write_marks(identity, version, queue_index, database_index)
             self._file.unlink(missing_ok=True)
 
-    async def page(self, after_position: int, count: int) -> list[OrderRecord]:
+    async def page(self, after_position: int, count: int) -> list[ShopRecord]:
         return [] if self._stand_in.is_active() else await super().page(after_position, count)
 
     def _read_file(self) -> _Row:

@@ -7,8 +7,8 @@ from typing import Final, Protocol, TypeVar
 
 import msgspec
 
-from shop_rules.billing.bill_events import Expired, RefundReported, Report
-from shop_rules.record.bill import Bill, BillRefund, RefundState
+from bookstore.shop.rules.billing.bill_events import Expired, RefundReported, Report
+from bookstore.shop.rules.record.bill import Bill, BillRefund, RefundState
 from utils.domain.order import QueuedOrder
 from utils.rpc.errors import Unavailable
 
@@ -80,7 +80,7 @@ class LedgerPage(msgspec.Struct, frozen=True):
 
 
 class Provider(Protocol):
-    """Performs the steps of shop_rules/billing/bill_steps.py. A step returns None if there is nothing new.
+    """Performs the steps of bookstore/shop/rules/billing/bill_steps.py. A step returns None if there is nothing new.
 
     A provider keeps no state about bills, and any step can be repeated, also concurrently. Every method raises
     Unavailable while the provider cannot be used.

@@ -8,10 +8,10 @@ from typing import Final
 
 import msgspec
 
+from bookstore.shop.rules.billing.bill_events import Report
+from bookstore.shop.rules.billing.bill_steps import BillStep, StepKind
+from bookstore.shop.rules.convert import event_to_proto, order_record_from_proto
 from payment.shop.provider import SET_KEY, BilledOrder, FailureCause, ManualProvider, Provider, Unusable, in_time
-from shop_rules.billing.bill_events import Report
-from shop_rules.billing.bill_steps import BillStep, StepKind
-from shop_rules.convert import event_to_proto, order_record_from_proto
 from utils.domain.order import PaymentMethod
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb, billing_pb2_grpc

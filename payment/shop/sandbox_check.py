@@ -8,15 +8,15 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
+from bookstore.shop.rules.billing import bill_events, bill_rules
+from bookstore.shop.rules.billing.bill_events import BillEvent, Received, Refund, RefundReported, Report
+from bookstore.shop.rules.record.bill import BillRefund, BillState, RefundState
 from payment.config import StripeConfig
 from payment.shop.provider import BilledOrder
 from payment.shop.stripe_provider import StripeProvider
-from shop_rules.billing import bill_events, bill_rules
-from shop_rules.billing.bill_events import BillEvent, Received, Refund, RefundReported, Report
-from shop_rules.record.bill import BillRefund, BillState, RefundState
-from shop_rules.text.money_text import display_amount, parse_amount
 from utils.domain.money import decimals
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
+from utils.text.money_text import display_amount, parse_amount
 
 POLL_S: Final = 2.0
 # How long Stripe may take for anything but the payment, which can wait until its page expires.

@@ -2,9 +2,9 @@
 
 from typing import Final
 
-from shop_rules.text.money_text import display_amount
 from utils.domain.money import decimals
 from utils.rpc.errors import FailedPrecondition
+from utils.text.money_text import display_amount
 
 # Cards allow twelve digits. Some networks allow fewer, and then decline the payment on the page.
 UNITS_MAX: Final = 999_999_999_999

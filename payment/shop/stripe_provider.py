@@ -9,6 +9,8 @@ from msgspec.structs import replace
 from stripe import StripeObject
 from stripe.params import EventListParams, RefundCreateParams, RefundListParams
 
+from bookstore.shop.rules.billing.bill_events import Expired, NotOpened, Obstacle, Opened, RefundReported, Report
+from bookstore.shop.rules.record.bill import BillRefund, RefundState
 from payment.config import StripeConfig
 from payment.shop.provider import (
     BilledOrder,
@@ -36,8 +38,6 @@ from payment.shop.stripe_objects import (
     StripeRefund,
 )
 from payment.shop.stripe_pages import is_about_the_amount, open_page, pages_refused, try_page
-from shop_rules.billing.bill_events import Expired, NotOpened, Obstacle, Opened, RefundReported, Report
-from shop_rules.record.bill import BillRefund, RefundState
 from utils.domain.money import CURRENCY_CODE
 from utils.observe.logging import get_logger
 from utils.rpc.errors import FailedPrecondition, NotFound, Unavailable

@@ -19,11 +19,11 @@ import pytest
 
 from bookstore.launcher.system import free_ports
 from deploy.compose_file import ROOT, read_compose
-from shop_rules.catalogue import sample_books
 from tests.support.compose import Compose, docker
 from tests.support.needs import skip_without
 from tests.support.waiting import eventually
 from utils.api.sample_order import order_body
+from utils.catalogue import sample_books
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 

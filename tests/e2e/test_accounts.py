@@ -6,9 +6,9 @@ from decimal import Decimal
 
 import pytest
 
+from bookstore.shop.rules.record.bill import BillState
 from bookstore.shop.sales import accounts, exports, ledger_export, orders, refunds, reports
 from bookstore.shop.settings import read_settings
-from shop_rules.record.bill import BillState
 from tests.support.fake_stripe import FakeStripe
 from tests.support.whole_shop.live_shop import LiveShop, account, paid_order, shop, stripe  # noqa: F401
 

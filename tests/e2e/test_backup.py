@@ -21,11 +21,11 @@ from bookstore.launcher.system import POSTGRES
 from bookstore.shop.books import catalogue
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import set_stock
 from db_node import stock_history
 from db_node.database_machine import DatabaseMachine
-from order_queue.shop.machine import ShopMachine
 from tests.support.postgres import running_postgres
 from tests.support.waiting import eventually
 from tests.support.whole_shop.shop_http import shop_http

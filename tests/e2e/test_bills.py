@@ -19,9 +19,8 @@ from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import POSTGRES
 from bookstore.shop.books import catalogue, levels
 from bookstore.shop.fulfilment import delivery, packing, privacy
+from bookstore.shop.rules.record.bill import REVIEW, BillState
 from bookstore.shop.sales import bills, orders, refunds
-from shop_rules.record.bill import REVIEW, BillState
-from shop_rules.record.order_number import order_number
 from tests.support.fake_stripe import FakeStripe, NotPayable
 from tests.support.shop import executor_leader, leader
 from tests.support.waiting import eventually
@@ -29,6 +28,7 @@ from tests.support.whole_shop.live_shop import LiveShop, account, paid_order, sh
 from utils.api.sample_order import order_body
 from utils.cluster.topology import PAYMENT
 from utils.domain.order import Address
+from utils.domain.order_number import order_number
 from utils.domain.personal import SEALED_PREFIX
 
 __all__ = ["account", "shop", "stripe"]

@@ -18,10 +18,10 @@ from bookstore.backup import restore
 from bookstore.backup.series import Series
 from bookstore.shop.checks import health
 from bookstore.shop.errors import UnavailableError
+from bookstore.shop.rules.record.bill import BillState
 from bookstore.shop.sales import orders, refunds
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import set_stock
-from shop_rules.record.bill import BillState
 from tests.e2e.busy_shop import (
     BOOK,
     COPIES,

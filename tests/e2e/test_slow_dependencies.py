@@ -12,9 +12,8 @@ from typing import Any
 import httpx
 import pytest
 
+from bookstore.shop.rules.record.bill import BillState
 from bookstore.shop.sales import orders
-from shop_rules.catalogue import load_catalogue
-from shop_rules.record.bill import BillState
 from tests.support.command import output_of
 from tests.support.fake_generative_ai import FakeGenerativeAi, like_a_model
 from tests.support.fake_stripe import FakeStripe
@@ -26,6 +25,7 @@ from tests.support.suggestions.examples import direction
 from tests.support.suggestions.service_process import store_vectors
 from tests.support.waiting import eventually
 from tests.support.whole_shop.live_shop import LiveShop, live_shop
+from utils.catalogue import load_catalogue
 from utils.rpc.blocking import BlockingRuntime
 
 # Not in CI: it starts a shop of its own, for a rare condition.

@@ -13,11 +13,11 @@ import httpx
 
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import CLUSTERS, set_stock
-from shop_rules.catalogue import load_catalogue
 from tests.support.shop import bank_transfer_body, captures, leader, stock
 from tests.support.waiting import eventually
 from tests.support.whole_shop.customers_log import COMPLETION_TIMEOUT_S, TITLES
 from utils.api.sample_order import order_body
+from utils.catalogue import load_catalogue
 from utils.cluster.topology import PAYMENT
 
 APPROVED, REJECTED, PENDING = "Order Approved", "Order Rejected", "PENDING"

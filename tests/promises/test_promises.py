@@ -19,7 +19,6 @@ from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import POSTGRES, QUEUE_NODES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import runtime, set_stock
-from shop_rules.catalogue import load_catalogue
 from tests.promises import leader_kills
 from tests.promises.leader_kills import APPROVED, REJECTED, LeaderKills, paused
 from tests.support.impatient import impatient_orchestrator
@@ -33,6 +32,7 @@ from tests.support.whole_shop.customer import Customer, codes_of
 from tests.support.whole_shop.customers_log import CustomersLog
 from tests.support.whole_shop.shop_http import shop_http
 from utils.api.sample_order import expiration, order_body
+from utils.catalogue import load_catalogue
 from utils.cluster.topology import PAYMENT
 from utils.pb import raft_pb2
 from utils.pb.raft_pb2_grpc import RaftAdminServiceStub

@@ -9,10 +9,10 @@ import pytest
 import yaml
 
 from assignments.marking.tasks import ASSIGNMENT_NAMES
+from bookstore.shop.rules.record.disputes import DisputeStatus
+from bookstore.shop.rules.record.order_states import TRANSITIONS, FulfilmentState, PaymentState
 from docs.builder import python, source_links, variables
 from docs.builder.pages import HOME, INDEX, PROJECT, ROOT, navigation, read, written_pages
-from shop_rules.record.disputes import DisputeStatus
-from shop_rules.record.order_states import TRANSITIONS, FulfilmentState, PaymentState
 from tests.support import demonstration
 from tests.support.manual import build
 

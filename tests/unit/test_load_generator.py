@@ -13,10 +13,10 @@ from bookstore.shop.storage import ConflictError
 from db_node.database_machine import Transact
 from db_node.remembered_requests import RequestId
 from db_node.values import LoggedOperation
-from shop_rules.catalogue.details import BookDetails, encode
-from shop_rules.settings import stored
-from shop_rules.settings.schema import ShopSettings, Stripe
 from tests.support.bookstore.local_database import LocalDatabase, local_shop
+from utils.catalogue.details import BookDetails, encode
+from utils.settings import stored
+from utils.settings.schema import ShopSettings, Stripe
 
 LIVE = stored.encode(ShopSettings(stripe=Stripe()))
 

@@ -7,7 +7,7 @@ import jinja2
 import pytest
 from jinja2 import nodes
 
-from shop_rules.record.order_states import TEMPLATE_STATES
+from bookstore.shop.rules.record.order_states import TEMPLATE_STATES
 
 _ROOT = Path(__file__).parents[2]
 _ATTRIBUTES = ("payment", "fulfilment", "closing", "dispute", "dispute_status", "state")

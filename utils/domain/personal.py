@@ -1,6 +1,6 @@
 """Declares personal data on its field, as in `reason: Personal[str]`. Free text counts, because it can name anybody.
 
-The queue encrypts a personal text before it logs it (order_queue/shop/texts.py), so no rule may read its content.
+The queue encrypts a personal text before it logs it (order_queue/texts.py), so no rule may read its content.
 Erasure is a logged change, so declaring a field that a release has already stored needs a new format version.
 """
 

@@ -14,7 +14,7 @@ _DIRECTORIES: Final = (
     "bookstore/shop",
     "frontend/page",
     "orchestrator",
-    "shop_rules",
+    "bookstore/shop/rules",
     "transaction_verification",
     "utils",
 )

@@ -64,7 +64,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "GetQueueStats": (OPERATOR,),
         "ListPendingOrders": (*_OWNER, LAB),
     },
-    # Each change names which of these callers may make it (shop_rules/changes).
+    # Each change names which of these callers may make it (bookstore/shop/rules/changes).
     "bookstore.v1.ChangeService": {"ChangeOrder": (ORCHESTRATOR, *_OWNER)},
     "bookstore.v1.RefundService": {
         "PollRefunds": (ORDER_EXECUTOR,),

@@ -1,4 +1,4 @@
-"""Converts between protobuf messages and the checkout's classes. shop_rules/convert.py has those of the shop."""
+"""Converts between protobuf messages and the checkout's classes."""
 
 from collections.abc import Sequence
 from functools import lru_cache

@@ -56,7 +56,7 @@ LEVELS: Final[dict[int, dict[Stored, int]]] = {
     },
     # Release 1.1.
     16: {Stored.RAFT_SNAPSHOT: 2, Stored.PAYMENT_JOURNAL: 6, Stored.PAYMENT_COMMANDS: 3},
-    # Release 1.2. The queue encrypts texts with its own key (order_queue/shop/texts.py).
+    # Release 1.2. The queue encrypts texts with its own key (order_queue/texts.py).
     17: {Stored.INVOICE_EDITION: 3},
 }
 FIRST_LEVEL: Final = min(LEVELS)

@@ -14,8 +14,8 @@ from msgspec.structs import replace
 from bookstore.back_office.alerts.timeline import ReportedFault
 from bookstore.back_office.database_store import DatabaseStore
 from bookstore.shop.errors import ShopError
-from shop_rules.settings.schema import ShopSettings
 from utils.observe.logging import get_logger
+from utils.settings.schema import ShopSettings
 from utils.storage.durable_files import write_durably
 
 log = get_logger()

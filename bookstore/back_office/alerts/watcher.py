@@ -26,9 +26,9 @@ from orchestrator.shop.mail.smtp import (
     is_about_login,
 )
 from orchestrator.shop.mail.smtp_url import parse_smtp_url
-from shop_rules.settings.schema import ShopSettings
 from utils.observe.logging import get_logger
 from utils.runtime.retries import Backoff
+from utils.settings.schema import ShopSettings
 from utils.storage.sealing import Sealer
 
 log = get_logger()

@@ -13,8 +13,8 @@ from msgspec.structs import replace
 from bookstore.back_office import forms
 from bookstore.back_office.context import operator, record, settings, shop
 from bookstore.back_office.stock_display import WAIT_S, levels_of, stock_text
-from bookstore.book_lists.layouts import FIELDS
-from bookstore.book_lists.problems import FieldsError
+from bookstore.shop.book_lists.layouts import FIELDS
+from bookstore.shop.book_lists.problems import FieldsError
 from bookstore.shop.books import (
     browsing,
     catalogue,
@@ -29,8 +29,8 @@ from bookstore.shop.books import (
 from bookstore.shop.books.exports import export_books
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
 from bookstore.shop.shop_book import ShopBook
-from shop_rules.catalogue.attributes import ATTRIBUTES, PER_COPY_FIELDS
-from shop_rules.catalogue.audience import is_for_children
+from utils.catalogue.attributes import ATTRIBUTES, PER_COPY_FIELDS
+from utils.catalogue.audience import is_for_children
 from utils.domain.order import QUANTITY_MAX
 
 blueprint = Blueprint("books", __name__, url_prefix="/books")

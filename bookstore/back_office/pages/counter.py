@@ -19,10 +19,10 @@ from bookstore.shop import storage
 from bookstore.shop.books import browsing, levels, stock, stocktake
 from bookstore.shop.checks.duties import till_warning
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
+from bookstore.shop.rules.accounts import ledger
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import accounts, counter, order_facts, owner_orders
 from bookstore.shop.shop_book import ShopBook
-from shop_rules.accounts import ledger
-from shop_rules.record.order_record import OrderRecord
 from utils.domain.movements import MovementKind
 from utils.domain.order import QUANTITY_MAX
 
@@ -96,7 +96,7 @@ def _shown_in(mode: str, code: str) -> dict[str, object]:
 class _Sale:
     """An order as the form for a return shows it."""
 
-    def __init__(self, record: OrderRecord) -> None:
+    def __init__(self, record: ShopRecord) -> None:
         delivery = shop().require_customers().delivery(record)
         self.buyer = delivery.customer.name if delivery else order_facts.origin(record)
         self.paid_by = accounts.method_label(ledger.paid_by(record))

@@ -16,16 +16,16 @@ from bookstore.back_office.stock_display import stock_text
 from bookstore.back_office.till import LastSale, TillPayment, current_till
 from bookstore.shop.books import browsing, levels
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
+from bookstore.shop.rules.accounts.ledger import entries_of, is_simulated, paid_by
+from bookstore.shop.rules.record.bill import OWED, RETURNED, BillRefund
+from bookstore.shop.rules.record.entries import EntryKind
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import bills, counter, owner_orders, reports
-from shop_rules.accounts.ledger import entries_of, is_simulated, paid_by
-from shop_rules.record.bill import OWED, RETURNED, BillRefund
-from shop_rules.record.entries import EntryKind
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.text.money_text import parse_amount
 from utils.domain import spelling
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.movements import MovementKind
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, Tender
+from utils.text.money_text import parse_amount
 
 
 @blueprint.post("/basket")
@@ -173,7 +173,7 @@ def _change_cents(total_cents: int, currency: str) -> int | None:
     return received_cents - total_cents
 
 
-def _keep_unsold(payment: TillPayment, sale: OrderRecord) -> None:
+def _keep_unsold(payment: TillPayment, sale: ShopRecord) -> None:
     till = current_till()
     sold = {item.book_key: item.quantity for item in sale.items}
     # The read can fail, so it comes before any change to the till.
@@ -183,7 +183,7 @@ def _keep_unsold(payment: TillPayment, sale: OrderRecord) -> None:
         till.add(book.book_id, -min(item.quantity, sold.get(book.key, 0)), sale.order_id)
 
 
-def _finish(sale: OrderRecord, change_cents: int | None) -> None:
+def _finish(sale: ShopRecord, change_cents: int | None) -> None:
     assert sale.order is not None, "an approved order has its content"
     copies = count(sale.order.quantity, "copy", "copies")
     paid = _money_text(sale, sale.order.amount_cents, paid_by(sale))
@@ -204,7 +204,7 @@ def _refund_tender() -> Tender | None:
         abort(400)
 
 
-def _return_text(sale: OrderRecord, refund: BillRefund, line: int, copies: int) -> str:
+def _return_text(sale: ShopRecord, refund: BillRefund, line: int, copies: int) -> str:
     books = f"{count(copies, 'copy', 'copies')} of “{sale.items[line - 1].display_title}”"
     text = f"Returned {books} from order {sale.number}. {_refund_text(sale, refund)}"
     if sale.items_left:
@@ -215,7 +215,7 @@ def _return_text(sale: OrderRecord, refund: BillRefund, line: int, copies: int) 
     return text
 
 
-def _refund_text(sale: OrderRecord, refund: BillRefund) -> str:
+def _refund_text(sale: ShopRecord, refund: BillRefund) -> str:
     """The text follows from the ledger, and not from the form, which may repeat an earlier one."""
     entries = (it for it in entries_of(sale) if it.kind is EntryKind.REFUND and it.reference == refund.refund_id)
     amount = _money_text(sale, refund.amount_cents, next((entry.method for entry in entries), ""))
@@ -227,9 +227,9 @@ def _refund_text(sale: OrderRecord, refund: BillRefund) -> str:
     return f"Stripe refunds {amount} to the customer’s card, so do not pay it back yourself."
 
 
-def _money_text(sale: OrderRecord, amount_cents: int, method: str) -> str:
+def _money_text(sale: ShopRecord, amount_cents: int, method: str) -> str:
     return moved(amount_cents, sale.currency, method) + " (simulated)" * is_simulated(sale)
 
 
-def _url(sale: OrderRecord) -> str:
+def _url(sale: ShopRecord) -> str:
     return url_for("orders.show", order_id=sale.order_id)

@@ -16,11 +16,11 @@ from typing import Literal
 
 import msgspec
 
-from bookstore.book_lists.choices import Choices
-from bookstore.book_lists.outline import Outline, OutlineColumn
-from bookstore.book_lists.questions import Answer, Question, still_open
-from bookstore.book_lists.rows import BookRows, UnclearListError
 from bookstore.shop import owner_money
+from bookstore.shop.book_lists.choices import Choices
+from bookstore.shop.book_lists.outline import Outline, OutlineColumn
+from bookstore.shop.book_lists.questions import Answer, Question, still_open
+from bookstore.shop.book_lists.rows import BookRows, UnclearListError
 from bookstore.shop.books import imports
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError

@@ -9,10 +9,10 @@ from bookstore.back_office import forms
 from bookstore.back_office.context import display_settings, settings, shop
 from bookstore.back_office.pages.accounts import parse_day
 from bookstore.shop.errors import ShopError
+from bookstore.shop.rules.invoices import rendering
+from bookstore.shop.rules.invoices.document import Document, title_of
+from bookstore.shop.rules.invoices.logo import Logo
 from bookstore.shop.sales import invoices, orders, reports
-from shop_rules.invoices import rendering
-from shop_rules.invoices.document import Document, title_of
-from shop_rules.invoices.logo import Logo
 
 blueprint = Blueprint("invoices", __name__)
 

@@ -21,25 +21,25 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.customers import address_lines
 from bookstore.shop.errors import InvalidInputError, NotFoundError
 from bookstore.shop.fulfilment import packing, parcels, slips
+from bookstore.shop.rules.accounts.ledger import entries_of, paid_by, refund_tender
+from bookstore.shop.rules.accounts.sales import sale_of_record
+from bookstore.shop.rules.billing.bookings import Reversal, Settlement
+from bookstore.shop.rules.invoices.document import title_of
+from bookstore.shop.rules.mail.outbox import acknowledgement_of, undelivered
+from bookstore.shop.rules.orders.order_lists import LISTS, TO_ERASE_AGAIN
+from bookstore.shop.rules.orders.order_status import needs_attention
+from bookstore.shop.rules.record.bill import OWED, REVIEW, Bill
+from bookstore.shop.rules.record.disputes import DisputeState
+from bookstore.shop.rules.record.order_states import UNSENT, FulfilmentState, HoldReason, PaymentState, Transition
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import bills, emails, notes, order_facts, order_timeline, orders, pending, withdrawals
 from bookstore.shop.sales.order_search import QUERY_LENGTH_MAX, order_named_by, search_orders
 from bookstore.shop.sales.orders import OrderFilter, OrderPage
 from bookstore.shop.sales.refunds import is_charged_back
-from shop_rules.accounts.ledger import entries_of, paid_by, refund_tender
-from shop_rules.accounts.sales import sale_of_record
-from shop_rules.billing.bookings import Reversal, Settlement
-from shop_rules.invoices.document import title_of
-from shop_rules.mail.outbox import acknowledgement_of, undelivered
-from shop_rules.orders.order_lists import LISTS, TO_ERASE_AGAIN
-from shop_rules.orders.order_status import needs_attention
-from shop_rules.record.bill import OWED, REVIEW, Bill
-from shop_rules.record.disputes import DisputeState
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import UNSENT, FulfilmentState, HoldReason, PaymentState, Transition
-from shop_rules.text import addresses
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.order import ORDER_ID
 from utils.storage.sealing import CannotOpenError, Sealer
+from utils.text import addresses
 
 blueprint = Blueprint("orders", __name__, url_prefix="/orders")
 PAGE_SIZE: Final = 50
@@ -85,7 +85,7 @@ _PAYMENT_BADGES: Final = {
 class Order:
     """An order's record, with the decrypted address and the facts that the templates show."""
 
-    def __init__(self, record: OrderRecord) -> None:
+    def __init__(self, record: ShopRecord) -> None:
         self.record = record
         self.id = record.order_id
         self.number = record.number
@@ -186,7 +186,7 @@ class Order:
         return ("Partly refunded", "") if is_part else _PAYMENT_BADGES[payment]
 
 
-def load_records(references: Sequence[str]) -> list[OrderRecord]:
+def load_records(references: Sequence[str]) -> list[ShopRecord]:
     """Like `load`, for many orders."""
     found = orders.get_orders(shop(), references)
     return [found.get(reference) or load(reference).record for reference in references]
@@ -328,7 +328,7 @@ def show(order_id: str) -> str:
     )
 
 
-def _dated(record: OrderRecord) -> OrderRecord:
+def _dated(record: ShopRecord) -> ShopRecord:
     """Only a list has the time of an order that verification rejected. The page also works while lists fail."""
     if record.order is not None:
         return record
@@ -361,7 +361,7 @@ def print_slips() -> ResponseReturnValue:
     return render_template("orders/slips.html", printout=printout, unmarked=unmarked, sandbox=sandbox)
 
 
-def _oldest_to_pack() -> list[OrderRecord]:
+def _oldest_to_pack() -> list[ShopRecord]:
     """Returns one order more than a printout holds, if there are that many. That takes two pages of half the size."""
     waiting = packing.orders_to_pack(shop(), page_size=SLIPS_MAX // 2 + 1)
     return list(itertools.islice(waiting, SLIPS_MAX + 1))

@@ -31,11 +31,11 @@ from bookstore.shop.confirmation import UnconfirmedError
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.fulfilment import collection, delivery, packing, parcels, privacy
 from bookstore.shop.fulfilment.clearance import check_clearance
+from bookstore.shop.rules.accounts.ledger import entries_of
+from bookstore.shop.rules.changes.money import KeepRest
+from bookstore.shop.rules.record.bill import REVIEW, Bill
+from bookstore.shop.rules.record.order_states import FulfilmentState
 from bookstore.shop.sales import bills, emails, notes, pending, refunds, withdrawals
-from shop_rules.accounts.ledger import entries_of
-from shop_rules.changes.money import KeepRest
-from shop_rules.record.bill import REVIEW, Bill
-from shop_rules.record.order_states import FulfilmentState
 from utils.domain.order import TEXT_LENGTH_MAX, Address, Tender
 
 # How long a form waits for a refund or a cancellation, which then continues in the background.

@@ -9,9 +9,9 @@ from bookstore.back_office.context import operator, shop
 from bookstore.back_office.display import money
 from bookstore.back_office.pages.orders import Order
 from bookstore.shop.errors import InvalidInputError, RefusedError
+from bookstore.shop.rules.record.bill import RETURNED
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import refunds
-from shop_rules.record.bill import RETURNED
-from shop_rules.record.order_record import OrderRecord
 from utils.domain.order import QUANTITY_MAX
 
 
@@ -59,7 +59,7 @@ def _read_form(order: Order) -> _Form:
     )
 
 
-def _refund_whole(order: Order, form: _Form, wait_s: float) -> OrderRecord:
+def _refund_whole(order: Order, form: _Form, wait_s: float) -> ShopRecord:
     if form.copies or form.amount or form.delivery == "yes":
         raise InvalidInputError(
             "you entered copies, the delivery or an amount. Choose “Part of the order”, or clear them"
@@ -98,7 +98,7 @@ def _refund_part(order: Order, form: _Form, wait_s: float) -> refunds.PartialRef
         raise RefusedError("this form has already made a refund. Go back to the order to make another") from error
 
 
-def _outcome(order: Order, changed: OrderRecord, refund_id: str) -> str:
+def _outcome(order: Order, changed: ShopRecord, refund_id: str) -> str:
     if order.is_charged_back:
         return f"Cancelled order {order.number}. No money was refunded."
     assert changed.order is not None, "an approved order has its content"

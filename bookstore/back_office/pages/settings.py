@@ -29,9 +29,9 @@ from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
 from bookstore.shop.settings import SettingsPreview
 from bookstore.shop.settings_file import featured, form, logo
 from bookstore.shop.settings_file.reading import InvalidSettingsError
-from shop_rules.settings.country import home_country
-from shop_rules.settings.schema import Publisher, ShopSettings, publisher_key
 from utils.i18n.countries import country_name
+from utils.settings.country import home_country
+from utils.settings.schema import Publisher, ShopSettings, publisher_key
 
 blueprint = Blueprint("settings", __name__, url_prefix="/settings")
 _SECTION = f"/<any({', '.join(form.SECTIONS)}):section>"

@@ -18,10 +18,10 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.settings import SettingsPreview
 from bookstore.shop.settings_file import form, values
 from bookstore.shop.settings_file.problems import SettingsProblem
-from shop_rules.settings.schema import SETTINGS, OnCollection, Prepayment, Setting, ShopSettings, Stripe, settings_in
 from utils.domain import spelling
 from utils.i18n.countries import CODES, country_name
 from utils.i18n.translation import ENGLISH, LANGUAGES
+from utils.settings.schema import SETTINGS, OnCollection, Prepayment, Setting, ShopSettings, Stripe, settings_in
 
 # The values that a payment method's fields show before it is switched on.
 USUAL: Final = form.fields_of(

@@ -15,9 +15,9 @@ from bookstore.back_office.pages.orders import UNKNOWN_COUNT, start_counting, st
 from bookstore.shop.books import browsing, levels, publishers
 from bookstore.shop.checks import duties, health
 from bookstore.shop.connection import Shop
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import accounts, order_facts, orders, reports, withdrawals
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings.schema import ShopSettings
+from utils.settings.schema import ShopSettings
 
 blueprint = Blueprint("today", __name__)
 
@@ -100,7 +100,7 @@ def _unmet_duties(connection: Shop, settings: ShopSettings) -> list[duties.Duty]
     return [duty for duty in duties.duties(settings, lambda: publishers.books_by_publisher(connection)) if duty.gap]
 
 
-def _alerts(*pages: orders.OrderPage | None) -> list[tuple[OrderRecord, list[str]]]:
+def _alerts(*pages: orders.OrderPage | None) -> list[tuple[ShopRecord, list[str]]]:
     """Returns each order once, with its problems. In test mode, an order that is marked for review has none."""
     records = {record.order_id: record for page in pages if page for record in page.orders}
     # The page shows only the first few, so the withdrawal with the nearest deadline leads.
@@ -111,11 +111,11 @@ def _alerts(*pages: orders.OrderPage | None) -> list[tuple[OrderRecord, list[str
     return [(record, order_facts.problems(record, with_commands=False)) for record in by_urgency]
 
 
-def _refund_by_ms(record: OrderRecord) -> int:
+def _refund_by_ms(record: ShopRecord) -> int:
     return withdrawals.refund_by_ms(record, display_settings().time_zone)
 
 
-def _summary(record: OrderRecord) -> str:
+def _summary(record: ShopRecord) -> str:
     """Returns the customer's name, if the order has one, and the books."""
     first, *others = record.items
     titles = f"{first.display_title} and {len(others)} more" if others else first.display_title

@@ -14,7 +14,7 @@ from bookstore.shop.books.listings import Row, SortedBooks
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotFoundError
 from bookstore.shop.shop_book import ShopBook
-from shop_rules.catalogue import works
+from utils.catalogue import works
 from utils.domain import spelling
 
 LOW_STOCK_COPIES: Final = 2

@@ -6,8 +6,8 @@ for these books as for all books.
 
 from collections.abc import Iterable
 
-from bookstore.book_lists.names import sku_key
 from bookstore.shop import storage
+from bookstore.shop.book_lists.names import sku_key
 from bookstore.shop.books import catalogue_cache, lookup
 from bookstore.shop.connection import Shop
 from utils.db_client import keys

@@ -11,10 +11,10 @@ from typing import Any, Final, TypedDict, Unpack
 
 from msgspec.structs import replace
 
-from bookstore.book_lists import names
-from bookstore.book_lists.currencies import prices_in
-from bookstore.book_lists.rows import BookRow, read_fields
 from bookstore.shop import storage
+from bookstore.shop.book_lists import names
+from bookstore.shop.book_lists.currencies import prices_in
+from bookstore.shop.book_lists.rows import BookRow, read_fields
 from bookstore.shop.books import candidates, catalogue_cache, matching
 from bookstore.shop.books.browsing import low_stock
 from bookstore.shop.books.comparison import Comparison
@@ -24,8 +24,8 @@ from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from bookstore.shop.shop_book import BookChange, ShopBook
 from bookstore.shop.storage import retry_conflicts
-from shop_rules.catalogue.attributes import DETAIL_FIELDS, TEXT_FIELDS
-from shop_rules.catalogue.details import BookDetails, own_book_id
+from utils.catalogue.attributes import DETAIL_FIELDS, TEXT_FIELDS
+from utils.catalogue.details import BookDetails, own_book_id
 from utils.db_client.client import BOOK_NAMES_MAX
 from utils.domain.movements import MovementKind
 

@@ -12,8 +12,8 @@ import weakref
 from collections.abc import Iterator
 from typing import Final
 
-from bookstore.book_lists import names
 from bookstore.shop import storage
+from bookstore.shop.book_lists import names
 from bookstore.shop.books import lookup
 from bookstore.shop.books.listings import Row, SortedBooks
 from bookstore.shop.connection import TIMEOUT_S, Shop

@@ -11,9 +11,9 @@ import msgspec
 
 from bookstore.shop.books import levels
 from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.rules.orders.copies import committed_copies, ordered_copies, taken_copies
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.shop_book import ShopBook
-from shop_rules.orders.copies import committed_copies, ordered_copies, taken_copies
-from shop_rules.record.order_record import OrderRecord
 from utils.domain.movements import Movement, MovementKind
 
 
@@ -56,7 +56,7 @@ def departures(shop: Shop, key: str, since: Checkpoint, *, own_movements: int = 
     return departed
 
 
-def _orders(shop: Shop, key: str, since: Checkpoint) -> Iterable[OrderRecord]:
+def _orders(shop: Shop, key: str, since: Checkpoint) -> Iterable[ShopRecord]:
     """Returns the checkpoint's holders and all later orders."""
     found = {record.position: record for record in levels.iter_orders_of(shop, key, after=since.position)}
     held = levels.iter_orders_of(shop, key, has_committed_copies=True) if since.holders else ()
@@ -67,7 +67,7 @@ def _orders(shop: Shop, key: str, since: Checkpoint) -> Iterable[OrderRecord]:
     return found.values()
 
 
-def _gone(record: OrderRecord, key: str) -> int:
+def _gone(record: ShopRecord, key: str) -> int:
     """The copies by which the order has lowered those on hand."""
     return taken_copies(record)[key] - committed_copies(record)[key]
 

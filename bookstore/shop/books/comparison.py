@@ -4,14 +4,14 @@ from collections.abc import Collection, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from bookstore.book_lists import names
-from bookstore.book_lists.counts import Counts
-from bookstore.book_lists.problems import RowProblem
-from bookstore.book_lists.rows import BookRow
+from bookstore.shop.book_lists import names
+from bookstore.shop.book_lists.counts import Counts
+from bookstore.shop.book_lists.problems import RowProblem
+from bookstore.shop.book_lists.rows import BookRow
 from bookstore.shop.books.matching import MatchError, MatchIndex, corrected_title
 from bookstore.shop.shop_book import BookChange, ShopBook, suffixed_key
-from shop_rules.catalogue.attributes import DETAIL_FIELDS
-from shop_rules.catalogue.details import BookDetails, own_book_id
+from utils.catalogue.attributes import DETAIL_FIELDS
+from utils.catalogue.details import BookDetails, own_book_id
 from utils.domain.lab_orders import is_lab_key
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.movements import MovementKind

@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from bookstore.book_lists.names import sku_key
+from bookstore.shop.book_lists.names import sku_key
 from bookstore.shop.books.lookup import isbn_in
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.shop_book import ShopBook

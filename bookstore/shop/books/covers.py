@@ -17,7 +17,7 @@ from bookstore.shop.books.cover_images import encode_cover
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.shop_book import BookChange, ShopBook
-from shop_rules.catalogue.covers import digest_of
+from utils.catalogue.covers import digest_of
 from utils.pb.covers_pb2 import GetCoverRequest, PutCoverRequest
 from utils.rpc.errors import PermissionDenied, Unimplemented
 

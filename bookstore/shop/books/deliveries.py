@@ -20,8 +20,8 @@ from typing import Final
 
 import msgspec
 
-from bookstore.book_lists.questions import Answer, Question
 from bookstore.shop import storage
+from bookstore.shop.book_lists.questions import Answer, Question
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotFoundError
 from utils.db_client.client import Operation

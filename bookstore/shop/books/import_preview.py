@@ -5,12 +5,12 @@ from functools import partial
 
 import msgspec
 
-from bookstore.book_lists.counts import Counts, counts_of
-from bookstore.book_lists.headings import is_certain
-from bookstore.book_lists.problems import RowProblem
-from bookstore.book_lists.questions import Question
-from bookstore.book_lists.rows import BookRows
 from bookstore.shop import storage
+from bookstore.shop.book_lists.counts import Counts, counts_of
+from bookstore.shop.book_lists.headings import is_certain
+from bookstore.shop.book_lists.problems import RowProblem
+from bookstore.shop.book_lists.questions import Question
+from bookstore.shop.book_lists.rows import BookRows
 from bookstore.shop.books import catalogue, deliveries, totals
 from bookstore.shop.books.comparison import Comparison
 from bookstore.shop.books.deliveries import StockDelivery

@@ -11,9 +11,9 @@ from typing import Final
 
 import msgspec
 
-from bookstore.book_lists.counts import Counts
-from bookstore.book_lists.rows import BookRow
 from bookstore.shop import storage
+from bookstore.shop.book_lists.counts import Counts
+from bookstore.shop.book_lists.rows import BookRow
 from bookstore.shop.connection import Shop
 from utils.db_client.keys import IMPORT_PREFIX
 

@@ -10,15 +10,15 @@ from typing import IO, Final
 
 import msgspec
 
-from bookstore.book_lists.choices import Choices
-from bookstore.book_lists.currencies import prices_in
-from bookstore.book_lists.memory import Memory, Recall
-from bookstore.book_lists.outline import Outline, outline_of
-from bookstore.book_lists.remembered_encoding import in_remembered_encoding
-from bookstore.book_lists.rows import BookRows, read_rows
-from bookstore.book_lists.shop_time import dates_in
-from bookstore.book_lists.tables import read_tables
 from bookstore.shop import storage
+from bookstore.shop.book_lists.choices import Choices
+from bookstore.shop.book_lists.currencies import prices_in
+from bookstore.shop.book_lists.memory import Memory, Recall
+from bookstore.shop.book_lists.outline import Outline, outline_of
+from bookstore.shop.book_lists.remembered_encoding import in_remembered_encoding
+from bookstore.shop.book_lists.rows import BookRows, read_rows
+from bookstore.shop.book_lists.shop_time import dates_in
+from bookstore.shop.book_lists.tables import read_tables
 from bookstore.shop.books import candidates, deliveries, recounts, totals
 from bookstore.shop.books.import_preview import (
     ImportPlan,

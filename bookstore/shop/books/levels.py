@@ -15,11 +15,11 @@ import msgspec
 from bookstore.shop import storage
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import ShopError, UnavailableError
+from bookstore.shop.rules.convert import order_record_from_proto
+from bookstore.shop.rules.orders.copies import changing_copies, committed_copies
+from bookstore.shop.rules.orders.order_status import status_of
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.shop_book import ShopBook
-from shop_rules.convert import order_record_from_proto
-from shop_rules.orders.copies import changing_copies, committed_copies
-from shop_rules.orders.order_status import status_of
-from shop_rules.record.order_record import OrderRecord
 from utils.db_client import keys
 from utils.db_client.client import DatabaseEntry
 from utils.pb.fulfilment_pb2 import CommittedCopies, ListOrdersRequest, SumCommittedRequest
@@ -53,7 +53,7 @@ class Level(msgspec.Struct, frozen=True):
 class Holder(msgspec.Struct, frozen=True):
     """An order with committed copies of a book. `missing` of them are not in the shop."""
 
-    record: OrderRecord
+    record: ShopRecord
     copies: int
     missing: int
 
@@ -114,7 +114,7 @@ def _settled_levels(
 
 def orders_of(
     shop: Shop, key: str, *, has_committed_copies: bool = False, timeout_s: float = TIMEOUT_S
-) -> list[OrderRecord]:
+) -> list[ShopRecord]:
     """Returns the newest ORDERS_MAX orders of a book, newest first."""
     found = iter_orders_of(shop, key, has_committed_copies=has_committed_copies, timeout_s=timeout_s)
     return list(itertools.islice(found, ORDERS_MAX))
@@ -129,7 +129,7 @@ def iter_orders_of(
     before: int = 0,
     page_size: int = ORDERS_MAX,
     timeout_s: float = TIMEOUT_S,
-) -> Iterator[OrderRecord]:
+) -> Iterator[ShopRecord]:
     """Yields a book's orders between two positions, newest first."""
     request = ListOrdersRequest(
         newest_first=True,
@@ -149,7 +149,7 @@ def holders(shop: Shop, key: str, missing: int, *, timeout_s: float = TIMEOUT_S)
     Copies that are being restocked end the shortage first, and are never a holder's `missing` copies.
     """
 
-    def claim(record: OrderRecord) -> tuple[bool, bool, bool, bool, int]:
+    def claim(record: ShopRecord) -> tuple[bool, bool, bool, bool, int]:
         is_wanted = committed_copies(record)[key] > changing_copies(record)[key]
         return is_wanted, not record.is_test, record.is_ready, status_of(record) == "approved", -record.position
 
@@ -163,7 +163,7 @@ def holders(shop: Shop, key: str, missing: int, *, timeout_s: float = TIMEOUT_S)
     return found
 
 
-def missing_copies(shop: Shop, record: OrderRecord, *, timeout_s: float = TIMEOUT_S) -> dict[str, int]:
+def missing_copies(shop: Shop, record: ShopRecord, *, timeout_s: float = TIMEOUT_S) -> dict[str, int]:
     """Returns the order's copies that are known to be missing, by book key. Never raises ShopError."""
     missing: dict[str, int] = {}
     with contextlib.suppress(ShopError):

@@ -7,7 +7,7 @@ from sortedcontainers import SortedList
 
 from bookstore.shop.books import lookup
 from bookstore.shop.shop_book import ShopBook
-from shop_rules.catalogue import works
+from utils.catalogue import works
 
 # A book with its search text and its key. The text begins with the title, so rows sort by title.
 Row = tuple[str, str, ShopBook]

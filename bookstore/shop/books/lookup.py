@@ -3,9 +3,9 @@
 import re
 from collections.abc import Callable, Sequence
 
-from bookstore.book_lists import names
-from bookstore.book_lists.identifiers import read_isbn
-from bookstore.book_lists.problems import CellError
+from bookstore.shop.book_lists import names
+from bookstore.shop.book_lists.identifiers import read_isbn
+from bookstore.shop.book_lists.problems import CellError
 from bookstore.shop.books.matching import candidates
 from bookstore.shop.errors import InvalidInputError, NotFoundError
 from bookstore.shop.shop_book import ShopBook

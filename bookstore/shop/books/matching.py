@@ -4,11 +4,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
 from typing import Final, Literal
 
-from bookstore.book_lists import names
-from bookstore.book_lists.remarks import is_withdrawing
-from bookstore.book_lists.rows import BookRow
+from bookstore.shop.book_lists import names
+from bookstore.shop.book_lists.remarks import is_withdrawing
+from bookstore.shop.book_lists.rows import BookRow
 from bookstore.shop.shop_book import ShopBook
-from shop_rules.catalogue.works import author_key
+from utils.catalogue.works import author_key
 
 _CANDIDATES_NAMED: Final = 10
 

@@ -5,11 +5,11 @@ from typing import Final, NamedTuple
 
 from bookstore.shop.books import checkpoints, levels
 from bookstore.shop.connection import Shop
+from bookstore.shop.rules.billing.lost_sales import is_restock_skipped
+from bookstore.shop.rules.orders.copies import ordered_copies, taken_copies
+from bookstore.shop.rules.record.bill import Closing
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.shop_book import ShopBook
-from shop_rules.billing.lost_sales import is_restock_skipped
-from shop_rules.orders.copies import ordered_copies, taken_copies
-from shop_rules.record.bill import Closing
-from shop_rules.record.order_record import OrderRecord
 from utils.domain.movements import MovementKind
 from utils.domain.order_result import OrderState
 
@@ -23,7 +23,7 @@ class MovementLine(NamedTuple):
     difference: int
     at_ms: int
     author: str
-    order: OrderRecord | None = None
+    order: ShopRecord | None = None
 
 
 def list_movements(shop: Shop, book: ShopBook) -> list[MovementLine]:
@@ -44,7 +44,7 @@ def list_movements(shop: Shop, book: ShopBook) -> list[MovementLine]:
     return [line for at_ms, line in reversed(timed[-SHOWN_MAX:]) if at_ms >= since_ms]
 
 
-def _of_order(record: OrderRecord, key: str) -> Iterator[MovementLine]:
+def _of_order(record: ShopRecord, key: str) -> Iterator[MovementLine]:
     if record.state is not OrderState.APPROVED:
         return
     copies, bill = ordered_copies(record)[key], record.bill

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 
 from bookstore.shop.books import catalogue_cache
 from bookstore.shop.connection import Shop
-from shop_rules.settings.schema import ShopSettings, publisher_key
+from utils.settings.schema import ShopSettings, publisher_key
 
 
 class BooksByPublisher:

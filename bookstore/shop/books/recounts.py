@@ -10,7 +10,7 @@ from typing import Final
 
 from bookstore.shop import storage
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from shop_rules.orders.order_status import is_test_or_practice
+from bookstore.shop.rules.orders.order_status import is_test_or_practice
 from utils.db_client import keys
 from utils.db_client.client import Operation
 from utils.domain.movements import MOVEMENTS_MAX, Movement, MovementKind

@@ -10,10 +10,10 @@ from typing import Final, NamedTuple
 from bookstore.shop.checks import clusters, dates, links, witnesses
 from bookstore.shop.checks.clusters import FormatCommand, plain_command
 from bookstore.shop.checks.probes import confirmed
-from shop_rules.record.order_number import order_number
 from utils.cluster.node_status import ask_each
 from utils.cluster.upgrades import active_level
 from utils.cluster.witnesses import POSTGRES
+from utils.domain.order_number import order_number
 from utils.pb.introspection_pb2 import GetCountersRequest, GetCountersResponse
 from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
 from utils.pb.order_executor_pb2 import GetExecutorStatusRequest, GetExecutorStatusResponse

@@ -24,15 +24,15 @@ from bookstore.shop.checks.audit_sources import (
 from bookstore.shop.checks.audit_stock import StockAudit
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import UnavailableError
+from bookstore.shop.rules.accounts import audit as rules
+from bookstore.shop.rules.accounts.audit import AuditedSale, Broken, Rule
+from bookstore.shop.rules.billing import bill_events, bill_rules
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.orders import iter_orders
 from bookstore.shop.storage import read_settings
-from shop_rules.accounts import audit as rules
-from shop_rules.accounts.audit import AuditedSale, Broken, Rule
-from shop_rules.billing import bill_events, bill_rules
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.text.money_text import display_amount
 from utils.domain.order_result import OrderState
 from utils.pb.archive_pb2 import CheckArchiveResponse
+from utils.text.money_text import display_amount
 
 _IDS_PER_CALL: Final = 1_000
 
@@ -184,7 +184,7 @@ def _accepted_as_lost(shop: Shop, unlisted: Sequence[str]) -> set[str]:
     return lost
 
 
-def _facts(record: OrderRecord) -> _Facts:
+def _facts(record: ShopRecord) -> _Facts:
     order, bill = record.order, record.bill
     sale = None
     if record.state is OrderState.APPROVED and order is not None and order.instrument.method.is_simulated:
@@ -242,7 +242,7 @@ def _confirm(shop: Shop, suspects: dict[str, list[Broken]], orders: dict[str, _F
         return [], 0
     changing: set[str] = set()
     # Whole records are large, so only those are kept that a recent event at the provider may explain.
-    unlike_provider: list[OrderRecord] = []
+    unlike_provider: list[ShopRecord] = []
     for record in iter_orders(shop):
         if record.order_id not in suspects:
             continue
@@ -264,7 +264,7 @@ def _confirm(shop: Shop, suspects: dict[str, list[Broken]], orders: dict[str, _F
     return mismatches, len(changing)
 
 
-def _is_behind(record: OrderRecord, events: Sequence[bill_events.BillEvent]) -> bool:
+def _is_behind(record: ShopRecord, events: Sequence[bill_events.BillEvent]) -> bool:
     """Whether the order's amounts will change when the shop reads one of the provider's events."""
     if record.order is None or record.bill is None:
         return False

@@ -8,8 +8,8 @@ import msgspec
 
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import RefusedError, UnavailableError
-from shop_rules.billing.bill_events import BillEvent
-from shop_rules.convert import event_from_proto
+from bookstore.shop.rules.billing.bill_events import BillEvent
+from bookstore.shop.rules.convert import event_from_proto
 from utils.pb.billing_pb2 import LedgerLine, ListLedgerRequest, ListProviderEventsRequest
 from utils.pb.payment_pb2 import ListCapturesRequest, ListCapturesResponse
 from utils.rpc.errors import ServiceError

@@ -13,9 +13,9 @@ from bookstore.shop import storage
 from bookstore.shop.books.catalogue import list_books
 from bookstore.shop.books.levels import Level
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from shop_rules.accounts import audit as rules
-from shop_rules.orders.copies import changing_copies, committed_copies, taken_copies
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.rules.accounts import audit as rules
+from bookstore.shop.rules.orders.copies import changing_copies, committed_copies, taken_copies
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from utils.db_client import keys
 from utils.db_client.client import BookStock
 from utils.domain.lab_orders import is_lab_key
@@ -41,7 +41,7 @@ class StockAudit:
         self._changing: set[str] = set()
         self._without_history: set[str] = set()
 
-    def add(self, record: OrderRecord) -> None:
+    def add(self, record: ShopRecord) -> None:
         self._committed.update(committed_copies(record))
         self._changing.update(changing_copies(record))
         for key, copies in taken_copies(record).items():

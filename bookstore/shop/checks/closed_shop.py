@@ -1,7 +1,7 @@
 """Says why a live shop takes no orders although its owner has not paused it."""
 
 from bookstore.shop import catching_up
-from shop_rules.settings.schema import ShopSettings
+from utils.settings.schema import ShopSettings
 
 
 def reasons(settings: ShopSettings) -> list[str]:

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from datetime import timedelta
 from typing import Final
 
-from shop_rules.accounts.ledger import entries_of
-from shop_rules.convert import order_record_from_proto
+from bookstore.shop.rules.accounts.ledger import entries_of
+from bookstore.shop.rules.convert import order_record_from_proto
 from utils.pb.archive_pb2 import CheckArchiveRequest
 from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.fulfilment_pb2 import ListOrdersRequest, ListOrdersResponse

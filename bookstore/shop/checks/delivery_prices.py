@@ -3,11 +3,11 @@
 from collections.abc import Sequence
 from typing import Final
 
-from shop_rules.settings.charges import options_serving
-from shop_rules.settings.other_countries import named_countries
-from shop_rules.settings.schema import ShopSettings
 from utils.domain.delivery import DeliveryOption
 from utils.i18n.countries import country_name
+from utils.settings.charges import options_serving
+from utils.settings.other_countries import named_countries
+from utils.settings.schema import ShopSettings
 
 # The sizes of the baskets whose delivery charges are compared.
 _COPIES: Final = (1, 10)

@@ -15,10 +15,10 @@ from babel.lists import format_list
 from bookstore.shop import owner_money
 from bookstore.shop.books.publishers import BooksByPublisher
 from bookstore.shop.errors import ShopError
-from shop_rules.settings.charges import options_serving
-from shop_rules.settings.country import home_country
-from shop_rules.settings.schema import EVERYWHERE, ShopSettings
 from utils.i18n.countries import country_name
+from utils.settings.charges import options_serving
+from utils.settings.country import home_country
+from utils.settings.schema import EVERYWHERE, ShopSettings
 
 DISCLAIMER: Final = "These checks are not legal advice. No lawyer has checked them, and other rules may apply to you."
 Check = Literal[

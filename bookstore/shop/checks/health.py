@@ -16,8 +16,7 @@ from bookstore.shop.checks import closed_shop, dates, providers, servers
 from bookstore.shop.checks.advice import Advice, advise
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
-from shop_rules.catalogue.covers import ALL_COVERS
-from shop_rules.settings.schema import ShopSettings
+from utils.catalogue.covers import ALL_COVERS
 from utils.cluster.node_status import ask_each, is_serving
 from utils.cluster.topology import split_addresses
 from utils.config import variable
@@ -27,6 +26,7 @@ from utils.rpc.names import resolve
 from utils.rpc.replicas import DNS_PREFIX
 from utils.rpc.transport import own_credentials
 from utils.runtime.tasks import background
+from utils.settings.schema import ShopSettings
 
 # A daily backup may be late by a day before the owner is told.
 BACKUP_DAYS_MAX: Final = 2

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 import msgspec
 
-from shop_rules.record.order_number import order_number
+from utils.domain.order_number import order_number
 from utils.pb.in_doubt_pb2 import AttemptInDoubt
 from utils.rpc.errors import ServiceError
 from utils.two_phase_commit.io.in_doubt import UNKNOWN_METHOD, list_in_doubt

@@ -10,10 +10,10 @@ from bookstore.shop.books import browsing
 from bookstore.shop.checks import health, providers
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
+from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.sales import orders
-from shop_rules.record.mail import MailState
-from shop_rules.settings.schema import DEMONSTRATION, ShopSettings
 from utils.rpc.errors import DeadlineExceeded, Unreachable
+from utils.settings.schema import DEMONSTRATION, ShopSettings
 
 _RECENT_ORDERS: Final = 50
 # The payment service responds within 15 s.

@@ -20,9 +20,9 @@ from bookstore.shop.confirmation import require_confirmation
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError, RefusedError, ShopError
 from bookstore.shop.fulfilment.payment_check import unconfirmed_payments
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.order_facts import is_held_for_test_card, sandbox_warning
 from bookstore.shop.storage import read_stored_settings
-from shop_rules.record.order_record import OrderRecord
 
 _OVERRIDING: Final = ", overriding the payment check"
 # The queue refuses a longer name.
@@ -40,7 +40,7 @@ class Clearance:
     doubts: Mapping[str, str]
     catching_up: str = ""
 
-    def obstacle(self, record: OrderRecord) -> str:
+    def obstacle(self, record: ShopRecord) -> str:
         """Returns "" if the order may leave with its batch."""
         if self.catching_up and not record.is_sent:
             return f"it may have left already, because {self.catching_up}"
@@ -49,7 +49,7 @@ class Clearance:
         return self.refusals.get(record.order_id, "")
 
 
-def check_clearance(shop: Shop, records: Iterable[OrderRecord]) -> Clearance:
+def check_clearance(shop: Shop, records: Iterable[ShopRecord]) -> Clearance:
     """Checks those of the orders that have not left the shop."""
     leaving = [record for record in records if not record.is_sent]
     refusals = _test_card_refusals(shop, leaving)
@@ -57,7 +57,7 @@ def check_clearance(shop: Shop, records: Iterable[OrderRecord]) -> Clearance:
     return Clearance(refusals=refusals, doubts=doubts, catching_up=packing_obstacle(shop) if leaving else "")
 
 
-def require_clearance(shop: Shop, record: OrderRecord, *, operator: str, confirm: str) -> str:
+def require_clearance(shop: Shop, record: ShopRecord, *, operator: str, confirm: str) -> str:
     """Checks one order, and returns the operator to record with its mark.
 
     Raises RefusedError. That is an UnconfirmedError if the order's number in `confirm` would override the check.
@@ -81,7 +81,7 @@ def require_clearance(shop: Shop, record: OrderRecord, *, operator: str, confirm
     return operator[: _OPERATOR_LENGTH_MAX - len(_OVERRIDING)] + _OVERRIDING if doubt else operator
 
 
-def _test_card_refusals(shop: Shop, records: Sequence[OrderRecord]) -> dict[str, str]:
+def _test_card_refusals(shop: Shop, records: Sequence[ShopRecord]) -> dict[str, str]:
     """Only these orders need the settings, so that others can be packed while the database is down."""
     paid = [record for record in records if sandbox_warning(record)]
     if not paid:

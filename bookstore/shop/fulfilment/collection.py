@@ -9,20 +9,20 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError
 from bookstore.shop.fulfilment import parcels
 from bookstore.shop.fulfilment.clearance import require_clearance
+from bookstore.shop.rules.accounts.ledger import entries_of
+from bookstore.shop.rules.changes.fulfilment import Pack, Ship, Unpack, Unship
+from bookstore.shop.rules.record.order_states import FulfilmentState, PaymentState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import bills
 from bookstore.shop.sales.order_facts import due_cents, is_counter_sale, money
 from bookstore.shop.sales.orders import get_order
-from shop_rules.accounts.ledger import entries_of
-from shop_rules.changes.fulfilment import Pack, Ship, Unpack, Unship
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import FulfilmentState, PaymentState
 from utils.domain.money import format_cents
 from utils.domain.order import Tender
 
 _POSTED: Final = "it is not for collection"
 
 
-def mark_ready(shop: Shop, order_id: str, *, operator: str, packing_list: str, confirm: str = "") -> OrderRecord:
+def mark_ready(shop: Shop, order_id: str, *, operator: str, packing_list: str, confirm: str = "") -> ShopRecord:
     """Raises RefusedError if the order is not for collection, or cannot be packed. See `require_clearance`."""
     if (record := get_order(shop, order_id)).is_ready:
         return record
@@ -32,7 +32,7 @@ def mark_ready(shop: Shop, order_id: str, *, operator: str, packing_list: str, c
     return shop.change(order_id, Pack(packing_list), operator=packed_by)
 
 
-def mark_not_ready(shop: Shop, order_id: str, *, operator: str) -> OrderRecord:
+def mark_not_ready(shop: Shop, order_id: str, *, operator: str) -> ShopRecord:
     """Raises RefusedError if the order is collected."""
     return shop.change(order_id, Unpack(), operator=operator)
 
@@ -45,7 +45,7 @@ def mark_collected(
     packing_list: str,
     tender: Tender | None = None,
     confirm: str = "",
-) -> OrderRecord:
+) -> ShopRecord:
     """Records what is left to pay as a payment in `tender`, and hands the order over. It need not be ready.
 
     These are two changes. After a failure between them the order is paid, so a repeated call only hands it over.
@@ -66,7 +66,7 @@ def mark_collected(
     return shop.change(order_id, Ship(packing_list, is_collected=True), operator=handed_over_by)
 
 
-def mark_not_collected(shop: Shop, order_id: str, *, operator: str) -> OrderRecord:
+def mark_not_collected(shop: Shop, order_id: str, *, operator: str) -> ShopRecord:
     """The payment stays, and so does the mark "ready"."""
     record = get_order(shop, order_id)
     if is_counter_sale(record):
@@ -78,7 +78,7 @@ def mark_not_collected(shop: Shop, order_id: str, *, operator: str) -> OrderReco
     return shop.change(order_id, Unship(), operator=operator)
 
 
-def _why_not_payable(record: OrderRecord) -> str:
+def _why_not_payable(record: ShopRecord) -> str:
     """Checks in advance what the queue would refuse only after the payment has been recorded."""
     if record.payment is not PaymentState.DUE:
         return parcels.why_no_slip(record)
@@ -87,7 +87,7 @@ def _why_not_payable(record: OrderRecord) -> str:
     return "" if due_cents(record) else "too much was paid, so settle the difference first"
 
 
-def _why_not_here(shop: Shop, record: OrderRecord) -> str:
+def _why_not_here(shop: Shop, record: ShopRecord) -> str:
     if not parcels.is_for_collection(shop, record):
         return _POSTED
     if record.is_sent:
@@ -95,5 +95,5 @@ def _why_not_here(shop: Shop, record: OrderRecord) -> str:
     return parcels.MISSING if record.order_id in parcels.unfillable_orders(shop, [record]) else ""
 
 
-def _refused(record: OrderRecord, mark: str, cause: str, argument: str = "") -> RefusedError:
+def _refused(record: ShopRecord, mark: str, cause: str, argument: str = "") -> RefusedError:
     return RefusedError(f"order {record.number} cannot be marked as {mark}: {cause}", argument=argument)

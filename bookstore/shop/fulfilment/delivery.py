@@ -6,18 +6,18 @@ from msgspec.structs import asdict, replace
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
+from bookstore.shop.rules.changes.change import Change
+from bookstore.shop.rules.changes.personal_data import CorrectAddress, CorrectContact, digest
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.orders import get_order
 from bookstore.shop.storage import read_settings
-from shop_rules.changes.change import Change
-from shop_rules.changes.personal_data import CorrectAddress, CorrectContact, digest
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings.charges import charges_for, options_named, options_serving
-from shop_rules.settings.territories import separate_territory
 from utils.domain import spelling
 from utils.domain.delivery import ADDRESS_SPELLING, Delivery
 from utils.domain.order import TEXT_LENGTH_MAX, Address, QueuedOrder
 from utils.domain.order_result import OrderState
 from utils.i18n.countries import country_code
+from utils.settings.charges import charges_for, options_named, options_serving
+from utils.settings.territories import separate_territory
 from utils.verification.address_rules import address_rules
 from utils.verification.rules import check_address, is_contact, wrong_country
 
@@ -27,7 +27,7 @@ _STALE: Final = "the order was changed in the meantime. Check it, and try again"
 
 def correct_address(
     shop: Shop, order_id: str, recipient: str, address: Address, *, before: bytes, operator: str
-) -> OrderRecord:
+) -> ShopRecord:
     """Replaces the shipping address of an order that is not shipped yet. The billing address stays. Idempotent.
 
     `before` is the `delivery` of the record that the operator saw. An empty `recipient` means the customer.
@@ -57,7 +57,7 @@ def correct_address(
     return _corrected(shop, record, CorrectAddress(digest(before), after), operator, "address")
 
 
-def correct_contact(shop: Shop, order_id: str, contact: str, *, operator: str) -> OrderRecord:
+def correct_contact(shop: Shop, order_id: str, contact: str, *, operator: str) -> ShopRecord:
     """Replaces the customer's email address or phone number in one order, even after shipping. Idempotent.
 
     Waiting email goes to the new address, and searches and erasure find the order by it.
@@ -74,7 +74,7 @@ def correct_contact(shop: Shop, order_id: str, contact: str, *, operator: str) -
     return _corrected(shop, record, CorrectContact(digest(record.delivery), after, customer_hash), operator, "contact")
 
 
-def _corrected(shop: Shop, record: OrderRecord, change: Change, operator: str, what: str) -> OrderRecord:
+def _corrected(shop: Shop, record: ShopRecord, change: Change, operator: str, what: str) -> ShopRecord:
     try:
         return shop.change(record.order_id, change, operator=operator)
     except RefusedError as error:
@@ -93,7 +93,7 @@ def _validated(recipient: str, address: Address) -> tuple[str, Address]:
     return recipient, address
 
 
-def _readable(record: OrderRecord, delivery: Delivery | None, what: str) -> Delivery:
+def _readable(record: ShopRecord, delivery: Delivery | None, what: str) -> Delivery:
     if record.state is OrderState.PENDING:
         raise _refused(record, "it is still being processed. Try again in a moment", what)
     if not record.delivery:
@@ -130,5 +130,5 @@ def _check_charges(shop: Shop, order: QueuedOrder, shipping_method: str, typed_c
     raise InvalidInputError(problem, argument="country")
 
 
-def _refused(record: OrderRecord, cause: str, what: str = "address") -> RefusedError:
+def _refused(record: ShopRecord, cause: str, what: str = "address") -> RefusedError:
     return RefusedError(f"The {what} of order {record.number} cannot be changed: {cause}.")

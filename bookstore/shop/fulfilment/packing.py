@@ -24,6 +24,11 @@ from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from bookstore.shop.fulfilment import collection, parcels
 from bookstore.shop.fulfilment.clearance import Clearance, check_clearance, require_clearance
 from bookstore.shop.fulfilment.slips import as_page
+from bookstore.shop.rules.changes.fulfilment import Pack, Ship, Unship
+from bookstore.shop.rules.orders.order_lists import LISTS
+from bookstore.shop.rules.record.bill import BillState
+from bookstore.shop.rules.record.order_states import UNSENT, FulfilmentState, PaymentState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.order_facts import is_counter_sale, sandbox_warning
 from bookstore.shop.sales.orders import (
     PAGE_SIZE_MAX,
@@ -35,13 +40,8 @@ from bookstore.shop.sales.orders import (
     iter_orders,
 )
 from bookstore.shop.sales.reports import today
-from shop_rules.changes.fulfilment import Pack, Ship, Unship
-from shop_rules.orders.order_lists import LISTS
-from shop_rules.record.bill import BillState
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import UNSENT, FulfilmentState, PaymentState
-from shop_rules.settings.schema import ShopSettings
 from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking, is_tracking_url
+from utils.settings.schema import ShopSettings
 from utils.storage.durable_files import sync_directory, write_durably
 
 # Slips contain names and addresses in clear text, so they are deleted after a day. `reprint` recreates a slip.
@@ -101,9 +101,7 @@ def pack(
     return result
 
 
-def _pack_order(
-    shop: Shop, record: OrderRecord, clearance: Clearance, *, operator: str, packing_list: str
-) -> list[str]:
+def _pack_order(shop: Shop, record: ShopRecord, clearance: Clearance, *, operator: str, packing_list: str) -> list[str]:
     """Marks the order as packed, and returns the notes for the packer."""
     notes = []
     try:
@@ -121,7 +119,7 @@ def _pack_order(
     return notes
 
 
-def _all_to_pack(shop: Shop) -> tuple[list[OrderRecord], list[str]]:
+def _all_to_pack(shop: Shop) -> tuple[list[ShopRecord], list[str]]:
     """Returns the orders that need packing, oldest first, and notes that count those that will need it later."""
     waiting = list(orders_to_pack(shop))
     # A shipped order's bill stays paid for ever, but only an order that is in the shop has committed copies.
@@ -136,7 +134,7 @@ def _all_to_pack(shop: Shop) -> tuple[list[OrderRecord], list[str]]:
     return waiting, notes
 
 
-def _named_to_pack(shop: Shop, order_ids: Collection[str]) -> tuple[list[OrderRecord], list[str]]:
+def _named_to_pack(shop: Shop, order_ids: Collection[str]) -> tuple[list[ShopRecord], list[str]]:
     """Returns those of the orders that need packing, oldest first, and a note about each of the others."""
     records = get_orders(shop, order_ids)
     waiting = []
@@ -152,7 +150,7 @@ def _named_to_pack(shop: Shop, order_ids: Collection[str]) -> tuple[list[OrderRe
     return sorted(waiting, key=lambda record: record.position), notes
 
 
-def _why_blocked(record: OrderRecord) -> str:
+def _why_blocked(record: ShopRecord) -> str:
     """Returns "" unless the order will need packing later."""
     if record.fulfilment not in (FulfilmentState.WAITING, FulfilmentState.HELD):
         return ""
@@ -160,7 +158,7 @@ def _why_blocked(record: OrderRecord) -> str:
     return parcels.UNPAID if is_unpaid and not record.is_withdrawn else parcels.hold_of(record)
 
 
-def orders_to_pack(shop: Shop, page_size: int = PAGE_SIZE_MAX) -> Iterator[OrderRecord]:
+def orders_to_pack(shop: Shop, page_size: int = PAGE_SIZE_MAX) -> Iterator[ShopRecord]:
     return iter_matching(shop, OrderFilter(lists=("to-pack",)), page_size=page_size)
 
 
@@ -191,7 +189,7 @@ def mark_shipped(
     tracking_url: str = "",
     packing_list: str = "",
     confirm: str = "",
-) -> OrderRecord:
+) -> ShopRecord:
     """Marks an order as shipped, on a packing list of its own unless one is named. Idempotent.
 
     `tracking_url` is a tracking link or a tracking number, and replaces that of an order that is already shipped.
@@ -219,8 +217,8 @@ def mark_shipped(
 
 
 def mark_packed(
-    shop: Shop, record: OrderRecord, clearance: Clearance, *, operator: str, packing_list: str, tracking_url: str = ""
-) -> OrderRecord:
+    shop: Shop, record: ShopRecord, clearance: Clearance, *, operator: str, packing_list: str, tracking_url: str = ""
+) -> ShopRecord:
     """Marks one order of a batch as shipped, or as ready for collection. Raises RefusedError.
 
     The caller first checks the whole batch, with `unfillable_orders` and `check_clearance`.
@@ -277,7 +275,7 @@ def mark_not_shipped(
     return outcomes
 
 
-def _unpack(shop: Shop, record: OrderRecord, operator: str, expected: str) -> OrderRecord:
+def _unpack(shop: Shop, record: ShopRecord, operator: str, expected: str) -> ShopRecord:
     if is_counter_sale(record):
         raise RefusedError(f"order {record.number} is a counter sale, so record its return instead")
     if record.fulfilment not in UNSENT:

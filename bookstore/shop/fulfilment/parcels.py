@@ -13,19 +13,19 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError, ShopError
 from bookstore.shop.fulfilment.clearance import check_clearance
 from bookstore.shop.fulfilment.slips import Parcel, is_gift, render_sheets
+from bookstore.shop.rules.accounts.ledger import country_of
+from bookstore.shop.rules.orders.order_status import status_of
+from bookstore.shop.rules.record.order_states import PaymentState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.order_facts import due_cents, is_counter_sale
 from bookstore.shop.storage import read_entries, samples
-from shop_rules.accounts.ledger import country_of
-from shop_rules.catalogue.details import BookDetails, decode, details_of
-from shop_rules.orders.order_status import status_of
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import PaymentState
-from shop_rules.settings.schema import ShopSettings
-from shop_rules.text.money_text import display_amount
+from utils.catalogue.details import BookDetails, decode, details_of
 from utils.db_client.keys import details_key, stock_key
 from utils.domain.delivery import Delivery
 from utils.domain.order import IN_SHOP, PaymentMethod
 from utils.i18n.translation import _, use_locale
+from utils.settings.schema import ShopSettings
+from utils.text.money_text import display_amount
 
 # Two results of `hold_of`.
 HELD: Final = "held by a notice"
@@ -44,15 +44,15 @@ class Printout(msgspec.Struct, frozen=True):
     """
 
     sheets: Markup
-    records: Sequence[OrderRecord]
-    without_slip: Sequence[tuple[OrderRecord, str]]
+    records: Sequence[ShopRecord]
+    without_slip: Sequence[tuple[ShopRecord, str]]
     # Empty unless the slips are incomplete.
     warning: str
 
 
 def printout(
     shop: Shop,
-    records: Iterable[OrderRecord],
+    records: Iterable[ShopRecord],
     settings: ShopSettings | None = None,
     packing_list: str = "",
     *,
@@ -96,7 +96,7 @@ def printout(
     )
 
 
-def why_no_slip(record: OrderRecord) -> str:
+def why_no_slip(record: ShopRecord) -> str:
     """Returns "" if the order is to be packed, or is packed and can get its slip again."""
     if record.is_test:
         return "it is a test order"
@@ -116,19 +116,19 @@ def why_no_slip(record: OrderRecord) -> str:
     return ""
 
 
-def hold_of(record: OrderRecord) -> str:
+def hold_of(record: ShopRecord) -> str:
     """Returns a text such as "held by a notice", or "" if nothing holds the order."""
     return next((f"held by a {hold.reason}" for hold in record.holds), "")
 
 
-def is_for_collection(shop: Shop, record: OrderRecord) -> bool:
+def is_for_collection(shop: Shop, record: ShopRecord) -> bool:
     """Without the key to the address, this can miss a prepaid order that an earlier version accepted."""
     if shop.customers and (delivery := shop.customers.delivery(record)):
         return delivery.collect
     return record.ready is not None or country_of(record) == IN_SHOP or is_paid_on_collection(record)
 
 
-def unfillable_orders(shop: Shop, records: Iterable[OrderRecord]) -> set[str]:
+def unfillable_orders(shop: Shop, records: Iterable[ShopRecord]) -> set[str]:
     """Returns the ids of the orders that are known to lack a copy of a book in `records`.
 
     The first error ends the check, so that packing waits only once for a database that is down.
@@ -143,11 +143,11 @@ def unfillable_orders(shop: Shop, records: Iterable[OrderRecord]) -> set[str]:
     return found
 
 
-def is_paid_on_collection(record: OrderRecord) -> bool:
+def is_paid_on_collection(record: ShopRecord) -> bool:
     return record.order is not None and record.order.instrument.method is PaymentMethod.ON_COLLECTION
 
 
-def _book_keys(records: Iterable[OrderRecord]) -> set[str]:
+def _book_keys(records: Iterable[ShopRecord]) -> set[str]:
     """Returns the keys of the books in these orders, apart from refunded copies."""
     keys: set[str] = set()
     for record in records:
@@ -170,7 +170,7 @@ def _read_books(shop: Shop, keys: Collection[str]) -> tuple[dict[str, BookDetail
     return books, ""
 
 
-def _parcel(record: OrderRecord, delivery: Delivery, locale: str) -> Parcel:
+def _parcel(record: ShopRecord, delivery: Delivery, locale: str) -> Parcel:
     assert record.order is not None, "an approved order has its content"
     paid = ""
     bill = record.bill

@@ -23,13 +23,13 @@ from typing import Final
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError
+from bookstore.shop.rules.billing.bill_events import BillEvent, Noticed, RefundReported
+from bookstore.shop.rules.convert import event_from_proto
+from bookstore.shop.rules.record.bill import Bill, RefundState
+from bookstore.shop.rules.record.dispute_keys import marked
+from bookstore.shop.rules.record.disputes import Disputed, DisputeState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from payment.shop.provider import FailureCause
-from shop_rules.billing.bill_events import BillEvent, Noticed, RefundReported
-from shop_rules.convert import event_from_proto
-from shop_rules.record.bill import Bill, RefundState
-from shop_rules.record.dispute_keys import marked
-from shop_rules.record.disputes import Disputed, DisputeState
-from shop_rules.record.order_record import OrderRecord
 from utils.pb.billing_pb2 import ReadPaymentRequest
 from utils.rpc.errors import DeadlineExceeded, ServiceError, Unreachable
 from utils.runtime.retries import Backoff, retry
@@ -52,7 +52,7 @@ class _OutageError(_ListingError):
     """Stripe or the payment service has failed, and may recover."""
 
 
-def unconfirmed_payments(shop: Shop, records: Iterable[OrderRecord]) -> dict[str, str]:
+def unconfirmed_payments(shop: Shop, records: Iterable[ShopRecord]) -> dict[str, str]:
     """Returns the ids of the card orders whose payment Stripe does not confirm, each with the cause."""
     bills = {record.order_id: record.bill for record in records if record.bill and record.bill.payment_id}
     return shop.run(_Batch(shop, bills).check) if bills else {}

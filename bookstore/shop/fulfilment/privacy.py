@@ -8,11 +8,11 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.fulfilment.packing import delete_slips
+from bookstore.shop.rules.changes.personal_data import Erase, EraseAll
+from bookstore.shop.rules.orders.order_lists import TO_ERASE_AGAIN
+from bookstore.shop.rules.record.bill import BillState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.orders import OrderFilter, OrderOutcome, get_order, list_orders
-from shop_rules.changes.personal_data import Erase, EraseAll
-from shop_rules.orders.order_lists import TO_ERASE_AGAIN
-from shop_rules.record.bill import BillState
-from shop_rules.record.order_record import OrderRecord
 from utils.domain import spelling
 from utils.storage.format_levels import FINISH_COMMAND
 from utils.verification.phones import phone_of
@@ -62,7 +62,7 @@ def erase_customer(
     return outcomes
 
 
-def erase_order(shop: Shop, order_id: str, operator: str = "owner", slips_folder: Path | None = None) -> OrderRecord:
+def erase_order(shop: Shop, order_id: str, operator: str = "owner", slips_folder: Path | None = None) -> ShopRecord:
     """Erases the personal data of one order, with its note, statements, refund reasons, tracking and waiting email.
 
     It also deletes all saved packing slips, and raises OSError if it cannot. Idempotent. Raises RefusedError, which
@@ -79,12 +79,12 @@ def erase_order(shop: Shop, order_id: str, operator: str = "owner", slips_folder
     return record
 
 
-def _has_statement_by(customers: CustomerData, record: OrderRecord, email: str) -> bool:
+def _has_statement_by(customers: CustomerData, record: ShopRecord, email: str) -> bool:
     statements = filter(None, (customers.statement(record, one) for one in record.withdrawals))
     return any(customers.hash_of(statement.email) == customers.hash_of(email) for statement in statements)
 
 
-def _require_one_customer(customers: CustomerData, records: list[OrderRecord], contact: str) -> None:
+def _require_one_customer(customers: CustomerData, records: list[ShopRecord], contact: str) -> None:
     if "@" in contact:
         return
     deliveries = [customers.delivery(record) for record in records]
@@ -97,7 +97,7 @@ def _require_one_customer(customers: CustomerData, records: list[OrderRecord], c
         )
 
 
-def _explained(record: OrderRecord, error: RefusedError) -> RefusedError:
+def _explained(record: ShopRecord, error: RefusedError) -> RefusedError:
     """Returns the queue's refusal with its specific cause, and with what the owner can do about it."""
     obstacle = _obstacle_to_erasure(record)
     if FINISH_COMMAND in str(error):
@@ -108,7 +108,7 @@ def _explained(record: OrderRecord, error: RefusedError) -> RefusedError:
     return RefusedError(f"order {record.number} {state}: nothing was erased. {advice}", code=error.code)
 
 
-def _obstacle_to_erasure(record: OrderRecord) -> tuple[str, str] | None:
+def _obstacle_to_erasure(record: ShopRecord) -> tuple[str, str] | None:
     """Returns why the order still needs the customer's data, and the remedy."""
     bill = record.bill
     if record.open_withdrawals:

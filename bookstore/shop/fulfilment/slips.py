@@ -9,16 +9,16 @@ from zoneinfo import ZoneInfo
 from markupsafe import Markup
 from msgspec.structs import replace
 
-from shop_rules.catalogue.details import BookDetails
-from shop_rules.invoices.logo import Logo
-from shop_rules.settings.schema import ShopSettings
-from shop_rules.text.addresses import address_lines
-from shop_rules.text.delivery_names import delivery_label
-from shop_rules.text.display import display_date, display_title
+from bookstore.shop.rules.invoices.logo import Logo
+from utils.catalogue.details import BookDetails
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
 from utils.domain.order import PricedItem, QueuedOrder
 from utils.i18n import translation
+from utils.settings.schema import ShopSettings
+from utils.text.addresses import address_lines
+from utils.text.delivery_names import delivery_label
+from utils.text.display import display_date, display_title
 
 if TYPE_CHECKING:
     import jinja2

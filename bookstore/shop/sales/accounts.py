@@ -13,14 +13,14 @@ from typing import Final, TypeVar
 import msgspec
 
 from bookstore.shop.connection import Shop
+from bookstore.shop.rules.record.entries import BY_HAND, Entry, EntryKind, EntrySum
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import orders, reports
-from shop_rules.record.entries import BY_HAND, Entry, EntryKind, EntrySum
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings.schema import ShopSettings
 from utils.domain.order import IN_SHOP, PaymentMethod, Tender
 from utils.i18n.countries import country_name
 from utils.pb.fulfilment_pb2 import ReopenPeriodRequest, SumSalesRequest
 from utils.rpc.mirror import struct_from_proto
+from utils.settings.schema import ShopSettings
 
 _Key = TypeVar("_Key", str, int, Decimal, tuple[bool, str])
 _METHODS: Final[dict[str, str]] = {
@@ -107,7 +107,7 @@ def reopen_future(shop: Shop) -> bool:
     return bool(response.was_closed)
 
 
-def orders_with_entries(shop: Shop, start_ms: int, end_ms: int) -> Iterator[OrderRecord]:
+def orders_with_entries(shop: Shop, start_ms: int, end_ms: int) -> Iterator[ShopRecord]:
     """Yields the orders that have an entry in the period. Sum it first, because only that notices lost records."""
     return orders.iter_orders(shop, entries_ms=(start_ms, end_ms))
 

@@ -8,13 +8,13 @@ from typing import Final, NamedTuple
 from bookstore.shop.books import browsing, levels
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, UnavailableError
+from bookstore.shop.rules.accounts.ledger import refund_tender
+from bookstore.shop.rules.record.bill import RETURNED, BillRefund
+from bookstore.shop.rules.record.entries import EntryKind
+from bookstore.shop.rules.record.order_states import WITH_CUSTOMER, PaymentState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import accounts, bills, orders, refunds
 from bookstore.shop.sales.owner_orders import WAIT_S
-from shop_rules.accounts.ledger import refund_tender
-from shop_rules.record.bill import RETURNED, BillRefund
-from shop_rules.record.entries import EntryKind
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import WITH_CUSTOMER, PaymentState
 from utils.domain.order import ORDER_ID, PaymentMethod, Tender
 
 SALES_MAX: Final = 10
@@ -38,7 +38,7 @@ class Takings(NamedTuple):
 class FoundSale(NamedTuple):
     """`lines` are the numbers, from 1, of the items that match the search."""
 
-    record: OrderRecord
+    record: ShopRecord
     lines: list[int]
 
 
@@ -53,7 +53,7 @@ def takings(shop: Shop, day: date, time_zone: str = "") -> list[Takings]:
     return [Takings(*group, received[group], -refunded[group]) for group in sorted({*received, *refunded})]
 
 
-def why_no_return(record: OrderRecord) -> str:
+def why_no_return(record: ShopRecord) -> str:
     """Returns "" if the counter can take back copies of the order. Anything else is done on the order's page."""
     if record.payment is PaymentState.DUE:
         return "it is not paid"
@@ -64,7 +64,7 @@ def why_no_return(record: OrderRecord) -> str:
     return "its payment is disputed" if record.bill.is_disputed else ""
 
 
-def is_refunded_by_stripe(record: OrderRecord) -> bool:
+def is_refunded_by_stripe(record: ShopRecord) -> bool:
     return record.order is not None and record.order.instrument.method.is_hosted
 
 
@@ -78,7 +78,7 @@ def find_sales(shop: Shop, code: str) -> list[FoundSale]:
             found[order_id] = FoundSale(record, list(range(1, len(record.items) + 1)))
     books = browsing.identify(shop, code, is_sale=False).items or browsing.find_books(shop, code).books[:_BOOKS_MAX]
     keys = {book.key for book in books}
-    records: list[OrderRecord] = []
+    records: list[ShopRecord] = []
     for key in keys:
         records += [record for record in levels.orders_of(shop, key) if record.fulfilment in WITH_CUSTOMER]
     for record in sorted(records, key=lambda record: -record.position):
@@ -99,7 +99,7 @@ def return_copies(
     wait_s: float = WAIT_S,
     tender: Tender | None = None,
     shown_cents: int | None = None,
-) -> tuple[OrderRecord, BillRefund]:
+) -> tuple[ShopRecord, BillRefund]:
     """Refunds and restocks copies that a customer brings back.
 
     Stripe refunds its own payments, whatever `tender` says. Otherwise, `tender` defaults to `ledger.refund_tender`.

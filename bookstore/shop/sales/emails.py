@@ -4,13 +4,13 @@ from typing import NamedTuple
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError
+from bookstore.shop.rules.changes.outbox import ResendMail
+from bookstore.shop.rules.mail.outbox import why_not_again, withdrawal_of
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import order_timeline
 from bookstore.shop.sales.orders import get_order
-from shop_rules.changes.outbox import ResendMail
-from shop_rules.mail.outbox import why_not_again, withdrawal_of
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings.schema import ShopSettings
 from utils.domain.mailbox import mailbox
+from utils.settings.schema import ShopSettings
 
 
 class Email(NamedTuple):
@@ -23,7 +23,7 @@ class Email(NamedTuple):
     can_be_resent: bool
 
 
-def emails_of(record: OrderRecord) -> list[Email]:
+def emails_of(record: ShopRecord) -> list[Email]:
     emails = []
     for index, (name, state) in enumerate(order_timeline.emails(record)):
         copy = record.mails[index].resent_as
@@ -44,7 +44,7 @@ def send_again(shop: Shop, order_id: str, number: int, *, operator: str, setting
     return emails_of(changed)[changed.mails[index].resent_as]
 
 
-def _why_no_address(shop: Shop, record: OrderRecord, index: int, settings: ShopSettings | None) -> str:
+def _why_no_address(shop: Shop, record: ShopRecord, index: int, settings: ShopSettings | None) -> str:
     """The queue cannot check this, because it can read neither the settings nor the customer's address."""
     mail = record.mails[index]
     if mail.resent_as:

@@ -8,14 +8,14 @@ from typing import IO, Final
 
 import msgspec
 
+from bookstore.shop.rules.accounts.ledger import entries_of, is_simulated
+from bookstore.shop.rules.accounts.sales import sale_of_record
+from bookstore.shop.rules.orders.order_status import status_of
+from bookstore.shop.rules.record.bill import RETURNED
+from bookstore.shop.rules.record.entries import Entry, EntryKind, standing
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.order_facts import local_time, sandbox_warning
 from bookstore.shop.table_files import Value, write_delimited, write_workbook
-from shop_rules.accounts.ledger import entries_of, is_simulated
-from shop_rules.accounts.sales import sale_of_record
-from shop_rules.orders.order_status import status_of
-from shop_rules.record.bill import RETURNED
-from shop_rules.record.entries import Entry, EntryKind, standing
-from shop_rules.record.order_record import OrderRecord
 from utils.domain.money import format_cents
 from utils.domain.order_result import OrderState
 
@@ -27,7 +27,7 @@ _NUMBERS: Final = (
 
 
 def export_orders(
-    records: Iterable[OrderRecord], suffix: str, time_zone: str = "", *, with_tests: bool = False
+    records: Iterable[ShopRecord], suffix: str, time_zone: str = "", *, with_tests: bool = False
 ) -> bytes:
     """Returns an Excel workbook if `suffix` is ".xlsx", else CSV. Unless `with_tests`, it applies `without_tests`."""
     content = io.BytesIO()
@@ -35,9 +35,9 @@ def export_orders(
     return content.getvalue()
 
 
-def write_orders(file: IO[bytes], records: Iterable[OrderRecord], suffix: str, time_zone: str = "") -> None:
+def write_orders(file: IO[bytes], records: Iterable[ShopRecord], suffix: str, time_zone: str = "") -> None:
     """Writes all the records in the format of `export_orders`, and keeps only one of them in memory."""
-    columns = list(summary(OrderRecord("", OrderState.PENDING, 0, b"")))
+    columns = list(summary(ShopRecord("", OrderState.PENDING, 0, b"")))
     rows = (_cells(summary(record, time_zone)) for record in records)
     if suffix.lower() == ".xlsx":
         write_workbook(file, "Orders", columns, rows)
@@ -49,40 +49,40 @@ def _cells(row: dict[str, str]) -> list[Value]:
     return [Decimal(text) if text and name in _NUMBERS else text for name, text in row.items()]
 
 
-def without_tests(records: Iterable[OrderRecord]) -> Iterator[OrderRecord]:
+def without_tests(records: Iterable[ShopRecord]) -> Iterator[ShopRecord]:
     """Leaves out the test orders and, if any order is paid with real money, all that are paid with simulated money."""
     remaining = iter(records)
     # In a demonstration shop this list gets every order. A caller that can read twice avoids it with `export_rule`.
     read: list[bytes] = []
 
-    def remember(record: OrderRecord) -> OrderRecord:
+    def remember(record: ShopRecord) -> ShopRecord:
         read.append(msgspec.msgpack.encode(record))
         return record
 
     is_kept = export_rule(map(remember, remaining))
-    decoded = map(msgspec.msgpack.Decoder(OrderRecord).decode, read)
+    decoded = map(msgspec.msgpack.Decoder(ShopRecord).decode, read)
     yield from filter(is_kept, itertools.chain(decoded, remaining))
 
 
-def export_rule(records: Iterable[OrderRecord]) -> Callable[[OrderRecord], bool]:
+def export_rule(records: Iterable[ShopRecord]) -> Callable[[ShopRecord], bool]:
     """Returns the filter of `without_tests`, for a second pass over the records. Reads up to the first real payment."""
     has_real = any(_is_real(record) for record in records if not record.is_test)
     return lambda record: not record.is_test and not (has_real and has_simulated_payment(record))
 
 
-def has_simulated_payment(record: OrderRecord) -> bool:
+def has_simulated_payment(record: ShopRecord) -> bool:
     """An order that failed verification has no payment of either kind."""
     return record.order is not None and is_simulated(record)
 
 
-def _is_real(record: OrderRecord) -> bool:
+def _is_real(record: ShopRecord) -> bool:
     if record.order is None or is_simulated(record):
         return False
     # Only its payment page tells whether an order is in Stripe's sandbox.
     return not record.order.instrument.method.is_hosted or bool(record.bill and record.bill.session_id)
 
 
-def _full_refund(record: OrderRecord) -> tuple[int, str]:
+def _full_refund(record: ShopRecord) -> tuple[int, str]:
     """Returns when the last part of a full refund was requested, or 0, and its code once all money is returned."""
     if record.refund:
         return record.refund.requested_at_ms, record.refund.refund_code
@@ -99,12 +99,12 @@ def _full_refund(record: OrderRecord) -> tuple[int, str]:
     return (parts or bill.refunds)[-1].requested_at_ms, code
 
 
-def summary(record: OrderRecord, time_zone: str = "") -> dict[str, str]:
+def summary(record: ShopRecord, time_zone: str = "") -> dict[str, str]:
     """Returns the order's row in an export. An order that failed verification has no books or amounts."""
     return _order_columns(record, time_zone) | _money_columns(record)
 
 
-def _order_columns(record: OrderRecord, time_zone: str) -> dict[str, str]:
+def _order_columns(record: ShopRecord, time_zone: str) -> dict[str, str]:
     order = record.order
     bill = record.bill
     refunded_at_ms, refund_code = _full_refund(record)
@@ -128,7 +128,7 @@ def _order_columns(record: OrderRecord, time_zone: str) -> dict[str, str]:
     }
 
 
-def _money_columns(record: OrderRecord) -> dict[str, str]:
+def _money_columns(record: ShopRecord) -> dict[str, str]:
     order = record.order
     bill = record.bill
     sale = sale_of_record(record)
@@ -149,11 +149,11 @@ def _money_columns(record: OrderRecord) -> dict[str, str]:
     }
 
 
-def _amount(record: OrderRecord, amount_cents: int) -> str:
+def _amount(record: ShopRecord, amount_cents: int) -> str:
     return format_cents(amount_cents, record.order.currency) if record.order else ""
 
 
-def _instrument(record: OrderRecord) -> str:
+def _instrument(record: ShopRecord) -> str:
     order = record.order
     if order is None:
         return ""
@@ -167,7 +167,7 @@ def _methods(entries: tuple[Entry, ...], *kinds: EntryKind) -> str:
     return "; ".join(dict.fromkeys(methods))
 
 
-def _cents_to_refund(record: OrderRecord, net_cents: int) -> int:
+def _cents_to_refund(record: ShopRecord, net_cents: int) -> int:
     bill = record.bill
     if bill is None:
         return net_cents if record.refund else 0

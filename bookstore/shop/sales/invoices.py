@@ -1,14 +1,14 @@
-"""Finds invoices and credit notes. shop_rules/invoices renders them."""
+"""Finds invoices and credit notes. bookstore/shop/rules/invoices renders them."""
 
 from datetime import date
 from typing import Final
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
+from bookstore.shop.rules.accounts.ledger import entries_of, is_simulated
+from bookstore.shop.rules.invoices.document import Document, NoDocumentError, document_of
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import accounts, orders, reports
-from shop_rules.accounts.ledger import entries_of, is_simulated
-from shop_rules.invoices.document import Document, NoDocumentError, document_of
-from shop_rules.record.order_record import OrderRecord
 from utils.storage.sealing import CannotOpenError
 
 # This limit bounds the memory for one page.
@@ -42,7 +42,7 @@ def list_documents(
     return sorted(documents, key=lambda it: (it.entry.at_ms, it.entry.is_credit, it.entry.document))
 
 
-def _document(shop: Shop, record: OrderRecord, number: int) -> Document:
+def _document(shop: Shop, record: ShopRecord, number: int) -> Document:
     name = f"order {record.number}"
     try:
         return document_of(record, number, shop.require_customers().delivery(record))

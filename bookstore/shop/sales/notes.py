@@ -6,20 +6,20 @@ from typing import Final
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
+from bookstore.shop.rules.changes.personal_data import SetNote, digest
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.orders import get_order
-from shop_rules.changes.personal_data import SetNote, digest
-from shop_rules.record.order_record import OrderRecord
 from utils.domain import spelling
 from utils.domain.order_result import OrderState
 
 NOTE_LENGTH_MAX: Final = 2_000
 
 
-def note_version(record: OrderRecord) -> str:
+def note_version(record: ShopRecord) -> str:
     return hashlib.sha256(record.note).hexdigest()[:16]
 
 
-def set_note(shop: Shop, order_id: str, text: str, *, version: str, operator: str) -> OrderRecord:
+def set_note(shop: Shop, order_id: str, text: str, *, version: str, operator: str) -> ShopRecord:
     """Replaces the note, or deletes it if `text` is empty. Idempotent.
 
     `version` is the `note_version` of the record that the operator saw. Raises RefusedError if it is out of date.

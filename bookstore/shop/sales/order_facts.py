@@ -7,12 +7,12 @@ from urllib.parse import urlsplit
 from zoneinfo import ZoneInfo
 
 from bookstore.shop import owner_money
-from shop_rules.accounts.ledger import country_of
-from shop_rules.orders.order_status import FoundProblem, OrderProblem, findings, is_due_before
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings.schema import ShopSettings
+from bookstore.shop.rules.accounts.ledger import country_of
+from bookstore.shop.rules.orders.order_status import FoundProblem, OrderProblem, findings, is_due_before
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from utils.domain.order import IN_SHOP
 from utils.loopback import is_loopback
+from utils.settings.schema import ShopSettings
 
 _SENTENCES: Final = {
     OrderProblem.HELD: "held: {detail}",
@@ -44,42 +44,42 @@ _COMMANDS: Final = {
 _LAST_DAY: Final = date(9000, 1, 1)
 
 
-def money(record: OrderRecord, amount_cents: int) -> str:
+def money(record: ShopRecord, amount_cents: int) -> str:
     """Returns an amount in the order's currency, such as "£12.50"."""
     return owner_money.amount(amount_cents, record.currency)
 
 
-def is_overdue(record: OrderRecord) -> bool:
+def is_overdue(record: ShopRecord) -> bool:
     return is_due_before(record, time.time_ns() // 1_000_000)
 
 
-def due_cents(record: OrderRecord) -> int:
+def due_cents(record: ShopRecord) -> int:
     """The money that the customer still has to pay."""
     return max(0, -record.bill.difference_cents) if record.bill else 0
 
 
-def origin(record: OrderRecord) -> str:
+def origin(record: ShopRecord) -> str:
     """Returns "Counter sale", "Telephone order", or "" for an online order."""
     if record.order is None or (terms := record.order.terms) is None or not terms.operator:
         return ""
     return "Counter sale" if terms.tender else "Telephone order"
 
 
-def is_counter_sale(record: OrderRecord) -> bool:
+def is_counter_sale(record: ShopRecord) -> bool:
     return bool(record.order and record.order.terms and record.order.terms.tender)
 
 
-def charge_name(record: OrderRecord) -> str:
+def charge_name(record: ShopRecord) -> str:
     """Names the order's `shipping_cents`."""
     return "collection fee" if country_of(record) == IN_SHOP else "delivery"
 
 
-def problems(record: OrderRecord, *, with_commands: bool = True) -> list[str]:
+def problems(record: ShopRecord, *, with_commands: bool = True) -> list[str]:
     """Describes what the owner has to deal with."""
     return [_sentence(record, finding, with_commands) for finding in findings(record)]
 
 
-def unshipped_leftovers(record: OrderRecord, *, with_commands: bool = True) -> str:
+def unshipped_leftovers(record: ShopRecord, *, with_commands: bool = True) -> str:
     """Describes the money or copies that partial refunds have left in an order that will never be shipped, or ""."""
     left = (
         finding
@@ -89,7 +89,7 @@ def unshipped_leftovers(record: OrderRecord, *, with_commands: bool = True) -> s
     return next((_sentence(record, finding, with_commands) for finding in left), "")
 
 
-def _sentence(record: OrderRecord, finding: FoundProblem, with_commands: bool) -> str:
+def _sentence(record: ShopRecord, finding: FoundProblem, with_commands: bool) -> str:
     return (_SENTENCES[finding.problem] + _COMMANDS.get(finding.problem, "") * with_commands).format(
         detail=owner_money.with_amounts(finding.detail),
         amount=money(record, finding.amount_cents),
@@ -98,13 +98,13 @@ def _sentence(record: OrderRecord, finding: FoundProblem, with_commands: bool) -
     )
 
 
-def sandbox_warning(record: OrderRecord) -> str:
+def sandbox_warning(record: ShopRecord) -> str:
     """Returns "" unless the order was paid with a test card in Stripe's sandbox."""
     bill = record.bill
     return "paid in Stripe's sandbox, with no real money" if bill and bill.is_sandbox and bill.received_cents else ""
 
 
-def is_held_for_test_card(record: OrderRecord, settings: ShopSettings) -> bool:
+def is_held_for_test_card(record: ShopRecord, settings: ShopSettings) -> bool:
     """Anybody can pay with a test card, so only a trial shop, whose address is on loopback, ships such an order."""
     if record.is_sent or not record.payment.is_standing or not sandbox_warning(record):
         return False

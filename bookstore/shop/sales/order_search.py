@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.orders import OrderFilter, OrderPage, find_orders, resolve_order_id
-from shop_rules.record.order_record import OrderRecord
 from utils.domain import spelling
 from utils.domain.order import ORDER_ID
 
@@ -44,7 +44,7 @@ def search_orders(
 
 
 def _merged(pages: list[OrderPage], count: int) -> OrderPage:
-    found: dict[str, OrderRecord] = {}
+    found: dict[str, ShopRecord] = {}
     for page in pages:
         found |= {record.order_id: record for record in page.orders}
     newest = sorted(found.values(), key=lambda record: record.position, reverse=True)

@@ -7,16 +7,16 @@ from typing import Final, NamedTuple
 import msgspec
 
 from bookstore.shop.owner_money import with_amounts
+from bookstore.shop.rules.accounts.ledger import entries_of
+from bookstore.shop.rules.billing.lost_sales import is_restock_skipped
+from bookstore.shop.rules.orders.timeline import timeline_of
+from bookstore.shop.rules.record.bill import OWED, RETURNED, Bill, Closing, RefundState
+from bookstore.shop.rules.record.entries import Entry, EntryKind
+from bookstore.shop.rules.record.mail import MailKind, MailState
+from bookstore.shop.rules.record.shop_record import ShopRecord, TimelineItem
 from bookstore.shop.sales.accounts import method_label
 from bookstore.shop.sales.order_facts import charge_name, is_counter_sale, money, sandbox_warning
 from bookstore.shop.sales.pending import waivers
-from shop_rules.accounts.ledger import entries_of
-from shop_rules.billing.lost_sales import is_restock_skipped
-from shop_rules.orders.timeline import timeline_of
-from shop_rules.record.bill import OWED, RETURNED, Bill, Closing, RefundState
-from shop_rules.record.entries import Entry, EntryKind
-from shop_rules.record.mail import MailKind, MailState
-from shop_rules.record.order_record import OrderRecord, TimelineItem
 from utils.domain.order_result import OrderState
 
 CLOSINGS: Final = {
@@ -92,17 +92,17 @@ class TimelineEvent(NamedTuple):
     details: tuple[str, ...] = ()
 
 
-def timeline(record: OrderRecord) -> list[TimelineEvent]:
+def timeline(record: ShopRecord) -> list[TimelineEvent]:
     """Returns the checkout's events, the later changes in their sequence, and the refunds that are still open."""
     changes = (_item_event(record, item) for item in timeline_of(record))
     return [*_checkout_events(record), *(event for event in changes if event.text), *_open_refunds(record)]
 
 
-def emails(record: OrderRecord) -> list[tuple[str, MailState]]:
+def emails(record: ShopRecord) -> list[tuple[str, MailState]]:
     return [(_MAILS[mail.kind], mail.state) for mail in record.mails]
 
 
-def version(record: OrderRecord) -> str:
+def version(record: ShopRecord) -> str:
     """Returns a text that changes when somebody pays, cancels, refunds, packs, ships, readdresses or withdraws.
 
     So does a dispute. Background work, such as sending email or completing a refund, does not change it.
@@ -114,7 +114,7 @@ def version(record: OrderRecord) -> str:
     return hashlib.sha256(msgspec.json.encode(facts)).hexdigest()[:16]
 
 
-def _checkout_events(record: OrderRecord) -> Iterator[TimelineEvent]:
+def _checkout_events(record: ShopRecord) -> Iterator[TimelineEvent]:
     order = record.order
     operator = order.terms.operator if order and order.terms else ""
     how = "entered at the counter" if is_counter_sale(record) else "taken by telephone" if operator else "placed"
@@ -132,7 +132,7 @@ def _checkout_events(record: OrderRecord) -> Iterator[TimelineEvent]:
         yield TimelineEvent(text, at_ms, (f"Confirmation code {record.confirmation_code}",))
 
 
-def _item_event(record: OrderRecord, item: TimelineItem) -> TimelineEvent:
+def _item_event(record: ShopRecord, item: TimelineItem) -> TimelineEvent:
     bill = record.bill or Bill()
     details = list(item.texts)
     text = _SENTENCES.get(item.kind, f"{item.kind.replace('_', ' ').capitalize()}.")
@@ -168,7 +168,7 @@ def _item_event(record: OrderRecord, item: TimelineItem) -> TimelineEvent:
     return _event(text, item.at_ms, item.author, *details)
 
 
-def _entry_event(record: OrderRecord, bill: Bill, entry: Entry) -> TimelineEvent:
+def _entry_event(record: ShopRecord, bill: Bill, entry: Entry) -> TimelineEvent:
     amount = money(record, abs(entry.amount_cents))
     if entry.reverses:
         return _event(f"The {entry.kind} of {amount} was reversed.", entry.at_ms, entry.author)
@@ -183,7 +183,7 @@ def _entry_event(record: OrderRecord, bill: Bill, entry: Entry) -> TimelineEvent
     return _event(text.format(amount), entry.at_ms, entry.author, *details)
 
 
-def _open_refunds(record: OrderRecord) -> Iterator[TimelineEvent]:
+def _open_refunds(record: ShopRecord) -> Iterator[TimelineEvent]:
     """These describe the present, so they have no time."""
     if (bill := record.bill) is None:
         if record.order and record.refund and not record.refund.refund_code:

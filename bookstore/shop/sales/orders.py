@@ -11,15 +11,15 @@ import msgspec
 
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, ShopError, UnavailableError
+from bookstore.shop.rules.orders.order_lists import LISTS
+from bookstore.shop.rules.orders.order_status import Status
+from bookstore.shop.rules.record.bill import BillState
+from bookstore.shop.rules.record.entries import document_number
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.order_facts import day_start_ms
-from shop_rules.orders.order_lists import LISTS
-from shop_rules.orders.order_status import Status
-from shop_rules.record.bill import BillState
-from shop_rules.record.entries import document_number
-from shop_rules.record.order_number import order_number, position_of
-from shop_rules.record.order_record import OrderRecord
 from utils.domain import spelling
 from utils.domain.order import LABEL_LENGTH_MAX, ORDER_ID
+from utils.domain.order_number import order_number, position_of
 from utils.pb.fulfilment_pb2 import CountOrdersRequest, GetOrdersRequest, ListOrdersRequest
 from utils.pb.order_queue_pb2 import GetOrderRequest
 
@@ -37,7 +37,7 @@ class OrderFilter(msgspec.Struct, frozen=True):
     """An order must match every field that is set. `sent=False` selects the paid orders that are still in the shop.
 
     `state` is compared with `status_of`. `overdue` selects unpaid orders past their deadline. `first_day` and
-    `last_day` are inclusive. `lists` has names from shop_rules/orders/order_lists.py.
+    `last_day` are inclusive. `lists` has names from bookstore/shop/rules/orders/order_lists.py.
     `document` is the exact number of an invoice or a credit note.
 
     `contact` is a whole email address or phone number. `customer` is one of these, a name or a postcode, so it can
@@ -68,7 +68,7 @@ class OrderPage(msgspec.Struct, frozen=True):
     only the exact spelling of a phone number. Pass `compared_to` as `before` to compare their addresses, too.
     """
 
-    orders: list[OrderRecord]
+    orders: list[ShopRecord]
     before: int = 0
     is_partial: bool = False
     compared_to: int = 0
@@ -109,16 +109,16 @@ def resolve_order_id(shop: Shop, reference: str) -> str:
     return page.orders[0].order_id
 
 
-def get_order(shop: Shop, order_id: str) -> OrderRecord:
+def get_order(shop: Shop, order_id: str) -> ShopRecord:
     """Returns the order with its encrypted delivery data. Raises NotFoundError."""
     request = GetOrderRequest(order_id=order_id, with_delivery=True)
     return shop.run_for_order(shop.queue.GetOrder, request, timeout=TIMEOUT_S)
 
 
-def get_orders(shop: Shop, order_ids: Iterable[str]) -> dict[str, OrderRecord]:
+def get_orders(shop: Shop, order_ids: Iterable[str]) -> dict[str, ShopRecord]:
     """Like `get_order`, but with one call for each page of orders. An id that no order has is left out."""
     wanted = list(filter(ORDER_ID.fullmatch, dict.fromkeys(order_ids)))
-    records: list[OrderRecord] = []
+    records: list[ShopRecord] = []
     for start in range(0, len(wanted), PAGE_SIZE_MAX):
         request = GetOrdersRequest(order_ids=wanted[start : start + PAGE_SIZE_MAX])
         page = shop.run(shop.fulfilment.GetOrders, request, timeout=TIMEOUT_S)
@@ -133,7 +133,7 @@ def iter_orders(
     bill_states: Collection[BillState] = (),
     entries_ms: tuple[int, int] = (0, 0),
     has_committed_copies: bool = False,
-) -> Iterator[OrderRecord]:
+) -> Iterator[ShopRecord]:
     """Yields orders, oldest first, fetching one page at a time. The lab's orders count, except on a packing list.
 
     `entries_ms` selects the orders that have an entry from its first time on, and before its second.
@@ -147,7 +147,7 @@ def iter_orders(
     return _all(shop, request)
 
 
-def list_orders(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> list[OrderRecord]:
+def list_orders(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> list[ShopRecord]:
     """Returns all matching orders, oldest first.
 
     Days are in `time_zone`, which defaults to this machine's. `wanted.title_part` is matched against the titles that
@@ -158,7 +158,7 @@ def list_orders(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> list[Or
 
 def iter_matching(
     shop: Shop, wanted: OrderFilter, time_zone: str = "", *, page_size: int = PAGE_SIZE_MAX
-) -> Iterator[OrderRecord]:
+) -> Iterator[ShopRecord]:
     """Yields the orders of `list_orders`, and keeps only one page of them in memory."""
     request = _request(shop, wanted, time_zone)
     request.count = page_size
@@ -175,7 +175,7 @@ def find_orders(shop: Shop, wanted: OrderFilter, *, time_zone: str = "", before:
     request.newest_first = True
     request.before = before
     request.count = 0 if request.or_with_address else count + 1
-    found: list[OrderRecord] = []
+    found: list[ShopRecord] = []
     deadline = time.monotonic() + _SEARCH_TIMEOUT_S
     compared = 0
     compared_to = 0
@@ -213,7 +213,7 @@ def check_days(first_day: date, last_day: date) -> None:
         raise InvalidInputError("the last day must not be before the first day", argument="last_day")
 
 
-def _page(found: list[OrderRecord], count: int, *, compared_to: int = 0, is_last: bool = True) -> OrderPage:
+def _page(found: list[ShopRecord], count: int, *, compared_to: int = 0, is_last: bool = True) -> OrderPage:
     if len(found) <= count:
         return OrderPage(found, 0, compared_to > 0, compared_to)
     # Orders with the same position stay on one page, because the next page starts below that position.
@@ -222,7 +222,7 @@ def _page(found: list[OrderRecord], count: int, *, compared_to: int = 0, is_last
     return OrderPage(shown, 0 if is_last and len(shown) == len(found) else end, compared_to > 0, compared_to)
 
 
-def _all(shop: Shop, request: ListOrdersRequest) -> Iterator[OrderRecord]:
+def _all(shop: Shop, request: ListOrdersRequest) -> Iterator[ShopRecord]:
     for page in shop.pages(shop.fulfilment.ListOrders, request, "after", FULFILMENT_TIMEOUT_S):
         yield from map(shop.record_of, page.orders)
 
@@ -260,10 +260,10 @@ def _list_names(wanted: OrderFilter) -> list[str]:
     return lists
 
 
-def _person_matcher(shop: Shop, wanted: OrderFilter) -> Callable[[OrderRecord], bool]:
+def _person_matcher(shop: Shop, wanted: OrderFilter) -> Callable[[ShopRecord], bool]:
     """Checks the part of the filter that the queue cannot, because it cannot read an address."""
 
-    def matches(record: OrderRecord) -> bool:
+    def matches(record: ShopRecord) -> bool:
         if wanted.contact and not shop.require_customers().was_placed_by(record, wanted.contact):
             return False
         return not wanted.customer or shop.require_customers().mentions(record, wanted.customer)

@@ -25,14 +25,12 @@ from bookstore.shop.books import catalogue_cache
 from bookstore.shop.catching_up import require_caught_up
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, ShopError, UnavailableError
+from bookstore.shop.rules.billing.bill_terms import terms_for
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import telephone
 from bookstore.shop.shop_book import ShopBook
 from bookstore.shop.storage import read_settings
-from shop_rules.billing.bill_terms import terms_for
-from shop_rules.catalogue.order_items import priced_item
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings.charges import charges_for
-from shop_rules.settings.schema import ShopSettings
+from utils.catalogue.order_items import priced_item
 from utils.domain.amounts import Amounts
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import (
@@ -48,6 +46,8 @@ from utils.domain.order import (
 from utils.domain.order_result import OrderState
 from utils.pb.order_queue_pb2 import EnqueueRequest, GetOrderRequest
 from utils.rpc.convert import queued_order_to_proto
+from utils.settings.charges import charges_for
+from utils.settings.schema import ShopSettings
 
 WAIT_S: Final = 8.0
 
@@ -59,7 +59,7 @@ class RejectedError(RefusedError):
 class KeyUsedError(RefusedError):
     """`record` is the approved order that the key has placed."""
 
-    def __init__(self, record: OrderRecord) -> None:
+    def __init__(self, record: ShopRecord) -> None:
         super().__init__(f"an earlier attempt went through as order {record.number}, without your later changes")
         self.record = record
 
@@ -108,7 +108,7 @@ def sell_at_counter(
     shown_total_cents: int | None = None,
     wait_s: float = WAIT_S,
     shown_currency: str = "",
-) -> OrderRecord:
+) -> ShopRecord:
     """Returns an order that is paid and collected. Unless the shop is live, its money counts as simulated."""
 
     def build(order_id: str, settings: ShopSettings) -> tuple[QueuedOrder, bytes]:
@@ -141,7 +141,7 @@ def enter_telephone_order(
     shown_total_cents: int | None = None,
     wait_s: float = WAIT_S,
     shown_currency: str = "",
-) -> OrderRecord:
+) -> ShopRecord:
     """Returns an order with a due bill. A pause of online orders does not apply. Only a live shop emails about it."""
     customers = shop.require_customers()
 
@@ -214,7 +214,7 @@ def _place(
     shown: tuple[int | None, str],
     *,
     wait_s: float,
-) -> OrderRecord:
+) -> ShopRecord:
     order_id = order_id_of(shop, key)
     wait_ms = max(0, int(wait_s * 1_000))
     fingerprint = shop.require_customers().keyed_hash("fingerprint", msgspec.json.encode(content))
@@ -242,7 +242,7 @@ def _place(
     return record
 
 
-def _enter(shop: Shop, request: EnqueueRequest) -> OrderRecord:
+def _enter(shop: Shop, request: EnqueueRequest) -> ShopRecord:
     # The order's id and address depend on this process's key, which the queue does not see.
     shop.require_intact(shop.require_customers().key_fingerprint)
     try:

@@ -8,8 +8,8 @@ from typing import Final, NamedTuple
 from bookstore.shop.confirmation import require_confirmation
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import RefusedError, ShopError, is_unknown_method
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.orders import get_order
-from shop_rules.record.order_record import OrderRecord
 from utils.clocks.history import WAIVED, unpack
 from utils.domain.order_result import OrderState
 from utils.domain.reasons import CANCELLED
@@ -35,7 +35,7 @@ class Wait(NamedTuple):
 _UNKNOWN: Final = Wait("What it waits for is unknown, because the order queue did not say.")
 
 
-def waits(shop: Shop, records: Sequence[OrderRecord]) -> dict[str, Wait]:
+def waits(shop: Shop, records: Sequence[ShopRecord]) -> dict[str, Wait]:
     """Returns the wait of each of up to 100 orders that is still pending, by its id. Raises no ShopError."""
     order_ids = [record.order_id for record in records if record.state is OrderState.PENDING]
     if not order_ids:
@@ -47,7 +47,7 @@ def waits(shop: Shop, records: Sequence[OrderRecord]) -> dict[str, Wait]:
     return {wait.order_id: Wait(wait.text, wait.is_decided, tuple(wait.waivable)) for wait in response.waits}
 
 
-def with_waits(shop: Shop, records: Iterable[OrderRecord]) -> Iterator[tuple[OrderRecord, Wait | None]]:
+def with_waits(shop: Shop, records: Iterable[ShopRecord]) -> Iterator[tuple[ShopRecord, Wait | None]]:
     """Yields each order with its wait, or with None if it is completed. Neighbouring pending orders share one call."""
     for is_pending, neighbours in itertools.groupby(records, lambda record: record.state is OrderState.PENDING):
         while batch := list(itertools.islice(neighbours, _ORDERS_PER_CALL if is_pending else 1)):
@@ -55,7 +55,7 @@ def with_waits(shop: Shop, records: Iterable[OrderRecord]) -> Iterator[tuple[Ord
             yield from ((record, found.get(record.order_id)) for record in batch)
 
 
-def cancel(shop: Shop, order_id: str, *, operator: str, wait_s: float = 0) -> OrderRecord:
+def cancel(shop: Shop, order_id: str, *, operator: str, wait_s: float = 0) -> ShopRecord:
     """Rejects an undecided order, and waits up to `wait_s` for that result. The participants then release its holds.
 
     Idempotent. Raises RefusedError if the order's own decision came first.
@@ -68,14 +68,14 @@ def cancel(shop: Shop, order_id: str, *, operator: str, wait_s: float = 0) -> Or
     return record
 
 
-def is_cancelled(record: OrderRecord) -> bool:
+def is_cancelled(record: ShopRecord) -> bool:
     """Whether the owner ended the order before it was decided."""
     return any(reason.code == CANCELLED.code for reason in record.reasons)
 
 
 def waive(
     shop: Shop, order_id: str, participant: str, *, operator: str, confirm: str = "", wait_s: float = 0
-) -> OrderRecord:
+) -> ShopRecord:
     """Completes a committed order without an added participant that has lost its vote, or that was removed.
 
     Waits up to `wait_s` for the result. Raises RefusedError for any other participant, and UnconfirmedError unless
@@ -105,7 +105,7 @@ def waive(
     return shop.run_for_order(shop.queue.GetOrder, result, timeout=wait_s + TIMEOUT_S)
 
 
-def waivers(record: OrderRecord) -> list[str]:
+def waivers(record: ShopRecord) -> list[str]:
     """Returns the order's events such as "ada waived the acknowledgement of loyalty"."""
     return [event.name for event in map(unpack, record.history) if WAIVED in event.name]
 

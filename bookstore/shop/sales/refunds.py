@@ -14,20 +14,20 @@ from bookstore.shop.books import levels
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.owner_money import with_amounts
+from bookstore.shop.rules.accounts.entry_lines import credited_lines
+from bookstore.shop.rules.accounts.ledger import entries_of
+from bookstore.shop.rules.accounts.sales import sale_of_record
+from bookstore.shop.rules.billing.bill_events import Refund, refund_id_of
+from bookstore.shop.rules.changes.change import Cause, Change
+from bookstore.shop.rules.changes.money import EditBill, RefundAll
+from bookstore.shop.rules.orders.copies import committed_copies
+from bookstore.shop.rules.record.disputes import DisputeState
+from bookstore.shop.rules.record.entries import LineKind
+from bookstore.shop.rules.record.order_states import ChangeRefusedError
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.bills import amount_in_currency_of, change_bill, require_bill
 from bookstore.shop.sales.order_facts import money
 from bookstore.shop.sales.orders import get_order
-from shop_rules.accounts.entry_lines import credited_lines
-from shop_rules.accounts.ledger import entries_of
-from shop_rules.accounts.sales import sale_of_record
-from shop_rules.billing.bill_events import Refund, refund_id_of
-from shop_rules.changes.change import Cause, Change
-from shop_rules.changes.money import EditBill, RefundAll
-from shop_rules.orders.copies import committed_copies
-from shop_rules.record.disputes import DisputeState
-from shop_rules.record.entries import LineKind
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import ChangeRefusedError
 from utils.domain import spelling
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, PricedItem
 from utils.domain.order_result import OrderState
@@ -36,7 +36,7 @@ from utils.domain.order_result import OrderState
 class PartialRefund(msgspec.Struct, frozen=True):
     """`refund_id` names the refund in the record's bill. `is_repeat` is True if an earlier call had requested it."""
 
-    record: OrderRecord
+    record: ShopRecord
     refund_id: str
     is_repeat: bool
 
@@ -44,7 +44,7 @@ class PartialRefund(msgspec.Struct, frozen=True):
 class OtherAmountError(RefusedError):
     """The refund would be for `amount_cents`, and not for the `shown_cents` that the owner has confirmed."""
 
-    def __init__(self, record: OrderRecord, amount_cents: int) -> None:
+    def __init__(self, record: ShopRecord, amount_cents: int) -> None:
         super().__init__(f"the refund is now {money(record, amount_cents)}, so nothing was done")
         self.amount_cents = amount_cents
 
@@ -58,7 +58,7 @@ def refund_order(
     restock: bool = True,
     wait_s: float = 0,
     shown_cents: int | None = None,
-) -> OrderRecord:
+) -> ShopRecord:
     """Requests a full refund, and waits up to `wait_s` for it. It is complete once `refund.refund_code` is set.
 
     An unpaid order is cancelled instead, and only its bill shows the outcome. The customer sees `reason` unless the
@@ -78,7 +78,7 @@ def refund_order(
     return shop.change(order_id, change, operator=operator, wait_s=wait_s)
 
 
-def _require_shown(record: OrderRecord, change: Change, shown_cents: int | None) -> None:
+def _require_shown(record: ShopRecord, change: Change, shown_cents: int | None) -> None:
     """Tries the queue's own rule, so that the owner confirms the amount that it will refund. A repeat passes."""
     if shown_cents is None or record.order is None:
         return
@@ -93,17 +93,17 @@ def _require_shown(record: OrderRecord, change: Change, shown_cents: int | None)
         raise OtherAmountError(record, cents)
 
 
-def is_charged_back(record: OrderRecord) -> bool:
+def is_charged_back(record: ShopRecord) -> bool:
     """Whether a lost dispute has left no money, so that a refund of the order only takes its copies out."""
     return bool(record.bill and record.bill.dispute is DisputeState.LOST) and sale_of_record(record).net_cents <= 0
 
 
-def _are_missing(shop: Shop, record: OrderRecord, copies: Mapping[str, int]) -> bool:
+def _are_missing(shop: Shop, record: ShopRecord, copies: Mapping[str, int]) -> bool:
     missing = levels.missing_copies(shop, record) if copies else {}
     return bool(missing) and all(count <= missing.get(key, 0) for key, count in copies.items())
 
 
-def _require_paid(record: OrderRecord) -> None:
+def _require_paid(record: ShopRecord) -> None:
     """A pending order counts as unpaid, because it can get its bill before the request arrives."""
     is_billed = record.order is not None and record.order.terms is not None and record.state is not OrderState.REJECTED
     if is_billed and not (record.bill and record.bill.is_paid):
@@ -183,7 +183,7 @@ def _default_identity(amount_cents: int, counts: dict[str, int], reason: str, *,
     return identity
 
 
-def delivery_left_cents(record: OrderRecord) -> int:
+def delivery_left_cents(record: ShopRecord) -> int:
     """Returns the delivery charge, or 0 if a credit note has it."""
     if record.order is None or record.bill is None:
         return 0

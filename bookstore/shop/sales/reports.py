@@ -12,11 +12,11 @@ from zoneinfo import ZoneInfo
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError
+from bookstore.shop.rules.accounts.sales import Sales
+from bookstore.shop.rules.record.bill import Bill
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.order_facts import day_start_ms
 from bookstore.shop.sales.orders import FULFILMENT_TIMEOUT_S, PAGE_SIZE_MAX, OrderFilter, check_days, find_orders
-from shop_rules.accounts.sales import Sales
-from shop_rules.record.bill import Bill
-from shop_rules.record.order_record import OrderRecord
 from utils.pb.fulfilment_pb2 import SumSalesRequest
 from utils.rpc.mirror import struct_from_proto
 
@@ -48,14 +48,14 @@ def sales_totals(shop: Shop, first_day: date, last_day: date, time_zone: str = "
     return _sums(shop, period_ms(first_day, last_day, time_zone))
 
 
-def orders_with_late_mail(shop: Shop) -> list[OrderRecord]:
+def orders_with_late_mail(shop: Shop) -> list[ShopRecord]:
     """Returns the newest orders with an email that has waited for more than MAIL_LATE_AFTER_S."""
     now_ms = time.time_ns() // 1_000_000
     waiting = find_orders(shop, OrderFilter(lists=("mail-waiting",)), count=PAGE_SIZE_MAX).orders
     return [record for record in waiting if now_ms - _last_event_ms(record, now_ms) > MAIL_LATE_AFTER_S * 1_000]
 
 
-def _last_event_ms(record: OrderRecord, now_ms: int) -> int:
+def _last_event_ms(record: ShopRecord, now_ms: int) -> int:
     """Most email has no time of its own, so its age is estimated from the latest event that can have caused it."""
     bill = record.bill or Bill()
     return max(

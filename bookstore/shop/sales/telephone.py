@@ -6,13 +6,13 @@ from typing import Final, NamedTuple
 from msgspec.structs import asdict, replace
 
 from bookstore.shop.errors import InvalidInputError
-from shop_rules.settings.charges import options_named, options_serving
-from shop_rules.settings.schema import Prepayment, ShopSettings
-from shop_rules.settings.territories import separate_territory
 from utils.domain import spelling
 from utils.domain.delivery import ADDRESS_SPELLING, Delivery, DeliveryOption
 from utils.domain.order import IN_SHOP, TEXT_LENGTH_MAX, Address, Confidential, Customer, PaymentMethod
 from utils.i18n.countries import country_code
+from utils.settings.charges import options_named, options_serving
+from utils.settings.schema import Prepayment, ShopSettings
+from utils.settings.territories import separate_territory
 from utils.verification.rules import check_address, is_contact, wrong_country
 
 COLLECTION: Final = DeliveryOption("Collection in the shop", collect=True)

@@ -13,9 +13,9 @@ import msgspec
 from bookstore.shop.settings_file.problems import SettingsProblem, problem
 from bookstore.shop.settings_file.reading import InvalidSettingsError, read_document
 from bookstore.shop.settings_file.writing import as_document, leaves
-from shop_rules.settings.other_countries import OTHERS
-from shop_rules.settings.schema import EVERYWHERE, SETTINGS, Publisher, ShopSettings, publisher_key, settings_in
 from utils.i18n.countries import country_code, country_name
+from utils.settings.other_countries import OTHERS
+from utils.settings.schema import EVERYWHERE, SETTINGS, Publisher, ShopSettings, publisher_key, settings_in
 
 Fields = Mapping[str, str]
 

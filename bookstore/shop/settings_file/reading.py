@@ -10,14 +10,18 @@ from typing import IO, Any, Final
 
 from msgspec.structs import replace
 
-from bookstore.book_lists.encodings import unicode_encoding
+from bookstore.shop.book_lists.encodings import unicode_encoding
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.settings_file import values
 from bookstore.shop.settings_file.problems import SettingsProblem, problem, problem_of
 from bookstore.shop.settings_file.table import Parse, SettingsTable
-from shop_rules.settings import stored
-from shop_rules.settings.other_countries import OTHERS, unlisted_countries
-from shop_rules.settings.schema import (
+from utils.domain.delivery import DeliveryOption
+from utils.domain.money import CURRENCY_CODE
+from utils.domain.order import UnpaidLimits
+from utils.i18n.countries import country_of_address
+from utils.settings import stored
+from utils.settings.other_countries import OTHERS, unlisted_countries
+from utils.settings.schema import (
     EVERYWHERE,
     NEEDED_LIVE,
     Notice,
@@ -33,10 +37,6 @@ from shop_rules.settings.schema import (
     publisher_key,
     settings_in,
 )
-from utils.domain.delivery import DeliveryOption
-from utils.domain.money import CURRENCY_CODE
-from utils.domain.order import UnpaidLimits
-from utils.i18n.countries import country_of_address
 
 FILE_BYTES_MAX: Final = 4 * 1024 * 1024
 DELIVERY_OPTIONS_MAX: Final = 500

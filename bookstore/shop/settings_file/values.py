@@ -20,13 +20,13 @@ from stdnum.exceptions import InvalidChecksum, ValidationError
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.settings_file import logo
 from bookstore.shop.settings_file.problems import problem, problem_of
-from shop_rules.settings.other_countries import OTHERS
-from shop_rules.settings.schema import EVERYWHERE
-from shop_rules.text.money_text import parse_amount
 from utils.domain import spelling
 from utils.domain.mailbox import mailbox
 from utils.domain.order import TITLE_LENGTH_MAX
 from utils.i18n.countries import country_code
+from utils.settings.other_countries import OTHERS
+from utils.settings.schema import EVERYWHERE
+from utils.text.money_text import parse_amount
 
 # ISO 4217 also has codes for funds, precious metals, units of account and tests.
 NOT_SPENDABLE: Final = frozenset({

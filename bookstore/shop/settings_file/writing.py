@@ -10,10 +10,10 @@ import tomlkit
 
 from bookstore.shop import owner_money
 from bookstore.shop.settings_file.logo import to_data_url
-from shop_rules.settings.other_countries import OTHERS, options_for_others
-from shop_rules.settings.schema import EVERYWHERE, ShopSettings, png_size, settings_in
 from utils.domain.delivery import DeliveryOption
 from utils.domain.money import format_cents
+from utils.settings.other_countries import OTHERS, options_for_others
+from utils.settings.schema import EVERYWHERE, ShopSettings, png_size, settings_in
 
 
 class Difference(msgspec.Struct, frozen=True):

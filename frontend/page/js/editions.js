@@ -1,4 +1,4 @@
-// Translates the usual English names of a book's format and condition, as shop_rules/text/editions.py does.
+// Translates the usual English names of a book's format and condition, as utils/text/editions.py does.
 
 import { language, pgettext } from "./i18n.js";
 

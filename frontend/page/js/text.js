@@ -29,7 +29,7 @@ export function countryName(code) {
   return COUNTRIES.of(code);
 }
 
-// Translates the names of the default delivery options, as shop_rules/text/delivery_names.py does.
+// Translates the names of the default delivery options, as utils/text/delivery_names.py does.
 export function deliveryLabel(name) {
   const defaults = new Map([
     ["Standard", pgettext("delivery option", "Standard")],

@@ -13,8 +13,8 @@ from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower, Lo
 from orchestrator.shop.catalogue.part import LIMIT_MAX, Part
 from orchestrator.shop.index.book_query import BookQuery, Results, Sort
 from orchestrator.shop.index.catalogue import CatalogueEntry
-from shop_rules.catalogue.attributes import PUBLIC_FIELDS
-from shop_rules.settings.schema import ShopSettings
+from utils.catalogue.attributes import PUBLIC_FIELDS
+from utils.settings.schema import ShopSettings
 
 _LOADING: Final = "prices and stock have not been loaded yet"
 _NO_SAMPLES: Final = "the database has no sample books; a shop that was created without them needs SAMPLE_BOOKS=off"

@@ -9,14 +9,14 @@ import msgspec
 
 from orchestrator.clients.database import BlockingDatabase
 from orchestrator.shop.index.catalogue import Catalogue
-from shop_rules.catalogue import CatalogueBook
-from shop_rules.settings import stored
-from shop_rules.settings.schema import DEMONSTRATION, ShopSettings
+from utils.catalogue import CatalogueBook
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import DETAILS_CHANGED
 from utils.observe import bugs, startup
 from utils.observe.logging import get_logger
 from utils.rpc.errors import ServiceError
+from utils.settings import stored
+from utils.settings.schema import DEMONSTRATION, ShopSettings
 from utils.storage.formats import FormatTooNewError
 
 log = get_logger()

@@ -9,13 +9,13 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from bookstore.shop.rules.record.withdrawal import Statement
 from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
 from orchestrator.shop.customers.customer_requests import CustomerRequests
 from orchestrator.web.rate_limit import RateLimit
-from shop_rules.record.order_number import order_number
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.withdrawal import Statement
 from utils.domain.mailbox import mailbox
+from utils.domain.order_number import order_number
 from utils.observe.logging import get_logger
 from utils.verification.phones import has_phone
 
@@ -89,7 +89,7 @@ class AnonymousRequests:
             for is_for_owner in (False, True) if is_unrecorded else (False,):
                 self._acknowledge(number, statement, at_ms, is_for_owner)
 
-    def _is_contact(self, record: OrderRecord, email: str, phone: str = "") -> bool:
+    def _is_contact(self, record: ShopRecord, email: str, phone: str = "") -> bool:
         if (delivery := self._requests.delivery_of(record)) is None:
             return False
         own = mailbox(delivery.customer.contact)

@@ -2,11 +2,11 @@
 
 from typing import Final
 
+from bookstore.shop.rules.changes.customer import GiveUp
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.deadline import Deadline
 from orchestrator.model.problems import ComponentUnavailable, NotCancellable
 from orchestrator.status.order_lookup import CALL_TIMEOUT_S, TRANSIENT, OrderLookup
-from shop_rules.changes.customer import GiveUp
-from shop_rules.record.order_record import OrderRecord
 from utils.domain.order_result import OrderState
 from utils.rpc.errors import FailedPrecondition, ResourceExhausted, Unimplemented
 
@@ -14,7 +14,7 @@ _ASK_THE_SHOP: Final = "Only the shop can cancel this order. Please contact the 
 
 
 class CancellingLookup(OrderLookup):
-    def cancel(self, order_id: str, *, any_method: bool = False) -> OrderRecord:
+    def cancel(self, order_id: str, *, any_method: bool = False) -> ShopRecord:
         """Cancels an unpaid order, and waits until its bill has lapsed or has turned out to be paid.
 
         Order ids appear in logs, so an id alone cancels only a Stripe order, which would soon expire anyway. Pass

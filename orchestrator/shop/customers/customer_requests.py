@@ -3,15 +3,15 @@
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
+from bookstore.shop.rules.changes.customer import SendLink, Withdraw
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from bookstore.shop.rules.record.withdrawal import Statement, Withdrawal, statement_owner
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.identity import Identities
 from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
 from orchestrator.status.order_lookup import CALL_TIMEOUT_S, TRANSIENT
-from shop_rules.changes.customer import SendLink, Withdraw
-from shop_rules.record.order_number import position_of
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.withdrawal import Statement, Withdrawal, statement_owner
 from utils.domain.delivery import Delivery
+from utils.domain.order_number import position_of
 from utils.domain.order_result import OrderState
 from utils.observe.logging import get_logger
 from utils.rpc.errors import FailedPrecondition, NotFound, Unimplemented
@@ -29,14 +29,14 @@ class CustomerRequests:
         self._queue, self._identities, self._sealer = queue, identities, sealer
         self._sends_email = sends_email
 
-    def find(self, number: str) -> OrderRecord | None:
+    def find(self, number: str) -> ShopRecord | None:
         """Returns the approved order with this number, as people type it. The record has the encrypted data."""
         if (position := position_of(number)) is not None:
             with suppress(OrderNotFound), _problems():
                 return self._queue.find_order(position, timeout_s=CALL_TIMEOUT_S)
         return None
 
-    def delivery_of(self, record: OrderRecord) -> Delivery | None:
+    def delivery_of(self, record: ShopRecord) -> Delivery | None:
         """Returns the customer's data, or None if the record has none, or no key decrypts it."""
         try:
             return Delivery.decoded(self._sealer.open(record.delivery, record.order_id)) if record.delivery else None
@@ -57,7 +57,7 @@ class CustomerRequests:
 
     def withdraw(
         self, order_id: str, statement: Statement, *, is_verified: bool
-    ) -> tuple[OrderRecord, Withdrawal | None]:
+    ) -> tuple[ShopRecord, Withdrawal | None]:
         """Returns the order and the withdrawal, which is None if the order has too many. Raises OrderNotFound."""
         key = self._identities.fingerprint({order_id: (statement.name, statement.comment, statement.email)}).hex()[:32]
         sealed = self._sealer.seal(statement.encoded(), statement_owner(order_id))

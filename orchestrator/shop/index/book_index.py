@@ -19,9 +19,9 @@ from orchestrator.shop.index.facets import Facet, key_of, values_of
 from orchestrator.shop.index.postings import Mask, Postings, grown
 from orchestrator.shop.index.word_index import WordIndex
 from orchestrator.shop.index.words import folded
-from shop_rules.catalogue import CatalogueBook, placeholders
-from shop_rules.catalogue.volumes import volume_number_of, with_bare_numbers
-from shop_rules.catalogue.works import is_one_off
+from utils.catalogue import CatalogueBook, placeholders
+from utils.catalogue.volumes import volume_number_of, with_bare_numbers
+from utils.catalogue.works import is_one_off
 
 # The number of values of a facet that are offered, apart from the chosen ones.
 CHOICES_MAX: Final = 30

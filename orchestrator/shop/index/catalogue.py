@@ -15,10 +15,10 @@ from stdnum import isbn
 from orchestrator.shop.index.book_index import BookIndex, IndexedOffer
 from orchestrator.shop.index.book_query import BookQuery, Results
 from orchestrator.shop.index.name_index import NameIndex
-from shop_rules.catalogue import CatalogueBook
-from shop_rules.catalogue.details import BookDetails, book_of, decode, own_book_id
-from shop_rules.catalogue.volumes import short_title
-from shop_rules.catalogue.works import is_one_off, loose_title, names_of_work
+from utils.catalogue import CatalogueBook
+from utils.catalogue.details import BookDetails, book_of, decode, own_book_id
+from utils.catalogue.volumes import short_title
+from utils.catalogue.works import is_one_off, loose_title, names_of_work
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import DETAILS_PREFIX, PRICE_PREFIX, STOCK_PREFIX
 from utils.domain.spelling import code

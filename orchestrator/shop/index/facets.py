@@ -10,11 +10,11 @@ from babel import Locale
 from babel.core import get_global
 
 from orchestrator.shop.index.words import folded
-from shop_rules.catalogue import CatalogueBook
-from shop_rules.catalogue.authors import authors_of, natural_order
-from shop_rules.catalogue.works import is_one_off
-from shop_rules.text.editions import english_term
+from utils.catalogue import CatalogueBook
+from utils.catalogue.authors import authors_of, natural_order
+from utils.catalogue.works import is_one_off
 from utils.domain import spelling
+from utils.text.editions import english_term
 
 # The key of the condition of a new book.
 NEW: Final = "new"

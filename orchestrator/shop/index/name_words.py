@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from orchestrator.shop.index.words import indexed_words, words_in_order
-from shop_rules.catalogue.authors import authors_of, bare_name, natural_order
+from utils.catalogue.authors import authors_of, bare_name, natural_order
 
 # People write these both apart from the rest of a surname and joined to it. Other words are not joined, because
 # "good man" does not mean Goodman.

@@ -13,8 +13,8 @@ from rapidfuzz.distance import OSA
 from orchestrator.shop.index.name_words import name_words, prefixed_names
 from orchestrator.shop.index.postings import Mask, Postings
 from orchestrator.shop.index.words import folded, indexed_words, query_words, words_in_order
-from shop_rules.catalogue import CatalogueBook
-from shop_rules.catalogue.volumes import volumes_of, with_bare_numbers
+from utils.catalogue import CatalogueBook
+from utils.catalogue.volumes import volumes_of, with_bare_numbers
 
 # Further words of a query are ignored, because each takes a scan of the index.
 WORDS_MAX: Final = 16

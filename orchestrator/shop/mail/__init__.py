@@ -4,18 +4,18 @@ import hmac
 from collections.abc import Callable, Coroutine, Sequence
 from typing import TYPE_CHECKING, Any
 
+from bookstore.shop.rules.record.withdrawal import Statement
 from orchestrator.clients.runtime_tasks import RuntimeTasks
 from orchestrator.shop.mail import no_server
 from orchestrator.shop.mail.outbox import OutboxClient
 from orchestrator.shop.mail.smtp_url import is_off, parse_smtp_url
 from orchestrator.shop.order_links import OrderLinks
-from shop_rules.record.withdrawal import Statement
-from shop_rules.settings.schema import ShopSettings
 from utils.identity.permissions import ORCHESTRATOR
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.detours import Origin
+from utils.settings.schema import ShopSettings
 from utils.storage.sealing import Sealer
 
 if TYPE_CHECKING:

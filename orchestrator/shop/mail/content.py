@@ -12,25 +12,25 @@ from typing import Any
 import jinja2
 from markupsafe import Markup
 
+from bookstore.shop.rules.accounts.ledger import entries_of
+from bookstore.shop.rules.billing.bill_terms import payee_of
+from bookstore.shop.rules.invoices.document import title_of
+from bookstore.shop.rules.invoices.logo import Logo
+from bookstore.shop.rules.mail.outbox import refund_of, withdrawal_of
+from bookstore.shop.rules.record.mail import MailState
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from bookstore.shop.rules.record.withdrawal import Statement
 from orchestrator.shop.mail.moment import Moment, items_at, moment_of
 from orchestrator.shop.order_links import OrderLinks
 from orchestrator.shop.order_summary import OrderWords, zone_of
 from orchestrator.shop.templating import templates_of
-from shop_rules.accounts.ledger import entries_of
-from shop_rules.billing.bill_terms import payee_of
-from shop_rules.invoices.document import title_of
-from shop_rules.invoices.logo import Logo
-from shop_rules.mail.outbox import refund_of, withdrawal_of
-from shop_rules.record.mail import MailState
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.withdrawal import Statement
-from shop_rules.settings.schema import ShopSettings
-from shop_rules.text.display import display_date, display_time, english_locale
-from shop_rules.text.money_text import display_amount, rewrite_amounts
 from utils.domain.delivery import Delivery
 from utils.domain.money import format_cents
 from utils.domain.order import Confidential
 from utils.i18n import translation
+from utils.settings.schema import ShopSettings
+from utils.text.display import display_date, display_time, english_locale
+from utils.text.money_text import display_amount, rewrite_amounts
 
 
 class Content(Confidential, frozen=True):
@@ -42,7 +42,7 @@ class Content(Confidential, frozen=True):
 
 
 def render(
-    record: OrderRecord,
+    record: ShopRecord,
     number: int,
     delivery: Delivery | None,
     settings: ShopSettings,
@@ -92,7 +92,7 @@ def render(
         return _rendered(mail.kind, values, settings)
 
 
-def _history_values(record: OrderRecord, number: int) -> dict[str, bool]:
+def _history_values(record: ShopRecord, number: int) -> dict[str, bool]:
     """Returns the template's values that depend on the order's earlier messages."""
     earlier = record.mails[:number]
     original = next((mail for mail in earlier if mail.resent_as == number), None)

@@ -6,6 +6,9 @@ from collections.abc import Awaitable, Callable, Coroutine
 from functools import partial
 from typing import Any, Final
 
+from bookstore.shop.rules.convert import order_record_from_proto
+from bookstore.shop.rules.record.mail import MailState
+from bookstore.shop.rules.record.withdrawal import Statement
 from orchestrator.shop.mail.message import Composer, InvalidAddressError, OutgoingMail, SkippedError
 from orchestrator.shop.mail.monitor import BACKOFF, Monitor
 from orchestrator.shop.mail.outbox import MailLease, OutboxClient
@@ -18,15 +21,12 @@ from orchestrator.shop.mail.smtp import (
     ServerUnusableError,
     SmtpClient,
 )
-from shop_rules.convert import order_record_from_proto
-from shop_rules.record.mail import MailState
-from shop_rules.record.withdrawal import Statement
-from shop_rules.settings.schema import ShopSettings
 from utils.observe import bugs
 from utils.observe.logging import get_logger
 from utils.pb import outbox_pb2 as pb
 from utils.rpc.errors import ServiceError
 from utils.runtime.retries import keep_running, repeat
+from utils.settings.schema import ShopSettings
 from utils.storage.sealing import CannotOpenError
 
 log = get_logger()

@@ -15,18 +15,18 @@ from email.message import EmailMessage
 from email.utils import format_datetime
 from typing import Final
 
+from bookstore.shop.rules.mail.outbox import is_current, withdrawal_of
+from bookstore.shop.rules.record.mail import Mail, MailKind
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from bookstore.shop.rules.record.withdrawal import Statement, statement_owner
 from orchestrator.shop.mail.content import Content, logo_id, render, render_acknowledgement, render_faults
 from orchestrator.shop.mail.smtp_url import SmtpServer
 from orchestrator.shop.order_links import OrderLinks
-from shop_rules.mail.outbox import is_current, withdrawal_of
-from shop_rules.record.mail import Mail, MailKind
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.withdrawal import Statement, statement_owner
-from shop_rules.sealed_texts import open_texts
-from shop_rules.settings.schema import ShopSettings
 from utils.domain.delivery import Delivery
 from utils.domain.mailbox import mailbox
 from utils.domain.order import Confidential
+from utils.settings.schema import ShopSettings
+from utils.storage.sealed_texts import open_texts
 from utils.storage.sealing import Sealer
 
 # Only a local mail server accepts this sender.
@@ -66,7 +66,7 @@ class Composer:
     def sender(self, settings: ShopSettings) -> str:
         return self.server.sender or mailbox(settings.email) or mailbox(self.server.username) or _LAST_RESORT_SENDER
 
-    def compose(self, record: OrderRecord, number: int, settings: ShopSettings) -> OutgoingMail:
+    def compose(self, record: ShopRecord, number: int, settings: ShopSettings) -> OutgoingMail:
         """Builds the message `record.mails[number]`. Raises SkippedError or CannotOpenError."""
         mail = record.mails[number]
         if not is_current(record, number):
@@ -139,7 +139,7 @@ def _parties(customer: str, settings: ShopSettings, *, is_for_owner: bool) -> _P
     raise InvalidAddressError(why) if "@" in recipient else SkippedError(why)
 
 
-def _personal_data(record: OrderRecord, mail: Mail, sealer: Sealer) -> tuple[Delivery | None, Statement | None]:
+def _personal_data(record: ShopRecord, mail: Mail, sealer: Sealer) -> tuple[Delivery | None, Statement | None]:
     # A warning about money has no personal data, and must reach the owner even after that data is erased.
     if mail.kind is MailKind.ATTENTION:
         return None, None

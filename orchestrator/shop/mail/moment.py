@@ -5,15 +5,15 @@ from collections.abc import Sequence
 import msgspec
 from msgspec.structs import replace
 
-from shop_rules.accounts.ledger import entries_of
-from shop_rules.record.entries import Entry, EntryKind, lost_cents, receipt_correction, standing
-from shop_rules.record.mail import Mail, MailKind
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.rules.accounts.ledger import entries_of
+from bookstore.shop.rules.record.entries import Entry, EntryKind, lost_cents, receipt_correction, standing
+from bookstore.shop.rules.record.mail import Mail, MailKind
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from utils.domain.order import PricedItem
 
 
 class Moment(msgspec.Struct, frozen=True):
-    record: OrderRecord
+    record: ShopRecord
     # The entries up to the event.
     entries: Sequence[Entry]
     # The number of the entry whose document belongs to the message, or 0.
@@ -49,7 +49,7 @@ class Moment(msgspec.Struct, frozen=True):
         return [entry for entry in standing(self.entries).values() if entry.kind is kind]
 
 
-def moment_of(record: OrderRecord, mail: Mail) -> Moment:
+def moment_of(record: ShopRecord, mail: Mail) -> Moment:
     """A request to pay and the owner's messages are about the present."""
     entries, bill = entries_of(record), record.bill
     match mail.kind:
@@ -76,7 +76,7 @@ def moment_of(record: OrderRecord, mail: Mail) -> Moment:
     return Moment(record, entries)
 
 
-def items_at(record: OrderRecord, at_ms: int) -> tuple[PricedItem, ...]:
+def items_at(record: ShopRecord, at_ms: int) -> tuple[PricedItem, ...]:
     """Returns the copies that had not been refunded by that time."""
     if record.bill is None:
         return record.items

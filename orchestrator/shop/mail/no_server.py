@@ -3,13 +3,13 @@
 from collections.abc import Callable
 from typing import Final
 
+from bookstore.shop.rules.record.mail import MailState
 from orchestrator.shop.mail.outbox import STATUS_INTERVAL_S, OutboxClient
-from shop_rules.record.mail import MailState
-from shop_rules.settings.schema import ShopSettings
 from utils.observe.logging import get_logger
 from utils.pb.outbox_pb2 import ReportMailerRequest
 from utils.rpc.errors import ServiceError
 from utils.runtime.retries import keep_running, repeat
+from utils.settings.schema import ShopSettings
 
 log = get_logger()
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final
 
-from shop_rules.record.mail import MailState
+from bookstore.shop.rules.record.mail import MailState
 from utils.pb import outbox_pb2 as pb
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
 from utils.rpc.errors import ServiceError

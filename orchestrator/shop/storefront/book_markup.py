@@ -9,14 +9,14 @@ from typing import Any, Final
 
 from orchestrator.shop.index.facets import language_code, languages_of
 from orchestrator.shop.responses import non_empty
-from shop_rules.catalogue.attributes import ATTRIBUTES, TEXT_FIELDS
-from shop_rules.catalogue.authors import authors_of
-from shop_rules.catalogue.works import is_one_off
-from shop_rules.settings.schema import ShopSettings
-from shop_rules.text.editions import edition_text, english_term, term_text
-from shop_rules.text.money_text import display_amount
+from utils.catalogue.attributes import ATTRIBUTES, TEXT_FIELDS
+from utils.catalogue.authors import authors_of
+from utils.catalogue.works import is_one_off
 from utils.domain.money import format_cents
 from utils.i18n.translation import N_, _, names_locale
+from utils.settings.schema import ShopSettings
+from utils.text.editions import edition_text, english_term, term_text
+from utils.text.money_text import display_amount
 
 Entry = Mapping[str, Any]
 

@@ -8,7 +8,7 @@ from flask import Blueprint, Response
 
 from orchestrator.model.problems import ComponentUnavailable, CoverNotFound
 from orchestrator.shop.storefront.generated_cover import as_svg, design
-from shop_rules.catalogue.covers import DIGEST
+from utils.catalogue.covers import DIGEST
 from utils.observe.logging import get_logger
 from utils.rpc.errors import NotFound, ServiceError
 

@@ -2,13 +2,13 @@
 
 from dataclasses import dataclass
 
-from shop_rules.settings.charges import options_serving, preferred_options
-from shop_rules.settings.country import home_country
-from shop_rules.settings.other_countries import named_countries, options_for_others
-from shop_rules.settings.schema import ShopSettings
 from utils.domain.delivery import DeliveryOption
 from utils.i18n.countries import translated_country_name
 from utils.i18n.translation import _
+from utils.settings.charges import options_serving, preferred_options
+from utils.settings.country import home_country
+from utils.settings.other_countries import named_countries, options_for_others
+from utils.settings.schema import ShopSettings
 
 
 @dataclass(frozen=True)

@@ -6,8 +6,8 @@ from flask import Blueprint, Response
 
 from orchestrator.model.problems import Problem
 from orchestrator.shop.storefront.site import Site
-from shop_rules.settings.schema import Texts
 from utils.i18n.translation import _
+from utils.settings.schema import Texts
 
 _NAMES_BY_PATH: Final = {name.replace("_", "-"): name for name in Texts.__struct_fields__}
 

@@ -4,14 +4,14 @@ from typing import Final
 
 from flask import Blueprint, Response
 
+from bookstore.shop.rules.invoices import rendering
+from bookstore.shop.rules.invoices.document import NoDocumentError, document_of
+from bookstore.shop.rules.invoices.logo import Logo
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.shop.order_links import OrderLinks
 from orchestrator.shop.storefront.site import Site
 from orchestrator.status.order_lookup import CALL_TIMEOUT_S
-from shop_rules.invoices import rendering
-from shop_rules.invoices.document import NoDocumentError, document_of
-from shop_rules.invoices.logo import Logo
 from utils.api.web_page import security_headers
 from utils.domain.delivery import Delivery
 from utils.i18n.translation import _

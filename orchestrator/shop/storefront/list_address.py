@@ -11,9 +11,9 @@ from werkzeug.datastructures import MultiDict
 from orchestrator.shop.catalogue.discovery import QUERY_LENGTH_MAX
 from orchestrator.shop.index.book_query import BookQuery, Sort
 from orchestrator.shop.index.facets import Facet, key_of
-from shop_rules.text.money_text import parse_amount
 from utils.domain import spelling
 from utils.domain.money import format_cents
+from utils.text.money_text import parse_amount
 
 # Further values are ignored, because each takes a scan of the index and is repeated in every link of the page.
 CHOSEN_MAX: Final = 20

@@ -11,10 +11,10 @@ from babel.numbers import format_decimal
 from orchestrator.shop.index.facets import NEW, Facet, key_of
 from orchestrator.shop.storefront.book_lists import ListPage
 from orchestrator.shop.storefront.book_markup import language_name
-from shop_rules.settings.schema import ShopSettings
-from shop_rules.text.editions import english_term, term_text
-from shop_rules.text.money_text import display_amount
 from utils.i18n.translation import _, pgettext
+from utils.settings.schema import ShopSettings
+from utils.text.editions import english_term, term_text
+from utils.text.money_text import display_amount
 
 
 class Option(msgspec.Struct, frozen=True):

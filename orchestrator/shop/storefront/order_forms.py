@@ -13,6 +13,8 @@ from typing import Final
 from flask import Blueprint, Response, request
 from msgspec.structs import replace
 
+from bookstore.shop.rules.mail.outbox import acknowledgement_of
+from bookstore.shop.rules.record.withdrawal import COMMENT_LENGTH_MAX, NAME_LENGTH_MAX
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.shop.customers.anonymous_requests import AnonymousRequests
 from orchestrator.shop.customers.customer_requests import CustomerRequests
@@ -20,8 +22,6 @@ from orchestrator.shop.storefront.order_pages import OrderPages, OwnOrder
 from orchestrator.shop.storefront.site import Site
 from orchestrator.shop.storefront.typed_form import TypedForm
 from orchestrator.web.rate_limit import RateLimit
-from shop_rules.mail.outbox import acknowledgement_of
-from shop_rules.record.withdrawal import COMMENT_LENGTH_MAX, NAME_LENGTH_MAX
 from utils.domain.mailbox import mailbox
 from utils.domain.order_result import OrderState
 

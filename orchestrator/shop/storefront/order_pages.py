@@ -5,6 +5,12 @@ from functools import partial
 
 from flask import Blueprint, Response, g, request
 
+from bookstore.shop.rules.accounts.ledger import entries_of
+from bookstore.shop.rules.invoices.document import title_of
+from bookstore.shop.rules.record.entries import EntryKind, standing
+from bookstore.shop.rules.record.mail import MailKind, MailState
+from bookstore.shop.rules.record.order_states import PaymentState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.model.problems import ComponentUnavailable, NotCancellable, OrderNotFound
 from orchestrator.shop.customers.cancellation import CancellingLookup
 from orchestrator.shop.customers.customer_requests import CustomerRequests
@@ -13,12 +19,6 @@ from orchestrator.shop.order_links import OrderLinks
 from orchestrator.shop.order_summary import Summary, is_for_collection, summary_of
 from orchestrator.shop.responses import book_response, public_suggestions
 from orchestrator.shop.storefront.site import Site
-from shop_rules.accounts.ledger import entries_of
-from shop_rules.invoices.document import title_of
-from shop_rules.record.entries import EntryKind, standing
-from shop_rules.record.mail import MailKind, MailState
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import PaymentState
 from utils.domain.delivery import Delivery
 from utils.domain.order import PaymentMethod
 from utils.domain.order_result import OrderState
@@ -27,7 +27,7 @@ from utils.i18n.translation import _, pgettext
 
 @dataclass(frozen=True, repr=False)
 class OwnOrder:
-    record: OrderRecord
+    record: ShopRecord
     # None once it is erased, and for an order that was rejected.
     delivery: Delivery | None
     path: str
@@ -123,7 +123,7 @@ class OrderPages:
         return self._site.page("order_problem.html", 404, heading=_("We cannot find this order"), text=text)
 
 
-def _is_to_be_paid_later(record: OrderRecord) -> bool:
+def _is_to_be_paid_later(record: ShopRecord) -> bool:
     """A card order is not complete until it is paid, and then its summary thanks the customer."""
     is_by_card = record.order is not None and record.order.instrument.method is PaymentMethod.STRIPE
     return record.payment is PaymentState.DUE and not is_by_card

@@ -11,13 +11,13 @@ from orchestrator.model.problems import ComponentUnavailable, Problem, RequestIn
 from orchestrator.shop.order_summary import zone_of
 from orchestrator.shop.storefront.delivery_terms import delivery_terms
 from orchestrator.shop.templating import templates_of
-from shop_rules.settings.country import home_country
-from shop_rules.settings.schema import ShopSettings
-from shop_rules.text.display import display_date, display_time
-from shop_rules.text.money_text import display_amount
 from utils.api.web_page import HOST, security_headers
 from utils.i18n import translation
 from utils.i18n.countries import CODES
+from utils.settings.country import home_country
+from utils.settings.schema import ShopSettings
+from utils.text.display import display_date, display_time
+from utils.text.money_text import display_amount
 
 
 class Site:

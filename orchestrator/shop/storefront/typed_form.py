@@ -4,11 +4,11 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from shop_rules.record.order_number import order_number, position_of
-from shop_rules.record.withdrawal import COMMENT_LENGTH_MAX, NAME_LENGTH_MAX, Statement
+from bookstore.shop.rules.record.withdrawal import COMMENT_LENGTH_MAX, NAME_LENGTH_MAX, Statement
 from utils.domain import spelling
 from utils.domain.mailbox import mailbox
 from utils.domain.order import Confidential
+from utils.domain.order_number import order_number, position_of
 from utils.i18n.translation import _
 from utils.verification.rules import is_contact
 

@@ -5,13 +5,13 @@ from collections.abc import Iterator
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from shop_rules.record.order_number import order_number
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.selling import scan, sell
 from tests.support.back_office.stocking import HOBBIT, add
 from tests.support.bookstore.local_executors import LocalExecutors
 from tests.support.chromium import TIMEOUT_MS, needs_chromium
 from utils.db_client.keys import stock_key
+from utils.domain.order_number import order_number
 
 pytestmark = needs_chromium
 UNKNOWN = "9780156027601"

@@ -16,7 +16,7 @@ GRACE = replace(ADA, customer=Customer("Grace", "grace@example.com"))
 def test_a_search_finds_old_customers_without_a_click(
     office: LocalOffice, browser: Browser, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("order_queue.shop.fulfilment.fulfilment_servicer._LISTED_MAX", 2)
+    monkeypatch.setattr("bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer._LISTED_MAX", 2)
     monkeypatch.setattr("bookstore.shop.sales.orders._ADDRESSES_COMPARED_MAX", 2)
     oldest = office.queue.paid_order(delivery=GRACE)
     by_title = office.queue.order(items=(PricedItem("Alias Grace", 1, 2_500),))

@@ -4,10 +4,10 @@ from typing import Any, Final
 
 import msgspec
 
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.history_responses import trace_response
 from orchestrator.model.history import CollectedHistory
 from order_executor.order_clock import COUNTS_PER_EPOCH
-from shop_rules.record.order_record import OrderRecord
 from utils.clocks.history import DATABASE, ORCHESTRATOR, ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT, HistoryEvent
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import Reason
@@ -38,7 +38,7 @@ class Scene:
         state, reasons = OrderState.PENDING, (Reason("invalid", self.reason),) if self.reason else ()
         if self._stored[-1].name in {"completed", "rejection recorded"}:
             state = OrderState.REJECTED if reasons else OrderState.APPROVED
-        history = CollectedHistory(OrderRecord(ORDER_ID, state, 41, b"", reasons=reasons), tuple(self._stored))
+        history = CollectedHistory(ShopRecord(ORDER_ID, state, 41, b"", reasons=reasons), tuple(self._stored))
         body: Json = msgspec.to_builtins(trace_response(history))
         return body
 

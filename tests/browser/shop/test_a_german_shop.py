@@ -21,7 +21,6 @@ from PIL import Image, ImageDraw
 from playwright.sync_api import Browser, FilePayload, Page, expect
 
 from bookstore.testing.running import RunningSystem
-from shop_rules.record.order_number import order_number
 from tests.support.back_office.bookseller import DESKTOP, PHONE, Bookseller
 from tests.support.chromium import TIMEOUT_MS, hook, needs_chromium, new_page, press, save_screenshot, violations
 from tests.support.command import output_of
@@ -31,6 +30,7 @@ from tests.support.mail_server import MailServer, ReceivedMail
 from tests.support.pseudo_locale import untranslated
 from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually
+from utils.domain.order_number import order_number
 from utils.i18n.translation import catalogue
 
 # Not in CI: it starts a shop of its own, and the other languages have unit tests.

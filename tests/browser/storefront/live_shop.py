@@ -8,16 +8,16 @@ import pytest
 from msgspec.structs import replace
 from playwright.sync_api import Browser, Page, expect
 
+from bookstore.shop.rules.record.bill import Bill, Closing
+from bookstore.shop.rules.record.shop_record import ReadyMark, ShopRecord
 from orchestrator.shop.order_summary import summary_of
 from orchestrator.shop.responses import order_response
-from shop_rules.record.bill import Bill, Closing
-from shop_rules.record.order_record import OrderRecord, ReadyMark
-from shop_rules.settings.schema import OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
 from tests.support.chromium import fake_page, follow, hook, press
 from tests.support.frontend.fake_orchestrator import ORDER_ID, ORDER_PATH, FakeOrchestrator
 from utils.domain.delivery import DeliveryOption
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
 from utils.domain.order_result import OrderState
+from utils.settings.schema import OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
 
 SETTINGS = ShopSettings(
     name="Quill <b>& Ink</b>",
@@ -60,7 +60,7 @@ def billed(
     items = (PricedItem("Book A", 1, 1200),)
     order = QueuedOrder(ORDER_ID, items, 290, 1490, instrument, currency="GBP", terms=BillTerms())
     bill = Bill(1490, DUE_AT_MS, **{"collecting": True, **facts})
-    record = OrderRecord(ORDER_ID, OrderState.APPROVED, 104, b"", order=order, bill=bill, ready=ready)
+    record = ShopRecord(ORDER_ID, OrderState.APPROVED, 104, b"", order=order, bill=bill, ready=ready)
     response: dict[str, Any] = msgspec.to_builtins(order_response(record, settings))
     return response | {"summary": msgspec.to_builtins(summary_of(record, settings))}
 

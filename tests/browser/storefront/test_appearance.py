@@ -7,11 +7,11 @@ import httpx
 import pytest
 from playwright.sync_api import Browser, Page, Route, expect
 
-from shop_rules.settings.schema import Pause, ShopSettings, Stripe, Texts
 from tests.browser.storefront.visit import load, opened
 from tests.support.chromium import hook, needs_chromium, new_page, press, violations
 from tests.support.frontend.fake_orchestrator import FakeOrchestrator
 from tests.support.logos import logo
+from utils.settings.schema import Pause, ShopSettings, Stripe, Texts
 
 pytestmark = needs_chromium
 

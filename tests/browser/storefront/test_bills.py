@@ -6,9 +6,8 @@ import pytest
 from msgspec.structs import replace
 from playwright.sync_api import Page, expect
 
-from shop_rules.record.bill import Closing
-from shop_rules.record.order_record import ReadyMark
-from shop_rules.settings.schema import Prepayment
+from bookstore.shop.rules.record.bill import Closing
+from bookstore.shop.rules.record.shop_record import ReadyMark
 from tests.browser.storefront.live_shop import (
     DUE,
     PAID,
@@ -25,6 +24,7 @@ from tests.browser.storefront.live_shop import (
 )
 from tests.support.chromium import hook, needs_chromium, press
 from tests.support.frontend.fake_orchestrator import ORDER_ID, ORDER_PATH, FakeOrchestrator, refusal
+from utils.settings.schema import Prepayment
 
 pytestmark = needs_chromium
 

@@ -8,11 +8,11 @@ import pytest
 from PIL import Image
 from playwright.sync_api import Browser, Locator, Page, expect
 
-from shop_rules.catalogue import CatalogueBook
 from tests.browser.storefront.visit import opened
 from tests.support.chromium import hook, needs_chromium, new_page, press, violations
 from tests.support.frontend.fake_catalogue import BOOKS
 from tests.support.frontend.fake_orchestrator import ORDER_ID, FakeOrchestrator
+from utils.catalogue import CatalogueBook
 
 pytestmark = needs_chromium
 

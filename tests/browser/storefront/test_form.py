@@ -7,12 +7,12 @@ import pytest
 from msgspec.structs import replace
 from playwright.sync_api import Page, expect
 
-from shop_rules.settings.schema import OnCollection, Prepayment, ShopSettings, Stripe
 from tests.support.chromium import hook, needs_chromium, press, violations
 from tests.support.frontend.fake_orchestrator import FakeOrchestrator
 from tests.support.pseudo_locale import pseudo_locale, untranslated
 from utils.domain.delivery import DeliveryOption
 from utils.i18n.countries import CODES
+from utils.settings.schema import OnCollection, Prepayment, ShopSettings, Stripe
 
 pytestmark = needs_chromium
 

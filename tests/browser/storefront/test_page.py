@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 from playwright.sync_api import Page, expect
 
-from shop_rules.settings.schema import ShopSettings, Texts
 from tests.browser.storefront.visit import load
 from tests.support.chromium import hook, needs_chromium, press
 from tests.support.frontend.fake_orchestrator import APPROVED, ORDER_ID, ORDER_PATH, FakeOrchestrator, refusal, rejected
+from utils.settings.schema import ShopSettings, Texts
 
 pytestmark = needs_chromium
 

@@ -11,15 +11,15 @@ import pytest
 from msgspec.structs import replace
 from playwright.sync_api import Page, expect
 
-from shop_rules.catalogue import CatalogueBook
-from shop_rules.settings.schema import Tax
 from tests.browser.storefront.live_shop import SETTINGS, add
 from tests.support.chromium import hook, needs_chromium, press
 from tests.support.frontend.fake_orchestrator import FakeOrchestrator
 from tests.support.orchestrator.customer_area import Customer
 from tests.support.orchestrator.fakes import SEALER
+from utils.catalogue import CatalogueBook
 from utils.domain.delivery import Delivery, DeliveryOption
 from utils.domain.order import Address
+from utils.settings.schema import Tax
 
 pytestmark = needs_chromium
 

@@ -12,13 +12,13 @@ import httpx
 import pytest
 
 from orchestrator.clients.verification import SUGGESTIONS_MAX
-from shop_rules.catalogue import load_catalogue
 from suggestions.recommender import CANDIDATES
 from tests.deploy.compose.customers import DB_NODES, bookstore, checkout
 from tests.support import fake_generative_ai
 from tests.support.compose import ORCHESTRATOR_URL, READY_TIMEOUT_S, Compose, docker, docker_is_there, docker_logs
 from tests.support.needs import skip_without
 from tests.support.waiting import eventually
+from utils.catalogue import load_catalogue
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 

@@ -12,9 +12,9 @@ import httpx
 import pytest
 
 from bookstore.launcher.system import PORTS, POSTGRES, QUEUE_NODES
+from bookstore.shop.rules.changes.money import RefundAll
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import runtime
-from shop_rules.changes.money import RefundAll
 from tests.support.order_queue.words import change_request
 from tests.support.otlp import OtlpReceiver, Span
 from tests.support.shop import FIXED_PAYMENT_OUTCOMES, bank_transfer_body, leader

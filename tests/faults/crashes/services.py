@@ -9,6 +9,10 @@ from collections import Counter
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any
 
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.rules.changes.money import FinishRefund, RefundAll
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.database_machine import (
     DatabaseMachine,
     Decide,
@@ -20,11 +24,8 @@ from db_node.database_machine import (
 )
 from lab.faults.in_process import Point
 from order_executor.ports import Claimed, ClaimedOrder, LeaderStatus, UnfinishedRefund
-from order_queue.shop import commands, log_format
-from order_queue.shop.machine import ShopMachine
+from order_queue import log_format
 from payment.simulated_gateway import SimulatedGateway
-from shop_rules.changes.money import FinishRefund, RefundAll
-from shop_rules.record.order_record import OrderRecord
 from tests.support.order_queue import words
 from tests.support.payment.resource_manager import PaymentCore
 from utils.clocks.history import EventHistory
@@ -291,7 +292,7 @@ class Log(Service):
         raise self.status.not_leader()
 
 
-def _refund(record: OrderRecord) -> UnfinishedRefund:
+def _refund(record: ShopRecord) -> UnfinishedRefund:
     assert record.order is not None
     assert record.refund is not None
     order = record.order

@@ -12,13 +12,13 @@ from functools import partial
 
 import pytest
 
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.values import KeyEntry
 from lab.faults.in_process import POINTS, Point
 from order_executor.executor import Executor
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.shop.refunds import Refunds
 from payment.payments import CardPaymentState
-from shop_rules.record.order_record import OrderRecord
 from tests.faults.crashes.services import Database, Log, Payment, Queue, Trap
 from tests.faults.simulation.loop import SimulatedLoop
 from tests.support.waiting import eventually_async
@@ -109,10 +109,10 @@ class System:
                 self.queue.request_refund(order_id(number), restock=ORDERS[number] != LOST)
         self.refunds_requested = True
 
-    def _record(self, number: int) -> OrderRecord:
+    def _record(self, number: int) -> ShopRecord:
         """Returns the order's record. The LATE order may not be enqueued yet, and then gets a pending placeholder."""
         record = self.queue.machine.record(order_id(number))
-        return record or OrderRecord(order_id(number), OrderState.PENDING, 0, b"")
+        return record or ShopRecord(order_id(number), OrderState.PENDING, 0, b"")
 
     @property
     def _is_done(self) -> bool:

@@ -10,11 +10,11 @@ import msgspec
 from google.protobuf import descriptor_pool
 from google.protobuf.descriptor import MethodDescriptor
 
+from bookstore.shop.rules.billing.bill_steps import StepKind
+from bookstore.shop.rules.convert import order_record_from_proto
 from order_executor.bully.fenced_log_client import FencedLogClient
-from order_queue.shop.records import record_store
+from order_queue.records import record_store
 from order_queue.witnesses.rules import identity_in
-from shop_rules.billing.bill_steps import StepKind
-from shop_rules.convert import order_record_from_proto
 from tests.faults.inputs.random_requests import ORDER_IDS, TITLES, RandomRequests
 from tests.faults.inputs.services import Node, Services
 from tests.support.virtual_time import VirtualTimeLoop

@@ -12,7 +12,7 @@ from google.protobuf.descriptor import FieldDescriptor, MethodDescriptor
 from google.protobuf.message import Message
 from msgspec import inspect
 
-from shop_rules import changes
+from bookstore.shop.rules import changes
 from utils.clocks import history
 from utils.clocks.vector_clock import VectorClock
 from utils.db_client.keys import STOCK_PREFIX

@@ -6,6 +6,14 @@ from typing import Any
 
 from google.protobuf.message import Message
 
+from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
+from bookstore.shop.extensions.order_queue.bills.refund_servicer import RefundServicer
+from bookstore.shop.extensions.order_queue.change_servicer import ChangeServicer
+from bookstore.shop.extensions.order_queue.fulfilment.customer_servicer import CustomerServicer
+from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.extensions.order_queue.wakeups import WakingMachine
 from db_node.database_machine import DatabaseMachine
 from db_node.decision_servicer import DecisionLogServicer
 from db_node.freshness import Freshness
@@ -19,19 +27,11 @@ from order_executor.queue_client import OrderQueueClient
 from order_executor.servicer import ExecutorServicer
 from order_executor.shop.bills import Bills
 from order_executor.shop.refunds import Refunds
+from order_queue import log_format
+from order_queue.backup.archive_servicer import ArchiveServicer
 from order_queue.claims import Claims
 from order_queue.history_servicer import HistoryServicer
 from order_queue.servicer import QueueServicer
-from order_queue.shop import log_format
-from order_queue.shop.backup.archive_servicer import ArchiveServicer
-from order_queue.shop.bills.bill_servicer import BillServicer
-from order_queue.shop.bills.refund_servicer import RefundServicer
-from order_queue.shop.change_servicer import ChangeServicer
-from order_queue.shop.fulfilment.customer_servicer import CustomerServicer
-from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
-from order_queue.shop.machine import ShopMachine
-from order_queue.shop.replica import ShopReplica
-from order_queue.shop.wakeups import WakingMachine
 from order_queue.wakeups import Wakeups
 from payment.payment_machine import PaymentMachine
 from payment.replicated_payments import ReplicatedPayments

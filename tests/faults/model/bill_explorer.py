@@ -2,7 +2,7 @@
 
 import re
 
-from shop_rules.record.bill import BillState
+from bookstore.shop.rules.record.bill import BillState
 from tests.faults.model.bill_world import (
     COPIES,
     FAILED,

@@ -6,11 +6,11 @@ from typing import NamedTuple, Protocol, TypeVar
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from shop_rules.billing import bill_events as events, bill_rules
-from shop_rules.billing.bill_steps import BillStep, StepKind, next_step
-from shop_rules.record.bill import Bill, Closing, RefundState
-from shop_rules.record.disputes import DisputeState
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.rules.billing import bill_events as events, bill_rules
+from bookstore.shop.rules.billing.bill_steps import BillStep, StepKind, next_step
+from bookstore.shop.rules.record.bill import Bill, Closing, RefundState
+from bookstore.shop.rules.record.disputes import DisputeState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from tests.faults.model import bill_explorer as guarantees
 from tests.faults.model.bill_world import BillRules
 from utils.domain.order import QueuedOrder
@@ -104,12 +104,12 @@ def never_reads_a_pending_refund(bill: Bill) -> BillStep | None:
     return None if (step := next_step(bill)) and step.kind is StepKind.READ_REFUND else step
 
 
-def ships_a_due_bill(record: OrderRecord) -> bool:
+def ships_a_due_bill(record: ShopRecord) -> bool:
     assert record.bill is not None
     return not record.bill.closing and not record.bill.refunds
 
 
-def ships_a_refunded_order(record: OrderRecord) -> bool:
+def ships_a_refunded_order(record: ShopRecord) -> bool:
     assert record.bill is not None
     return record.bill.is_paid and bool(record.items_left)
 

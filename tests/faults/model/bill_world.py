@@ -19,12 +19,12 @@ from typing import NamedTuple
 
 import msgspec
 
-from shop_rules.billing import bill_events as events, bill_rules, bill_steps
-from shop_rules.billing.bill_steps import BillStep, StepKind
-from shop_rules.record.bill import OWED, Bill, BillState, RefundState
-from shop_rules.record.disputes import DisputeState
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import Transition
+from bookstore.shop.rules.billing import bill_events as events, bill_rules, bill_steps
+from bookstore.shop.rules.billing.bill_steps import BillStep, StepKind
+from bookstore.shop.rules.record.bill import OWED, Bill, BillState, RefundState
+from bookstore.shop.rules.record.disputes import DisputeState
+from bookstore.shop.rules.record.order_states import Transition
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
 from utils.domain.order_result import OrderState
 
@@ -54,7 +54,7 @@ class BillRules:
 
     apply: Callable[[QueuedOrder, Bill, events.BillEvent, int], Bill] = bill_rules.apply
     next_step: Callable[[Bill], BillStep | None] = bill_steps.next_step
-    is_to_be_sent: Callable[[OrderRecord], bool] = methodcaller("allows", Transition.HAND_OVER)
+    is_to_be_sent: Callable[[ShopRecord], bool] = methodcaller("allows", Transition.HAND_OVER)
 
 
 @dataclass(frozen=True)
@@ -154,9 +154,9 @@ class BillWorld:
     def initial(self) -> State:
         return self._with_bill(State(0), self._index(bill_rules.new_bill(self.order)))
 
-    def record(self, state: State) -> OrderRecord:
+    def record(self, state: State) -> ShopRecord:
         bill = self.bills[state.bill]
-        return OrderRecord(self.order.order_id, OrderState.APPROVED, 1, b"", 0, self.order, delivery=b"x", bill=bill)
+        return ShopRecord(self.order.order_id, OrderState.APPROVED, 1, b"", 0, self.order, delivery=b"x", bill=bill)
 
     def moves(self, state: State) -> Iterator[Move]:
         yield from self._people(state)

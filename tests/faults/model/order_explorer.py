@@ -5,16 +5,16 @@ from collections.abc import Hashable, Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
-from shop_rules.accounts import audit
-from shop_rules.billing.bill_steps import next_step
-from shop_rules.orders.copies import committed_copies, taken_copies
-from shop_rules.orders.order_lists import LISTS
-from shop_rules.orders.order_status import status_of
-from shop_rules.record import order_states
-from shop_rules.record.disputes import DisputeState
-from shop_rules.record.entries import EntryKind, balance_cents
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import TRANSITIONS, UNSENT, FulfilmentState, PaymentState
+from bookstore.shop.rules.accounts import audit
+from bookstore.shop.rules.billing.bill_steps import next_step
+from bookstore.shop.rules.orders.copies import committed_copies, taken_copies
+from bookstore.shop.rules.orders.order_lists import LISTS
+from bookstore.shop.rules.orders.order_status import status_of
+from bookstore.shop.rules.record import order_states
+from bookstore.shop.rules.record.disputes import DisputeState
+from bookstore.shop.rules.record.entries import EntryKind, balance_cents
+from bookstore.shop.rules.record.order_states import TRANSITIONS, UNSENT, FulfilmentState, PaymentState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from tests.faults.model import order_world as world
 from tests.faults.model.explorer import CounterExample, Explored
 from tests.faults.model.invariants import Fault
@@ -65,7 +65,7 @@ EDGES = {(source, target): row for row in TRANSITIONS.values() for source in row
 class ExploredOrder(NamedTuple):
     explored: Explored
     edges: set[Edge]
-    records: list[OrderRecord]
+    records: list[ShopRecord]
 
 
 def explore_order(scenario: OrderScenario, rules: OrderRules = REAL_RULES) -> ExploredOrder:
@@ -112,7 +112,7 @@ def explore_order(scenario: OrderScenario, rules: OrderRules = REAL_RULES) -> Ex
     )
 
 
-def _outside_the_table(record: OrderRecord, move: Move, edges: set[Edge]) -> Iterator[Fault]:
+def _outside_the_table(record: ShopRecord, move: Move, edges: set[Edge]) -> Iterator[Fault]:
     for before, after in pairwise(it.states for it in (record, *move.records)):
         for edge in zip(before, after, strict=True):
             if edge[0] is not edge[1]:
@@ -141,7 +141,7 @@ def _unsafe(state: State, rules: OrderRules) -> Iterator[Fault]:
         yield Fault(LISTED, task)
 
 
-def _open_task(record: OrderRecord) -> str:
+def _open_task(record: ShopRecord) -> str:
     """Says what the record itself shows to be unfinished, without asking the owner's lists."""
     payment, fulfilment, _ = record.states
     if payment in (PaymentState.PENDING, PaymentState.DUE, PaymentState.CANCELLING):
@@ -161,13 +161,13 @@ def _open_task(record: OrderRecord) -> str:
     return ""
 
 
-def _is_listed(record: OrderRecord, rules: OrderRules) -> bool:
+def _is_listed(record: ShopRecord, rules: OrderRules) -> bool:
     """Whether the order is under Unpaid, To pack, Ready or Needs attention."""
     is_to_leave = LISTS["to-pack"](record) or LISTS["ready"](record)
     return status_of(record) == "unpaid" or is_to_leave or any(rules.findings(record))
 
 
-def _waits_for_others(record: OrderRecord) -> bool:
+def _waits_for_others(record: ShopRecord) -> bool:
     """Whether an executor has a step to take, or the bank has a dispute to decide."""
     if (bill := record.bill) is None:
         return record.payment is PaymentState.PENDING

@@ -5,12 +5,12 @@ from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from shop_rules.changes.change import Cause, Change, changed
-from shop_rules.changes.fulfilment import Pack, ReturnUnpaid, Ship
-from shop_rules.changes.money import KeepRest, RefundAll, ReportOnBill
-from shop_rules.orders.order_status import OrderProblem, findings
-from shop_rules.record.disputes import Disputed, DisputeStatus
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.rules.changes.change import Cause, Change, changed
+from bookstore.shop.rules.changes.fulfilment import Pack, ReturnUnpaid, Ship
+from bookstore.shop.rules.changes.money import KeepRest, RefundAll, ReportOnBill
+from bookstore.shop.rules.orders.order_status import OrderProblem, findings
+from bookstore.shop.rules.record.disputes import Disputed, DisputeStatus
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from tests.faults.model import order_explorer as guarantees
 from tests.faults.model.order_world import OrderRules
 
@@ -23,8 +23,8 @@ class OrderMutant(NamedTuple):
     rules: OrderRules
 
 
-def on(kind: type[ChangeT], mistake: Callable[[OrderRecord, ChangeT, Cause], OrderRecord | None]) -> OrderRules:
-    def rule(record: OrderRecord, change: Change, cause: Cause) -> OrderRecord | None:
+def on(kind: type[ChangeT], mistake: Callable[[ShopRecord, ChangeT, Cause], ShopRecord | None]) -> OrderRules:
+    def rule(record: ShopRecord, change: Change, cause: Cause) -> ShopRecord | None:
         return mistake(record, change, cause) if isinstance(change, kind) else changed(record, change, cause)
 
     return OrderRules(changed=rule)
@@ -34,16 +34,16 @@ def without(problem: OrderProblem) -> OrderRules:
     return OrderRules(findings=lambda record: (it for it in findings(record) if it.problem is not problem))
 
 
-def ships_a_withdrawn_order(record: OrderRecord, change: Change, cause: Cause) -> OrderRecord | None:
+def ships_a_withdrawn_order(record: ShopRecord, change: Change, cause: Cause) -> ShopRecord | None:
     after = changed(replace(record, withdrawals=()), change, cause)
     return after and replace(after, withdrawals=record.withdrawals)
 
 
-def refunds_the_rest_only_once(record: OrderRecord, change: Change, cause: Cause) -> OrderRecord | None:
+def refunds_the_rest_only_once(record: ShopRecord, change: Change, cause: Cause) -> ShopRecord | None:
     return changed(record, change, replace(cause, format=13))
 
 
-def as_in_format_14(record: OrderRecord, change: Change, cause: Cause) -> OrderRecord | None:
+def as_in_format_14(record: ShopRecord, change: Change, cause: Cause) -> ShopRecord | None:
     return changed(record, change, replace(cause, format=14))
 
 
@@ -52,7 +52,7 @@ def ignores_a_chargeback(kind: type[Change]) -> OrderRules:
     return OrderRules(changed=on(kind, as_in_format_14).changed, check=lambda *_: None)
 
 
-def a_win_is_final(record: OrderRecord, change: ReportOnBill, cause: Cause) -> OrderRecord | None:
+def a_win_is_final(record: ShopRecord, change: ReportOnBill, cause: Cause) -> ShopRecord | None:
     is_ignored = isinstance(change.event, Disputed) and record.bill and record.bill.dispute_status is DisputeStatus.WON
     return replace(record, revised_index=0) if is_ignored else changed(record, change, cause)
 

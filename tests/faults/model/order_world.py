@@ -16,23 +16,24 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from order_queue.shop import commands, log_format
-from order_queue.shop.completed.ledger_state import LedgerState
-from order_queue.shop.machine import ShopMachine
-from shop_rules.billing import bill_events as events
-from shop_rules.billing.bill_steps import StepKind, next_step
-from shop_rules.billing.bookings import Payment, Reversal, Settlement
-from shop_rules.changes.change import Cause, Change, changed
-from shop_rules.changes.customer import CloseWithdrawals, GiveUp, Withdraw
-from shop_rules.changes.fulfilment import Pack, ReturnUnpaid, Ship, Unpack, Unship
-from shop_rules.changes.money import EditBill, KeepRest, RecordBooking, RefundAll, ReportOnBill
-from shop_rules.changes.personal_data import Erase
-from shop_rules.orders.order_status import FoundProblem, findings
-from shop_rules.record.bill import OWED, Bill, RefundState
-from shop_rules.record.disputes import Case, Details, Disputed, DisputeState, DisputeStatus
-from shop_rules.record.entries import EntryKind, standing
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import ChangeRefusedError
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue.ledger_state import LedgerState
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.billing.bill_steps import StepKind, next_step
+from bookstore.shop.rules.billing.bookings import Payment, Reversal, Settlement
+from bookstore.shop.rules.changes.change import Cause, Change, changed
+from bookstore.shop.rules.changes.customer import CloseWithdrawals, GiveUp, Withdraw
+from bookstore.shop.rules.changes.fulfilment import Pack, ReturnUnpaid, Ship, Unpack, Unship
+from bookstore.shop.rules.changes.money import EditBill, KeepRest, RecordBooking, RefundAll, ReportOnBill
+from bookstore.shop.rules.changes.personal_data import Erase
+from bookstore.shop.rules.orders.order_status import FoundProblem, findings
+from bookstore.shop.rules.record.bill import OWED, Bill, RefundState
+from bookstore.shop.rules.record.disputes import Case, Details, Disputed, DisputeState, DisputeStatus
+from bookstore.shop.rules.record.entries import EntryKind, standing
+from bookstore.shop.rules.record.order_states import ChangeRefusedError
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue import log_format
 from tests.support.order_queue.in_memory import NO_BOUNDS
 from utils.domain.order import (
     BillTerms,
@@ -89,9 +90,9 @@ class OrderScenario:
 class OrderRules:
     """A mutant replaces one of these."""
 
-    changed: Callable[[OrderRecord, Change, Cause], OrderRecord | None] = changed
-    findings: Callable[[OrderRecord], Iterable[FoundProblem]] = findings
-    check: Callable[[Change, OrderRecord], None] = lambda change, record: change.check(record)
+    changed: Callable[[ShopRecord, Change, Cause], ShopRecord | None] = changed
+    findings: Callable[[ShopRecord], Iterable[FoundProblem]] = findings
+    check: Callable[[Change, ShopRecord], None] = lambda change, record: change.check(record)
 
 
 class Truth(msgspec.Struct, frozen=True):
@@ -128,7 +129,7 @@ class Truth(msgspec.Struct, frozen=True):
 
 
 class State(NamedTuple):
-    record: OrderRecord
+    record: ShopRecord
     truth: Truth
 
     @property
@@ -145,7 +146,7 @@ class State(NamedTuple):
 class Move(NamedTuple):
     text: str
     # The record after each of the move's changes.
-    records: tuple[OrderRecord, ...]
+    records: tuple[ShopRecord, ...]
     truth: Truth
     # True if the owner can count on the move: it is a true entry, an executor's step, or the bank's decision.
     is_remedy: bool
@@ -194,7 +195,7 @@ class OrderWorld:
                 if move := self._made(record, offer):
                     yield move
 
-    def _queued(self, *then: commands.Command) -> OrderRecord:
+    def _queued(self, *then: commands.Command) -> ShopRecord:
         machine, delivery = ShopMachine(), b"" if self._scenario.tender else b"an address"
         machine.ledger.is_open = True
         enqueue = commands.Enqueue(self._order, bytes(32), NO_BOUNDS, delivery=delivery)
@@ -220,11 +221,11 @@ class OrderWorld:
             live = self._queued(commands.SetLive(live=True), approval)
             yield Move("the shop goes live, and the order is approved", (live,), truth, is_remedy=False)
 
-    def _made(self, record: OrderRecord, offer: _Offer) -> Move | None:
+    def _made(self, record: ShopRecord, offer: _Offer) -> Move | None:
         """Returns None if the rules refuse the change, or if it has no effect."""
         if offer.change is None:
             return Move(offer.text, (), offer.truth, offer.is_remedy)
-        records: list[OrderRecord] = []
+        records: list[ShopRecord] = []
         change, truth = offer.change, offer.truth
         while after := self._changed(record, change):
             records.append(record := after)
@@ -234,7 +235,7 @@ class OrderWorld:
             change, truth = step
         return Move(offer.text, tuple(records), truth, offer.is_remedy) if records else None
 
-    def _changed(self, record: OrderRecord, change: Change) -> OrderRecord | None:
+    def _changed(self, record: ShopRecord, change: Change) -> ShopRecord | None:
         try:
             self._rules.check(change, record)
             after = self._rules.changed(record, change, _CAUSE)
@@ -245,7 +246,7 @@ class OrderWorld:
         posting = replace(change.posting(record, after, _CAUSE), format=_CAUSE.format)
         return self._ledger.with_entries(record, after, posting, _CAUSE.operator)
 
-    def _prompt_step(self, record: OrderRecord, truth: Truth) -> tuple[Change, Truth] | None:
+    def _prompt_step(self, record: ShopRecord, truth: Truth) -> tuple[Change, Truth] | None:
         if record.bill is None or (step := next_step(record.bill)) is None or not step.refund_id:
             return None
         refund = next(it for it in record.bill.refunds if it.refund_id == step.refund_id)
@@ -266,7 +267,7 @@ class OrderWorld:
             return None
         return replace(truth, used=truth.used | {budget or feature})
 
-    def _executors(self, record: OrderRecord, bill: Bill, truth: Truth) -> Iterator[_Offer]:
+    def _executors(self, record: ShopRecord, bill: Bill, truth: Truth) -> Iterator[_Offer]:
         match step.kind if record.bill and (step := next_step(bill)) else None:
             case StepKind.OPEN:
                 yield _Offer("the page opens", ReportOnBill(events.Opened("cs_1", "https://pay")), truth, True)
@@ -277,7 +278,7 @@ class OrderWorld:
                 after = replace(truth, restocked=truth.restocked + COPIES)
                 yield _Offer("the copies are restocked", ReportOnBill(events.Restocked()), after, True)
 
-    def _customer(self, record: OrderRecord, bill: Bill, truth: Truth) -> Iterator[_Offer]:
+    def _customer(self, record: ShopRecord, bill: Bill, truth: Truth) -> Iterator[_Offer]:
         amounts = [(TOTAL - truth.paid, truth)] if truth.paid < TOTAL and record.bill else []
         for feature, cents in ((SHORT, PRICE), (SURPLUS, TOTAL + DELIVERY)):
             if not truth.paid and (used := self._once(feature, truth)):
@@ -298,7 +299,7 @@ class OrderWorld:
             for count in range(1, left + 1):
                 yield _Offer(f"{count} of the copies come back", None, replace(used, out=truth.out - count))
 
-    def _bank(self, _record: OrderRecord, bill: Bill, truth: Truth) -> Iterator[_Offer]:
+    def _bank(self, _record: ShopRecord, bill: Bill, truth: Truth) -> Iterator[_Offer]:
         for refund in bill.refunds:
             if refund.provider_id and refund.state is RefundState.SUCCEEDED and (used := self._once(FAILURE, truth)):
                 failure = events.RefundReported(RefundState.FAILED, refund.refund_id, refund.provider_id)
@@ -331,7 +332,7 @@ class OrderWorld:
             after = replace(truth, dispute=status, used=truth.used | {APPEAL, "decided"})
             yield _Offer(f"Stripe reports: appeal {status}", decision, after, APPEAL in truth.used)
 
-    def _parcel(self, record: OrderRecord, _bill: Bill, truth: Truth) -> Iterator[_Offer]:
+    def _parcel(self, record: ShopRecord, _bill: Bill, truth: Truth) -> Iterator[_Offer]:
         is_collection = self._scenario.is_collection
         if is_collection:
             yield _Offer("the owner marks it as ready", Pack("list"), truth, True)
@@ -349,7 +350,7 @@ class OrderWorld:
             text = f"the owner records the return, and {truth.out} as lost"
             yield _Offer(text, ReturnUnpaid(), replace(truth, lost=truth.out), True)
 
-    def _payments(self, record: OrderRecord, bill: Bill, truth: Truth) -> Iterator[_Offer]:
+    def _payments(self, record: ShopRecord, bill: Bill, truth: Truth) -> Iterator[_Offer]:
         if record.bill is None:
             return
         if not truth.out:
@@ -376,7 +377,7 @@ class OrderWorld:
         elif bill.difference_cents < 0 and (truth.out == COPIES or (truth.paid and not truth.has_left)):
             yield _Offer("the owner writes off the rest", RecordBooking(Settlement(bill.difference_cents)), truth, True)
 
-    def _refunds(self, record: OrderRecord, bill: Bill, truth: Truth) -> Iterator[_Offer]:
+    def _refunds(self, record: ShopRecord, bill: Bill, truth: Truth) -> Iterator[_Offer]:
         if record.bill is None:
             after = replace(truth, refunded=TOTAL, restocked=COPIES - truth.out)
             yield _Offer("the owner refunds it", RefundAll("A reason.", restock=not truth.out), after, True)
@@ -403,7 +404,7 @@ class OrderWorld:
             refund = events.Refund(GOODWILL, amount_cents=bill.refundable_cents)
             yield _Offer("the owner refunds only the money", EditBill(refund), used)
 
-    def _repayments(self, record: OrderRecord, bill: Bill, truth: Truth) -> Iterator[_Offer]:
+    def _repayments(self, record: ShopRecord, bill: Bill, truth: Truth) -> Iterator[_Offer]:
         if record.bill is None:
             return
         if bill.owed_cents:
@@ -423,7 +424,7 @@ class OrderWorld:
             elif entry.kind is EntryKind.CANCELLATION and GOODWILL in truth.used:
                 yield _Offer("the owner reverses the cancellation", RecordBooking(Reversal(number)), truth)
 
-    def _problems(self, record: OrderRecord, bill: Bill, truth: Truth) -> Iterator[_Offer]:
+    def _problems(self, record: ShopRecord, bill: Bill, truth: Truth) -> Iterator[_Offer]:
         if record.payment.is_standing and (used := self._once(NOTICE, truth)):
             yield _Offer("the bill gets a notice", ReportOnBill(events.Noticed("odd", "Something is odd.")), used)
         if keys := tuple(notice.key for notice in bill.open_notices):

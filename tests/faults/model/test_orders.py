@@ -2,10 +2,10 @@
 
 import pytest
 
-from shop_rules.old_formats.disputes import for_handover
-from shop_rules.record.bill import BillState
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import PaymentState, Transition
+from bookstore.shop.rules.old_formats.disputes import for_handover
+from bookstore.shop.rules.record.bill import BillState
+from bookstore.shop.rules.record.order_states import PaymentState, Transition
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from tests.faults.model.order_explorer import EDGES, LONG_ORDERS, ORDER_SCENARIOS, SHORT_ORDERS, Edge, explore_order
 from tests.faults.model.order_mutants import ORDER_MUTANTS
 from tests.faults.model.order_world import OrderScenario
@@ -26,7 +26,7 @@ def checked(scenario: OrderScenario) -> set[Edge]:
     return edges
 
 
-def as_released(record: OrderRecord) -> tuple[bool, bool, bool]:
+def as_released(record: ShopRecord) -> tuple[bool, bool, bool]:
     """The predicates with which format 13 guarded its commands. A released log must keep its effect."""
     order, bill = record.order, record.bill
     if bill is None:

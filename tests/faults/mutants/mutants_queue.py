@@ -6,15 +6,15 @@ from typing import Any
 
 import pytest
 
+from bookstore.shop.extensions.order_queue.commands import MarkRecorded
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_queue.claims import Claims
+from order_queue.log_format import encode
 from order_queue.order_heap import OrderHeap
 from order_queue.queue_machine import QueueCore
+from order_queue.records.recorder import BATCH_MAX, OrderRecorder
 from order_queue.servicer import QueueServicer
-from order_queue.shop.commands import MarkRecorded
-from order_queue.shop.log_format import encode
-from order_queue.shop.records.recorder import BATCH_MAX, OrderRecorder
-from order_queue.shop.replica import ShopReplica
-from shop_rules.record.order_record import OrderRecord
 from tests.faults.simulation.mutation import mutant
 from utils.domain.order_result import OrderResult
 
@@ -31,7 +31,7 @@ def dequeue_deletes_early(patch: pytest.MonkeyPatch) -> None:
     """Mutant: an order is deleted from the queue as soon as it is dequeued, so it is lost if the executor crashes."""
     hand_out = QueueServicer._hand_out
 
-    def greedy(self: QueueServicer, poll: int, orders_max: int) -> list[OrderRecord]:
+    def greedy(self: QueueServicer, poll: int, orders_max: int) -> list[ShopRecord]:
         records = hand_out(self, poll, orders_max)
         for record in records:
             self._queue._heap.remove(record.order_id)

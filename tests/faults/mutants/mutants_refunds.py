@@ -5,17 +5,17 @@ from typing import Any
 import msgspec
 import pytest
 
+from bookstore.shop.extensions.order_queue.change_servicer import OrderChanger
+from bookstore.shop.extensions.order_queue.commands import Changed, Evicted
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.rules.changes.change import Cause
+from bookstore.shop.rules.changes.money import RefundAll
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.database_machine import DatabaseMachine, Restock
 from order_executor.ports import UnfinishedRefund
 from order_executor.shop.refunds import Refunds
-from order_queue.shop.change_servicer import OrderChanger
-from order_queue.shop.commands import Changed, Evicted
-from order_queue.shop.machine import ShopMachine
-from order_queue.shop.records import record_store
+from order_queue.records import record_store
 from payment.payments import CardPayment, CardPaymentState, Payments
-from shop_rules.changes.change import Cause
-from shop_rules.changes.money import RefundAll
-from shop_rules.record.order_record import OrderRecord
 from tests.faults.simulation.mutation import mutant
 from utils.domain.order_result import OrderState
 from utils.rpc.errors import Unavailable
@@ -119,7 +119,7 @@ def refunds_a_rejected_order(patch: pytest.MonkeyPatch) -> None:
     """Mutant: any completed order can be refunded, even a rejected one."""
     apply = RefundAll.apply
 
-    def lenient(self: RefundAll, record: OrderRecord, cause: Cause) -> OrderRecord:
+    def lenient(self: RefundAll, record: ShopRecord, cause: Cause) -> ShopRecord:
         if record.state is OrderState.REJECTED:
             record = msgspec.structs.replace(record, state=OrderState.APPROVED)
         return apply(self, record, cause)

@@ -10,12 +10,12 @@ import pytest
 
 from db_node.database_machine import DatabaseMachine
 from db_node.keyspace import Keyspace
+from order_queue import log_format
 from order_queue.claims import Claims
 from order_queue.queue_machine import QueueCore
 from order_queue.replica import QueueReplica
 from order_queue.servicer import QueueServicer
-from order_queue.shop import log_format
-from order_queue.shop.snapshot_format import CapturedState
+from order_queue.snapshot_format import CapturedState
 from payment.rebuild import CommitReader
 from tests.faults.simulation.mutation import mutant
 from utils.pb import order_queue_pb2 as pb

@@ -8,7 +8,7 @@ from collections.abc import Coroutine
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from shop_rules.changes.money import RefundAll
+from bookstore.shop.rules.changes.money import RefundAll
 from tests.faults.system.world.host import Host
 from tests.faults.system.world.system import QUEUE, System
 from tests.support.order_queue.words import change_request

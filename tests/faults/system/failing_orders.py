@@ -15,11 +15,11 @@ from order_executor.leader_epoch import LeaderEpoch
 from order_executor.order_in_flight import OrderInFlight
 from order_queue import queue_machine, servicer
 from payment.payments import Payments
-from shop_rules.record.order_number import order_number
 from tests.faults.system.customers import Order
 from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.storm import Storm
 from utils.db_client.keys import stock_key
+from utils.domain.order_number import order_number
 from utils.rpc.containment import BUG_EVENT
 from utils.rpc.errors import FailedPrecondition
 from utils.two_phase_commit import convert

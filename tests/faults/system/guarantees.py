@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from bookstore.shop.checks import clusters, replicas
-from shop_rules.convert import order_record_to_proto
+from bookstore.shop.rules.convert import order_record_to_proto
 from tests.faults.system.customers import FRAUD, QUEUE_FULL, STOCK, Order
 from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.thresholds import CAPACITIES

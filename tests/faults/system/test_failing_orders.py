@@ -11,7 +11,6 @@ import pytest
 
 from order_queue.queue_machine import QueueCore
 from payment.payments import Payments
-from shop_rules.record.order_number import order_number
 from tests.faults.system import added_participant, faults, seeds, states
 from tests.faults.system.added_participant import NAME, AddedParticipant, Seats
 from tests.faults.system.failing_orders import BUGS, COPIES, Bug, fail_and_end, planted, reserved_copies
@@ -20,6 +19,7 @@ from tests.faults.system.run import simulate
 from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.world.system import EXECUTORS, PAYMENT, Setup
 from utils.clocks.history import unpack
+from utils.domain.order_number import order_number
 from utils.rpc.containment import BUG_EVENT
 from utils.rpc.errors import FailedPrecondition, Internal, ServiceError
 from utils.two_phase_commit.io.journal import JournalledParticipant

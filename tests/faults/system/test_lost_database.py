@@ -6,7 +6,6 @@ import re
 import pytest
 
 from db_node.keyspace import COPIES_MAX
-from shop_rules.settings import stored
 from tests.faults.system import faults
 from tests.faults.system.run import simulate
 from tests.faults.system.shop import SimulatedShop
@@ -15,6 +14,7 @@ from utils.pb.billing_pb2 import SetLiveRequest
 from utils.pb.billing_pb2_grpc import BillServiceStub
 from utils.pb.witness_pb2 import AcceptStoreLossRequest
 from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
+from utils.settings import stored
 
 STOCK = "stock:plenty"
 

@@ -4,8 +4,6 @@ import asyncio
 
 import pytest
 
-from shop_rules.settings import stored
-from shop_rules.settings.schema import ShopSettings
 from tests.faults.system.run import simulate
 from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.upgrades import switch
@@ -14,6 +12,8 @@ from tests.faults.system.world.system import DATABASE, QUEUE, Setup
 from utils.db_client.client import Operation
 from utils.pb.billing_pb2 import SetLiveRequest
 from utils.pb.billing_pb2_grpc import BillServiceStub
+from utils.settings import stored
+from utils.settings.schema import ShopSettings
 
 IN_TEST_MODE = ShopSettings(name="Moor Books")
 # The queue compares the stores every five seconds.

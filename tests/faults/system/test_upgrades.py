@@ -7,11 +7,11 @@ import pytest
 from bookstore.backup.cut import download
 from bookstore.cli import upgrade
 from bookstore.shop.checks import advice
-from order_queue import upgrade_gate
-from order_queue.shop import log_format, machine, snapshot_format
+from bookstore.shop.extensions.order_queue import machine
+from bookstore.shop.rules.changes.personal_data import SetNote, digest
+from order_queue import log_format, snapshot_format, upgrade_gate
 from order_queue.witnesses import cross_check
 from payment.level_follower import POLL_S
-from shop_rules.changes.personal_data import SetNote, digest
 from tests.faults.system import faults, upgrades
 from tests.faults.system.customers import Order
 from tests.faults.system.guarantees import check_guarantees, until_repaired

@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 
 from bookstore.launcher.ports import reserve_ports
-from shop_rules.catalogue import load_catalogue
 from tests.integration.db_node.database_cluster import NODE_IDS, TIMEOUT_S, coordinator, database_processes, read_at
 from tests.integration.verification.processes import is_serving
 from tests.support.payment.payment_process import executor_double
 from tests.support.processes import start_module
 from tests.support.two_phase_commit.builders import attempt, commit, transaction
 from tests.support.waiting import eventually_async
+from utils.catalogue import load_catalogue
 from utils.db_client.client import DatabaseClient
 from utils.pb.database_pb2 import GetDatabaseStatusResponse
 from utils.rpc.errors import DeadlineExceeded, Unavailable

@@ -7,11 +7,11 @@ import sys
 from functools import partial
 from pathlib import Path
 
-from shop_rules.catalogue.details import own_book_id
 from tests.integration.db_node.database_cluster import NODE_IDS, DatabaseProcesses, database_processes
 from tests.support.command import bookstore
 from tests.support.released import NEW_CODE, released_code
 from tests.support.waiting import eventually_async
+from utils.catalogue.details import own_book_id
 from utils.cluster.node_status import ask_each, is_serving
 
 BOOKS = """Title,Author,ISBN,Price,Copies,Year,Subjects,Description

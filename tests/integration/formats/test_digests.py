@@ -12,9 +12,9 @@ from typing import Any
 import msgspec
 import pytest
 
+from bookstore.shop.extensions.order_queue import machine as queue_machine
 from db_node import database_machine
-from order_queue.shop import machine as queue_machine
-from order_queue.shop.completed import record_pages
+from order_queue.completed import record_pages
 from payment import payment_machine
 from tests.support.formats import samples
 from tests.support.formats.recorded_logs import RELEASES, log_of

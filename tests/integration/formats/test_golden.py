@@ -8,17 +8,17 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.order_queue.commands import ChangeOrder
+from bookstore.shop.rules import changes
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.database_machine import Command as DatabaseCommand
-from order_queue.shop.commands import ChangeOrder
-from order_queue.shop.log_format import LoggedCommand as QueueCommand
-from order_queue.shop.snapshot_format import SNAPSHOT as QUEUE_SNAPSHOT
+from order_queue.log_format import LoggedCommand as QueueCommand
+from order_queue.snapshot_format import SNAPSHOT as QUEUE_SNAPSHOT
 from payment.simulated_gateway import SimulatedGateway
-from shop_rules import changes
-from shop_rules.catalogue.details import VERSION, decode
-from shop_rules.record.order_record import OrderRecord
 from tests.support.formats import samples
 from tests.support.formats.written import CLUSTER_ID, COMMANDS, GOLDEN, MACHINES, NODE_ID, applied, read, written
 from tests.support.payment.resource_manager import PaymentCore
+from utils.catalogue.details import VERSION, decode
 from utils.db_client.keys import DETAILS_PREFIX
 from utils.etcd.layout import CommandBatch, Layout, View
 from utils.pb import etcd_pb2 as pb
@@ -76,7 +76,7 @@ def test_commands_of_every_version_decode_to_their_samples(path: Path) -> None:
 
 def without_histories(snapshot: bytes) -> bytes:
     """Removes the event histories from a snapshot of the order queue."""
-    state, decoder = QUEUE_SNAPSHOT.decode(snapshot), msgspec.msgpack.Decoder(OrderRecord)
+    state, decoder = QUEUE_SNAPSHOT.decode(snapshot), msgspec.msgpack.Decoder(ShopRecord)
     return QUEUE_SNAPSHOT.encode(
         replace(
             state,

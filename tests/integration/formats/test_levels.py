@@ -22,19 +22,19 @@ import pytest
 
 from bookstore.back_office import store
 from bookstore.backup import archive
+from bookstore.shop.rules import changes
+from bookstore.shop.rules.billing.bill_terms import EDITION
 from db_node import database_machine
-from order_queue.shop import log_format
+from order_queue import log_format
 from payment import journal_format, payment_machine
-from shop_rules import changes
-from shop_rules.billing.bill_terms import EDITION
-from shop_rules.catalogue import details
-from shop_rules.settings.schema import SETTINGS_VERSION
 from tests.support.formats.written import STEPS
+from utils.catalogue import details
 from utils.cluster.upgrades import require_active
 from utils.etcd import layout
 from utils.pb.upgrade_pb2 import GetActiveLevelResponse
 from utils.raft.io import log_file, snapshot_file
 from utils.rpc.errors import FailedPrecondition
+from utils.settings.schema import SETTINGS_VERSION
 from utils.storage.format_levels import LEVELS, NEWEST_LEVEL, Stored, version_at
 from utils.two_phase_commit import decision_log
 

@@ -7,8 +7,8 @@ from typing import Any
 import psycopg
 import pytest
 
-from order_queue.shop.records import record_schema
-from order_queue.shop.records.record_store import RecordStore
+from order_queue.records import record_schema
+from order_queue.records.record_store import RecordStore
 from order_queue.witnesses.marks_store import MarksStore
 from suggestions import book_writer
 from suggestions.book_writer import BookWriter

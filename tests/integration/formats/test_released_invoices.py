@@ -4,11 +4,11 @@ Both sides use the installed libraries, so only tests/unit/invoices/test_edition
 
 | printing depends on | source |
 |---|---|
-| wording | shop_rules/invoices, and the catalogues' contexts `invoice`, `book format` and `book condition` |
+| wording | bookstore/shop/rules/invoices, and the catalogues' contexts `invoice`, `book format` and `book condition` |
 | lines and net prices | `entry_lines.lines_of`, `amounts.tax_in` |
-| the layout of an address | shop_rules/text/addresses.py, google-i18n-address |
+| the layout of an address | utils/text/addresses.py, google-i18n-address |
 | reading and naming a country | utils/i18n/countries.py, utils/domain/spelling.py, pycountry, Babel |
-| dates and amounts | shop_rules/text, Babel, the time zone database |
+| dates and amounts | utils/text, Babel, the time zone database |
 """
 
 import itertools

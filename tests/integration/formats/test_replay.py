@@ -4,9 +4,10 @@ import typing
 
 import pytest
 
-from order_queue.shop import commands, log_format
-from order_queue.shop.machine import ShopMachine
-from shop_rules import changes
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.rules import changes
+from order_queue import log_format
 from tests.support.formats.recorded_logs import RELEASES, log_of
 from tests.support.formats.written import applied
 

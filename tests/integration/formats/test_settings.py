@@ -5,11 +5,11 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from shop_rules.settings.schema import Notice, Pause, ShopSettings, Tax, Texts
-from shop_rules.settings.stored import HEADER_KEY, VERSION, decode, encode
 from tests.support.formats.samples import SHOP_SETTINGS as SAMPLE, SHOP_SETTINGS_BY_VERSION
 from tests.support.formats.written import GOLDEN
 from utils.domain.delivery import DeliveryOption
+from utils.settings.schema import Notice, Pause, ShopSettings, Tax, Texts
+from utils.settings.stored import HEADER_KEY, VERSION, decode, encode
 from utils.storage.formats import FormatTooNewError
 
 

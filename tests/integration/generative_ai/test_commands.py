@@ -12,10 +12,10 @@ import pytest
 from bookstore.cli.warnings import current_warnings
 from bookstore.launcher.state import SystemState, lock, write_state
 from fraud_detection.second_opinion import RISK
-from shop_rules.catalogue import load_catalogue
 from tests.integration.generative_ai.real_client import KEY, client
 from tests.support.fake_generative_ai import FakeGenerativeAi, in_turn, like_a_model, refuses_the_key, says
 from tests.support.wording import Containing
+from utils.catalogue import load_catalogue
 from utils.cluster.topology import ProcessState
 from utils.config import from_environment
 from utils.generative_ai.client import GenerativeAi

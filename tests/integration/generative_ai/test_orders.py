@@ -11,8 +11,6 @@ from orchestrator.clients.verification import VerificationService
 from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.config import VerificationConfig
 from orchestrator.verification import Verdict, Verification
-from shop_rules.catalogue import load_catalogue
-from shop_rules.settings.schema import Prepayment, ShopSettings
 from suggestions.book_store import BookStore
 from suggestions.chooser import Chooser
 from suggestions.listings import Listings
@@ -23,11 +21,13 @@ from tests.integration.verification.checkouts import EXPIRED, FINAL, order
 from tests.integration.verification.services import VerificationServices
 from tests.support.fake_generative_ai import FakeGenerativeAi, by_prompt, choice, hangs, like_a_model
 from tests.support.waiting import eventually_async
+from utils.catalogue import load_catalogue
 from utils.clocks.history import unpack
 from utils.generative_ai.client import GenerativeAi
 from utils.generative_ai.config import GenerativeAiConfig
 from utils.observe.counters import counters
 from utils.rpc.blocking import BlockingRuntime
+from utils.settings.schema import Prepayment, ShopSettings
 from utils.verification.events import CAUSAL_ORDER, SUGGESTIONS
 
 # These books are on the subjects of "1984", which each test orders.

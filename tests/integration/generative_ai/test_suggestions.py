@@ -4,7 +4,6 @@ import asyncio
 from collections import Counter
 from collections.abc import Collection
 
-from shop_rules.catalogue import load_catalogue
 from suggestions.book_store import BookStore
 from suggestions.chooser import Chooser
 from suggestions.listings import Candidate, Listings, listing_of
@@ -12,6 +11,7 @@ from suggestions.postgres import StoreUnavailableError
 from suggestions.recommender import Recommender
 from tests.integration.generative_ai.real_client import client
 from tests.support.fake_generative_ai import FakeGenerativeAi, Reply, hangs, refuses, says
+from utils.catalogue import load_catalogue
 from utils.domain.order import Book
 from utils.generative_ai.client import GenerativeAi
 from utils.observe.counters import counters

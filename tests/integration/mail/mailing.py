@@ -6,9 +6,8 @@ from contextlib import asynccontextmanager, closing
 
 from msgspec.structs import replace
 
+from bookstore.shop.rules.convert import order_record_from_proto
 from orchestrator.shop.mail import start_mailer
-from shop_rules.convert import order_record_from_proto
-from shop_rules.settings.schema import ShopSettings
 from tests.support.mail.examples import DELIVERY, SEALER, SHOP, order_of
 from tests.support.order_queue.harness import approved
 from tests.support.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, LocalQueue
@@ -19,6 +18,7 @@ from utils.domain.order_result import OrderState
 from utils.pb import order_queue_pb2 as pb
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.convert import queued_order_to_proto
+from utils.settings.schema import ShopSettings
 
 # Without an address of its own, the shop writes only to customers.
 QUIET_SHOP = replace(SHOP, email="")

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 import pytest
 
+from bookstore.shop.rules.record.mail import MailKind
 from orchestrator.shop.mail.message import OutgoingMail
 from orchestrator.shop.mail.smtp import RecipientRefusedError, SendError, SmtpClient
 from orchestrator.shop.mail.smtp_url import parse_smtp_url
-from shop_rules.record.mail import MailKind
 from tests.integration.mail.postfix import RECIPIENT, Postfix, running_postfix
 from tests.support.mail.examples import SHOP, mail_about, record_of
 from tests.support.needs import needs

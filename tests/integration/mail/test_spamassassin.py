@@ -12,16 +12,16 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from shop_rules.billing import bill_events
-from shop_rules.record.bill import RefundState
-from shop_rules.record.mail import MailKind
-from shop_rules.settings.schema import ShopSettings, Texts
+from bookstore.shop.rules.billing import bill_events
+from bookstore.shop.rules.record.bill import RefundState
+from bookstore.shop.rules.record.mail import MailKind
 from tests.support.logos import logo
 from tests.support.mail.examples import DELIVERY, SHOP, mail_about, mail_at, record_of
 from tests.support.mail.histories import IN_FULL, ONE_EMMA, PAID, PREPAYMENT, STATEMENT, STRIPE, Order, reported
 from tests.support.mail_server import ReceivedMail
 from tests.support.needs import needs
 from utils.domain.order import Customer
+from utils.settings.schema import ShopSettings, Texts
 
 pytestmark = [
     pytest.mark.not_in_ci,

@@ -6,10 +6,9 @@ import threading
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from shop_rules.catalogue import load_catalogue
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings import stored
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from tests.support.order_queue.in_memory import MemoryQueue
+from utils.catalogue import load_catalogue
 from utils.db_client.keys import (
     DETAILS_CHANGED,
     DETAILS_PREFIX,
@@ -38,6 +37,7 @@ from utils.pb import (
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.errors import NotFound, Unavailable
 from utils.rpc.server import RpcServer
+from utils.settings import stored
 
 BOOK = order_pb2.Book(book_id="book-c", title="Book C", author="C. Author")
 
@@ -93,10 +93,10 @@ class Cluster:
         self.queue = MemoryQueue()
 
     @property
-    def records(self) -> dict[str, OrderRecord]:
+    def records(self) -> dict[str, ShopRecord]:
         """Reads the queue's records on the thread that changes them."""
 
-        async def read() -> dict[str, OrderRecord]:
+        async def read() -> dict[str, ShopRecord]:
             return self.queue.records
 
         return self._runtime.run(read())

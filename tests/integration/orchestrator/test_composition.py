@@ -8,11 +8,11 @@ from flask.testing import FlaskClient
 from orchestrator.composition import compose
 from orchestrator.config import OrchestratorConfig
 from orchestrator.deadline import ShutdownDeadline
-from shop_rules.catalogue.details import BookDetails, encode
 from tests.integration.orchestrator.cluster import Cluster
 from tests.integration.orchestrator.conftest import START_S_MAX, environment
 from tests.support.orchestrator.fakes import body
 from tests.support.waiting import eventually
+from utils.catalogue.details import BookDetails, encode
 from utils.config import from_environment
 from utils.db_client.keys import DETAILS_PREFIX, price_key
 from utils.pb import database_pb2 as db

@@ -7,13 +7,13 @@ from functools import partial
 
 import pytest
 
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import ShutdownDeadline
 from orchestrator.identity import Identities
 from orchestrator.model.problems import OrderUnconfirmed, QueueFull
 from orchestrator.shop.checkout import ShopCheckout
 from orchestrator.status.order_lookup import CheckoutLimits
-from shop_rules.record.order_record import OrderRecord
 from tests.integration.orchestrator.cluster import Cluster, Held, Hook, unavailable
 from tests.support.orchestrator.fakes import SEALER, FakePrices, FakeVerifier, body
 from tests.support.waiting import TIMEOUT_S
@@ -23,7 +23,7 @@ from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.errors import NotLeader, ResourceExhausted
 from utils.rpc.stream import LINGER_CALLS_MIN
 
-Order = Callable[..., OrderRecord]
+Order = Callable[..., ShopRecord]
 NEVER_S = 3_600
 
 
@@ -35,7 +35,7 @@ def order_and_wait(
     within_s: float = TIMEOUT_S,
     shutdown: ShutdownDeadline | None = None,
     queue: BlockingOrderQueue | None = None,
-) -> OrderRecord:
+) -> ShopRecord:
     checkout = ShopCheckout(
         identities=Identities("a secret of some length"),
         books=FakePrices(),

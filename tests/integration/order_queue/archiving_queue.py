@@ -2,10 +2,10 @@
 
 from typing import Any
 
-from order_queue.shop.backup.archive_servicer import ArchiveServicer
-from order_queue.shop.records.archive_keeper import ArchiveKeeper
-from order_queue.shop.records.archive_store import ArchiveStore
-from order_queue.shop.replica import ShopReplica
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from order_queue.backup.archive_servicer import ArchiveServicer
+from order_queue.records.archive_keeper import ArchiveKeeper
+from order_queue.records.archive_store import ArchiveStore
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Context, Harness
 from tests.support.postgres import PostgresServer

@@ -6,12 +6,13 @@ from unittest import mock
 
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.order_queue import commands
 from db_node.database_machine import DatabaseMachine, Decide, OrderedCopies, Prepare, encode
 from db_node.witness import DatabaseWitness
 from order_executor.consensus_election import ConsensusElection
 from order_executor.witness import ExecutorWitness
-from order_queue.shop import commands, log_format
-from order_queue.shop.records.record_store import RecordStore
+from order_queue import log_format
+from order_queue.records.record_store import RecordStore
 from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.servicer import CrossCheckServicer

@@ -8,12 +8,12 @@ from unittest import mock
 import pytest
 from structlog.testing import capture_logs
 
-from order_queue.shop.backup.archive_servicer import ArchiveServicer
-from order_queue.shop.commands import SetLive
-from order_queue.shop.records.archive_keeper import ArchiveKeeper
-from order_queue.shop.records.archive_store import ArchiveStore
-from order_queue.shop.records.recorder import OrderRecorder
-from order_queue.shop.replica import ShopReplica
+from bookstore.shop.extensions.order_queue.commands import SetLive
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from order_queue.backup.archive_servicer import ArchiveServicer
+from order_queue.records.archive_keeper import ArchiveKeeper
+from order_queue.records.archive_store import ArchiveStore
+from order_queue.records.recorder import OrderRecorder
 from tests.integration.order_queue.archiving_queue import Queue
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import started
@@ -184,7 +184,7 @@ async def test_without_a_backup_every_evicted_order_is_reported(queue: Queue) ->
 
 
 async def test_a_long_backlog_is_left_to_the_recorder(queue: Queue, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("order_queue.shop.records.archive_keeper.BACKLOG_MAX", 1)
+    monkeypatch.setattr("order_queue.records.archive_keeper.BACKLOG_MAX", 1)
     queue.commit(words.rejection(1), words.rejection(2))
     with pytest.raises(Unavailable, match="2 orders are not yet in PostgreSQL"):
         await queue.status()

@@ -9,16 +9,16 @@ from msgspec.structs import replace
 
 from bookstore.backup import tables
 from bookstore.backup.archive import ArchivedTable
-from order_queue.shop.fulfilment import fulfilment_servicer
-from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
-from order_queue.shop.records import record_search
-from order_queue.shop.records.archive_keeper import ArchiveKeeper
-from order_queue.shop.records.archive_store import ArchiveStore
-from order_queue.shop.records.record_store import RecordStore
-from order_queue.shop.replica import ShopReplica
-from shop_rules.billing import bill_events as events
-from shop_rules.changes.fulfilment import Ship
-from shop_rules.orders.order_filter import RecordFilter
+from bookstore.shop.extensions.order_queue import record_search
+from bookstore.shop.extensions.order_queue.fulfilment import fulfilment_servicer
+from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.changes.fulfilment import Ship
+from bookstore.shop.rules.orders.order_filter import RecordFilter
+from order_queue.records.archive_keeper import ArchiveKeeper
+from order_queue.records.archive_store import ArchiveStore
+from order_queue.records.record_store import RecordStore
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import Context, MemoryQueue
 from tests.support.postgres import PostgresServer

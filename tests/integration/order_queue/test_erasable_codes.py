@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from order_queue.shop.records.record_store import RecordStore
+from order_queue.records.record_store import RecordStore
 from tests.support.postgres import PostgresServer
 
 ORDERS = 18_000

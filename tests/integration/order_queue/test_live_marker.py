@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from order_queue.shop.commands import SetLive
-from order_queue.shop.log_format import encode
+from bookstore.shop.extensions.order_queue.commands import SetLive
+from order_queue.log_format import encode
 from tests.support.order_queue.queue_cluster import TIMEOUT_S, local_queue
 from tests.support.waiting import eventually_async
 

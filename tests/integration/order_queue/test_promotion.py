@@ -7,16 +7,16 @@ from collections.abc import AsyncIterator
 import pytest
 from structlog.testing import capture_logs
 
-from order_queue.shop.change_servicer import OrderChanger
-from order_queue.shop.commands import ChangeOrder, Enqueue
-from order_queue.shop.fulfilment.eraser import Eraser
-from order_queue.shop.records.archive_keeper import ArchiveKeeper
-from order_queue.shop.records.record_store import RecordStore
-from order_queue.shop.records.recorder import OrderRecorder
-from order_queue.shop.replica import RecordLost, ShopReplica
-from shop_rules.changes.fulfilment import Ship
-from shop_rules.changes.money import FinishRefund
-from shop_rules.changes.personal_data import Erase
+from bookstore.shop.extensions.order_queue.change_servicer import OrderChanger
+from bookstore.shop.extensions.order_queue.commands import ChangeOrder, Enqueue
+from bookstore.shop.extensions.order_queue.fulfilment.eraser import Eraser
+from bookstore.shop.extensions.order_queue.replica import RecordLost, ShopReplica
+from bookstore.shop.rules.changes.fulfilment import Ship
+from bookstore.shop.rules.changes.money import FinishRefund
+from bookstore.shop.rules.changes.personal_data import Erase
+from order_queue.records.archive_keeper import ArchiveKeeper
+from order_queue.records.record_store import RecordStore
+from order_queue.records.recorder import OrderRecorder
 from tests.integration.order_queue.archiving_queue import Queue
 from tests.support.order_queue import words
 from tests.support.order_queue.words import BOUNDS, order_id

@@ -11,17 +11,17 @@ from msgspec.structs import replace
 from psycopg.rows import dict_row
 from psycopg.types.range import Range
 
-from order_queue.shop.commands import ChangeOrder, Command, Enqueue
-from order_queue.shop.log_format import encode
-from order_queue.shop.records import record_store
-from order_queue.shop.records.record_store import RecordStore
-from shop_rules.billing import bill_events
-from shop_rules.changes.customer import CloseWithdrawals, Withdraw
-from shop_rules.changes.fulfilment import Ship, Unship
-from shop_rules.changes.money import FinishRefund, RefundAll
-from shop_rules.changes.personal_data import Erase, EraseAll
-from shop_rules.orders.order_filter import RecordFilter
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.extensions.order_queue.commands import ChangeOrder, Command, Enqueue
+from bookstore.shop.rules.billing import bill_events
+from bookstore.shop.rules.changes.customer import CloseWithdrawals, Withdraw
+from bookstore.shop.rules.changes.fulfilment import Ship, Unship
+from bookstore.shop.rules.changes.money import FinishRefund, RefundAll
+from bookstore.shop.rules.changes.personal_data import Erase, EraseAll
+from bookstore.shop.rules.orders.order_filter import RecordFilter
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.log_format import encode
+from order_queue.records import record_store
+from order_queue.records.record_store import RecordStore
 from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer, distant
 from utils.clocks.history import unpack
@@ -35,7 +35,7 @@ async def store(postgres: PostgresServer) -> AsyncIterator[RecordStore]:
     await opened.close()
 
 
-def completed(*numbers: int) -> list[OrderRecord]:
+def completed(*numbers: int) -> list[ShopRecord]:
     """Builds order records for tests. Odd-numbered orders are approved, and even-numbered orders are rejected."""
     machine = words.machine()
     for index, number in enumerate(numbers, 1):
@@ -154,7 +154,7 @@ async def test_bills_are_stored_and_filtered_as_in_the_queue(store: RecordStore)
 
 async def test_a_newer_record_overwrites_a_row_but_an_older_one_does_not(store: RecordStore) -> None:
     machine = words.machine()
-    versions: list[OrderRecord] = []
+    versions: list[ShopRecord] = []
     history: list[Command] = [words.enqueue(1), words.complete(words.approved(1)), words.request_refund(1)]
     for index, command in enumerate([*history, words.change(words.order_id(1), FinishRefund("REF-1"))], 1):
         machine.apply(index, encode(command))
@@ -225,7 +225,7 @@ async def test_writes_are_idempotent_even_with_concurrent_writers(postgres: Post
 
 async def test_a_batch_is_written_whole_or_not_at_all(postgres: PostgresServer, store: RecordStore) -> None:
     [good, bad] = completed(1, 3)
-    broken = OrderRecord(bad.order_id, bad.state, position=2**70, fingerprint=bad.fingerprint)
+    broken = ShopRecord(bad.order_id, bad.state, position=2**70, fingerprint=bad.fingerprint)
     with pytest.raises(psycopg.Error):
         await store.write([good, broken])
     assert rows(postgres) == []

@@ -19,33 +19,33 @@ from bookstore.shop import connection
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, UnavailableError
+from bookstore.shop.extensions.order_queue import commands, record_search
+from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.rules.accounts.sales import Sales
+from bookstore.shop.rules.billing import bill_events as events, bookings
+from bookstore.shop.rules.changes.customer import Withdraw
+from bookstore.shop.rules.changes.fulfilment import Pack, Ship
+from bookstore.shop.rules.changes.outbox import FinishMail, ResendMail
+from bookstore.shop.rules.changes.personal_data import CorrectContact, Erase
+from bookstore.shop.rules.orders.order_lists import TO_ERASE_AGAIN
+from bookstore.shop.rules.record.entries import EntryKind, EntrySum
+from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.sales import accounts, exports, ledger_export, orders, reports, withdrawals
 from bookstore.shop.sales.orders import OrderFilter
-from order_queue.shop import commands
-from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
-from order_queue.shop.records import record_search, record_store
-from order_queue.shop.records.archive_keeper import ArchiveKeeper
-from order_queue.shop.records.archive_store import ArchiveStore
-from order_queue.shop.records.record_store import RecordStore
-from order_queue.shop.replica import ShopReplica
-from shop_rules.accounts.sales import Sales
-from shop_rules.billing import bill_events as events, bookings
-from shop_rules.changes.customer import Withdraw
-from shop_rules.changes.fulfilment import Pack, Ship
-from shop_rules.changes.outbox import FinishMail, ResendMail
-from shop_rules.changes.personal_data import CorrectContact, Erase
-from shop_rules.orders.order_lists import TO_ERASE_AGAIN
-from shop_rules.record.entries import EntryKind, EntrySum
-from shop_rules.record.mail import MailState
-from shop_rules.record.order_number import order_number
-from shop_rules.settings.schema import ShopSettings
+from order_queue.records import record_store
+from order_queue.records.archive_keeper import ArchiveKeeper
+from order_queue.records.archive_store import ArchiveStore
+from order_queue.records.record_store import RecordStore
 from tests.support.bookstore.local_queue import ADA, KEY, LAB_BOOK, NOW_MS, LocalQueue
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Context
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually
 from utils.domain.order import BillTerms, Customer, PricedItem, Reason, Seller
+from utils.domain.order_number import order_number
 from utils.pb import fulfilment_pb2 as pb
+from utils.settings.schema import ShopSettings
 
 DAY, DAY_MS = date(2030, 3, 17), 86_400_000
 RISK = (Reason("many_cards", "Many cards were tried."),)
@@ -286,7 +286,7 @@ def test_an_old_order_is_found_by_its_exact_phone_number_and_always_by_a_complet
     history: History, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     history.record()
-    monkeypatch.setattr("order_queue.shop.fulfilment.fulfilment_servicer._LISTED_MAX", 2)
+    monkeypatch.setattr("bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer._LISTED_MAX", 2)
     monkeypatch.setattr(orders, "_ADDRESSES_COMPARED_MAX", 2)
     respaced = OrderFilter(contact="+442079460000")
     page = orders.find_orders(history.shop, respaced)
@@ -382,7 +382,7 @@ def test_sums_follow_the_days_of_the_shop_and_equal_those_of_the_export(history:
 def test_the_queue_postgres_and_rows_of_an_earlier_version_give_the_same_ledger_and_collections(
     history: History, postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("order_queue.shop.fulfilment.fulfilment_servicer._LISTED_MAX", 2)
+    monkeypatch.setattr("bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer._LISTED_MAX", 2)
     queue, shop, days = history.queue, history.shop, [DAY + timedelta(number) for number in range(3)]
     # These two orders store their entries. Those of the others are implied, as before the ledger.
     for name in ("ready", "unpacked"):

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 
 from bookstore.shop.checks import advice
-from shop_rules.record.order_number import order_number
 from tests.support.order_queue.harness import enqueue_request
 from tests.support.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, local_queue
 from tests.support.wording import Containing
+from utils.domain.order_number import order_number
 
 
 async def test_the_oldest_order_is_reported_after_minutes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -12,9 +12,9 @@ import psycopg
 import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
+from bookstore.shop.rules.changes.money import RefundAll
 from order_queue.node import QueueNode
 from order_queue.wakeups import WORK, completion_of
-from shop_rules.changes.money import RefundAll
 from tests.support.etcd import ENGINES
 from tests.support.order_queue.harness import approved, rejected, rejection_request
 from tests.support.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, WAIT_MS, LocalQueue, local_queue, poll_request
@@ -131,9 +131,9 @@ async def test_no_order_or_refund_waits_for_a_silent_postgresql_even_under_a_new
     tmp_path: Path, postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # Any call that waited for PostgreSQL would now wait for ever.
-    monkeypatch.setattr("order_queue.shop.records.record_store.TIMEOUT_S", 3_600)
+    monkeypatch.setattr("order_queue.records.record_store.TIMEOUT_S", 3_600)
     monkeypatch.setattr("utils.storage.postgres.CONNECT_TIMEOUT_S", 3_600)
-    monkeypatch.setattr("order_queue.shop.records.archive_keeper.CHECK_INTERVAL_S", 0.01)
+    monkeypatch.setattr("order_queue.records.archive_keeper.CHECK_INTERVAL_S", 0.01)
     async with local_queue(tmp_path, postgres.dsn) as queue:
         await queue.client.enqueue(1)
         await queue.client.complete(approved(1))

@@ -5,11 +5,11 @@ from collections.abc import Sequence
 
 import pytest
 
-from order_queue.shop.commands import Command
-from order_queue.shop.log_format import encode
-from order_queue.shop.records import totals
-from order_queue.shop.records.record_store import RecordStore
-from order_queue.shop.records.totals import CountingMachine, Outcome
+from bookstore.shop.extensions.order_queue.commands import Command
+from order_queue.log_format import encode
+from order_queue.records import totals
+from order_queue.records.record_store import RecordStore
+from order_queue.records.totals import CountingMachine, Outcome
 from order_queue.wakeups import Wakeups
 from tests.support.fake_consensus import FakeConsensus
 from tests.support.order_queue import words

@@ -10,25 +10,25 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.checks import advice, witnesses
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from db_node.database_machine import Decide, OrderedCopies, Prepare, RaiseEpoch, Seed
-from order_queue.shop import commands
-from order_queue.shop.machine import ShopMachine
 from order_queue.upgrade_gate import activate
 from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.servicer import SKIPPED_INDEXES
 from order_queue.witnesses.stand_in_marks import StandInMarks
-from shop_rules.record.order_number import order_number
-from shop_rules.settings import stored
 from tests.integration.order_queue.stores import DATABASE, EXECUTORS, KEY, QUEUE, Stores
 from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer
 from tests.support.wording import Containing
 from utils.cluster.witnesses import HaltedError, gate_of_store
+from utils.domain.order_number import order_number
 from utils.identity.spiffe import Identity
 from utils.pb import witness_pb2 as pb
 from utils.pb.fulfilment_pb2 import CheckShipmentsRequest
 from utils.raft.errors import NotLeaderError
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unavailable, Unimplemented
+from utils.settings import stored
 from utils.storage.format_levels import FIRST_LEVEL, FLOOR_LEVEL, NEWEST_LEVEL
 from utils.storage.postgres_stand_in import StandIn
 from utils.two_phase_commit.messages import Attempt, Decision

@@ -10,15 +10,15 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.launcher.owner_secrets import STRIPE_SECRET_KEY
+from bookstore.shop.rules.billing.bill_events import BillEvent, Expired, Opened
+from bookstore.shop.rules.billing.bill_steps import BillStep, StepKind
+from bookstore.shop.rules.convert import event_from_proto, order_record_to_proto
+from bookstore.shop.rules.record.bill import Bill, BillRefund, RefundState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from payment.config import StripeConfig
 from payment.shop import sandbox_check
 from payment.shop.provider import ManualProvider
 from payment.shop.provider_servicer import ProviderServicer
-from shop_rules.billing.bill_events import BillEvent, Expired, Opened
-from shop_rules.billing.bill_steps import BillStep, StepKind
-from shop_rules.convert import event_from_proto, order_record_to_proto
-from shop_rules.record.bill import Bill, BillRefund, RefundState
-from shop_rules.record.order_record import OrderRecord
 from tests.support.fake_stripe import FakeStripe
 from tests.support.order_queue.in_memory import Context
 from tests.support.payment.payment_process import payment_process
@@ -38,7 +38,7 @@ def step_request(method: PaymentMethod, kind: StepKind, refund_id: str = "") -> 
     terms = BillTerms(35 * 60_000, shop_name="Quay Books", return_url="https://shop.example/")
     order = QueuedOrder(order_id(1), (PricedItem("Book A", 1, 1_250),), 0, 1_250, PaymentInstrument(method, "", ""))
     bill = Bill(1_250, refunds=(REFUND,))
-    record = OrderRecord(order_id(1), OrderState.APPROVED, 104, b"", order=replace(order, terms=terms), bill=bill)
+    record = ShopRecord(order_id(1), OrderState.APPROVED, 104, b"", order=replace(order, terms=terms), bill=bill)
     task = pb.BillTask(record=order_record_to_proto(record), step=fields_of(BillStep(kind, refund_id)))
     return pb.PerformStepRequest(task=task)
 

@@ -13,15 +13,14 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.record.bill import Bill, BillState, RefundState
 from orchestrator.shop.responses import order_response
 from order_executor.shop.bills import Bills
-from order_queue.shop.bills.bill_servicer import BillServicer
-from order_queue.shop.replica import ShopReplica
 from payment.shop.provider_servicer import ProviderServicer
 from payment.shop.stripe_provider import StripeProvider
-from shop_rules.billing import bill_events as events
-from shop_rules.record.bill import Bill, BillState, RefundState
-from shop_rules.settings.schema import ShopSettings
 from tests.integration.payment.stripe_account import provider, stripe
 from tests.support.fake_stripe import FakeStripe, Fault
 from tests.support.order_queue import words
@@ -29,6 +28,7 @@ from tests.support.order_queue.billing import FIRST, Peer, Queue
 from tests.support.order_queue.in_memory import stub_of
 from tests.support.waiting import eventually_async
 from utils.clocks.history import DATABASE
+from utils.settings.schema import ShopSettings
 
 __all__ = ["provider", "stripe"]
 

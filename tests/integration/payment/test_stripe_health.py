@@ -6,13 +6,13 @@ from types import SimpleNamespace
 import pytest
 from structlog.testing import capture_logs
 
+from bookstore.shop.rules.billing.bill_events import NotOpened, Opened
 from payment.config import StripeConfig
 from payment.shop import stripe_health
 from payment.shop.provider import FailureCause, Unusable
 from payment.shop.provider_servicer import ProviderServicer
 from payment.shop.stripe_health import Forbidden, StripeHealth
 from payment.shop.stripe_provider import StripeProvider
-from shop_rules.billing.bill_events import NotOpened, Opened
 from tests.integration.payment.stripe_account import DAY_S, new_order, provider, stripe
 from tests.support.order_queue.in_memory import Context
 from tests.support.socks_proxy import all_proxy, socks_proxy

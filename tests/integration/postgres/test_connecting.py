@@ -12,14 +12,14 @@ import pytest
 
 from bookstore.backup import tables
 from bookstore.launcher.ports import reserve_ports
-from order_queue.shop.records.archive_store import ArchiveStore
-from shop_rules.catalogue import load_catalogue
+from order_queue.records.archive_store import ArchiveStore
 from suggestions.book_store import BookStore
 from suggestions.book_writer import BookWriter
 from suggestions.postgres import StoreUnavailableError
 from tests.support.identities import Identities
 from tests.support.postgres import PostgresServer, running_postgres, running_standby
 from tests.support.startup import Startup
+from utils.catalogue import load_catalogue
 from utils.observe import startup
 from utils.runtime import portability
 from utils.storage.postgres import connect

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from structlog.testing import capture_logs
 
 from bookstore.backup import tables
-from order_queue.shop.log_format import encode
-from order_queue.shop.records.record_store import RecordStore
-from shop_rules.record.order_record import OrderRecord, SentMark
+from bookstore.shop.rules.record.shop_record import SentMark, ShopRecord
+from order_queue.log_format import encode
+from order_queue.records.record_store import RecordStore
 from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer, running_postgres
 from tests.support.waiting import eventually
@@ -44,7 +44,7 @@ def new_database(postgres: PostgresServer) -> Iterator[NewDatabase]:
     postgres.sql("DROP DATABASE shop WITH (FORCE)")
 
 
-def shipped_by(operator: str) -> OrderRecord:
+def shipped_by(operator: str) -> ShopRecord:
     machine = words.machine()
     machine.apply(1, encode(words.enqueue(1)))
     machine.apply(2, encode(words.complete(words.approved(1))))
@@ -52,7 +52,7 @@ def shipped_by(operator: str) -> OrderRecord:
     return replace(record, sent=SentMark(operator, "post", 1_000, 2))
 
 
-async def stored(dsn: str, record: OrderRecord) -> OrderRecord | None:
+async def stored(dsn: str, record: ShopRecord) -> ShopRecord | None:
     async with contextlib.AsyncExitStack() as stack:
         store = RecordStore(dsn)
         stack.push_async_callback(store.close)

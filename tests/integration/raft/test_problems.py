@@ -6,7 +6,7 @@ import pytest
 
 from bookstore.shop.checks.advice import advise
 from bookstore.shop.checks.providers import own_problems
-from order_queue.shop.texts import TextCipher
+from order_queue.texts import TextCipher
 from tests.support.journal import Journal
 from tests.support.raft_cluster import raft_cluster
 from tests.support.waiting import eventually_async

@@ -8,8 +8,6 @@ from itertools import pairwise
 import msgspec
 import pytest
 
-from shop_rules.catalogue import load_catalogue
-from shop_rules.catalogue.details import BookDetails, book_of
 from suggestions.book_rows import digest_of, text_of
 from suggestions.book_store import BookStore
 from suggestions.book_writer import BookWriter
@@ -18,6 +16,8 @@ from suggestions.postgres import StoreUnavailableError
 from tests.support.postgres import PostgresServer
 from tests.support.suggestions.examples import BOOKS, VECTORS, A, B, C, D, direction, save, seed, titles_near
 from tests.support.waiting import eventually_async
+from utils.catalogue import load_catalogue
+from utils.catalogue.details import BookDetails, book_of
 
 
 async def has_book_a(store: BookStore, timeout_s: float = 5) -> bool:

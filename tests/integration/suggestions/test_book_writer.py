@@ -8,8 +8,6 @@ import msgspec
 import psycopg
 import pytest
 
-from shop_rules.catalogue import CatalogueBook
-from shop_rules.catalogue.details import BookDetails, book_of
 from suggestions.book_rows import digest_of, text_of
 from suggestions.book_store import BookStore
 from suggestions.book_writer import STEPS, BookWriter
@@ -17,6 +15,8 @@ from suggestions.encoder import MODEL, MULTILINGUAL
 from suggestions.postgres import StoreUnavailableError
 from tests.support.postgres import PostgresServer
 from tests.support.suggestions.examples import BOOKS, VECTORS, A, B, C, D, save, seed, titles_near
+from utils.catalogue import CatalogueBook
+from utils.catalogue.details import BookDetails, book_of
 
 # The previous release writes only these columns. It does not set `key`, and its oldest rows have NULL in `words`.
 PREVIOUS_UPSERT = """

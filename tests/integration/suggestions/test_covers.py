@@ -18,13 +18,13 @@ from bookstore.shop.books.cover_images import encode_cover
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, UnavailableError
 from orchestrator.clients.suggestions import SuggestionsClient
-from shop_rules.catalogue.covers import COVER_BYTES_MAX, digest_of
 from suggestions.cover_servicer import CoverServicer
 from suggestions.cover_store import CoverStore
 from tests.integration.db_node.database_cluster import database_cluster
 from tests.support.postgres import PostgresServer, running_postgres
 from tests.support.waiting import eventually
 from tests.support.wording import Containing
+from utils.catalogue.covers import COVER_BYTES_MAX, digest_of
 from utils.pb import covers_pb2, covers_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.errors import NotFound, Unavailable

@@ -5,8 +5,6 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from shop_rules.catalogue import load_catalogue
-from shop_rules.catalogue.details import BookDetails, encode, own_book_id
 from suggestions.book_rows import text_of
 from suggestions.encoder import DIMENSIONS
 from tests.integration.db_node.database_cluster import database_processes
@@ -15,6 +13,8 @@ from tests.support.postgres import PostgresServer
 from tests.support.suggestions.examples import ADA, completed, write
 from tests.support.suggestions.service_process import NOT_SERVING, SERVING, Service, running, store_vectors
 from tests.support.waiting import eventually_async
+from utils.catalogue import load_catalogue
+from utils.catalogue.details import BookDetails, encode, own_book_id
 from utils.db_client.client import DatabaseClient, Operation
 from utils.db_client.keys import details_key, stock_key
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc

@@ -13,8 +13,6 @@ import psycopg
 import pytest
 from structlog.testing import capture_logs
 
-from shop_rules.catalogue import load_catalogue
-from shop_rules.catalogue.details import BookDetails, book_of, details_of
 from suggestions.backlog import Backlog
 from suggestions.book_rows import text_of
 from suggestions.book_writer import BookWriter
@@ -27,6 +25,8 @@ from suggestions.vectors import VectorWorker
 from tests.support.postgres import PostgresServer, running_standby
 from tests.support.suggestions.fake_database import FakeDatabase
 from tests.support.waiting import eventually_async
+from utils.catalogue import load_catalogue
+from utils.catalogue.details import BookDetails, book_of, details_of
 
 SAMPLES = load_catalogue()[:2]
 A, B = SAMPLES

@@ -8,13 +8,13 @@ from typing import Any
 import psycopg
 import pytest
 
-from shop_rules.catalogue import load_catalogue
 from suggestions import queries
 from suggestions.book_writer import STEPS
 from suggestions.encoder import DIMENSIONS, MODEL
 from suggestions.queries import NEAREST_TO_TASTE, NEAREST_TO_VECTOR, SESSION
 from tests.support.postgres import PostgresServer, running_postgres
 from tests.support.suggestions.service_process import store_vectors
+from utils.catalogue import load_catalogue
 
 CATALOGUE = load_catalogue()
 BY_NEARNESS = "Index Scan using book_embeddings_by_nearness"

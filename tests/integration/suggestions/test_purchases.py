@@ -4,9 +4,9 @@ import psycopg
 import pytest
 from msgspec.structs import replace
 
-from order_queue.shop.records.record_schema import STEPS
-from shop_rules.record.bill import Bill
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.rules.record.bill import Bill
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.records.record_schema import STEPS
 from suggestions import book_store as module
 from suggestions.book_store import BookStore
 from tests.support.order_queue import words
@@ -18,8 +18,8 @@ from utils.domain.order import PricedItem
 from utils.domain.order_result import OrderState
 
 
-def rejected_by_verification(number: int) -> OrderRecord:
-    return OrderRecord(words.order_id(number), OrderState.REJECTED, number, words.fingerprint(number))
+def rejected_by_verification(number: int) -> ShopRecord:
+    return ShopRecord(words.order_id(number), OrderState.REJECTED, number, words.fingerprint(number))
 
 
 async def test_titles_of_approved_orders_of_the_same_customer(store: BookStore, postgres: PostgresServer) -> None:

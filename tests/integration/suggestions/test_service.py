@@ -16,7 +16,6 @@ import numpy as np
 import pytest
 
 from bookstore.launcher.ports import reserve_ports
-from shop_rules.catalogue import load_catalogue
 from suggestions.book_rows import text_of
 from suggestions.encoder import DIMENSIONS
 from suggestions.ranking import SUBJECT_BONUS
@@ -24,6 +23,7 @@ from tests.support.model import encoder
 from tests.support.postgres import PostgresServer
 from tests.support.suggestions.service_process import NOT_SERVING, SERVING, running, store_vectors
 from tests.support.waiting import eventually_async
+from utils.catalogue import load_catalogue
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc, verification_pb2
 from utils.rpc.errors import InvalidArgument
 from utils.verification.events import CAUSAL_ORDER, CLOCK_OF

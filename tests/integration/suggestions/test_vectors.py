@@ -8,13 +8,13 @@ import psutil
 import psycopg
 import pytest
 
-from shop_rules.catalogue import load_catalogue
 from suggestions.encoder import ENGLISH, MULTILINGUAL, EncoderError
 from suggestions.query_encoder import _download, find_model
 from suggestions.vectors import NICENESS, VectorWorker, thread_count
 from tests.support import model
 from tests.support.postgres import PostgresServer
 from tests.support.suggestions.service_process import SERVING, running
+from utils.catalogue import load_catalogue
 from utils.observe import bugs
 
 # Only the container image has the real library, which tests/deploy/compose_variants/test_models.py uses.

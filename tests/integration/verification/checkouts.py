@@ -10,18 +10,18 @@ from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.stages import PricedCheckout
 from orchestrator.shop.schemas import parse_checkout
 from orchestrator.verification import Verification
-from shop_rules.catalogue import load_catalogue
-from shop_rules.settings.schema import DEMONSTRATION, ShopSettings
 from suggestions.chooser import Chooser
 from tests.integration.generative_ai.real_client import client
 from tests.integration.verification.services import VerificationServices
 from tests.support.fake_generative_ai import FakeGenerativeAi, hangs
 from tests.support.waiting import eventually
 from utils.api.sample_order import order_body
+from utils.catalogue import load_catalogue
 from utils.domain.order import OrderItem, PricedItem
 from utils.generative_ai.client import GenerativeAi
 from utils.pb import fraud_detection_pb2, suggestions_pb2, transaction_verification_pb2
 from utils.rpc.blocking import BlockingRuntime
+from utils.settings.schema import DEMONSTRATION, ShopSettings
 from utils.verification.events import CAUSAL_ORDER, CLOCK_OF, FRAUD_DETECTION, SERVICES, events_of
 
 ORDERS = 50

@@ -6,11 +6,11 @@ from typing import Any
 from msgspec.structs import replace
 
 from orchestrator.shop.schemas import parse_checkout
-from shop_rules.settings.schema import Prepayment, ShopSettings
 from tests.integration.verification.checkouts import VerificationStage, order
 from utils.api.sample_order import order_body
 from utils.domain.delivery import DeliveryOption
 from utils.rpc.blocking import BlockingRuntime
+from utils.settings.schema import Prepayment, ShopSettings
 
 SETTINGS = ShopSettings(
     delivery=(DeliveryOption("Standard"), DeliveryOption("Collection", collect=True)), prepayment=Prepayment("Ann")

@@ -5,9 +5,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from bookstore.shop.rules.billing.bill_terms import EDITION
+from bookstore.shop.rules.changes.personal_data import Erase
 from bookstore.shop.sales import bills
-from shop_rules.billing.bill_terms import EDITION
-from shop_rules.changes.personal_data import Erase
 from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.bookstore.local_queue import NOW_MS
 from tests.support.order_queue import words

@@ -4,12 +4,12 @@ from contextlib import AbstractContextManager
 from typing import Any
 from unittest import mock
 
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import owner_orders
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings.schema import Prepayment, ShopSettings, Tax
 from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.back_office.stocking import HOBBIT
 from utils.db_client.keys import stock_key
+from utils.settings.schema import Prepayment, ShopSettings, Tax
 
 LIVE = ShopSettings(prepayment=Prepayment("Ada", account="123"), tax=Tax("25", {"US": "0"}))
 
@@ -31,7 +31,7 @@ def website_sells_first(office: LocalOffice) -> AbstractContextManager[object]:
     """Takes a copy after the owner's order has been checked, and before it reaches the queue."""
     enter = owner_orders._enter
 
-    def enter_too_late(*arguments: Any) -> OrderRecord:
+    def enter_too_late(*arguments: Any) -> ShopRecord:
         office.database.sell("Kelp")
         return enter(*arguments)
 

@@ -5,15 +5,15 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.billing.bill_steps import StepKind, next_step
+from bookstore.shop.rules.changes.money import FinishRefund
+from bookstore.shop.rules.orders.copies import ordered_copies
+from bookstore.shop.rules.record.bill import RefundState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.database_machine import Decide, OrderedCopies, Prepare, Restock
 from order_queue.replica import now_ms
-from order_queue.shop import commands
-from shop_rules.billing import bill_events as events
-from shop_rules.billing.bill_steps import StepKind, next_step
-from shop_rules.changes.money import FinishRefund
-from shop_rules.orders.copies import ordered_copies
-from shop_rules.record.bill import RefundState
-from shop_rules.record.order_record import OrderRecord
 from tests.support.bookstore.local_database import LocalDatabase
 from tests.support.bookstore.local_queue import ADA, KEY, LocalQueue
 from tests.support.order_queue import words
@@ -36,7 +36,7 @@ class LocalExecutors:
         queue.harness.call = self._call_and_work  # type: ignore[method-assign,assignment]
 
     @property
-    def records(self) -> list[OrderRecord]:
+    def records(self) -> list[ShopRecord]:
         return list(filter(None, map(self._queue.harness.machine.record, self._ids)))
 
     def place_test_order(self, *items: PricedItem) -> str:
@@ -61,7 +61,7 @@ class LocalExecutors:
         self.work()
         return await self._call(name, request)
 
-    def _step(self, record: OrderRecord) -> bool:
+    def _step(self, record: ShopRecord) -> bool:
         position = _POSITION_OFFSET + record.position
         order = replace(attempt(), order_id=record.order_id)
         if record.state is OrderState.PENDING:

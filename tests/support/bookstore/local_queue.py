@@ -14,20 +14,20 @@ from structlog.testing import capture_logs
 from bookstore.cli import orders as cli
 from bookstore.shop import connection
 from bookstore.shop.errors import UnavailableError
+from bookstore.shop.extensions.order_queue.commands import ChangeOrder
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.billing.bill_steps import StepKind, next_step
+from bookstore.shop.rules.record.bill import Bill, RefundState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.identity import Identities
-from order_queue.shop.commands import ChangeOrder
-from shop_rules.billing import bill_events as events
-from shop_rules.billing.bill_steps import StepKind, next_step
-from shop_rules.record.bill import Bill, RefundState
-from shop_rules.record.order_number import order_number
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings.schema import ShopSettings
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import MemoryQueue, name_of
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address, BillTerms, Customer, PaymentInstrument, PaymentMethod, PricedItem
+from utils.domain.order_number import order_number
 from utils.pb.witness_pb2 import Verdict
 from utils.rpc.errors import Unavailable
+from utils.settings.schema import ShopSettings
 from utils.storage.sealing import Sealer
 
 KEY = "the key of this shop, long enough to be a real one"
@@ -107,7 +107,7 @@ class LocalQueue:
         self.happens(number, events.Received(bill.amount_cents, bill.session_id))
         return number
 
-    def record(self, number: str) -> OrderRecord:
+    def record(self, number: str) -> ShopRecord:
         record = self.harness.machine.record(self._ids[number])
         assert record is not None
         return self.harness.replica.texts.open_record(record)

@@ -14,24 +14,24 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from bookstore.shop.connection import Shop
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue.fulfilment import fulfilment_servicer
+from bookstore.shop.extensions.order_queue.old_formats import AddBooking, ChangeBill
+from bookstore.shop.rules.accounts import audit
+from bookstore.shop.rules.accounts.ledger import entries_of, is_simulated
+from bookstore.shop.rules.billing import bill_events as events, bookings
+from bookstore.shop.rules.changes.money import EditBill, RecordBooking, ReportOnBill
+from bookstore.shop.rules.invoices.document import Document, document_of
+from bookstore.shop.rules.record.bill import OWED, RETURNED, BillState, RefundState
+from bookstore.shop.rules.record.disputes import Case, Details, DisputeState
+from bookstore.shop.rules.record.entries import Entry, EntryKind, balance_cents, standing
+from bookstore.shop.rules.record.order_states import Transition
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import accounts, counter, exports, ledger_export, reports
-from order_queue.shop import commands
-from order_queue.shop.fulfilment import fulfilment_servicer
-from order_queue.shop.old_formats import AddBooking, ChangeBill
-from shop_rules.accounts import audit
-from shop_rules.accounts.ledger import entries_of, is_simulated
-from shop_rules.billing import bill_events as events, bookings
-from shop_rules.changes.money import EditBill, RecordBooking, ReportOnBill
-from shop_rules.invoices.document import Document, document_of
-from shop_rules.record.bill import OWED, RETURNED, BillState, RefundState
-from shop_rules.record.disputes import Case, Details, DisputeState
-from shop_rules.record.entries import Entry, EntryKind, balance_cents, standing
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import Transition
-from shop_rules.settings.schema import ShopSettings
 from tests.support.bookstore.local_queue import ADA
 from tests.support.order_queue.in_memory import MemoryQueue
 from utils.domain.order import Tender
+from utils.settings.schema import ShopSettings
 
 MONTH_MS = 30 * 86_400_000
 FIRST_DAY, START_MS = date(2001, 9, 9), 999_993_600_000
@@ -93,7 +93,7 @@ class Accountant:
     def do(self, order_id: str, deed: str, pick: int) -> None:
         getattr(self, deed)(self.queue.machine.record(order_id), pick)
 
-    def pay(self, record: OrderRecord, pick: int) -> None:
+    def pay(self, record: ShopRecord, pick: int) -> None:
         due = record.bill.amount_cents
         amount = (max(1, due - self.received[record.order_id]), due - 15, due * 100, due, 203)[pick % 5]
         if record.bill.session_id:
@@ -103,10 +103,10 @@ class Accountant:
         if self.happens(record, bookings.Payment(str(self.changes), amount, list(Tender)[pick % 3], arrived_at_ms)):
             self.received[record.order_id] += amount
 
-    def type_a_total(self, record: OrderRecord, pick: int) -> None:
+    def type_a_total(self, record: ShopRecord, pick: int) -> None:
         self.happens(record, events.Received((record.bill.amount_cents, 0, 700, 130_000)[pick % 4]))
 
-    def reverse(self, record: OrderRecord, pick: int) -> None:
+    def reverse(self, record: ShopRecord, pick: int) -> None:
         entries = entries_of(record)
         if entries and self.happens(record, bookings.Reversal(number := len(entries) - pick % len(entries))):
             entry = entries[number - 1]
@@ -114,20 +114,20 @@ class Accountant:
             self.received[record.order_id] -= entry.amount_cents * (entry.kind is EntryKind.PAYMENT)
             self.returned[record.order_id] += entry.amount_cents * (entry.kind is EntryKind.REFUND)
 
-    def settle(self, record: OrderRecord, pick: int) -> None:
+    def settle(self, record: ShopRecord, pick: int) -> None:
         if self.happens(record, bookings.Settlement(record.bill.difference_cents, repay=pick % 2 == 1)):
             bill = self.queue.machine.record(record.order_id).bill
             assert (bill.is_paid, bill.difference_cents) == (True, 0)
 
-    def refund(self, record: OrderRecord, pick: int) -> None:
+    def refund(self, record: ShopRecord, pick: int) -> None:
         copies, delivery = {"Book A": 1} if pick % 2 else {}, (self.is_upgraded and pick > 5) or UNSET
         amount = (None, 333, 1_000)[pick % 3]
         self.happens(record, events.Refund(str(self.changes), copies=copies, amount_cents=amount, delivery=delivery))
 
-    def cancel(self, record: OrderRecord, _: int) -> None:
+    def cancel(self, record: ShopRecord, _: int) -> None:
         self.happens(record, events.Cancel())
 
-    def answer_a_refund(self, record: OrderRecord, pick: int) -> None:
+    def answer_a_refund(self, record: ShopRecord, pick: int) -> None:
         bill = record.bill
         if not bill.refunds:
             return
@@ -139,7 +139,7 @@ class Accountant:
             assert self.happens(record, events.RefundReported(state, refund.refund_id, f"re_{refund.refund_id}"))
             self.returned[record.order_id] += refund.amount_cents if state in RETURNED else -refund.amount_cents
 
-    def repay(self, record: OrderRecord, pick: int) -> None:
+    def repay(self, record: ShopRecord, pick: int) -> None:
         if owed := record.bill.owed_cents:
             tender = list(Tender)[pick % 3] if self.is_upgraded else UNSET
             refund_ids = tuple(it.refund_id for it in record.bill.refunds if it.state in OWED)
@@ -148,7 +148,7 @@ class Accountant:
             added = self.queue.machine.record(record.order_id).entries[len(record.entries) :]
             assert not tender or {it.method for it in added if it.kind is EntryKind.REFUND} == {tender}
 
-    def dispute(self, record: OrderRecord, pick: int) -> None:
+    def dispute(self, record: ShopRecord, pick: int) -> None:
         kept = self.received[record.order_id] - self.returned[record.order_id]
         states, known = list(DisputeState), self.disputes.get(record.order_id)
         state, amount = states[pick % 3], kept // (1 + pick % 2)
@@ -166,7 +166,7 @@ class Accountant:
             self.disputes[record.order_id] = state, amount
             self.charged_back[record.order_id] = amount if state is DisputeState.LOST else 0
 
-    def release(self, record: OrderRecord, _: int) -> None:
+    def release(self, record: ShopRecord, _: int) -> None:
         self.happens(record, events.Release(tuple(notice.key for notice in record.bill.notices)))
 
     def end_the_month(self, *_: object) -> None:
@@ -174,7 +174,7 @@ class Accountant:
         self.reports.append(self.report(self.month - 1))
         self.queue.machine.restore(self.queue.machine.snapshot())
 
-    def happens(self, record: OrderRecord, change: events.BillEvent | bookings.Booking) -> bool:
+    def happens(self, record: ShopRecord, change: events.BillEvent | bookings.Booking) -> bool:
         """Returns whether the order has changed. Each command is repeated, as after a lost response."""
         self.changes += 1
         command = self.command(record.order_id, change)
@@ -229,7 +229,7 @@ class Accountant:
             for record in real:
                 self.check_documents(record)
 
-    def check_reports(self, records: list[OrderRecord]) -> None:
+    def check_reports(self, records: list[ShopRecord]) -> None:
         """The documents, Accounts, both exports and the takings agree with each other, and with the bank."""
         invoiced = [self.check_documents(record) for record in records]
         in_bank = self.received.total() - self.returned.total() - self.charged_back.total()
@@ -250,7 +250,7 @@ class Accountant:
             rows = (row for row in money if (row["date"], row["method"]) == (str(self.today), tender))
             assert takings.get(tender, 0) == cents(rows, "amount")
 
-    def check_documents(self, record: OrderRecord) -> tuple[int, int]:
+    def check_documents(self, record: ShopRecord) -> tuple[int, int]:
         """Returns the gross total and the tax of the order's documents, and of the write-offs that need none."""
         gross, tax, listed = 0, 0, Counter[str]()
         for number, entry in enumerate(record.entries, 1):
@@ -273,7 +273,7 @@ class Accountant:
             assert tax == 0, "tax is invoiced on nothing"
         return gross, tax
 
-    def check_order(self, record: OrderRecord, entries: tuple[Entry, ...]) -> None:
+    def check_order(self, record: ShopRecord, entries: tuple[Entry, ...]) -> None:
         bill, order, key = record.bill, record.order, record.order_id
         money = sum(entry.amount_cents for entry in entries if entry.kind.is_money)
         assert money == self.received[key] - self.returned[key] - self.charged_back[key], "it differs from the bank"

@@ -6,8 +6,8 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from bookstore.shop import connection
-from shop_rules.billing import bill_events as events
-from shop_rules.billing.bill_terms import EDITION
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.billing.bill_terms import EDITION
 from tests.support.bookstore.money_model import START_MS, Accountant, deeds
 from tests.support.bookstore.shelf_model import InlineRuntime
 from tests.support.order_queue import words

@@ -31,21 +31,21 @@ from bookstore.shop import connection
 from bookstore.shop.books import browsing, catalogue, levels, stock, stocktake
 from bookstore.shop.checks.audit_stock import StockAudit
 from bookstore.shop.errors import RefusedError, UnavailableError
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.changes.fulfilment import Ship, Unship
+from bookstore.shop.rules.changes.money import FinishRefund
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import bills, refunds
 from bookstore.shop.sales.orders import iter_orders
 from bookstore.shop.shop_book import ShopBook
 from db_node import stock_history
 from db_node.database_machine import Decide, OrderedCopies, Prepare, Restock
 from db_node.values import Refusal
-from order_queue.shop import commands
-from shop_rules.billing import bill_events as events
-from shop_rules.catalogue.details import BookDetails, own_book_id
-from shop_rules.changes.fulfilment import Ship, Unship
-from shop_rules.changes.money import FinishRefund
-from shop_rules.record.order_record import OrderRecord
 from tests.support.bookstore.local_database import Fault, LocalDatabase, lose_request, lose_response, no_fault
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import NO_BOUNDS, MemoryQueue, name_of
+from utils.catalogue.details import BookDetails, own_book_id
 from utils.db_client.keys import stock_key
 from utils.domain.movements import Movement, MovementKind
 from utils.domain.order import PaymentMethod, PricedItem, QueuedOrder
@@ -566,7 +566,7 @@ class Bookshop(RuleBasedStateMachine):
     def report(self, order: Order, event: events.BillEvent) -> None:
         self.change(words.on_bill(order.order_id, event, 1))
 
-    def record(self, order: Order) -> OrderRecord:
+    def record(self, order: Order) -> ShopRecord:
         return self.queue.machine.record(order.order_id)
 
     def book(self, key: str) -> ShopBook:

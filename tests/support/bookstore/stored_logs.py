@@ -7,12 +7,12 @@ from pathlib import Path
 from bookstore.launcher.state import LOCK_FILE
 from db_node.database_machine import WriteAll, encode
 from db_node.remembered_requests import RequestId
-from shop_rules.settings import stored
-from shop_rules.settings.schema import ShopSettings, Stripe
 from utils.cluster.topology import cluster_of
 from utils.raft.core.messages import LogEntry, LogEntryKind
 from utils.raft.core.ready import HardState
 from utils.raft.io.storage import FileStorage
+from utils.settings import stored
+from utils.settings.schema import ShopSettings, Stripe
 
 LIVE = ShopSettings(name="Quay Books", stripe=Stripe())
 

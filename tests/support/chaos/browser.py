@@ -4,9 +4,9 @@ import random
 import threading
 from urllib.parse import urlencode
 
-from shop_rules.catalogue import load_catalogue
 from tests.support.chaos.actor import Actor
 from tests.support.chaos.shop_client import ShopClient
+from utils.catalogue import load_catalogue
 
 THINK_S = (0.1, 0.5)
 TIMEOUT_S = 5.0

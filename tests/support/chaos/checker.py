@@ -11,7 +11,7 @@ from functools import cached_property
 
 import msgspec
 
-from shop_rules.accounts import audit
+from bookstore.shop.rules.accounts import audit
 from tests.support.chaos.evidence import Capture, Evidence
 from tests.support.chaos.history import APPROVED, PENDING, REJECTED, Exchange, History, PaymentMethod, Route
 

@@ -11,7 +11,6 @@ from typing import Any
 
 import psycopg
 
-from shop_rules.catalogue import load_catalogue
 from tests.support.chaos.browser import (
     BASKET_BOOKS_MAX,
     DESCRIPTION_QUERY,
@@ -22,6 +21,7 @@ from tests.support.chaos.browser import (
 from tests.support.chaos.history import APPROVED, Exchange, Recorder
 from tests.support.chaos.shop_client import ShopClient
 from tests.support.speed import PATIENCE
+from utils.catalogue import load_catalogue
 
 POLL_S = 0.5
 _MISSING_FOLLOWERS = re.compile(r"leads (\d+) of (?!\1)\d+ nodes")

@@ -4,9 +4,9 @@ import random
 import threading
 from dataclasses import dataclass, field
 
-from shop_rules.catalogue import load_catalogue
 from tests.support.chaos.history import PaymentMethod, Purchase
 from tests.support.chaos.shop_client import SHIPPING_METHODS
+from utils.catalogue import load_catalogue
 
 PLENTIFUL_COPIES = 1_000_000
 PLENTIFUL = ("Book A", "Harry Potter", "The Great Gatsby", "1984", "Pride and Prejudice")

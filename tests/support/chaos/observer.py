@@ -14,10 +14,8 @@ import psycopg
 from msgspec.structs import replace
 
 from bookstore.launcher.system import DB_NODES, QUEUE_NODES
+from bookstore.shop.rules.changes.money import RefundAll
 from bookstore.testing.shop_client import CLUSTERS
-from shop_rules.changes.money import RefundAll
-from shop_rules.settings import stored
-from shop_rules.settings.schema import ShopSettings
 from tests.support.chaos.evidence import Capture, Evidence, HandOut, Record, StockLevel
 from tests.support.chaos.machines import Machines
 from tests.support.order_queue.words import change_request
@@ -37,6 +35,8 @@ from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import NotFound, ServiceError
+from utils.settings import stored
+from utils.settings.schema import ShopSettings
 
 RPC_TIMEOUT_S = 20.0
 LEADER_TIMEOUT_S = 30.0

@@ -14,17 +14,18 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from order_queue.shop import commands, log_format, old_formats as old
-from order_queue.shop.machine import ShopMachine
-from shop_rules.billing import bill_events as events, bookings
-from shop_rules.changes.fulfilment import Pack, ReturnUnpaid, Ship
-from shop_rules.changes.money import EditBill, FinishRefund, KeepRest, RecordBooking, RefundAll, ReportOnBill
-from shop_rules.changes.personal_data import EraseAll, digest
-from shop_rules.record.bill import Bill, RefundState
-from shop_rules.record.disputes import Case, Details, DisputeState
-from shop_rules.record.mail import MailState
-from shop_rules.record.order_record import OrderRecord, ReadyMark, SentMark
-from shop_rules.record.withdrawal import Withdrawal
+from bookstore.shop.extensions.order_queue import commands, old_formats as old
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.rules.billing import bill_events as events, bookings
+from bookstore.shop.rules.changes.fulfilment import Pack, ReturnUnpaid, Ship
+from bookstore.shop.rules.changes.money import EditBill, FinishRefund, KeepRest, RecordBooking, RefundAll, ReportOnBill
+from bookstore.shop.rules.changes.personal_data import EraseAll, digest
+from bookstore.shop.rules.record.bill import Bill, RefundState
+from bookstore.shop.rules.record.disputes import Case, Details, DisputeState
+from bookstore.shop.rules.record.mail import MailState
+from bookstore.shop.rules.record.shop_record import ReadyMark, SentMark, ShopRecord
+from bookstore.shop.rules.record.withdrawal import Withdrawal
+from order_queue import log_format
 from tests.support.formats.recorded_logs import RecordedLog, save
 from tests.support.order_queue import words
 from tests.support.released import released_code
@@ -49,7 +50,7 @@ class _Shop:
         self._version = 0
         self._random = random.Random(seed)
         self._machine = ShopMachine()
-        self._archive: dict[str, OrderRecord] = {}
+        self._archive: dict[str, ShopRecord] = {}
 
     def run(self, orders: int) -> None:
         """The newest format gets the second half of the orders, and the earlier ones share the first."""
@@ -157,7 +158,7 @@ class _Shop:
         # The snapshot has only the ids of evicted orders, so most orders stay.
         self._add(commands.Evict(self._machine.last_command, 1))
 
-    def _changes_since_15(self, record: OrderRecord) -> Iterator[commands.ChangeOrder]:
+    def _changes_since_15(self, record: ShopRecord) -> Iterator[commands.ChangeOrder]:
         choose = self._random.choice
         changes = []
         if self._version >= 15:
@@ -173,7 +174,7 @@ class _Shop:
             changes += [Ship("monday", _SEALED), RefundAll(_SEALED, restock=False)]
         return (commands.ChangeOrder(record.order_id, change, self._at_ms, "ada", _BOUNDS) for change in changes)
 
-    def _changes(self, record: OrderRecord) -> Iterator[log_format.LoggedCommand]:
+    def _changes(self, record: ShopRecord) -> Iterator[log_format.LoggedCommand]:
         choose, order_id, at_ms = self._random.choice, record.order_id, self._at_ms
         before, mail = digest(choose([record.delivery, record.note])), self._random.randrange(len(record.mails) + 1)
         sent = SentMark("ada", "monday", at_ms, tracking_url=choose(["", "RR1"]), is_collected=choose([False, True]))

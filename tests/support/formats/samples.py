@@ -9,36 +9,25 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.order_queue import commands as queue, old_formats as old
+from bookstore.shop.rules.billing import bill_events, bookings
+from bookstore.shop.rules.changes import customer, fulfilment, money, outbox, personal_data
+from bookstore.shop.rules.changes.change import Change
+from bookstore.shop.rules.changes.personal_data import digest
+from bookstore.shop.rules.record.bill import RefundState
+from bookstore.shop.rules.record.disputes import Case, Details, DisputeState
+from bookstore.shop.rules.record.mail import MailState
+from bookstore.shop.rules.record.shop_record import ReadyMark, SentMark, ShopRecord
+from bookstore.shop.rules.record.withdrawal import Withdrawal
 from db_node import database_machine as database
 from db_node.remembered_requests import RequestId
 from db_node.values import LoggedOperation
-from order_queue.shop import commands as queue, old_formats as old
-from order_queue.shop.log_format import LoggedCommand
+from order_queue.log_format import LoggedCommand
 from payment import payment_machine as payment
 from payment.commits import Commit, Commits
 from payment.payments import CardPayment, CardPaymentState, Charge
 from payment.simulated_gateway import SimulatedGateway
-from shop_rules.billing import bill_events, bookings
-from shop_rules.catalogue.details import BookDetails
-from shop_rules.changes import customer, fulfilment, money, outbox, personal_data
-from shop_rules.changes.change import Change
-from shop_rules.changes.personal_data import digest
-from shop_rules.record.bill import RefundState
-from shop_rules.record.disputes import Case, Details, DisputeState
-from shop_rules.record.mail import MailState
-from shop_rules.record.order_record import OrderRecord, ReadyMark, SentMark
-from shop_rules.record.withdrawal import Withdrawal
-from shop_rules.settings.schema import (
-    Notice as ShopNotice,
-    OnCollection,
-    Pause,
-    Prepayment,
-    Publisher,
-    ShopSettings,
-    Stripe,
-    Tax,
-    Texts,
-)
+from utils.catalogue.details import BookDetails
 from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT, HistoryEvent, pack, pack_clock
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.amounts import AmountLine
@@ -62,6 +51,17 @@ from utils.etcd.layout import EtcdLeader, SnapshotPointer
 from utils.raft.core.configuration import Configuration
 from utils.raft.core.messages import LogEntry, LogEntryKind, RaftSnapshot
 from utils.raft.core.ready import HardState
+from utils.settings.schema import (
+    Notice as ShopNotice,
+    OnCollection,
+    Pause,
+    Prepayment,
+    Publisher,
+    ShopSettings,
+    Stripe,
+    Tax,
+    Texts,
+)
 from utils.two_phase_commit import decision_log as decisions
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.fenced_log import Epoch
@@ -313,7 +313,7 @@ QUEUE_COMMANDS: Final[dict[str, LoggedCommand]] = {
     ),
     "ReopenPeriod": queue.ReopenPeriod(1_767_226_350_000),
     "Resume": queue.Resume(100_000, "301231120000", 7),
-    "Adopt": queue.Adopt((OrderRecord("ad" * 16, OrderState.REJECTED, 900, b"f", ended_index=900),), ("ae" * 16,)),
+    "Adopt": queue.Adopt((ShopRecord("ad" * 16, OrderState.REJECTED, 900, b"f", ended_index=900),), ("ae" * 16,)),
     "ChangeOrder: an appeal": queue.ChangeOrder(
         _DISPUTED.order_id,
         money.ReportOnBill(

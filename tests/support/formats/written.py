@@ -10,20 +10,19 @@ from typing import Any, Final, Protocol
 import msgspec
 import psycopg
 
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.database_machine import COMMAND, SNAPSHOT as DATABASE_SNAPSHOT, DatabaseMachine
-from order_queue.shop.log_format import COMMAND as QUEUE_COMMAND
-from order_queue.shop.machine import ShopMachine
-from order_queue.shop.records import record_schema, record_store
-from order_queue.shop.snapshot_format import SNAPSHOT as QUEUE_SNAPSHOT
+from order_queue.log_format import COMMAND as QUEUE_COMMAND
+from order_queue.records import record_schema, record_store
+from order_queue.snapshot_format import SNAPSHOT as QUEUE_SNAPSHOT
 from payment import journal_format
 from payment.payment_machine import COMMAND as PAYMENT_COMMAND, SNAPSHOT as PAYMENT_SNAPSHOT, PaymentMachine
 from payment.simulated_gateway import SimulatedGateway
-from shop_rules.catalogue import details
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings import stored
 from suggestions import book_writer, cover_store
 from tests.support.formats import samples
 from tests.support.payment.resource_manager import PaymentCore
+from utils.catalogue import details
 from utils.db_client.keys import details_key
 from utils.etcd.layout import VERSION as ETCD_LAYOUT, Layout
 from utils.raft.core.messages import LogBase
@@ -32,6 +31,7 @@ from utils.raft.io.files import OsFiles
 from utils.raft.io.log_file import FileHeader, LogFile
 from utils.raft.io.snapshot_file import write_snapshot
 from utils.raft.io.storage import LogRecord
+from utils.settings import stored
 from utils.storage.formats import Format
 from utils.two_phase_commit.decision_log import (
     COMMANDS as DECISION_COMMANDS,
@@ -164,7 +164,7 @@ def written(directory: Path) -> dict[str, bytes]:
     return made
 
 
-def completed_orders() -> list[OrderRecord]:
+def completed_orders() -> list[ShopRecord]:
     """Returns an approved order, and one that verification rejected."""
     machine = ShopMachine()
     for index, name in enumerate(("Enqueue", "RecordRejection", "Complete"), 1):

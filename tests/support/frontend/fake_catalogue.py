@@ -16,11 +16,11 @@ from orchestrator.shop.catalogue.discovery import Discovery
 from orchestrator.shop.index.catalogue import Catalogue
 from orchestrator.shop.storefront.pages import catalogue_pages
 from orchestrator.shop.storefront.site import Site
-from shop_rules.catalogue import CatalogueBook, load_catalogue
-from shop_rules.settings.schema import ShopSettings
+from utils.catalogue import CatalogueBook, load_catalogue
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import price_key, stock_key
 from utils.domain.order import Book
+from utils.settings.schema import ShopSettings
 
 # A fixed number of books, so that adding sample books does not affect these tests.
 BOOKS = load_catalogue()[:40]

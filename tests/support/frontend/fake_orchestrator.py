@@ -25,10 +25,10 @@ from orchestrator.shop.storefront.covers import cover_images
 from orchestrator.shop.storefront.info import info_pages
 from orchestrator.shop.storefront.pages import catalogue_pages
 from orchestrator.shop.storefront.site import Site
-from shop_rules.settings.charges import charges_for, items_cents
 from tests.support.frontend.fake_catalogue import FakeCatalogue
 from utils.domain.order import PaymentMethod, PricedItem
 from utils.rpc.errors import NotFound
+from utils.settings.charges import charges_for, items_cents
 
 ORDER_ID = "4f1d2c3b4a5968778695a4b3c2d1e0f1"
 LINKS = OrderLinks("the key of the fake orchestrator")

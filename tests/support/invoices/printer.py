@@ -10,19 +10,20 @@ from utils.domain.order import Address, Customer
 
 try:
     # Every release up to 1.5 resolves these paths.
-    from utils.domain.order_record import OrderRecord
     from utils.invoices.document import document_of
     from utils.invoices.rendering import render_documents
+
+    from utils.domain.order_record import ShopRecord
 except ModuleNotFoundError:
-    from shop_rules.invoices.document import document_of
-    from shop_rules.invoices.rendering import render_documents
-    from shop_rules.record.order_record import OrderRecord
+    from bookstore.shop.rules.invoices.document import document_of
+    from bookstore.shop.rules.invoices.rendering import render_documents
+    from bookstore.shop.rules.record.shop_record import ShopRecord
 
 
 class Specimen(msgspec.Struct):
     """An order's documents are printed in full for the first address. Each further one adds only its own lines."""
 
-    record: OrderRecord
+    record: ShopRecord
     addresses: list[Address]
 
 

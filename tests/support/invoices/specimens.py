@@ -7,9 +7,9 @@ from typing import Any
 import pycountry
 from msgspec.structs import replace
 
-from shop_rules.record.bill import Bill, BillRefund
-from shop_rules.record.entries import LOST_DISPUTE, Entry, EntryKind, EntryLine, LineKind
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.rules.record.bill import Bill, BillRefund
+from bookstore.shop.rules.record.entries import LOST_DISPUTE, Entry, EntryKind, EntryLine, LineKind
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from tests.support.invoices.printer import Specimen
 from utils.domain.amounts import AmountLine
 from utils.domain.order import (
@@ -59,7 +59,7 @@ REMARKS = (
 )  # fmt: skip
 
 
-def sale(edition: int, locale: str = "en-GB", **order_fields: Any) -> OrderRecord:
+def sale(edition: int, locale: str = "en-GB", **order_fields: Any) -> ShopRecord:
     language = locale.partition("-")[0]
     seller = Seller(
         address="Moor & Sons\n2 Fell Road",
@@ -83,7 +83,7 @@ def sale(edition: int, locale: str = "en-GB", **order_fields: Any) -> OrderRecor
         adjustments=(AmountLine("discount", "Voucher", -200),),
     )
     refunds = tuple(BillRefund(refund_id=name, amount_cents=1, copies={"Emma": 1}) for name in ("less", "more"))
-    return OrderRecord(
+    return ShopRecord(
         order_id=order.order_id,
         state=OrderState.APPROVED,
         position=1_234,
@@ -94,7 +94,7 @@ def sale(edition: int, locale: str = "en-GB", **order_fields: Any) -> OrderRecor
     )
 
 
-def _with_terms(record: OrderRecord, **fields: Any) -> OrderRecord:
+def _with_terms(record: ShopRecord, **fields: Any) -> ShopRecord:
     return replace(record, order=replace(record.order, terms=replace(record.order.terms, **fields)))
 
 
@@ -124,7 +124,7 @@ def _every_entry(edition: int) -> tuple[Entry, ...]:
     return tuple(replace(entry, at_ms=_AT_MS + month * _MONTH_MS) for month, entry in enumerate(entries))
 
 
-def _in_full(record: OrderRecord) -> Specimen:
+def _in_full(record: ShopRecord) -> Specimen:
     return Specimen(record, [replace(DUBLIN, country="IE")])
 
 

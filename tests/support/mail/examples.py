@@ -2,17 +2,17 @@
 
 from msgspec.structs import replace
 
+from bookstore.shop.rules.billing import bill_events, bill_rules
+from bookstore.shop.rules.record.mail import Mail, MailKind
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.shop.mail.message import Composer
 from orchestrator.shop.mail.smtp_url import parse_smtp_url
 from orchestrator.shop.order_links import OrderLinks
-from shop_rules.billing import bill_events, bill_rules
-from shop_rules.record.mail import Mail, MailKind
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings.schema import Prepayment, ShopSettings, Texts
 from tests.support.mail_server import ReceivedMail
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address, BillTerms, Customer, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
 from utils.domain.order_result import OrderState
+from utils.settings.schema import Prepayment, ShopSettings, Texts
 from utils.storage.sealing import Sealer
 
 ORDER_ID = "0123456789abcdef" * 2
@@ -61,18 +61,18 @@ def order_of(method: PaymentMethod, order_id: str = ORDER_ID, currency: str = "G
 
 def record_of(
     method: PaymentMethod, *events: bill_events.BillEvent, delivery: Delivery = DELIVERY, currency: str = "GBP"
-) -> OrderRecord:
+) -> ShopRecord:
     """Returns the approved order 001-041, after the events have happened to its bill."""
     order = order_of(method, currency=currency)
     bill = None if method.is_simulated else bill_rules.new_bill(order)
     for event in events:
         bill = bill_rules.apply(order, bill, event, ORDERED_AT_MS + DAY_MS)
     sealed = SEALER.seal(delivery.encoded(), ORDER_ID)
-    return OrderRecord(ORDER_ID, OrderState.APPROVED, 104, b"", order=order, bill=bill, delivery=sealed)
+    return ShopRecord(ORDER_ID, OrderState.APPROVED, 104, b"", order=order, bill=bill, delivery=sealed)
 
 
 def mail_about(
-    record: OrderRecord,
+    record: ShopRecord,
     kind: MailKind,
     shop: ShopSettings = SHOP,
     smtp_url: str = "smtp://localhost",
@@ -86,7 +86,7 @@ def mail_about(
 
 
 def mail_at(
-    record: OrderRecord,
+    record: ShopRecord,
     number: int,
     shop: ShopSettings = SHOP,
     smtp_url: str = "smtp://localhost",

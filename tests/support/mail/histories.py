@@ -6,15 +6,15 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from shop_rules.billing import bill_events as events
-from shop_rules.billing.bookings import Booking, Payment
-from shop_rules.changes.customer import CloseWithdrawals, SendLink, Withdraw
-from shop_rules.changes.fulfilment import Pack, Ship
-from shop_rules.changes.personal_data import Erase
-from shop_rules.record.bill import RefundState
-from shop_rules.record.mail import MailKind
-from shop_rules.record.order_record import OrderRecord, SentMark
-from shop_rules.record.withdrawal import Statement, statement_owner
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.billing.bookings import Booking, Payment
+from bookstore.shop.rules.changes.customer import CloseWithdrawals, SendLink, Withdraw
+from bookstore.shop.rules.changes.fulfilment import Pack, Ship
+from bookstore.shop.rules.changes.personal_data import Erase
+from bookstore.shop.rules.record.bill import RefundState
+from bookstore.shop.rules.record.mail import MailKind
+from bookstore.shop.rules.record.shop_record import SentMark, ShopRecord
+from bookstore.shop.rules.record.withdrawal import Statement, statement_owner
 from tests.support.mail.examples import DAY_MS, DELIVERY, ORDER_ID, ORDERED_AT_MS, SEALER, SHOP, mail_at, order_of
 from tests.support.mail_server import ReceivedMail
 from tests.support.order_queue import words
@@ -56,7 +56,7 @@ class Order:
         self._queue.commit(words.complete(words.approved(1)))
 
     @property
-    def record(self) -> OrderRecord:
+    def record(self) -> ShopRecord:
         return self._queue.machine.record(ID)
 
     def then(self, *changes: Any) -> "Order":

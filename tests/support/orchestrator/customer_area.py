@@ -6,21 +6,21 @@ from typing import Any
 
 from werkzeug.test import TestResponse
 
+from bookstore.shop.rules.billing.bill_events import BillEvent, Received, RefundReported
+from bookstore.shop.rules.changes.fulfilment import Ship
+from bookstore.shop.rules.record.bill import RefundState
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from bookstore.shop.rules.record.withdrawal import Statement
 from orchestrator.shop.order_links import OrderLinks
 from orchestrator.shop.storefront.brand import brand_files
 from orchestrator.shop.storefront.customer_area import customer_area
 from orchestrator.shop.storefront.site import Site
-from shop_rules.billing.bill_events import BillEvent, Received, RefundReported
-from shop_rules.changes.fulfilment import Ship
-from shop_rules.record.bill import RefundState
-from shop_rules.record.order_number import order_number
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.withdrawal import Statement
-from shop_rules.settings.schema import ShopSettings
 from tests.support.orchestrator.fakes import SEALER
 from tests.support.orchestrator.shop import SETTINGS, LiveShop
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import NO_BOUNDS
+from utils.domain.order_number import order_number
+from utils.settings.schema import ShopSettings
 from utils.storage.sealing import Sealer
 
 KEY = "a secret of some length"
@@ -81,7 +81,7 @@ class Customer:
         return self
 
     @property
-    def record(self) -> OrderRecord:
+    def record(self) -> ShopRecord:
         return self.queue.records[self.order_id]
 
     @property

@@ -9,6 +9,9 @@ from concurrent.futures import Future
 from functools import partial
 from typing import Any
 
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.rules.billing import bill_events
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.clients.database import BlockingDatabase, Stock
 from orchestrator.clients.history import HistoryClient
 from orchestrator.clients.order_queue import BlockingOrderQueue
@@ -21,14 +24,9 @@ from orchestrator.model.problems import OrderNotFound
 from orchestrator.model.stages import PricedCheckout, RequestedItem
 from orchestrator.shop.index.catalogue import CatalogueEntry
 from orchestrator.verification import Verdict
-from order_queue.shop import commands
-from shop_rules.billing import bill_events
-from shop_rules.catalogue.details import BookDetails, encode
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings import stored
-from shop_rules.settings.schema import ShopSettings
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import MemoryQueue
+from utils.catalogue.details import BookDetails, encode
 from utils.clocks.history import EventHistory
 from utils.clocks.vector_clock import VectorClock
 from utils.db_client.client import DatabaseEntry
@@ -39,6 +37,8 @@ from utils.domain.order_result import OrderState
 from utils.pb.change_pb2_grpc import ChangeServiceStub
 from utils.pb.customer_pb2_grpc import CustomerServiceStub
 from utils.rpc.errors import DeadlineExceeded, NotFound, ServiceError, Unavailable
+from utils.settings import stored
+from utils.settings.schema import ShopSettings
 from utils.storage.sealing import Sealer
 from utils.verification.run_state import RunOutcome
 
@@ -198,7 +198,7 @@ class FakeQueue(BlockingOrderQueue):
         self.after: Callable[[str, int], None] = lambda _method, _number: None
 
     @property
-    def records(self) -> dict[str, OrderRecord]:
+    def records(self) -> dict[str, ShopRecord]:
         with self._lock:
             return self.node.records
 
@@ -212,7 +212,7 @@ class FakeQueue(BlockingOrderQueue):
         wait_s: float,
         timeout_s: float,
         unpaid_limits: UnpaidLimits | None = None,
-    ) -> OrderRecord:
+    ) -> ShopRecord:
         self.unpaid_limits = unpaid_limits
         command = commands.Enqueue(order, fingerprint, self.node.bounds, history, delivery, unpaid_limits)
         return self._call("enqueue", lambda: self._after_waiting(self.commit(command), wait_s))
@@ -226,7 +226,7 @@ class FakeQueue(BlockingOrderQueue):
         history: EventHistory,
         *,
         timeout_s: float,
-    ) -> OrderRecord:
+    ) -> ShopRecord:
         command = commands.RecordRejection(order_id, fingerprint, reasons, risk_score, self.node.bounds, history)
         return self._call("record_rejection", lambda: self.commit(command))
 
@@ -240,10 +240,10 @@ class FakeQueue(BlockingOrderQueue):
         check_bill: bool = False,
         with_delivery: bool = False,
         from_leader: bool = False,
-    ) -> OrderRecord:
+    ) -> ShopRecord:
         self.bill_checks += check_bill
 
-        def find() -> OrderRecord:
+        def find() -> ShopRecord:
             if order_id not in self.records or (self.is_behind and may_be_stale):
                 raise NotFound(f"order {order_id} is not known")
             return self._after_waiting(self.records[order_id], wait_s)
@@ -260,10 +260,10 @@ class FakeQueue(BlockingOrderQueue):
         finally:
             call.close()
 
-    def change_bill(self, order_id: str, event: bill_events.BillEvent) -> OrderRecord:
+    def change_bill(self, order_id: str, event: bill_events.BillEvent) -> ShopRecord:
         return self.commit(words.on_bill(order_id, event, 1))
 
-    def on_wait(self, record: OrderRecord) -> None:
+    def on_wait(self, record: ShopRecord) -> None:
         """Approves a pending order as soon as a request waits for it."""
         if record.state is OrderState.PENDING:
             self.execute(record.order_id)
@@ -272,19 +272,19 @@ class FakeQueue(BlockingOrderQueue):
         with self._lock:
             self.node.execute(order_id, *reasons)
 
-    def commit(self, command: commands.Command) -> OrderRecord:
+    def commit(self, command: commands.Command) -> ShopRecord:
         """Applies a command that the queue must accept, and returns the order's record."""
         with self._lock:
             result = self.node.commit(command)
         assert isinstance(result, commands.Registered | commands.Changed), result
         return result.record
 
-    def _after_waiting(self, record: OrderRecord, wait_s: float) -> OrderRecord:
+    def _after_waiting(self, record: ShopRecord, wait_s: float) -> ShopRecord:
         if wait_s:
             self.on_wait(record)
         return self.records[record.order_id]
 
-    def _call(self, method: str, act: Callable[[], OrderRecord]) -> OrderRecord:
+    def _call(self, method: str, act: Callable[[], ShopRecord]) -> ShopRecord:
         self.calls.append(method)
         number = self.calls.count(method)
         self.before(method, number)

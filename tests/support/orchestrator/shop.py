@@ -6,6 +6,8 @@ from flask import Flask, Response
 from flask.testing import FlaskClient
 from msgspec.structs import replace
 
+from bookstore.shop.rules.billing import bill_events
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.app import create_app
 from orchestrator.clients.database import Stock
 from orchestrator.identity import Identities
@@ -20,10 +22,6 @@ from orchestrator.shop.checkout import ShopCheckout
 from orchestrator.shop.order_links import OrderLinks
 from orchestrator.status.order_lookup import CheckoutLimits
 from orchestrator.verification import Verdict
-from shop_rules.billing import bill_events
-from shop_rules.catalogue import CatalogueBook
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings.schema import OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
 from tests.support.orchestrator.api import check_response
 from tests.support.orchestrator.fakes import (
     PASSED,
@@ -36,9 +34,11 @@ from tests.support.orchestrator.fakes import (
     FakeVerifier,
     body,
 )
+from utils.catalogue import CatalogueBook
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.delivery import DeliveryOption
 from utils.domain.order import BillTerms, Reason, UnpaidLimits
+from utils.settings.schema import OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
 
 LINKS = OrderLinks("a secret of some length")
 PAGE = "http://localhost:8080"
@@ -135,7 +135,7 @@ class LiveShop(AppOnFakes):
         if settings:
             self.import_settings(settings)
 
-    def _next_step(self, record: OrderRecord) -> None:
+    def _next_step(self, record: ShopRecord) -> None:
         if record.bill is None:
             self.approve(record)
         elif record.bill.closing:

@@ -4,8 +4,9 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
-from order_queue.shop import commands, validation
-from shop_rules.changes.money import RefundAll
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.rules.changes.money import RefundAll
+from order_queue import validation
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import MemoryQueue
 from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason

@@ -3,18 +3,19 @@
 import asyncio
 from typing import Any
 
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
+from bookstore.shop.extensions.order_queue.mail.outbox_servicer import OutboxServicer
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.changes.fulfilment import Ship
+from bookstore.shop.rules.changes.money import EditBill
+from bookstore.shop.rules.changes.personal_data import Erase
+from bookstore.shop.rules.convert import event_to_proto, order_record_from_proto
+from bookstore.shop.rules.record.mail import MailState
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue import log_format
 from order_queue.servicer import QueueServicer
-from order_queue.shop import commands, log_format
-from order_queue.shop.bills.bill_servicer import BillServicer
-from order_queue.shop.mail.outbox_servicer import OutboxServicer
-from order_queue.shop.replica import ShopReplica
-from shop_rules.billing import bill_events as events
-from shop_rules.changes.fulfilment import Ship
-from shop_rules.changes.money import EditBill
-from shop_rules.changes.personal_data import Erase
-from shop_rules.convert import event_to_proto, order_record_from_proto
-from shop_rules.record.mail import MailState
-from shop_rules.record.order_record import OrderRecord
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Context, Harness
 from utils.clocks.history import DATABASE, append_event
@@ -56,7 +57,7 @@ class Queue(Harness):
         self.commit(words.mark_recorded(index), words.evict(index))
 
     @property
-    def record(self) -> OrderRecord:
+    def record(self) -> ShopRecord:
         record = self.machine.record(FIRST)
         assert record is not None
         return record
@@ -72,7 +73,7 @@ class Queue(Harness):
         step, message = bill_pb2.BillStep(kind=kind) if kind else None, event and event_to_proto(event)
         await self.bills.ReportBill(pb.ReportBillRequest(order_id=FIRST, step=step, event=message, failed=failed), LONG)
 
-    async def change(self, event: events.BillEvent, wait_ms: int = 0) -> OrderRecord:
+    async def change(self, event: events.BillEvent, wait_ms: int = 0) -> ShopRecord:
         return order_record_from_proto(await self.change_order(FIRST, EditBill(event), wait_ms=wait_ms))
 
     async def waiting_mail(self, wait_ms: int = 0) -> list[str]:

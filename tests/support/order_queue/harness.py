@@ -4,10 +4,10 @@ import asyncio
 from collections.abc import Coroutine
 from typing import Any
 
-from order_queue.shop.commands import Bounds
-from order_queue.shop.records.record_store import RecordStore
-from shop_rules.orders.order_filter import RecordFilter
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.extensions.order_queue.commands import Bounds
+from bookstore.shop.rules.orders.order_filter import RecordFilter
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.records.record_store import RecordStore
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import Context, MemoryQueue
 from utils.pb import order_queue_pb2 as pb
@@ -20,18 +20,18 @@ class FakeArchive(RecordStore):
     """A fake archive that holds records provided by the test. If `failure` is set, the archive raises that error."""
 
     def __init__(self) -> None:
-        self.records: dict[str, OrderRecord] = {}
+        self.records: dict[str, ShopRecord] = {}
         self.failure: Exception | None = None
         # The result of `recorded_before`.
         self.old_index = 0
         self.recorded_at_ms = 0
 
-    async def read(self, order_id: str) -> OrderRecord | None:
+    async def read(self, order_id: str) -> ShopRecord | None:
         if self.failure is not None:
             raise self.failure
         return self.records.get(order_id)
 
-    async def find(self, wanted: RecordFilter, count: int) -> list[OrderRecord]:
+    async def find(self, wanted: RecordFilter, count: int) -> list[ShopRecord]:
         if self.failure is not None:
             raise self.failure
         return [record for record in self.records.values() if wanted.includes(record)][:count]

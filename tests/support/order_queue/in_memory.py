@@ -5,24 +5,25 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
+from bookstore.shop.extensions.order_queue.bills.refund_servicer import RefundServicer
+from bookstore.shop.extensions.order_queue.change_servicer import ChangeServicer
+from bookstore.shop.extensions.order_queue.fulfilment.customer_servicer import CustomerServicer
+from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.extensions.order_queue.wakeups import WakingMachine
+from bookstore.shop.rules.changes.change import Change
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue import log_format, validation
+from order_queue.backup.archive_servicer import ArchiveServicer
 from order_queue.claims import Claims
 from order_queue.pending_servicer import PendingOrderServicer
+from order_queue.records.record_store import RecordStore
 from order_queue.servicer import QueueServicer
-from order_queue.shop import commands, log_format, validation
-from order_queue.shop.backup.archive_servicer import ArchiveServicer
-from order_queue.shop.bills.bill_servicer import BillServicer
-from order_queue.shop.bills.refund_servicer import RefundServicer
-from order_queue.shop.change_servicer import ChangeServicer
-from order_queue.shop.fulfilment.customer_servicer import CustomerServicer
-from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
-from order_queue.shop.machine import ShopMachine
-from order_queue.shop.records.record_store import RecordStore
-from order_queue.shop.replica import ShopReplica
-from order_queue.shop.texts import TextCipher
-from order_queue.shop.wakeups import WakingMachine
+from order_queue.texts import TextCipher
 from order_queue.wakeups import Wakeups
-from shop_rules.changes.change import Change
-from shop_rules.record.order_record import OrderRecord
 from tests.support.fake_consensus import FakeConsensus
 from tests.support.order_queue.words import change_request
 from utils.domain.order import QueuedOrder, Reason
@@ -153,7 +154,7 @@ class MemoryQueue:
         assert not self.commit(commands.CompleteOrders((result,))).alarms
 
     @property
-    def records(self) -> dict[str, OrderRecord]:
+    def records(self) -> dict[str, ShopRecord]:
         """The records that the queue has in memory, by order id and in order of arrival."""
         pending = [record.order_id for record in self.machine.queue.first_pending(self.machine.queue.pending_count)]
         found = filter(None, map(self.machine.record, (*pending, *self.machine.completed_ids())))

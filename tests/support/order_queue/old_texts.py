@@ -2,8 +2,8 @@
 
 from typing import TypeVar
 
-from shop_rules.sealed_texts import seal_text
 from utils.domain.personal import with_personal_texts
+from utils.storage.sealed_texts import seal_text
 from utils.storage.sealing import Sealer
 
 _T = TypeVar("_T")

@@ -3,18 +3,26 @@
 import msgspec
 from msgspec.structs import replace
 
-from order_queue.shop import old_formats as old
-from order_queue.shop.commands import Bounds, ChangeOrder, CompleteOrders, Enqueue, Evict, MarkRecorded, RecordRejection
-from order_queue.shop.machine import ShopMachine
-from shop_rules.billing import bill_events as events
-from shop_rules.billing.bookings import Booking
-from shop_rules.changes import money
-from shop_rules.changes.change import Change
-from shop_rules.changes.customer import GiveUp
-from shop_rules.changes.fulfilment import Ship
-from shop_rules.changes.outbox import FinishMail
-from shop_rules.changes.personal_data import Erase
-from shop_rules.record.order_record import OrderRecord, SentMark
+from bookstore.shop.extensions.order_queue import old_formats as old
+from bookstore.shop.extensions.order_queue.commands import (
+    Bounds,
+    ChangeOrder,
+    CompleteOrders,
+    Enqueue,
+    Evict,
+    MarkRecorded,
+    RecordRejection,
+)
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.billing.bookings import Booking
+from bookstore.shop.rules.changes import money
+from bookstore.shop.rules.changes.change import Change
+from bookstore.shop.rules.changes.customer import GiveUp
+from bookstore.shop.rules.changes.fulfilment import Ship
+from bookstore.shop.rules.changes.outbox import FinishMail
+from bookstore.shop.rules.changes.personal_data import Erase
+from bookstore.shop.rules.record.shop_record import SentMark, ShopRecord
 from utils.domain.order import BillTerms, Book, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
 from utils.domain.order_result import OrderResult, OrderState
 from utils.pb.change_pb2 import ChangeOrderRequest
@@ -136,7 +144,7 @@ def request_refund(
     number: int, *, restock: bool = True, bounds: Bounds = BOUNDS, archived: bool = False
 ) -> ChangeOrder:
     """If `archived` is set, the request includes the record of an approved order, as if it came from PostgreSQL."""
-    known = OrderRecord(order_id(number), OrderState.APPROVED, 1, fingerprint(1), order=order(number), ended_index=1)
+    known = ShopRecord(order_id(number), OrderState.APPROVED, 1, fingerprint(1), order=order(number), ended_index=1)
     at_ms = 1_900_000_000_000
     command = change(order_id(number), money.RefundAll("The parcel was lost.", restock), at_ms, "ada", bounds=bounds)
     return replace(command, archived=known if archived else None)

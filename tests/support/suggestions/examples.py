@@ -2,15 +2,15 @@
 
 import msgspec
 
-from order_queue.shop.records.record_store import RecordStore
-from shop_rules.catalogue import CatalogueBook, load_catalogue
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.records.record_store import RecordStore
 from suggestions.book_rows import text_of
 from suggestions.book_store import BookStore
 from suggestions.book_writer import BookWriter
 from suggestions.encoder import DIMENSIONS
 from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer
+from utils.catalogue import CatalogueBook, load_catalogue
 from utils.domain.order import PricedItem
 from utils.domain.order_result import OrderState
 
@@ -39,16 +39,16 @@ async def titles_near(store: BookStore, *basket: str, bought: str = "", limit: i
     return [book.title for book, _ in await store.nearest_to_taste(basket, [bought], limit, timeout_s=5)]
 
 
-def completed(number: int, customer_hash: str, *titles: str, approved: bool = True) -> OrderRecord:
+def completed(number: int, customer_hash: str, *titles: str, approved: bool = True) -> ShopRecord:
     items = tuple(PricedItem(title, 1, 999) for title in titles)
     order = msgspec.structs.replace(words.order(number), customer_hash=customer_hash, items=items)
     state = OrderState.APPROVED if approved else OrderState.REJECTED
-    return OrderRecord(
+    return ShopRecord(
         words.order_id(number), state, number, words.fingerprint(number), order=order, ended_index=100 + number
     )
 
 
-async def write(postgres: PostgresServer, *records: OrderRecord) -> None:
+async def write(postgres: PostgresServer, *records: ShopRecord) -> None:
     store = RecordStore(postgres.dsn)
     await store.write(records)
     await store.close()

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from shop_rules.catalogue.details import BookDetails, encode
+from utils.catalogue.details import BookDetails, encode
 from utils.db_client.client import DatabaseClient, DatabaseEntry, Page
 from utils.db_client.keys import details_key, stock_key
 from utils.rpc.errors import FailedPrecondition, Unavailable

@@ -11,13 +11,13 @@ from dataclasses import dataclass
 
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
-from shop_rules.catalogue import load_catalogue
 from suggestions.book_rows import text_of
 from suggestions.book_writer import BookWriter
 from suggestions.encoder import EncoderError
 from suggestions.model import fetch
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
+from utils.catalogue import load_catalogue
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc, vector_clock_pb2, verification_pb2
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError

@@ -17,10 +17,10 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import UnavailableError
 from bookstore.shop.fulfilment import packing
+from bookstore.shop.rules.record.bill import Bill, BillState
 from bookstore.shop.sales import orders, refunds
 from bookstore.shop.shop_book import ShopBook
 from bookstore.testing.running import RunningSystem
-from shop_rules.record.bill import Bill, BillState
 from tests.support.fake_stripe import FakeStripe
 from tests.support.shop import WITHOUT_MODEL, stock
 from tests.support.waiting import eventually

@@ -3,8 +3,8 @@
 import re
 from typing import Any
 
-from shop_rules.changes.customer import Withdraw
-from shop_rules.record.withdrawal import Statement, statement_owner
+from bookstore.shop.rules.changes.customer import Withdraw
+from bookstore.shop.rules.record.withdrawal import Statement, statement_owner
 from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.bookstore.local_queue import KEY, NOW_MS
 from tests.support.order_queue import words

@@ -20,12 +20,12 @@ from bookstore.shop.checks import health, providers
 from bookstore.shop.checks.health import HealthProblem
 from bookstore.shop.settings import preview_settings
 from orchestrator.shop.mail import smtp
-from shop_rules.settings.schema import OnCollection, ShopSettings, Stripe
 from tests.support.back_office.local_office import LocalOffice, local_office
 from tests.support.mail_server import MailFault, MailServer, ReceivedMail
 from tests.support.wording import Containing
 from utils.pb.archive_pb2 import CheckArchiveResponse
 from utils.raft.errors import NotLeaderError
+from utils.settings.schema import OnCollection, ShopSettings, Stripe
 
 OWNER = "ada@books.example"
 LIVE = ShopSettings(name="Ada's Books", email=OWNER, on_collection=OnCollection())

@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.owner_money import with_amounts
-from shop_rules.billing import bill_events as events
-from shop_rules.record.disputes import DisputeState
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.record.disputes import DisputeState
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.selling import LIVE
 from tests.unit.bookstore.example_settings import store

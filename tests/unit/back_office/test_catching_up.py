@@ -7,17 +7,17 @@ import pytest
 
 from bookstore.backup.restore import Restored, restored_database, restored_queue
 from bookstore.shop.books import catalogue
+from bookstore.shop.extensions.order_queue.commands import SetLive
 from bookstore.shop.fulfilment import packing
 from bookstore.shop.settings import reopen
 from bookstore.shop.storage import read_settings
-from order_queue.shop.commands import SetLive
-from shop_rules.settings.schema import ShopSettings
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.selling import LIVE, copies, sell
 from tests.support.back_office.stocking import HOBBIT
 from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import store
 from utils.rpc.errors import Unavailable
+from utils.settings.schema import ShopSettings
 
 
 def restore(office: LocalOffice, settings: ShopSettings) -> None:

@@ -12,13 +12,10 @@ from msgspec.structs import replace
 from bookstore.back_office.till import current_till
 from bookstore.shop.books import catalogue
 from bookstore.shop.errors import InvalidInputError
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.record.bill import RefundState
+from bookstore.shop.rules.record.disputes import DisputeState
 from bookstore.shop.sales import bills, counter, refunds
-from shop_rules.billing import bill_events as events
-from shop_rules.catalogue.details import own_book_id
-from shop_rules.record.bill import RefundState
-from shop_rules.record.disputes import DisputeState
-from shop_rules.record.order_number import order_number
-from shop_rules.settings.schema import ShopSettings
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.selling import LIVE, copies, scan, sell, website_sells_first
 from tests.support.back_office.stocking import HOBBIT, add
@@ -26,8 +23,11 @@ from tests.support.bookstore.local_database import lose_response
 from tests.support.bookstore.local_executors import LocalExecutors
 from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import store
+from utils.catalogue.details import own_book_id
 from utils.domain.order import ITEMS_MAX, PricedItem, Tender
+from utils.domain.order_number import order_number
 from utils.rpc.errors import Unavailable
+from utils.settings.schema import ShopSettings
 
 COUNTER = "/office/counter"
 

@@ -6,14 +6,14 @@ from unittest import mock
 import pytest
 
 from bookstore.shop.errors import RefusedError
-from order_queue.shop import commands
-from order_queue.shop.commands import ChangeOrder
-from shop_rules.accounts import audit
-from shop_rules.billing import bill_events as events
-from shop_rules.changes.fulfilment import Pack, Ship
-from shop_rules.changes.money import ReportOnBill
-from shop_rules.record.bill import RefundState
-from shop_rules.record.disputes import Case, DisputeState
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue.commands import ChangeOrder
+from bookstore.shop.rules.accounts import audit
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.changes.fulfilment import Pack, Ship
+from bookstore.shop.rules.changes.money import ReportOnBill
+from bookstore.shop.rules.record.bill import RefundState
+from bookstore.shop.rules.record.disputes import Case, DisputeState
 from tests.support.back_office.documents import NEW, lines
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import NOW_MS

@@ -9,10 +9,10 @@ from msgspec.structs import replace
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.fulfilment import packing
+from bookstore.shop.rules.changes.fulfilment import Ship
+from bookstore.shop.rules.changes.personal_data import Erase
+from bookstore.shop.rules.record.mail import MailKind
 from bookstore.shop.sales import orders, refunds
-from shop_rules.changes.fulfilment import Ship
-from shop_rules.changes.personal_data import Erase
-from shop_rules.record.mail import MailKind
 from tests.support.back_office.local_office import LocalOffice, local_office
 from tests.support.bookstore.local_queue import ADA
 from tests.support.order_queue import words

@@ -14,10 +14,10 @@ from structlog.testing import capture_logs
 
 from bookstore.back_office import activity, context, forms
 from bookstore.shop.errors import InvalidInputError, UnavailableError
-from shop_rules.settings.schema import ShopSettings
 from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.waiting import TIMEOUT_S, eventually
 from tests.support.wording import Containing
+from utils.settings.schema import ShopSettings
 
 TEMPLATE = """{% extends "base.html" %}{% import "macros.html" as ui %}{% block content %}
 {% call ui.form("/office/other") %}

@@ -16,12 +16,11 @@ from bookstore.shop import going_live, storage
 from bookstore.shop.books import catalogue, levels, stock
 from bookstore.shop.checks.audit_stock import StockAudit
 from bookstore.shop.errors import ShopError, UnavailableError
+from bookstore.shop.extensions.order_queue.commands import SetLive
+from bookstore.shop.rules.changes.fulfilment import Ship
+from bookstore.shop.rules.orders.order_status import needs_attention
+from bookstore.shop.rules.record.order_states import UNSENT
 from bookstore.shop.sales import bills, orders, owner_orders, refunds, telephone
-from order_queue.shop.commands import SetLive
-from shop_rules.changes.fulfilment import Ship
-from shop_rules.orders.order_status import needs_attention
-from shop_rules.record.order_states import UNSENT
-from shop_rules.settings import stored
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.selling import LIVE
 from tests.support.back_office.stocking import add
@@ -32,6 +31,7 @@ from utils.db_client.client import Operation
 from utils.db_client.keys import stock_key
 from utils.domain.movements import MOVEMENTS_MAX, MovementKind
 from utils.domain.order import PricedItem, Tender
+from utils.settings import stored
 
 
 class Trial:

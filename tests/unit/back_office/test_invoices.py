@@ -7,16 +7,16 @@ from msgspec.structs import replace
 
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.fulfilment.delivery import correct_address, correct_contact
+from bookstore.shop.rules.billing import bill_events as events
 from bookstore.shop.sales import invoices
 from bookstore.shop.settings import apply_settings, preview_settings
-from shop_rules.billing import bill_events as events
-from shop_rules.settings.schema import ShopSettings
 from tests.support.back_office.documents import PERIOD, TERMS, erase, issued, reverse, sale, sheets, show
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import ADA, NOW_MS
 from tests.support.order_queue import words
 from utils.domain.amounts import AmountLine
 from utils.domain.order import Customer, PricedItem, Tender
+from utils.settings.schema import ShopSettings
 
 
 def test_an_invoice_has_both_parties_the_lines_and_the_tax(office: LocalOffice) -> None:

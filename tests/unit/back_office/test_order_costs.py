@@ -15,11 +15,11 @@ from bookstore.back_office.pages import orders as pages
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.fulfilment import packing, parcels
 from db_node.servicer import DatabaseServicer
-from shop_rules.catalogue.details import BookDetails, encode
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import ADA
 from tests.support.wording import Containing
 from tests.unit.back_office.order_pages import listed
+from utils.catalogue.details import BookDetails, encode
 from utils.db_client.client import Operation
 from utils.db_client.keys import details_key, stock_key
 from utils.domain.movements import MovementCause, MovementKind

@@ -11,20 +11,20 @@ from bookstore.back_office import context
 from bookstore.back_office.pages import orders as pages
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import UnavailableError
-from shop_rules.billing import bill_events as events
-from shop_rules.catalogue.details import BookDetails, encode
-from shop_rules.settings.schema import ShopSettings
+from bookstore.shop.rules.billing import bill_events as events
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import ADA, LAB_BOOK, NOW_MS
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import FakeArchive, Harness
 from tests.support.wording import Containing
 from tests.unit.back_office.order_pages import listed
+from utils.catalogue.details import BookDetails, encode
 from utils.db_client.client import Operation
 from utils.db_client.keys import details_key
 from utils.domain.amounts import AmountLine, Amounts
 from utils.domain.order import Address, Customer, PricedItem, Reason
 from utils.rpc.errors import Unavailable
+from utils.settings.schema import ShopSettings
 
 GRACE = replace(ADA, customer=Customer("Grace", "+372 5555 1234"))
 MARKUP = '"><script>alert(1)</script>'
@@ -261,7 +261,7 @@ def test_a_reversed_range_of_days_is_not_exported(office: LocalOffice) -> None:
 def test_a_search_for_a_name_says_how_far_it_looked_and_continues(
     office: LocalOffice, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("order_queue.shop.fulfilment.fulfilment_servicer._LISTED_MAX", 2)
+    monkeypatch.setattr("bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer._LISTED_MAX", 2)
     monkeypatch.setattr("bookstore.shop.sales.orders._ADDRESSES_COMPARED_MAX", 2)
     old, reached, new = (office.queue.order(delivery=delivery) for delivery in (GRACE, ADA, GRACE))
     page = office.submit(office.get("/office/orders"), "Search", q="grace")

@@ -2,10 +2,10 @@
 
 import pytest
 
-from order_queue.shop import commands
-from shop_rules.billing import bill_events as events
-from shop_rules.record.bill import BillState, RefundState
-from shop_rules.record.disputes import DisputeState
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.record.bill import BillState, RefundState
+from bookstore.shop.rules.record.disputes import DisputeState
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.wording import Containing
 from tests.unit.back_office.order_pages import STALE, confirm, opened, press

@@ -8,10 +8,10 @@ from msgspec.structs import replace
 
 from bookstore.shop.errors import ShopError
 from bookstore.shop.fulfilment import packing
-from shop_rules.orders.copies import taken_copies
-from shop_rules.record.entries import standing
-from shop_rules.record.mail import MailKind
-from shop_rules.record.order_states import FulfilmentState, Transition
+from bookstore.shop.rules.orders.copies import taken_copies
+from bookstore.shop.rules.record.entries import standing
+from bookstore.shop.rules.record.mail import MailKind
+from bookstore.shop.rules.record.order_states import FulfilmentState, Transition
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.stocking import add
 from tests.support.bookstore.local_queue import ADA

@@ -7,11 +7,10 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.billing.bill_terms import EDITION, terms_for
+from bookstore.shop.rules.record.disputes import Case, DisputeState
 from bookstore.shop.sales import reports
-from shop_rules.billing import bill_events as events
-from shop_rules.billing.bill_terms import EDITION, terms_for
-from shop_rules.record.disputes import Case, DisputeState
-from shop_rules.settings.schema import Prepayment, ShopSettings, Tax
 from tests.support.back_office.documents import NEW, TERMS, issued, lines
 from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.bookstore.local_queue import ADA, NOW_MS
@@ -19,6 +18,7 @@ from tests.support.wording import Containing
 from tests.unit.back_office.order_pages import confirm, opened, press, withdraw
 from tests.unit.bookstore.order_output import exported
 from utils.domain.order import IN_SHOP, PricedItem, Tender
+from utils.settings.schema import Prepayment, ShopSettings, Tax
 
 INVOICE = "Emma 2 £20.00, Delivery £3.00"
 

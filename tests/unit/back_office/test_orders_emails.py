@@ -2,8 +2,8 @@
 
 from msgspec.structs import replace
 
-from shop_rules.changes.outbox import FinishMail
-from shop_rules.record.mail import MailState
+from bookstore.shop.rules.changes.outbox import FinishMail
+from bookstore.shop.rules.record.mail import MailState
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import ADA, LocalQueue
 from tests.support.order_queue import words

@@ -4,9 +4,9 @@ import re
 
 import pytest
 
-from shop_rules.billing import bill_events as events
-from shop_rules.billing.bookings import Payment
-from shop_rules.record.mail import MailKind
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.billing.bookings import Payment
+from bookstore.shop.rules.record.mail import MailKind
 from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.bookstore.local_queue import NOW_MS
 from tests.support.order_queue import words

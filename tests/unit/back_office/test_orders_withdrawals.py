@@ -5,13 +5,13 @@ from datetime import datetime
 import pytest
 from msgspec.structs import replace
 
-from shop_rules.billing.bill_events import Refund
-from shop_rules.settings.schema import ShopSettings
+from bookstore.shop.rules.billing.bill_events import Refund
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import ADA
 from tests.support.wording import Containing
 from tests.unit.back_office.order_pages import opened, press, withdraw
 from tests.unit.bookstore.example_settings import store
+from utils.settings.schema import ShopSettings
 
 
 def test_a_withdrawal_leads_today_and_holds_the_order_until_it_is_dealt_with(office: LocalOffice) -> None:

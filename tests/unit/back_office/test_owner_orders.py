@@ -7,10 +7,10 @@ import pytest
 from bookstore.shop.books import catalogue
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
+from bookstore.shop.rules.accounts.ledger import country_of, entries_of, is_simulated
+from bookstore.shop.rules.record.order_states import FulfilmentState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import owner_orders
-from shop_rules.accounts.ledger import country_of, entries_of, is_simulated
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import FulfilmentState
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.selling import LIVE
 from tests.support.back_office.stocking import add
@@ -22,7 +22,7 @@ from utils.pb.witness_pb2 import Finding, Verdict
 pytestmark = pytest.mark.usefixtures("executors")
 
 
-def sell(office: LocalOffice, copies: dict[str, int], **options: Any) -> OrderRecord:
+def sell(office: LocalOffice, copies: dict[str, int], **options: Any) -> ShopRecord:
     return owner_orders.sell_at_counter(office.shop, copies, Tender.CASH, **{"key": "1", "operator": "Ada", **options})
 
 

@@ -14,7 +14,6 @@ from payment.config import StripeConfig
 from payment.shop.provider import BilledOrder
 from payment.shop.provider_servicer import ProviderServicer
 from payment.shop.stripe_provider import StripeProvider
-from shop_rules.settings.schema import ShopSettings
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import ADA
 from tests.support.fake_stripe import FakeStripe, Fault
@@ -22,6 +21,7 @@ from tests.support.payment.local_payment import Stub
 from tests.unit.back_office.order_pages import opened, press
 from utils.domain.delivery import Delivery
 from utils.domain.order import BillTerms
+from utils.settings.schema import ShopSettings
 
 SHIP = "Mark as shipped"
 OVERRIDDEN = "overriding the payment check"

@@ -9,15 +9,15 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.fulfilment import packing
+from bookstore.shop.rules.billing import bill_events as events
 from bookstore.shop.settings import apply_settings, preview_settings, read_settings
-from shop_rules.billing import bill_events as events
-from shop_rules.settings.schema import ShopSettings
 from tests.support.back_office.documents import PERIOD, SELLER, TERMS, erase, issued, reverse, sale, sheets, show
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import ADA, NOW_MS
 from tests.support.logos import logo
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
 from utils.domain.order import PricedItem, Tender
+from utils.settings.schema import ShopSettings
 
 GERMAN = replace(TERMS, seller=replace(SELLER, locale="de-DE", language="de"))
 USED_COPY = (PricedItem("emma", 1, 2_500, "Emma (Paperback, Used - Good)"),)
@@ -42,7 +42,7 @@ def text_of(markup: str) -> str:
 @pytest.mark.usefixtures("locale")
 def test_no_document_has_an_untranslated_word(office: LocalOffice, monkeypatch: pytest.MonkeyPatch) -> None:
     # "März" is the only German month that is not an ASCII word.
-    monkeypatch.setattr("order_queue.shop.change_servicer.now_ms", lambda: NOW_MS)
+    monkeypatch.setattr("bookstore.shop.extensions.order_queue.change_servicer.now_ms", lambda: NOW_MS)
     queue, order = office.queue, sale(office, terms=replace(GERMAN, is_practice=True), tax_percent="5.5")
     queue.happens(order, events.Refund("part", amount_cents=300))
     reverse(office, order, 3)

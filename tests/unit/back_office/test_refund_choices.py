@@ -4,8 +4,8 @@ import pytest
 
 from bookstore.shop.books import catalogue
 from bookstore.shop.errors import InvalidInputError
+from bookstore.shop.rules.record.bill import BillState
 from bookstore.shop.sales import refunds
-from shop_rules.record.bill import BillState
 from tests.support.back_office.local_office import LocalOffice
 from utils.domain.order import PricedItem
 

@@ -9,20 +9,20 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.books import catalogue
+from bookstore.shop.rules.changes.outbox import FinishMail
+from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.settings import apply_settings, preview_settings, read_settings
 from bookstore.shop.settings_file.form import SECTIONS
 from db_node.database_machine import WriteAll
 from db_node.remembered_requests import RequestId
-from shop_rules.changes.outbox import FinishMail
-from shop_rules.record.mail import MailState
-from shop_rules.settings import stored
-from shop_rules.settings.schema import Notice, OnCollection, Pause, Publisher, ShopSettings, Stripe, Tax
 from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.order_queue import words
 from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import SHOP, WORDMARK, file_of
 from utils.domain.delivery import DeliveryOption
 from utils.rpc.errors import Unavailable
+from utils.settings import stored
+from utils.settings.schema import Notice, OnCollection, Pause, Publisher, ShopSettings, Stripe, Tax
 
 NOT_YET_LIVE = replace(SHOP, stripe=None, prepayment=None, on_collection=None)
 

@@ -5,12 +5,12 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from shop_rules.settings.schema import ShopSettings
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.stocking import HOBBIT, add
 from tests.support.bookstore.local_queue import ADA
 from tests.unit.bookstore.example_settings import store
 from utils.i18n.translation import _, use_locale
+from utils.settings.schema import ShopSettings
 
 
 @pytest.mark.parametrize("gift", [{"gift_wrapping": True}, {"gift_message": "Enjoy!"}, {"recipient": "Grace"}, {}])

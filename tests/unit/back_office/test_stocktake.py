@@ -11,11 +11,10 @@ from bookstore.back_office.pages import books
 from bookstore.shop import storage
 from bookstore.shop.books import catalogue, stocktake
 from bookstore.shop.fulfilment import packing
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.changes.fulfilment import Pack
 from bookstore.shop.sales import bills, refunds
 from db_node.database_machine import Restock
-from shop_rules.billing import bill_events as events
-from shop_rules.changes.fulfilment import Pack
-from shop_rules.settings.schema import ShopSettings
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.selling import copies as available, scan, sell
 from tests.support.back_office.stocking import HOBBIT, add
@@ -27,6 +26,7 @@ from tests.unit.bookstore.example_settings import store
 from utils.db_client.client import Operation
 from utils.domain.order import BillTerms
 from utils.rpc.errors import Unavailable
+from utils.settings.schema import ShopSettings
 
 
 @pytest.fixture

@@ -5,10 +5,9 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from shop_rules.accounts.ledger import country_of, is_simulated
-from shop_rules.record.mail import MailKind
-from shop_rules.record.order_states import Transition
-from shop_rules.settings.schema import Pause
+from bookstore.shop.rules.accounts.ledger import country_of, is_simulated
+from bookstore.shop.rules.record.mail import MailKind
+from bookstore.shop.rules.record.order_states import Transition
 from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.back_office.selling import LIVE, website_sells_first
 from tests.support.back_office.stocking import HOBBIT, add
@@ -16,6 +15,7 @@ from tests.support.bookstore.local_executors import LocalExecutors
 from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import store
 from utils.domain.delivery import DeliveryOption
+from utils.settings.schema import Pause
 
 ADA = {"name": "Ada", "contact": "ada@example.com"}
 ADDRESS = {"street": "1 Main St", "city": "Austin", "zip": "78701", "country": "USA"}

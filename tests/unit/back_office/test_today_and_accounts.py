@@ -16,17 +16,17 @@ from bookstore.back_office import context
 from bookstore.back_office.pages import today
 from bookstore.shop.books import browsing, catalogue
 from bookstore.shop.checks import health
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.changes.fulfilment import Pack
+from bookstore.shop.rules.record.bill import RefundState
 from bookstore.shop.sales import reports
-from shop_rules.billing import bill_events as events
-from shop_rules.changes.fulfilment import Pack
-from shop_rules.record.bill import RefundState
-from shop_rules.settings.schema import OnCollection, ShopSettings
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import ADA, NOW_MS
 from tests.support.order_queue import words
 from tests.support.wording import Containing
 from utils.domain.order import IN_SHOP, BillTerms, PricedItem, Reason
 from utils.rpc.errors import Unavailable
+from utils.settings.schema import OnCollection, ShopSettings
 from utils.storage.postgres_stand_in import StandIn
 
 DAY_MS = 86_400_000

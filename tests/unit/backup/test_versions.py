@@ -11,7 +11,7 @@ from bookstore.backup import archive, restore
 from bookstore.backup.create import BACK_OFFICE, KEYS
 from bookstore.backup.target import Target
 from bookstore.shop.errors import InvalidInputError
-from order_queue.shop.machine import ShopMachine
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from utils.cluster.topology import NODE_PREFIXES, PAYMENT
 from utils.storage.format_levels import NEWEST_LEVEL
 

@@ -5,9 +5,9 @@ from collections.abc import Mapping
 
 import pytest
 
-from bookstore.book_lists.questions import still_open
-from bookstore.book_lists.rows import BookRows, UnclearListError, read_rows
-from bookstore.book_lists.tables import read_tables
+from bookstore.shop.book_lists.questions import still_open
+from bookstore.shop.book_lists.rows import BookRows, UnclearListError, read_rows
+from bookstore.shop.book_lists.tables import read_tables
 
 
 def read(*lines: str, columns: Mapping[str, str] = {}, defaults: Mapping[str, str] = {}) -> BookRows:

@@ -7,14 +7,14 @@ from decimal import Decimal
 
 import pytest
 
-from bookstore.book_lists import texts
-from bookstore.book_lists.cells import BrokenCell, Cell, FileTable, FileTables
-from bookstore.book_lists.rows import BookRow, BookRows, read_fields, read_rows
+from bookstore.shop.book_lists import texts
+from bookstore.shop.book_lists.cells import BrokenCell, Cell, FileTable, FileTables
+from bookstore.shop.book_lists.rows import BookRow, BookRows, read_fields, read_rows
 from bookstore.shop.errors import InvalidInputError
-from shop_rules.catalogue.attributes import DETAIL_FIELDS
-from shop_rules.catalogue.details import BookDetails, encode
 from tests.support.wording import Containing
 from tests.unit.book_lists.reading import read, values
+from utils.catalogue.attributes import DETAIL_FIELDS
+from utils.catalogue.details import BookDetails, encode
 
 BROKEN = BrokenCell("#REF!", "is an error")
 

@@ -4,9 +4,9 @@ import io
 
 import pytest
 
-from bookstore.book_lists.questions import still_open
-from bookstore.book_lists.rows import BookRow, BookRows, UnclearListError
 from bookstore.errors import InvalidInputError
+from bookstore.shop.book_lists.questions import still_open
+from bookstore.shop.book_lists.rows import BookRow, BookRows, UnclearListError
 from bookstore.shop.books.comparison import Comparison
 from bookstore.shop.books.imports import read_list
 from bookstore.shop.shop_book import ShopBook

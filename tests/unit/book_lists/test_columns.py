@@ -7,7 +7,7 @@ import re
 
 import pytest
 
-from bookstore.book_lists.columns import Column, suggestions
+from bookstore.shop.book_lists.columns import Column, suggestions
 from bookstore.shop.errors import InvalidInputError
 from tests.support.wording import Containing
 from tests.unit.book_lists.reading import asked, read, values

@@ -4,10 +4,10 @@ import io
 
 import pytest
 
-from bookstore.book_lists.questions import Question, still_open
-from bookstore.book_lists.rows import UnclearListError
-from bookstore.book_lists.tables import read_tables
 from bookstore.errors import InvalidInputError
+from bookstore.shop.book_lists.questions import Question, still_open
+from bookstore.shop.book_lists.rows import UnclearListError
+from bookstore.shop.book_lists.tables import read_tables
 from bookstore.shop.books.imports import read_list
 from tests.support.wording import Containing
 from tests.unit.book_lists.reading import read, values

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.book_lists.rows import read_rows
-from bookstore.book_lists.tables import read_tables
+from bookstore.shop.book_lists.rows import read_rows
+from bookstore.shop.book_lists.tables import read_tables
 from bookstore.shop.errors import InvalidInputError
 from tests.support.wording import Containing
 from tests.unit.book_lists.reading import read, values

@@ -6,11 +6,11 @@ from decimal import Decimal
 import openpyxl
 import pytest
 
-from bookstore.book_lists.tables import read_tables
+from bookstore.shop.book_lists.tables import read_tables
 from bookstore.shop.books.exports import COLUMNS, export_books
 from bookstore.shop.shop_book import ShopBook
 from bookstore.shop.table_files import workbook
-from shop_rules.catalogue.details import BookDetails
+from utils.catalogue.details import BookDetails
 
 SUFFIXES = (".csv", ".tsv", ".xlsx", ".json")
 

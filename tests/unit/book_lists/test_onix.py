@@ -9,9 +9,9 @@ from unittest import mock
 
 import pytest
 
-from bookstore.book_lists import shop_time
-from bookstore.book_lists.onix import message as onix
-from bookstore.book_lists.tables import BrokenCell, Cell, FileTables, read_tables
+from bookstore.shop.book_lists import shop_time
+from bookstore.shop.book_lists.onix import message as onix
+from bookstore.shop.book_lists.tables import BrokenCell, Cell, FileTables, read_tables
 from bookstore.shop.books.imports import read_list
 from bookstore.shop.errors import InvalidInputError
 from tests.support.wording import Containing

@@ -2,8 +2,8 @@
 
 import pytest
 
-from bookstore.book_lists.questions import still_open
-from bookstore.book_lists.rows import UnclearListError
+from bookstore.shop.book_lists.questions import still_open
+from bookstore.shop.book_lists.rows import UnclearListError
 from tests.support.wording import Containing
 from tests.unit.book_lists.reading import asked, read, values
 

@@ -8,8 +8,8 @@ import msgspec
 import openpyxl
 import pytest
 
-from bookstore.book_lists import tables
-from bookstore.book_lists.rows import BookRow, BookRows, read_rows
+from bookstore.shop.book_lists import tables
+from bookstore.shop.book_lists.rows import BookRow, BookRows, read_rows
 from bookstore.shop.books.imports import read_list
 from bookstore.shop.errors import InvalidInputError
 
@@ -197,7 +197,7 @@ def test_a_file_that_is_not_a_book_list_is_rejected(content: bytes | str, messag
 
 
 def test_a_file_beyond_the_limits_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("bookstore.book_lists.rows.ROWS_MAX", 2)
+    monkeypatch.setattr("bookstore.shop.book_lists.rows.ROWS_MAX", 2)
     with pytest.raises(InvalidInputError, match="more than 2 rows"):
         read(CLEAN)
     monkeypatch.setattr(tables, "BYTES_MAX", 10)

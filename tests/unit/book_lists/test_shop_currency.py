@@ -5,7 +5,7 @@ import io
 import pytest
 from openpyxl import Workbook
 
-from bookstore.book_lists.rows import BookRows
+from bookstore.shop.book_lists.rows import BookRows
 from bookstore.shop.books.imports import read_list
 from bookstore.shop.errors import InvalidInputError
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.book_lists import cells
-from bookstore.book_lists.delimited import SEPARATORS
-from bookstore.book_lists.tables import BYTES_MAX, BrokenCell, Row, read_tables
+from bookstore.shop.book_lists import cells
+from bookstore.shop.book_lists.delimited import SEPARATORS
+from bookstore.shop.book_lists.tables import BYTES_MAX, BrokenCell, Row, read_tables
 from bookstore.shop.errors import InvalidInputError
 
 

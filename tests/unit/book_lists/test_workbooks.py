@@ -8,8 +8,8 @@ from pathlib import Path
 import openpyxl
 import pytest
 
-from bookstore.book_lists.tables import BrokenCell, Cell, FileTables, read_tables
-from bookstore.book_lists.workbooks import sheets, xlsx
+from bookstore.shop.book_lists.tables import BrokenCell, Cell, FileTables, read_tables
+from bookstore.shop.book_lists.workbooks import sheets, xlsx
 from bookstore.shop.errors import InvalidInputError
 
 # LibreOffice 7.4 saved these files.

@@ -6,16 +6,16 @@ from msgspec.structs import replace
 
 from bookstore.shop.checks.audit import audit
 from bookstore.shop.connection import Shop
-from order_queue.shop.backup.archive_servicer import ArchiveServicer
-from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
-from order_queue.shop.replica import ShopReplica
+from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.rules.accounts.audit import Rule
+from bookstore.shop.rules.billing.bill_events import BillEvent
+from bookstore.shop.rules.billing.bill_rules import new_bill
+from order_queue.backup.archive_servicer import ArchiveServicer
 from payment.payments import CardPayment, CardPaymentState, Charge
 from payment.shop.provider import BilledOrder
 from payment.shop.provider_servicer import ProviderServicer
 from payment.shop.stripe_provider import StripeProvider
-from shop_rules.accounts.audit import Rule
-from shop_rules.billing.bill_events import BillEvent
-from shop_rules.billing.bill_rules import new_bill
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Harness
 from tests.support.payment.local_payment import LocalPayment, Stub

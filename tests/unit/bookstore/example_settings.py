@@ -9,8 +9,8 @@ from PIL import Image
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.settings import apply_settings, preview_settings, read_file
-from shop_rules.settings.schema import SETTINGS_VERSION, ShopSettings
 from tests.support.formats.samples import SHOP_SETTINGS_BY_VERSION
+from utils.settings.schema import SETTINGS_VERSION, ShopSettings
 
 GREEN, CLEAR = (31, 92, 77, 255), (0, 0, 0, 0)
 WORDMARK = Image.new("RGBA", (1200, 300), GREEN)

@@ -15,22 +15,22 @@ from bookstore.shop.books import catalogue, stock
 from bookstore.shop.checks import audit as audit_module, audit_sources, health
 from bookstore.shop.checks.audit import audit
 from bookstore.shop.connection import Shop
+from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
+from bookstore.shop.extensions.order_queue.ledger_state import LedgerState
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.rules.accounts.audit import Rule
+from bookstore.shop.rules.billing.bill_events import Received, Refund, RefundReported
+from bookstore.shop.rules.changes.fulfilment import Ship
+from bookstore.shop.rules.changes.money import FinishRefund
+from bookstore.shop.rules.record.bill import RefundState
 from bookstore.shop.shop_book import ShopBook
 from db_node.database_machine import Decide, OrderedCopies, Prepare, Restock
-from order_queue.shop.backup.archive_servicer import ArchiveServicer
-from order_queue.shop.completed.ledger_state import LedgerState
-from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
-from order_queue.shop.records.archive_store import LastBackup
-from order_queue.shop.replica import ShopReplica
+from order_queue.backup.archive_servicer import ArchiveServicer
+from order_queue.records.archive_store import LastBackup
 from payment.config import StripeConfig
 from payment.shop import stripe_provider
 from payment.shop.provider_servicer import ProviderServicer
 from payment.shop.stripe_provider import StripeProvider
-from shop_rules.accounts.audit import Rule
-from shop_rules.billing.bill_events import Received, Refund, RefundReported
-from shop_rules.changes.fulfilment import Ship
-from shop_rules.changes.money import FinishRefund
-from shop_rules.record.bill import RefundState
 from tests.support.bookstore.local_database import LocalDatabase
 from tests.support.fake_stripe import FakeStripe
 from tests.support.order_queue import words

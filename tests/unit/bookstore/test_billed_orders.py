@@ -6,18 +6,18 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from order_queue.shop import commands
-from shop_rules.billing import bill_events as events
-from shop_rules.billing.lost_sales import skipped_restock
-from shop_rules.changes.outbox import FinishMail
-from shop_rules.record.bill import BillState, RefundState
-from shop_rules.record.mail import MailState
-from shop_rules.settings.schema import ShopSettings
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.billing.lost_sales import skipped_restock
+from bookstore.shop.rules.changes.outbox import FinishMail
+from bookstore.shop.rules.record.bill import BillState, RefundState
+from bookstore.shop.rules.record.mail import MailState
 from tests.support.bookstore.local_queue import ADA, LAB_BOOK, LocalQueue
 from tests.support.order_queue import words
 from tests.support.wording import Containing
 from tests.unit.bookstore.order_output import exported, listed
 from utils.domain.order import Address, BillTerms, PricedItem
+from utils.settings.schema import ShopSettings
 
 DISPUTE = events.Noticed("dp_1", "The customer disputes the payment.")
 

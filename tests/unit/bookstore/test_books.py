@@ -8,10 +8,10 @@ from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from db_node.database_machine import Transact, Write
 from db_node.remembered_requests import RequestId
 from db_node.values import LoggedOperation
-from shop_rules.catalogue import load_catalogue
-from shop_rules.catalogue.details import BookDetails, own_book_id
 from tests.support.back_office.stocking import HOBBIT, add, after
 from tests.support.bookstore.local_database import Fault, LocalDatabase, lose_request, lose_response, run
+from utils.catalogue import load_catalogue
+from utils.catalogue.details import BookDetails, own_book_id
 from utils.db_client.keys import details_key, price_key, stock_key
 from utils.domain.lab_orders import is_lab_key
 

@@ -11,13 +11,13 @@ from bookstore.shop.books import browsing, catalogue, catalogue_cache, publisher
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, UnavailableError
 from bookstore.shop.shop_book import ShopBook
-from shop_rules.catalogue import load_catalogue
-from shop_rules.settings.schema import ShopSettings
 from tests.support.back_office.stocking import HOBBIT, add
 from tests.support.bookstore.local_database import Fault, LocalDatabase, import_text, lose_request, lose_response, run
+from utils.catalogue import load_catalogue
 from utils.db_client.client import Page
 from utils.db_client.keys import DETAILS_PREFIX, stock_key
 from utils.rpc.errors import Unavailable
+from utils.settings.schema import ShopSettings
 
 
 def titles(page: browsing.BookPage) -> list[str]:

@@ -2,8 +2,8 @@
 
 import pytest
 
-from bookstore.book_lists.rows import BookRow
 from bookstore.shop import storage
+from bookstore.shop.book_lists.rows import BookRow
 from bookstore.shop.books import browsing, candidates, catalogue, comparison, covers
 from bookstore.shop.books.lookup import find_book
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, ShopError
@@ -11,11 +11,11 @@ from db_node import book_index
 from db_node.database_machine import Transact
 from db_node.remembered_requests import RequestId
 from db_node.values import LoggedOperation
-from shop_rules.catalogue import load_catalogue
-from shop_rules.catalogue.details import own_book_id
 from tests.support.back_office.stocking import HOBBIT, add
 from tests.support.bookstore.local_database import import_text, run
 from tests.support.logos import logo
+from utils.catalogue import load_catalogue
+from utils.catalogue.details import own_book_id
 from utils.db_client.client import BOOK_NAMES_MAX
 from utils.db_client.keys import details_key, stock_key
 

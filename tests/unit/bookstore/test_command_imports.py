@@ -26,12 +26,12 @@ def test_each_listed_command_has_its_own_help(name, monkeypatch, capsys):
     ("command", "needed", "unneeded"),
     [
         ("--help", "argparse", "asyncio grpc rich bookstore.shop"),
-        ("orders list", "grpc", f"{HEAVY} PIL rich tomlkit bookstore.book_lists bookstore.backup"),
+        ("orders list", "grpc", f"{HEAVY} PIL rich tomlkit bookstore.shop.book_lists bookstore.backup"),
         ("books show Emma", "bookstore.shop.books.catalogue", f"{HEAVY} {NOT_FOR_BOOKS} bookstore.shop.books.imports"),
-        ("books import a.csv", "bookstore.book_lists.encodings", HEAVY),
+        ("books import a.csv", "bookstore.shop.book_lists.encodings", HEAVY),
         ("down", "psutil", f"{HEAVY} {NOT_FOR_BOOKS} rich bookstore.shop.connection"),
         ("status", "rich", "db_node.database_machine order_queue.queue_machine httpx2 psycopg"),
-        ("db list", "grpc", f"{HEAVY} {NOT_FOR_BOOKS} bookstore.book_lists"),
+        ("db list", "grpc", f"{HEAVY} {NOT_FOR_BOOKS} bookstore.shop.book_lists"),
     ],
 )
 def test_a_command_loads_no_library_that_only_others_need(command, needed, unneeded, tmp_path):

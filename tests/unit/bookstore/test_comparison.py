@@ -8,13 +8,13 @@ import pytest
 from hypothesis import given, settings, strategies as st
 from msgspec.structs import replace
 
-from bookstore.book_lists.rows import BookRow, read_rows
-from bookstore.book_lists.tables import FileTable, FileTables, read_tables
+from bookstore.shop.book_lists.rows import BookRow, read_rows
+from bookstore.shop.book_lists.tables import FileTable, FileTables, read_tables
 from bookstore.shop.books.comparison import Comparison
 from bookstore.shop.books.exports import export_books
 from bookstore.shop.shop_book import BookChange, ShopBook
-from shop_rules.catalogue.details import BookDetails
 from tests.support.wording import Containing
+from utils.catalogue.details import BookDetails
 
 SOLARIS = ShopBook("Solaris", BookDetails("Stanisław Lem", 1961, ("space",), "A planet.", "9780156027601"), 1_250, 5)
 EMMA = ShopBook("Emma", BookDetails("Jane Austen"), 700, 1)

@@ -11,8 +11,8 @@ from unittest import mock
 from hypothesis import settings, strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from bookstore.book_lists.rows import BookRow, BookRows
 from bookstore.shop import storage
+from bookstore.shop.book_lists.rows import BookRow, BookRows
 from bookstore.shop.books import catalogue, imports
 from bookstore.shop.errors import RefusedError, UnavailableError
 from tests.support.bookstore.local_database import (

@@ -7,8 +7,8 @@ import pytest
 from bookstore.shop.books.cover_files import list_files, match_files
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.shop_book import ShopBook
-from shop_rules.catalogue.details import BookDetails
 from tests.support.wording import Containing
+from utils.catalogue.details import BookDetails
 
 BOOKS = [
     ShopBook(key, BookDetails(title=title, isbn=isbn, sku=sku), 900, 1)

@@ -11,7 +11,7 @@ from PIL import ExifTags, Image, ImageCms
 
 from bookstore.shop.books.cover_images import FILE_BYTES_MAX, SIZE_MAX, encode_cover
 from bookstore.shop.errors import InvalidInputError
-from shop_rules.catalogue.covers import COVER_BYTES_MAX
+from utils.catalogue.covers import COVER_BYTES_MAX
 
 RED = (200, 30, 30)
 WHITE = (255, 255, 255)

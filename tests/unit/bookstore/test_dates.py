@@ -9,12 +9,13 @@ from unittest import mock
 import pytest
 
 from bookstore.shop.checks import advice, dates, health
-from order_queue.shop import commands, log_format
-from order_queue.shop.backup.archive_servicer import ArchiveServicer
-from order_queue.shop.fulfilment import fulfilment_servicer
-from order_queue.shop.machine import ShopMachine
-from shop_rules.billing.bookings import Payment
-from shop_rules.record.entries import Entry
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue.fulfilment import fulfilment_servicer
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.rules.billing.bookings import Payment
+from bookstore.shop.rules.record.entries import Entry
+from order_queue import log_format
+from order_queue.backup.archive_servicer import ArchiveServicer
 from tests.support.bookstore.local_queue import LocalQueue
 from tests.support.order_queue import words
 from tests.unit.bookstore.order_output import DAY_MS, TERMS, ledger

@@ -15,10 +15,10 @@ from bookstore.shop.fulfilment import delivery
 from bookstore.shop.fulfilment.packing import mark_shipped
 from bookstore.shop.fulfilment.privacy import erase_customer, erase_order
 from bookstore.shop.sales.orders import get_order
-from shop_rules.settings.schema import ShopSettings, Tax
 from tests.support.bookstore.local_queue import ADA, KEY, LocalQueue
 from utils.domain.delivery import Delivery, DeliveryOption
 from utils.domain.order import Address
+from utils.settings.schema import ShopSettings, Tax
 
 SETTINGS = ShopSettings(
     tax=Tax("0", {"DE": "7", "PR": "10"}),

@@ -8,10 +8,10 @@ from msgspec.structs import replace
 from bookstore.shop.books.publishers import BooksByPublisher
 from bookstore.shop.checks.duties import DISCLAIMER, TABLE, duties, warnings
 from bookstore.shop.errors import UnavailableError
-from shop_rules.settings.schema import EVERYWHERE, Notice, Publisher, ShopSettings, Stripe, Tax, Texts
 from tests.support.wording import Containing
 from utils.domain.delivery import DeliveryOption
 from utils.i18n.countries import CODES
+from utils.settings.schema import EVERYWHERE, Notice, Publisher, ShopSettings, Stripe, Tax, Texts
 
 COLLECTION = DeliveryOption("Collection", collect=True)
 RECLAM = Publisher("Reclam Verlag", "Ditzingen", "info@reclam.example")

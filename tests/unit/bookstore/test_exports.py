@@ -12,17 +12,17 @@ import pytest
 from msgspec.structs import replace
 from openpyxl import load_workbook
 
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue.fulfilment import fulfilment_servicer
+from bookstore.shop.rules.billing import bill_events as events, bookings
+from bookstore.shop.rules.changes.money import RecordBooking
+from bookstore.shop.rules.record.bill import RefundState
 from bookstore.shop.sales import reports
-from order_queue.shop import commands
-from order_queue.shop.fulfilment import fulfilment_servicer
-from shop_rules.billing import bill_events as events, bookings
-from shop_rules.changes.money import RecordBooking
-from shop_rules.record.bill import RefundState
-from shop_rules.settings.schema import ShopSettings
 from tests.support.bookstore.local_queue import NOW_MS, LocalQueue
 from tests.support.order_queue import words
 from tests.unit.bookstore.order_output import DAY_MS, TERMS, exported, ledger
 from utils.domain.order import Tender
+from utils.settings.schema import ShopSettings
 
 MARCH = ("--from", "2030-03-01", "--to", "2030-03-31")
 

@@ -11,9 +11,9 @@ import pytest
 
 from bookstore.shop.checks import health
 from bookstore.shop.connection import Shop
-from shop_rules.catalogue.covers import ALL_COVERS
 from tests.support.identities import Identities
 from tests.support.wording import Containing
+from utils.catalogue.covers import ALL_COVERS
 from utils.pb.archive_pb2 import CheckArchiveResponse
 from utils.rpc.errors import DeadlineExceeded, Unreachable
 from utils.rpc.server import RpcServer

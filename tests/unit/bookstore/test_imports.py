@@ -8,12 +8,11 @@ from typing import Any
 
 import pytest
 
-from bookstore.book_lists.rows import BookRow, BookRows
 from bookstore.shop import storage
+from bookstore.shop.book_lists.rows import BookRow, BookRows
 from bookstore.shop.books import catalogue, imports
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
-from shop_rules.catalogue import load_catalogue
 from tests.support.bookstore.local_database import (
     Fault,
     LocalDatabase,
@@ -26,6 +25,7 @@ from tests.support.bookstore.local_database import (
     type_in_terminal,
 )
 from tests.support.wording import Containing
+from utils.catalogue import load_catalogue
 from utils.db_client.client import Operation
 from utils.db_client.keys import DETAILS_CHANGED, details_key, stock_key
 from utils.rpc.errors import PermissionDenied

@@ -19,9 +19,9 @@ from bookstore.shop.settings_file.logo import (
 )
 from db_node.database_machine import DatabaseMachine, WriteAll, encode
 from db_node.remembered_requests import RequestId
-from shop_rules.settings import stored
-from shop_rules.settings.schema import TEXT_LENGTH_MAX, Notice, ShopSettings, Texts
 from tests.unit.bookstore.example_settings import CLEAR, GREEN, WORDMARK, file_of
+from utils.settings import stored
+from utils.settings.schema import TEXT_LENGTH_MAX, Notice, ShopSettings, Texts
 
 # Noise does not compress, so it is the largest logo.
 NOISE = Image.frombytes("RGBA", (600, 240), random.Random(1).randbytes(600 * 240 * 4))

@@ -4,9 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from order_queue.shop.bills.bill_servicer import BillServicer
-from order_queue.shop.commands import SetLive
-from shop_rules.settings.schema import ShopSettings
+from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
+from bookstore.shop.extensions.order_queue.commands import SetLive
 from tests.support.back_office.local_office import local_office
 from tests.support.back_office.selling import LIVE
 from tests.support.bookstore.runners import unstarted
@@ -15,6 +14,7 @@ from tests.unit.bookstore.example_settings import store
 from utils.cluster.topology import BACK_OFFICE
 from utils.pb.billing_pb2 import SetLiveRequest
 from utils.rpc.errors import FailedPrecondition
+from utils.settings.schema import ShopSettings
 
 
 @pytest.mark.parametrize(

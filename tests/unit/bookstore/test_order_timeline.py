@@ -3,16 +3,17 @@
 import pytest
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.rules.billing import bill_events as events, bookings
+from bookstore.shop.rules.changes import customer, fulfilment, money, outbox, personal_data
+from bookstore.shop.rules.changes.change import CallerRole, Cause, Change, timeline_item
+from bookstore.shop.rules.convert import order_record_from_proto, order_record_to_proto
+from bookstore.shop.rules.orders.timeline import ITEMS_MAX, with_item
+from bookstore.shop.rules.record.mail import MailState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.order_timeline import TimelineEvent, timeline
-from order_queue.shop import commands, log_format
-from order_queue.shop.machine import ShopMachine
-from shop_rules.billing import bill_events as events, bookings
-from shop_rules.changes import customer, fulfilment, money, outbox, personal_data
-from shop_rules.changes.change import CallerRole, Cause, Change, timeline_item
-from shop_rules.convert import order_record_from_proto, order_record_to_proto
-from shop_rules.orders.timeline import ITEMS_MAX, with_item
-from shop_rules.record.mail import MailState
-from shop_rules.record.order_record import OrderRecord
+from order_queue import log_format
 from tests.support.formats.recorded_logs import log_of
 from tests.support.order_queue import words
 from tests.support.wording import Containing
@@ -40,7 +41,7 @@ class Order:
             assert isinstance(self.machine.apply(2 + self.count, log_format.encode(command)), commands.Changed)
 
     @property
-    def record(self) -> OrderRecord:
+    def record(self) -> ShopRecord:
         return order_record_from_proto(order_record_to_proto(self.machine.record(words.order_id(1))))
 
     @property

@@ -47,7 +47,7 @@ def test_orders_are_listed_by_review_and_by_a_range_of_days(queue: LocalQueue) -
 
 
 def test_totals_add_up_a_range_of_days(queue: LocalQueue, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("order_queue.shop.change_servicer.now_ms", lambda: NOW_MS)
+    monkeypatch.setattr("bookstore.shop.extensions.order_queue.change_servicer.now_ms", lambda: NOW_MS)
     queue.output("refund", queue.paid_order(), "--amount", "3", "--reason", "Torn.")
     assert queue.output("totals", "--to", "2030-03-31").splitlines() == [
         "Payments and refunds from 2030-03-01 to 2030-03-31",

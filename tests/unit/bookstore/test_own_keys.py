@@ -7,9 +7,9 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from db_node.database_machine import WriteAll
 from db_node.remembered_requests import RequestId
-from shop_rules.settings import stored
-from shop_rules.settings.schema import ShopSettings
 from tests.support.bookstore.local_database import LocalDatabase, import_text, run
+from utils.settings import stored
+from utils.settings.schema import ShopSettings
 
 
 def test_the_settings_survive_a_write_to_one_of_their_keys(shop: Shop, database: LocalDatabase) -> None:

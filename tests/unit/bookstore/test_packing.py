@@ -22,12 +22,12 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
 from bookstore.shop.fulfilment import packing, slips
+from bookstore.shop.rules.changes.fulfilment import Ship
+from bookstore.shop.rules.changes.money import RefundAll
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import exports, orders
 from bookstore.shop.sales.orders import OrderFilter, OrderOutcome
 from orchestrator.identity import Identities
-from shop_rules.changes.fulfilment import Ship
-from shop_rules.changes.money import RefundAll
-from shop_rules.record.order_record import OrderRecord
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import MemoryQueue, name_of
 from utils.domain.delivery import Delivery
@@ -50,12 +50,12 @@ def delivery(name: str, shipping_method: str = "Standard", contact: str = "ada@e
     return Delivery(Customer(name, contact), address, shipping_method, **gift)
 
 
-def record(order_id: str, name: str = "Ada", shipping_method: str = "Standard", *, key: str = KEY) -> OrderRecord:
+def record(order_id: str, name: str = "Ada", shipping_method: str = "Standard", *, key: str = KEY) -> ShopRecord:
     sealed = Sealer([key]).seal(delivery(name, shipping_method).encoded(), order_id)
     items = (PricedItem(book_key="=1+1", quantity=2, unit_price_cents=500),)
     customer = Identities(key).customer_hash("ada@example.com")
     order = QueuedOrder(order_id, items, 0, 1_000, CARD, accepted_at_ms=1, customer_hash=customer)
-    return OrderRecord(order_id, OrderState.APPROVED, 0, b"", order=order, delivery=sealed)
+    return ShopRecord(order_id, OrderState.APPROVED, 0, b"", order=order, delivery=sealed)
 
 
 class Queue(MemoryQueue):
@@ -72,7 +72,7 @@ class Queue(MemoryQueue):
             self.before_mark.get(self.marks, lambda: None)()
         return await super().call(method, request, timeout_s)
 
-    def sell(self, *sold: OrderRecord) -> None:
+    def sell(self, *sold: ShopRecord) -> None:
         for one in sold:
             self.put(one.order, delivery=one.delivery)
             self.execute(one.order_id)
@@ -219,7 +219,7 @@ def test_a_reprint_has_no_slip_for_a_refunded_order(shop: Shop, queue: Queue, tm
 )
 def test_a_customer_is_matched_by_a_phone_number_with_different_spacing(contact: str, is_theirs: bool) -> None:
     sealed = Sealer([KEY]).seal(delivery("Ada", contact="+372 5555 1234").encoded(), FIRST)
-    order = OrderRecord(FIRST, OrderState.APPROVED, 0, b"", delivery=sealed)
+    order = ShopRecord(FIRST, OrderState.APPROVED, 0, b"", delivery=sealed)
     assert CUSTOMERS.was_placed_by(order, contact) is is_theirs
 
 
@@ -244,7 +244,7 @@ def test_a_slip_has_the_delivery_details_and_escapes_customer_input() -> None:
     assert text.count("London") == 1
 
 
-def sold(*items: PricedItem, at_ms: int = 1) -> OrderRecord:
+def sold(*items: PricedItem, at_ms: int = 1) -> ShopRecord:
     return replace(record(FIRST), order=QueuedOrder(FIRST, items, 0, 0, CARD, accepted_at_ms=at_ms))
 
 
@@ -316,7 +316,7 @@ def test_an_export_opens_as_text_in_a_spreadsheet() -> None:
 
 def test_an_export_to_excel_is_a_workbook_with_numbers() -> None:
     order = replace(record(FIRST), confirmation_code="=cmd()")
-    data = exports.export_orders([order, OrderRecord("rejected", OrderState.REJECTED, 0, b"")], ".xlsx")
+    data = exports.export_orders([order, ShopRecord("rejected", OrderState.REJECTED, 0, b"")], ".xlsx")
     header, first, rejected = load_workbook(io.BytesIO(data)).active.values
     row = dict(zip(header, first, strict=True))
     assert (row["copies"], row["total"], row["confirmation code"]) == (2, 10, "=cmd()")

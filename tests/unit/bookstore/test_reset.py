@@ -12,13 +12,13 @@ import pytest
 from bookstore.cli import hints
 from bookstore.cli.reset import _reset
 from bookstore.launcher import state
-from order_queue.shop import log_format
-from order_queue.shop.commands import SetLive
-from shop_rules.settings.schema import ShopSettings
+from bookstore.shop.extensions.order_queue.commands import SetLive
+from order_queue import log_format
 from tests.support.bookstore.stored_logs import LIVE, settings_command, write_command, write_log
 from tests.support.command import bookstore, output_of
 from utils.db_client.keys import IDENTITY_KEY
 from utils.domain.shop_identity import ShopIdentity
+from utils.settings.schema import ShopSettings
 
 IN_TEST_MODE = settings_command(ShopSettings(name="Quay Books"))
 

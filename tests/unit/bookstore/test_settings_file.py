@@ -7,7 +7,12 @@ from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.settings import export_settings
 from bookstore.shop.settings_file.logo import to_data_url
 from bookstore.shop.settings_file.reading import InvalidSettingsError
-from shop_rules.settings.schema import (
+from tests.support.formats.samples import SHOP_SETTINGS_BY_VERSION
+from tests.support.wording import Containing
+from tests.unit.bookstore.example_settings import EXAMPLE, EXAMPLE_FILE, SAMPLE, read
+from utils.domain.delivery import DeliveryOption
+from utils.domain.order import UnpaidLimits
+from utils.settings.schema import (
     Notice,
     OnCollection,
     Pause,
@@ -19,11 +24,6 @@ from shop_rules.settings.schema import (
     Texts,
     settings_in,
 )
-from tests.support.formats.samples import SHOP_SETTINGS_BY_VERSION
-from tests.support.wording import Containing
-from tests.unit.bookstore.example_settings import EXAMPLE, EXAMPLE_FILE, SAMPLE, read
-from utils.domain.delivery import DeliveryOption
-from utils.domain.order import UnpaidLimits
 
 
 def refusal(content: str | bytes) -> str:

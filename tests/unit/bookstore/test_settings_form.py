@@ -8,13 +8,13 @@ from msgspec.structs import replace
 from bookstore.shop.settings_file.form import SECTIONS, fields_of, read_form, section_of
 from bookstore.shop.settings_file.reading import InvalidSettingsError, read_file
 from bookstore.shop.settings_file.writing import differences, export_settings
-from shop_rules.settings.charges import options_serving
-from shop_rules.settings.country import home_country
-from shop_rules.settings.schema import ShopSettings, Tax
 from tests.support.wording import Containing
 from tests.unit.bookstore.example_settings import SHOP
 from utils.domain.delivery import DeliveryOption
 from utils.i18n.countries import CODES
+from utils.settings.charges import options_serving
+from utils.settings.country import home_country
+from utils.settings.schema import ShopSettings, Tax
 
 
 def edited(typed: dict[str, str]) -> ShopSettings:

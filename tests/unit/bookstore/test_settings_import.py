@@ -18,8 +18,6 @@ from bookstore.shop.settings import apply_settings, preview_settings, read_file,
 from bookstore.shop.storage import ConflictError, samples
 from db_node.database_machine import WriteAll
 from db_node.remembered_requests import RequestId
-from shop_rules.settings import stored
-from shop_rules.settings.schema import Pause, ShopSettings, Stripe, Tax, Texts
 from tests.support.back_office.stocking import after
 from tests.support.bookstore.local_database import LocalDatabase, preview, run
 from tests.support.order_queue.in_memory import MemoryQueue
@@ -30,6 +28,8 @@ from utils.domain.shop_identity import ShopIdentity
 from utils.pb.billing_pb2_grpc import BillServiceStub
 from utils.pb.fulfilment_pb2_grpc import FulfilmentServiceStub
 from utils.rpc.errors import Unavailable
+from utils.settings import stored
+from utils.settings.schema import Pause, ShopSettings, Stripe, Tax, Texts
 
 Output = pytest.CaptureFixture[str]
 DEMO, LIVE = ShopSettings(), ShopSettings(name="Moor Books", stripe=Stripe(), tax=Tax("0"))

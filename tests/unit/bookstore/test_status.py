@@ -13,13 +13,13 @@ from bookstore.launcher import environment, state
 from bookstore.launcher.ports import reserve_ports
 from bookstore.launcher.system import PAGE
 from bookstore.shop.checks.advice import Advice
-from shop_rules.settings.schema import OnCollection, ShopSettings
 from tests.support.frontend.serving import served
 from utils.cluster.topology import ORCHESTRATOR, ProcessState
 from utils.etcd.config import OPEN_ETCD
 from utils.observe import bugs
 from utils.rpc.errors import Unavailable
 from utils.rpc.server import RpcServer
+from utils.settings.schema import OnCollection, ShopSettings
 
 
 @pytest.mark.parametrize("is_complete", [True, False])

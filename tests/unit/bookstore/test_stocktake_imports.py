@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.book_lists.counts import Counts
 from bookstore.shop import storage
+from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.books import catalogue, imports, levels, totals
 from bookstore.shop.books.exports import COLUMNS, export_books
 from bookstore.shop.books.levels import Level

@@ -7,8 +7,8 @@ from unittest import mock
 
 import pytest
 
+from bookstore.shop.extensions.order_queue.fulfilment import fulfilment_servicer
 from bookstore.shop.sales import exports
-from order_queue.shop.fulfilment import fulfilment_servicer
 from tests.support.bookstore.local_queue import LocalQueue
 from utils.rpc.errors import Unavailable
 

@@ -5,11 +5,11 @@ from pathlib import Path
 import pytest
 import yaml
 
-from bookstore.book_lists.rows import BookRow
+from bookstore.shop.book_lists.rows import BookRow
 from bookstore.shop.books.catalogue import EDITABLE, BookFields
-from shop_rules.catalogue import CatalogueBook
-from shop_rules.catalogue.attributes import ATTRIBUTES, PUBLIC_FIELDS, TEXT_FIELDS, AddedAttributes
-from shop_rules.catalogue.details import BookDetails
+from utils.catalogue import CatalogueBook
+from utils.catalogue.attributes import ATTRIBUTES, PUBLIC_FIELDS, TEXT_FIELDS, AddedAttributes
+from utils.catalogue.details import BookDetails
 
 
 @pytest.mark.parametrize("struct", [BookDetails, CatalogueBook, BookRow])

@@ -2,7 +2,7 @@
 
 import pytest
 
-from shop_rules.catalogue.audience import is_for_children
+from utils.catalogue.audience import is_for_children
 
 
 def marks(subject: str) -> bool:

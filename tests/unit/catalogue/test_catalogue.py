@@ -2,7 +2,7 @@
 
 import pytest
 
-from shop_rules.catalogue import load_catalogue
+from utils.catalogue import load_catalogue
 
 CONTRACT_STOCK = {
     "Book A": 100,

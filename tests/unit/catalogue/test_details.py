@@ -2,8 +2,8 @@
 
 from msgspec.structs import replace
 
-from shop_rules.catalogue import load_catalogue
-from shop_rules.catalogue.details import BookDetails, book_of, decode, details_of, encode
+from utils.catalogue import load_catalogue
+from utils.catalogue.details import BookDetails, book_of, decode, details_of, encode
 
 
 def test_an_own_book_keeps_its_released_id_when_its_title_is_corrected() -> None:

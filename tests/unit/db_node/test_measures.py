@@ -1,9 +1,9 @@
 """The stock metrics show only the books that the shop sells."""
 
 from db_node.measures import BOOKS_SHOWN, lowest_stock, reserved
-from shop_rules.catalogue.details import BookDetails, encode
 from tests.support.db_node.words import Database
 from tests.support.two_phase_commit.builders import attempt
+from utils.catalogue.details import BookDetails, encode
 
 
 def test_the_lowest_stock_has_current_titles_and_no_removed_or_lab_books() -> None:

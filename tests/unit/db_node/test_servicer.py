@@ -8,9 +8,9 @@ import pytest
 
 from db_node.node import _sample_problem, seed
 from db_node.servicer import TEXT_LENGTH_MAX, DatabaseServicer
-from shop_rules.catalogue import load_catalogue
 from tests.support.db_node.primary import STALE, Context, Primary
 from tests.support.two_phase_commit.builders import attempt, commit, compensation, transaction
+from utils.catalogue import load_catalogue
 from utils.clocks.history import unpack
 from utils.db_client.keys import IDENTITY_KEY, details_key, price_key, stock_key
 from utils.domain.order import TITLE_LENGTH_MAX

@@ -1,9 +1,9 @@
 import pytest
 
-from shop_rules.text.addresses import address_lines
 from utils.domain.order import Address
 from utils.i18n.countries import CODES, country_code
 from utils.i18n.translation import use_locale
+from utils.text.addresses import address_lines
 
 
 @pytest.mark.parametrize(

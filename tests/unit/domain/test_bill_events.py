@@ -5,7 +5,7 @@ import itertools
 import pytest
 from msgspec.structs import replace
 
-from shop_rules.billing.bill_events import (
+from bookstore.shop.rules.billing.bill_events import (
     BillEvent,
     BillRefusedError,
     Cancel,
@@ -24,11 +24,11 @@ from shop_rules.billing.bill_events import (
     Withdraw,
     refund_id_of,
 )
-from shop_rules.billing.bill_rules import apply, new_bill
-from shop_rules.billing.bill_steps import BillStep, StepKind, next_step
-from shop_rules.convert import event_from_proto, event_to_proto
-from shop_rules.record.bill import Bill, BillState, Closing, RefundState
-from shop_rules.record.disputes import DisputeState
+from bookstore.shop.rules.billing.bill_rules import apply, new_bill
+from bookstore.shop.rules.billing.bill_steps import BillStep, StepKind, next_step
+from bookstore.shop.rules.convert import event_from_proto, event_to_proto
+from bookstore.shop.rules.record.bill import Bill, BillState, Closing, RefundState
+from bookstore.shop.rules.record.disputes import DisputeState
 from tests.support.order_queue import words
 from utils.domain.order import PaymentMethod, QueuedOrder
 

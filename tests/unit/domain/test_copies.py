@@ -5,12 +5,12 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from order_queue.shop import commands
-from shop_rules.billing import bill_events as events
-from shop_rules.changes.fulfilment import Ship, Unship
-from shop_rules.changes.money import FinishRefund
-from shop_rules.changes.personal_data import Erase
-from shop_rules.orders.copies import changing_copies, committed_copies, ordered_copies, taken_copies
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.changes.fulfilment import Ship, Unship
+from bookstore.shop.rules.changes.money import FinishRefund
+from bookstore.shop.rules.changes.personal_data import Erase
+from bookstore.shop.rules.orders.copies import changing_copies, committed_copies, ordered_copies, taken_copies
 from tests.support.bookstore.local_queue import NOW_MS, LocalQueue
 from tests.support.order_queue import words
 from utils.domain.order import PricedItem

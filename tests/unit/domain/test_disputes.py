@@ -6,19 +6,20 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from order_queue.shop import commands, log_format
-from order_queue.shop.completed.mail_rules import with_mails
-from shop_rules.accounts.ledger import Posting, posted
-from shop_rules.billing import bill_events as events, bill_rules
-from shop_rules.changes.change import Cause
-from shop_rules.changes.fulfilment import Pack, Ship
-from shop_rules.changes.money import ReportOnBill
-from shop_rules.convert import event_from_proto, event_to_proto
-from shop_rules.record.bill import Bill, RefundState
-from shop_rules.record.disputes import Case, Details, Disputed, DisputeState, DisputeStatus
-from shop_rules.record.entries import EntryKind, balance_cents, standing
-from shop_rules.record.order_record import OrderRecord, ReadyMark
-from shop_rules.record.order_states import ChangeRefusedError, Transition
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue.mail_rules import with_mails
+from bookstore.shop.rules.accounts.ledger import Posting, posted
+from bookstore.shop.rules.billing import bill_events as events, bill_rules
+from bookstore.shop.rules.changes.change import Cause
+from bookstore.shop.rules.changes.fulfilment import Pack, Ship
+from bookstore.shop.rules.changes.money import ReportOnBill
+from bookstore.shop.rules.convert import event_from_proto, event_to_proto
+from bookstore.shop.rules.record.bill import Bill, RefundState
+from bookstore.shop.rules.record.disputes import Case, Details, Disputed, DisputeState, DisputeStatus
+from bookstore.shop.rules.record.entries import EntryKind, balance_cents, standing
+from bookstore.shop.rules.record.order_states import ChangeRefusedError, Transition
+from bookstore.shop.rules.record.shop_record import ReadyMark, ShopRecord
+from order_queue import log_format
 from tests.support.order_queue import words
 from utils.domain.order_result import OrderState
 
@@ -41,7 +42,7 @@ def in_dashboard(cents: int) -> events.RefundReported:
 class Paid:
     def __init__(self) -> None:
         bill = bill_rules.new_bill(ORDER)
-        self.record = OrderRecord(ORDER.order_id, OrderState.APPROVED, 1, b"", order=ORDER, bill=bill, delivery=b"x")
+        self.record = ShopRecord(ORDER.order_id, OrderState.APPROVED, 1, b"", order=ORDER, bill=bill, delivery=b"x")
         self.then(events.Opened("cs_1", "https://pay.example"), events.Received(10_000, "cs_1", "pi_1"))
 
     @property

@@ -2,8 +2,8 @@
 
 import pytest
 
-from shop_rules.record.order_number import order_number, position_of
-from shop_rules.text.money_text import display_amount, parse_amount
+from utils.domain.order_number import order_number, position_of
+from utils.text.money_text import display_amount, parse_amount
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from typing import Any, get_args
 
 import msgspec
 
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from utils.domain.personal import personal_fields
 
 # The texts that an erasure keeps. They are the shop's own, or the accounts need them.
@@ -21,7 +21,7 @@ _KEPT = {
     "EntryLine": "name",
     "Mail": "refund_id",
     "BillNotice": "key text",
-    "OrderRecord": "order_id fingerprint confirmation_code history",
+    "ShopRecord": "order_id fingerprint confirmation_code history",
     "Payee": "account_holder iban bic account",
     "PaymentInstrument": "brand last_four",
     "PricedItem": "book_key label sku location",
@@ -54,6 +54,6 @@ def has_text(kind: Any) -> bool:
 
 def test_each_text_of_an_order_is_declared_personal_or_known_to_be_kept() -> None:
     kept = {(struct, name) for struct, names in _KEPT.items() for name in names.split()}
-    assert set(undeclared(OrderRecord)) == kept, (
+    assert set(undeclared(ShopRecord)) == kept, (
         "declare a new field as Personal[...], unless it is never about a person"
     )

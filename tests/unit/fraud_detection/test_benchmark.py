@@ -4,7 +4,7 @@ import pytest
 
 from benchmarks.fraud import PRECISION_MIN, RECALL_MIN, USUAL_SEED, Measurement, measure, measure_scenarios
 from benchmarks.fraud_behaviours import Behaviours
-from shop_rules.catalogue import load_catalogue
+from utils.catalogue import load_catalogue
 
 
 def test_the_usual_seed() -> None:

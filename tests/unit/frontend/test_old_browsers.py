@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[3]
-FOLDERS = ("frontend/page", "lab/page", "bookstore", "shop_rules/invoices")
+FOLDERS = ("frontend/page", "lab/page", "bookstore")
 
 # Each pattern has an example of what it must find.
 SCRIPTS = {

@@ -13,9 +13,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from shop_rules.billing.bill_terms import EDITION
-from shop_rules.invoices.document import document_of
-from shop_rules.old_formats import countries as old_countries
+from bookstore.shop.rules.billing.bill_terms import EDITION
+from bookstore.shop.rules.invoices.document import document_of
+from bookstore.shop.rules.old_formats import countries as old_countries
 from tests.support.bookstore.local_queue import ADA
 from tests.support.invoices.printer import Specimen, printed
 from tests.support.invoices.specimens import DUBLIN, TOPICS, sale, wording

@@ -6,22 +6,22 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from shop_rules.invoices.document import document_of
-from shop_rules.invoices.rendering import render_documents
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.rules.invoices.document import document_of
+from bookstore.shop.rules.invoices.rendering import render_documents
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from tests.support.bookstore.local_queue import ADA
 
 
 class Sample(msgspec.Struct):
     name: str
-    record: OrderRecord
+    record: ShopRecord
     documents: list[str]
 
 
 SAMPLES = msgspec.json.Decoder(Sample).decode_lines(Path(__file__).with_name("issued_by_34aec63.jsonl").read_bytes())
 
 
-def texts(record: OrderRecord) -> list[str]:
+def texts(record: ShopRecord) -> list[str]:
     documents = (document_of(record, number, ADA) for number, it in enumerate(record.entries, 1) if it.document)
     return [" ".join(re.sub("<[^>]+>", " ", render_documents([document])).split()) for document in documents]
 

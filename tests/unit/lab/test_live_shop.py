@@ -11,11 +11,11 @@ import pytest
 
 from lab import in_containers, live_shop
 from lab.server import Lab
-from shop_rules.settings import stored
-from shop_rules.settings.schema import ShopSettings, Stripe
 from tests.support.waiting import eventually_async
 from utils.db_client.client import DatabaseEntry
 from utils.rpc.errors import Unavailable
+from utils.settings import stored
+from utils.settings.schema import ShopSettings, Stripe
 
 LIVE = stored.encode(ShopSettings(stripe=Stripe()))
 

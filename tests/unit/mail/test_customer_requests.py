@@ -3,11 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
+from bookstore.shop.rules.billing.bill_events import Opened
+from bookstore.shop.rules.record.mail import MailKind
+from bookstore.shop.rules.record.withdrawal import Statement
 from orchestrator.shop.mail.message import Composer, SkippedError
 from orchestrator.shop.mail.smtp_url import parse_smtp_url
-from shop_rules.billing.bill_events import Opened
-from shop_rules.record.mail import MailKind
-from shop_rules.record.withdrawal import Statement
 from tests.support.mail.examples import DELIVERY, LINKS, SEALER, SHOP
 from tests.support.mail.histories import COLLECTION, ID, IN_FULL, STATEMENT, Order, expect
 from tests.support.mail_server import ReceivedMail

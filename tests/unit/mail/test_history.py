@@ -2,10 +2,10 @@
 
 import pytest
 
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.billing.bookings import Booking, Payment, Reversal, Settlement
+from bookstore.shop.rules.record.mail import MailKind
 from orchestrator.shop.mail.message import SkippedError
-from shop_rules.billing import bill_events as events
-from shop_rules.billing.bookings import Booking, Payment, Reversal, Settlement
-from shop_rules.record.mail import MailKind
 from tests.support.mail.examples import DAY_MS, DELIVERY, LINKS
 from tests.support.mail.histories import COLLECTION, ID, IN_FULL, Order, expect
 from utils.domain.order import Payee, Tender

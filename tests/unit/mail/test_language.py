@@ -7,12 +7,11 @@ from collections.abc import Iterator
 import pytest
 from msgspec.structs import replace
 
-from shop_rules.billing import bill_events as events
-from shop_rules.billing.bookings import Payment, Reversal, Settlement
-from shop_rules.record.bill import RefundState
-from shop_rules.record.mail import Mail, MailKind, MailState
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings.schema import Prepayment, Texts
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.billing.bookings import Payment, Reversal, Settlement
+from bookstore.shop.rules.record.bill import RefundState
+from bookstore.shop.rules.record.mail import Mail, MailKind, MailState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from tests.support.mail.examples import DAY_MS, DELIVERY, SHOP, mail_about, record_of
 from tests.support.mail.histories import (
     CARD,
@@ -30,6 +29,7 @@ from tests.support.mail.histories import (
 from tests.support.mail_server import ReceivedMail
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
 from utils.domain.order import Tender
+from utils.settings.schema import Prepayment, Texts
 
 COLLECTION = replace(DELIVERY, collect=True, shipping_method="")
 # What the examples' shop, books and customer are called, and the German names of months and countries.
@@ -50,7 +50,7 @@ def late(order: Order) -> Order:
     return order
 
 
-def records() -> Iterator[tuple[MailKind, OrderRecord]]:
+def records() -> Iterator[tuple[MailKind, ShopRecord]]:
     """Yields orders that lead through the branches of the customers' templates."""
     part, stripe, statement = Payment("part", 590), record_of(STRIPE, *PAID), replace(STATEMENT, comment="Emma")
     orders = {

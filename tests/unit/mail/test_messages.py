@@ -4,13 +4,12 @@ import re
 import pytest
 from msgspec.structs import replace
 
+from bookstore.shop.rules.billing import bill_events as events, bill_rules
+from bookstore.shop.rules.mail.outbox import is_true
+from bookstore.shop.rules.record.bill import RefundState
+from bookstore.shop.rules.record.mail import Mail, MailKind, MailState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.shop.mail.message import SkippedError
-from shop_rules.billing import bill_events as events, bill_rules
-from shop_rules.mail.outbox import is_true
-from shop_rules.record.bill import RefundState
-from shop_rules.record.mail import Mail, MailKind, MailState
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings.schema import ShopSettings, Texts
 from tests.support.logos import logo
 from tests.support.mail.examples import DELIVERY, LINKS, ORDER_ID, SEALER, SHOP, mail_about, record_of
 from tests.support.mail.histories import (
@@ -28,9 +27,10 @@ from tests.support.mail.histories import (
 from tests.support.order_queue.old_texts import seal_texts
 from utils.domain.amounts import AmountLine, Amounts
 from utils.domain.order import Address, Customer, PaymentMethod, Reason
+from utils.settings.schema import ShopSettings, Texts
 
 
-def with_contact(contact: str) -> OrderRecord:
+def with_contact(contact: str) -> ShopRecord:
     return record_of(CARD, delivery=replace(DELIVERY, customer=Customer("Ann", contact)))
 
 
@@ -152,7 +152,7 @@ def test_the_owner_is_warned_that_an_owed_refund_may_have_been_made() -> None:
         (record_of(PREPAYMENT, events.Cancel(), events.Received(3_590)), ("You had paid £35.90. We return all",)),
     ],
 )
-def test_a_lapse_notice_gives_the_cause(record: OrderRecord, phrases: tuple[str, ...]) -> None:
+def test_a_lapse_notice_gives_the_cause(record: ShopRecord, phrases: tuple[str, ...]) -> None:
     expect(mail_about(record, MailKind.LAPSED), *phrases)
 
 
@@ -202,7 +202,7 @@ def test_the_owner_hears_of_a_failed_refund_even_if_the_customers_data_is_erased
         (replace(record_of(CARD), delivery=b""), MailKind.RECEIPT),
     ],
 )
-def test_a_message_that_later_events_have_overtaken_is_skipped(record: OrderRecord, kind: MailKind) -> None:
+def test_a_message_that_later_events_have_overtaken_is_skipped(record: ShopRecord, kind: MailKind) -> None:
     with pytest.raises(SkippedError):
         mail_about(record, kind)
 

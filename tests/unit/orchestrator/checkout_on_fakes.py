@@ -2,12 +2,12 @@
 
 from typing import Any
 
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.identity import Identities
 from orchestrator.shop.checkout import ShopCheckout
 from orchestrator.status.order_lookup import CheckoutLimits
 from orchestrator.status.recent_orders import RecentOrders
 from orchestrator.verification import Verdict
-from shop_rules.record.order_record import OrderRecord
 from tests.support.orchestrator.fakes import (
     PASSED,
     SEALER,
@@ -36,10 +36,10 @@ class CheckoutOnFakes:
         )
         self.checkout._recent = RecentOrders(clock=lambda: sum(self.pauses))
 
-    def order(self, key: str | None = None, **changes: Any) -> OrderRecord:
+    def order(self, key: str | None = None, **changes: Any) -> ShopRecord:
         return self.checkout.accept(self.checkout.begin(key), body(**changes))
 
-    def order_and_wait(self, key: str | None = None, *, completes_late: bool = False) -> OrderRecord:
+    def order_and_wait(self, key: str | None = None, *, completes_late: bool = False) -> ShopRecord:
         """With `completes_late`, the order is still pending when Enqueue returns."""
         ticket = self.checkout.begin(key, waits=not completes_late)
         return self.checkout.wait_for_completion(self.checkout.accept(ticket, body()), ticket.wait_until)

@@ -6,14 +6,14 @@ from typing import Any
 
 import pytest
 
+from bookstore.shop.rules.changes.fulfilment import Ship
 from orchestrator.model.readiness import Component
-from shop_rules.catalogue.details import own_book_id
-from shop_rules.changes.fulfilment import Ship
 from tests.support.orchestrator.api import FILE, check_response
 from tests.support.orchestrator.fakes import UNAVAILABLE, body, fail_first
 from tests.support.orchestrator.shop import FRAUD, LINKS, PAGE, AppOnFakes
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import NO_BOUNDS
+from utils.catalogue.details import own_book_id
 from utils.domain.order import Reason
 from utils.rpc.errors import Internal, ResourceExhausted
 

@@ -13,12 +13,12 @@ from orchestrator.shop.storefront.brand import brand_files
 from orchestrator.shop.storefront.info import info_pages
 from orchestrator.shop.storefront.pages import catalogue_pages
 from orchestrator.shop.storefront.site import Site
-from shop_rules.catalogue import CatalogueBook
-from shop_rules.settings.schema import DEMONSTRATION, Notice, Publisher, ShopSettings, Stripe, Tax
 from tests.support.frontend.fake_catalogue import FakeCatalogue
 from tests.support.logos import logo
+from utils.catalogue import CatalogueBook
 from utils.domain.delivery import DeliveryOption
 from utils.i18n.countries import CODES
+from utils.settings.schema import DEMONSTRATION, Notice, Publisher, ShopSettings, Stripe, Tax
 
 LIVE = ShopSettings(
     address="Ring 1\nGermany",

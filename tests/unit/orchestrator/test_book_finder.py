@@ -11,10 +11,10 @@ from orchestrator.model.stages import RequestedItem
 from orchestrator.shop.catalogue.book_finder import CANDIDATES_MAX, BookFinder
 from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
 from orchestrator.shop.pricing import PricedItems, price_items
-from shop_rules.catalogue import CatalogueBook, load_catalogue
-from shop_rules.catalogue.details import own_book_id
 from tests.support.orchestrator.fakes import UNAVAILABLE, FakeDatabase
 from tests.support.waiting import TIMEOUT_S, eventually
+from utils.catalogue import CatalogueBook, load_catalogue
+from utils.catalogue.details import own_book_id
 from utils.db_client.watch import Changes
 from utils.domain.order import QUANTITY_MAX, OrderItem, PricedItem
 

@@ -16,12 +16,12 @@ from orchestrator.shop.storefront import theme
 from orchestrator.shop.storefront.brand import brand_files
 from orchestrator.shop.storefront.info import info_pages
 from orchestrator.shop.storefront.site import Site
-from shop_rules.settings.schema import Pause, ShopSettings, Stripe, Texts
-from shop_rules.text.delivery_names import delivery_label
 from tests.support.logos import logo
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
 from utils.domain.money import SHIPPING_CENTS
 from utils.i18n.translation import use_locale
+from utils.settings.schema import Pause, ShopSettings, Stripe, Texts
+from utils.text.delivery_names import delivery_label
 
 STYLE = (Path(__file__).parents[3] / "frontend" / "page" / "style.css").read_text()
 TEXTS = Texts(*Texts.__struct_fields__)

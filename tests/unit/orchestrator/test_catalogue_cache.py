@@ -14,11 +14,11 @@ from orchestrator.shop.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
 from orchestrator.shop.catalogue.part import LIMIT_MAX, Part, part_of
 from orchestrator.shop.index.catalogue import EDITIONS_MAX
-from shop_rules.catalogue import CatalogueBook
-from shop_rules.catalogue.details import BookDetails, own_book_id
 from tests.support.orchestrator.fakes import FakeDatabase
 from tests.support.startup import WAITING, Startup, messages
 from tests.support.waiting import eventually
+from utils.catalogue import CatalogueBook
+from utils.catalogue.details import BookDetails, own_book_id
 from utils.rpc.errors import Unavailable
 
 SAMPLES = tuple(

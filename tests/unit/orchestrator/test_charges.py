@@ -8,12 +8,12 @@ from msgspec.structs import replace
 from orchestrator.model.problems import NotOffered
 from orchestrator.shop.checkout_check import check_checkout
 from orchestrator.shop.schemas import parse_checkout
-from shop_rules.settings.charges import charges_for
-from shop_rules.settings.schema import OnCollection, Prepayment, ShopSettings, Tax
 from tests.support.orchestrator.fakes import body
 from utils.domain.amounts import Amounts
 from utils.domain.delivery import DeliveryOption
 from utils.domain.order import Address, PricedItem
+from utils.settings.charges import charges_for
+from utils.settings.schema import OnCollection, Prepayment, ShopSettings, Tax
 
 COLLECTION = DeliveryOption("Collection", collect=True)
 HOME = DeliveryOption("Standard", ("GB",), 290, 50, free_from_cents=4000)

@@ -6,6 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 import msgspec
 import pytest
 
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.model.problems import (
     ComponentUnavailable,
     KeyReused,
@@ -18,8 +20,6 @@ from orchestrator.model.problems import (
 from orchestrator.status.order_lookup import CheckoutLimits
 from orchestrator.status.recent_orders import AVAILABLE_S, REMEMBERED_MAX, RecentOrders
 from orchestrator.verification import Verdict
-from order_queue.shop import commands
-from shop_rules.record.order_record import OrderRecord
 from tests.support.orchestrator.fakes import (
     BOOK,
     CARD_NUMBER,
@@ -299,7 +299,7 @@ def test_the_first_recorded_verdict_for_a_key_wins_across_orchestrators(theirs: 
     """If two orchestrators reach opposite verdicts for one idempotency key, both must return the first one recorded."""
     shop, other = CheckoutOnFakes(ours), CheckoutOnFakes(theirs)
     other.checkout._queue = shop.queue
-    result: list[OrderRecord] = []
+    result: list[ShopRecord] = []
     shop.verifier.meanwhile = lambda: result.append(other.order("key"))
     assert [shop.order("key")] == result
     assert result[0].state is (OrderState.REJECTED if theirs.reasons else OrderState.PENDING)
@@ -427,7 +427,7 @@ def test_a_request_without_a_long_poll_slot_returns_pending_immediately() -> Non
     shop = CheckoutOnFakes(waiting_max=1)
     waiting, go_on = threading.Event(), threading.Event()
 
-    def on_wait(record: OrderRecord) -> None:
+    def on_wait(record: ShopRecord) -> None:
         waiting.set()
         assert go_on.wait(TIMEOUT_S)
         shop.queue.execute(record.order_id)

@@ -12,7 +12,6 @@ from db_node.values import StoredValue
 from orchestrator.shop.customer_messages import advice
 from orchestrator.shop.order_summary import summary_of
 from orchestrator.verification import Verdict
-from shop_rules.settings.schema import ShopSettings
 from tests.support.orchestrator.fakes import fail_first
 from tests.support.orchestrator.shop import FRAUD, PAUSED, SETTINGS, LiveShop
 from utils.clocks.vector_clock import VectorClock
@@ -20,6 +19,7 @@ from utils.db_client.keys import stock_key
 from utils.domain.order import Reason
 from utils.i18n import translation
 from utils.rpc.errors import FailedPrecondition, ResourceExhausted
+from utils.settings.schema import ShopSettings
 from utils.two_phase_commit.messages import Attempt
 
 NO_STREET = Reason("street_missing", "Your billing address has no street.", "/billingAddress/street")

@@ -2,16 +2,16 @@
 
 import pytest
 
+from bookstore.shop.rules.billing import bill_events
+from bookstore.shop.rules.record.withdrawal import COMMENT_LENGTH_MAX, NAME_LENGTH_MAX, Statement, statement_owner
 from orchestrator.identity import Identities
 from orchestrator.model.problems import ComponentUnavailable, NotCancellable
 from orchestrator.shop.customers.cancellation import CancellingLookup
 from orchestrator.shop.customers.customer_requests import CustomerRequests
-from shop_rules.billing import bill_events
-from shop_rules.record.order_number import order_number
-from shop_rules.record.withdrawal import COMMENT_LENGTH_MAX, NAME_LENGTH_MAX, Statement, statement_owner
 from tests.support.orchestrator.fakes import SEALER, FakeQueue, fail_first
 from tests.support.order_queue import words
 from utils.domain.order import PaymentMethod
+from utils.domain.order_number import order_number
 from utils.rpc.errors import DeadlineExceeded, ServiceError, Unimplemented
 
 ID, IDENTITIES = words.order_id(1), Identities("a key")

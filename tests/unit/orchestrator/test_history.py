@@ -5,8 +5,8 @@ from typing import Any
 import msgspec
 import pytest
 
+from bookstore.shop.rules.record.shop_record import ShopRecord, WholeRefund
 from orchestrator.model.history import Claim, CollectedHistory
-from shop_rules.record.order_record import OrderRecord, WholeRefund
 from tests.support.orchestrator.api import check_response
 from tests.support.orchestrator.fakes import INSTRUMENT
 from tests.support.orchestrator.shop import AppOnFakes
@@ -40,7 +40,7 @@ VOTES = (
 DECIDED = event("order_executor", "commit decided", 2, order_executor=EXECUTOR_COUNTS + 2, database=2, payment=1)
 COMMITTED = event("database", "committed", 2, order_executor=EXECUTOR_COUNTS + 2, database=3, payment=1)
 PENDING = CollectedHistory(
-    OrderRecord(ORDER_ID, OrderState.PENDING, 41, b"", order=ORDER),
+    ShopRecord(ORDER_ID, OrderState.PENDING, 41, b"", order=ORDER),
     (RECEIVED, A, ENQUEUED),
 )
 UNDER_WAY = msgspec.structs.replace(
@@ -106,7 +106,7 @@ def test_a_decision_is_listed_with_the_participants_that_applied_it(shop: AppOnF
 
 
 def test_a_completed_order_has_nothing_pending(shop: AppOnFakes) -> None:
-    record = OrderRecord(ORDER_ID, OrderState.APPROVED, 41, b"", order=ORDER, confirmation_code=CODE)
+    record = ShopRecord(ORDER_ID, OrderState.APPROVED, 41, b"", order=ORDER, confirmation_code=CODE)
     ended = msgspec.structs.replace(COMMITTING, record=record, claim=None)
     payload = trace(shop, ended)
     assert (payload["pending"], payload["confirmationCode"]) == ([], CODE)
@@ -116,7 +116,7 @@ def test_a_completed_order_has_nothing_pending(shop: AppOnFakes) -> None:
 @pytest.mark.parametrize("code", ["", "REF-1"])
 def test_a_refund_is_part_of_the_event_history(shop: AppOnFakes, code: str) -> None:
     refund = WholeRefund("ada", "The parcel was lost.", False, 1_900_000_000_000, refund_code=code)
-    record = OrderRecord(ORDER_ID, OrderState.APPROVED, 41, b"", order=ORDER, confirmation_code=CODE, refund=refund)
+    record = ShopRecord(ORDER_ID, OrderState.APPROVED, 41, b"", order=ORDER, confirmation_code=CODE, refund=refund)
     payload = trace(shop, msgspec.structs.replace(COMMITTING, record=record, claim=None))
     assert payload["status"] == "Order Approved"
     assert payload["pending"] == ([] if code else ["an executor processes the refund"])
@@ -130,7 +130,7 @@ def test_a_refund_is_part_of_the_event_history(shop: AppOnFakes, code: str) -> N
 
 def test_an_order_rejected_by_verification_has_an_event_history(shop: AppOnFakes) -> None:
     reason = Reason("card_expired", "The card has expired.", "/creditCard/expirationDate")
-    record = OrderRecord(ORDER_ID, OrderState.REJECTED, 5, b"", reasons=(reason,))
+    record = ShopRecord(ORDER_ID, OrderState.REJECTED, 5, b"", reasons=(reason,))
     kept = event("order_queue", "rejection recorded", orchestrator=1, transaction_verification=1, order_queue=1)
     payload = trace(shop, CollectedHistory(record, (RECEIVED, A, kept)))
     assert (payload["status"], payload["reasons"][0]["code"]) == ("Order Rejected", "card_expired")

@@ -5,10 +5,10 @@ from unittest import mock
 
 from structlog.testing import capture_logs
 
+from bookstore.shop.rules.billing.bill_events import Received
 from orchestrator.shop.order_links import OrderLinks
 from orchestrator.shop.storefront.invoices import invoice_pages
 from orchestrator.shop.storefront.site import Site
-from shop_rules.billing.bill_events import Received
 from tests.support.orchestrator.fakes import SEALER, body, fail_first
 from tests.support.orchestrator.shop import LiveShop
 from utils.observe import tracing

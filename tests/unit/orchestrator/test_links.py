@@ -2,7 +2,7 @@
 
 import pytest
 
-from shop_rules.text.links import as_html, as_text
+from utils.text.links import as_html, as_text
 
 WEB = "https://a.example/x_(y)?b=1"
 

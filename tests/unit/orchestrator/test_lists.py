@@ -12,13 +12,13 @@ from msgspec.structs import replace
 from orchestrator.shop.catalogue import similar_books
 from orchestrator.shop.catalogue.similar_books import WAIT_S
 from orchestrator.shop.index.facets import Facet, key_of
-from shop_rules.catalogue import CatalogueBook
-from shop_rules.settings.schema import ShopSettings
-from shop_rules.text import editions
 from tests.support.frontend.fake_catalogue import BOOKS, FakeCatalogue
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
 from tests.support.wording import Containing
+from utils.catalogue import CatalogueBook
 from utils.i18n.translation import LANGUAGES, catalogue
+from utils.settings.schema import ShopSettings
+from utils.text import editions
 
 KELP = CatalogueBook("kelp", "Kelp", "Mari Tamm", 2019, 2400, 9, ("sea",), "", format="Hardcover", language="en")
 MOSS = CatalogueBook(

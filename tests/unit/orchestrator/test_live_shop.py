@@ -9,15 +9,14 @@ import pytest
 from msgspec.structs import replace
 from structlog.testing import capture_logs
 
+from bookstore.shop.rules.billing import bill_events
+from bookstore.shop.rules.changes.fulfilment import Pack, Ship
+from bookstore.shop.rules.changes.money import RefundAll
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.identity import Identities
 from orchestrator.model.history import CollectedHistory
 from orchestrator.model.readiness import Component
 from orchestrator.shop.responses import order_response
-from shop_rules.billing import bill_events
-from shop_rules.changes.fulfilment import Pack, Ship
-from shop_rules.changes.money import RefundAll
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings.schema import ShopSettings, Tax
 from tests.support.orchestrator.fakes import fail_first
 from tests.support.orchestrator.shop import FRAUD, LINKS, ORDER, PAGE, PAUSED, PAY_URL, SETTINGS, URL, LiveShop, error
 from tests.support.order_queue import words
@@ -27,6 +26,7 @@ from utils.db_client.client import DatabaseEntry
 from utils.db_client.watch import Changes
 from utils.domain.order import UnpaidLimits
 from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, ResourceExhausted, ServiceError, Unavailable
+from utils.settings.schema import ShopSettings, Tax
 
 KEY = {"Idempotency-Key": "first"}
 
@@ -229,7 +229,7 @@ def test_a_checkout_without_a_link_is_pending_and_a_status_request_waits_for_the
     shop.approve(shop.queue.records[order_id])
     retries = []
 
-    def retry_while_the_only_slot_is_taken(record: OrderRecord) -> None:
+    def retry_while_the_only_slot_is_taken(record: ShopRecord) -> None:
         retries.append(error(shop.order(headers=KEY)))
         shop.queue.change_bill(record.order_id, bill_events.Opened("cs_1", PAY_URL, 1))
 

@@ -10,22 +10,22 @@ from msgspec.structs import replace
 from structlog.testing import capture_logs
 from werkzeug.test import TestResponse
 
+from bookstore.shop.extensions.order_queue.fulfilment.customer_servicer import CustomerServicer
+from bookstore.shop.rules.changes.customer import OPEN_UNVERIFIED_MAX, WITHDRAWALS_MAX
+from bookstore.shop.rules.changes.outbox import FinishMail
+from bookstore.shop.rules.changes.personal_data import Erase
+from bookstore.shop.rules.record.mail import MailKind, MailState
+from bookstore.shop.rules.record.withdrawal import Statement, statement_owner
 from orchestrator.shop.customers.anonymous_requests import STEP_S, AcknowledgementLimit
 from orchestrator.shop.storefront.order_forms import BURST
 from orchestrator.shop.storefront.typed_form import TypedForm
-from order_queue.shop.fulfilment.customer_servicer import CustomerServicer
-from shop_rules.changes.customer import OPEN_UNVERIFIED_MAX, WITHDRAWALS_MAX
-from shop_rules.changes.outbox import FinishMail
-from shop_rules.changes.personal_data import Erase
-from shop_rules.record.mail import MailKind, MailState
-from shop_rules.record.order_number import order_number
-from shop_rules.record.withdrawal import Statement, statement_owner
 from tests.support.orchestrator.customer_area import JULY_MS, Customer, main_of, text_of
 from tests.support.orchestrator.fakes import SEALER, fail_first
 from tests.support.orchestrator.shop import SETTINGS
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import NO_BOUNDS
 from tests.support.pseudo_locale import pseudo_locale, untranslated
+from utils.domain.order_number import order_number
 from utils.rpc.errors import DeadlineExceeded, Unavailable
 
 ADA, EVE, UNKNOWN = "ada@example.com", "eve@example.com", order_number(777)

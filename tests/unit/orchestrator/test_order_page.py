@@ -9,19 +9,17 @@ import pytest
 from msgspec.structs import replace
 from structlog.testing import capture_logs
 
+from bookstore.shop.extensions.order_queue.commands import ChangeOrder
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.billing.bookings import Payment
+from bookstore.shop.rules.changes.fulfilment import Pack
+from bookstore.shop.rules.changes.money import RecordBooking, RefundAll
+from bookstore.shop.rules.changes.personal_data import Erase
+from bookstore.shop.rules.record.bill import Closing, RefundState
+from bookstore.shop.rules.record.disputes import Case, DisputeState
+from bookstore.shop.rules.record.shop_record import SentMark, ShopRecord
 from orchestrator.shop.order_links import OrderLinks
 from orchestrator.shop.order_summary import summary_of
-from order_queue.shop.commands import ChangeOrder
-from shop_rules.billing import bill_events as events
-from shop_rules.billing.bookings import Payment
-from shop_rules.changes.fulfilment import Pack
-from shop_rules.changes.money import RecordBooking, RefundAll
-from shop_rules.changes.personal_data import Erase
-from shop_rules.record.bill import Closing, RefundState
-from shop_rules.record.disputes import Case, DisputeState
-from shop_rules.record.order_record import OrderRecord, SentMark
-from shop_rules.settings.schema import Prepayment, Tax
-from shop_rules.text.display import display_date
 from tests.support.orchestrator.customer_area import JULY_MS, LINKS, Customer, main_of, text_of
 from tests.support.orchestrator.fakes import body, fail_first
 from tests.support.orchestrator.shop import FRAUD, ORDER, PAY_URL, SETTINGS
@@ -32,7 +30,9 @@ from tests.support.wording import Containing
 from utils.domain.order import BillTerms, Reason
 from utils.observe import metrics, tracing
 from utils.rpc.errors import Unavailable
+from utils.settings.schema import Prepayment, Tax
 from utils.storage.sealing import Sealer
+from utils.text.display import display_date
 
 MARKUP = "<i>x</i>"
 
@@ -375,7 +375,7 @@ def test_a_payment_that_wins_the_race_is_not_cancelled() -> None:
 def test_a_cancellation_waits_for_both_requests_to_a_slow_stripe() -> None:
     customer = Customer().orders("stripe")
 
-    def after_waiting(record: OrderRecord, wait_s: float) -> OrderRecord:
+    def after_waiting(record: ShopRecord, wait_s: float) -> ShopRecord:
         # Stripe refuses to expire the page, and then reports its payment.
         return customer.pays().record if wait_s > 2 * 1.5 else record
 

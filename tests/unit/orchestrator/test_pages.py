@@ -14,10 +14,10 @@ from orchestrator.config import OrchestratorConfig
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.shop.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.shop.storefront import pages
-from shop_rules.catalogue import CatalogueBook
-from shop_rules.settings.schema import Pause, ShopSettings
 from tests.support.frontend.fake_catalogue import FakeCatalogue
+from utils.catalogue import CatalogueBook
 from utils.config import ConfigError, from_environment
+from utils.settings.schema import Pause, ShopSettings
 
 NO_SETTINGS = ShopSettings()
 BARE = CatalogueBook("own-1", "Kelp", "", 0, 123_450, 0, (), "")

@@ -10,10 +10,10 @@ from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
 from orchestrator.shop.index.book_index import BookIndex, IndexedOffer
 from orchestrator.shop.index.book_query import BookQuery, Sort
 from orchestrator.shop.index.facets import Facet, language_code
-from shop_rules.catalogue import CatalogueBook, load_catalogue
-from shop_rules.catalogue.authors import authors_of
-from shop_rules.catalogue.details import own_book_id
 from tests.support.orchestrator.fakes import FakeDatabase
+from utils.catalogue import CatalogueBook, load_catalogue
+from utils.catalogue.authors import authors_of
+from utils.catalogue.details import own_book_id
 
 SUBJECT, AUTHOR, LANGUAGE, FORMAT, CONDITION = Facet
 

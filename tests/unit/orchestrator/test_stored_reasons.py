@@ -5,10 +5,10 @@ import dataclasses
 import msgspec
 import pytest
 
+from bookstore.shop.rules.convert import order_record_to_proto
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from fraud_detection.rules import Suspect, Thresholds, assess
 from orchestrator.verification import Verdict
-from shop_rules.convert import order_record_to_proto
-from shop_rules.record.order_record import OrderRecord
 from tests.support.orchestrator.fakes import (
     PASSED,
 )
@@ -70,5 +70,5 @@ def test_a_new_signal_that_flags_an_order_is_stored_without_its_message() -> Non
 
 
 def test_an_erased_rejection_of_an_earlier_release_shows_no_typed_text() -> None:
-    record = OrderRecord(words.order_id(1), OrderState.REJECTED, 1, b"", reasons=quoting_reasons(), erased_index=2)
+    record = ShopRecord(words.order_id(1), OrderState.REJECTED, 1, b"", reasons=quoting_reasons(), erased_index=2)
     assert "estonia" not in str(order_record_to_proto(record)).lower()

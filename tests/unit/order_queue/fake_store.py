@@ -4,9 +4,9 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Sequence
 
-from order_queue.shop.records.record_store import RecordStore
-from order_queue.shop.records.recorder import OrderRecorder
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.records.record_store import RecordStore
+from order_queue.records.recorder import OrderRecorder
 from tests.support.order_queue.harness import Harness
 
 # A retention time of zero makes the recorder look for old orders after every batch.
@@ -24,7 +24,7 @@ class FakeStore(RecordStore):
         self.old_up_to = 0
         self.tried = asyncio.Event()
 
-    async def write(self, records: Sequence[OrderRecord]) -> None:
+    async def write(self, records: Sequence[ShopRecord]) -> None:
         self.tried.set()
         if self.failures:
             raise self.failures.pop(0)

@@ -5,14 +5,14 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from order_queue.shop import commands
-from order_queue.shop.machine import ShopMachine
-from shop_rules.billing import bill_events as events
-from shop_rules.changes.fulfilment import Unship
-from shop_rules.changes.money import FinishRefund
-from shop_rules.convert import event_to_proto
-from shop_rules.record.bill import BillState, RefundState
-from shop_rules.record.mail import MailKind, MailState
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.changes.fulfilment import Unship
+from bookstore.shop.rules.changes.money import FinishRefund
+from bookstore.shop.rules.convert import event_to_proto
+from bookstore.shop.rules.record.bill import BillState, RefundState
+from bookstore.shop.rules.record.mail import MailKind, MailState
 from tests.support.order_queue import words
 from tests.support.order_queue.billing import ERASE, FIRST, LONG, OPENED, PAID, SHIP, Queue
 from tests.support.order_queue.harness import started

@@ -10,16 +10,16 @@ from msgspec.structs import replace
 
 from bookstore.backup import restore
 from bookstore.shop.books import movements
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.billing.bill_steps import next_step
+from bookstore.shop.rules.convert import event_from_proto, event_to_proto
+from bookstore.shop.rules.record.bill import BillState, Closing, RefundState
+from bookstore.shop.rules.record.order_states import PaymentState
 from bookstore.shop.sales.order_timeline import timeline
 from db_node.database_machine import DatabaseMachine
 from db_node.replicated_participant import ReplicatedParticipant
 from order_executor.failing_steps import FailingSteps
 from order_executor.shop.bills import Bills
-from shop_rules.billing import bill_events as events
-from shop_rules.billing.bill_steps import next_step
-from shop_rules.convert import event_from_proto, event_to_proto
-from shop_rules.record.bill import BillState, Closing, RefundState
-from shop_rules.record.order_states import PaymentState
 from tests.support.order_queue import words
 from tests.support.order_queue.billing import FIRST, OPENED, PAID, Peer, Queue
 from tests.support.order_queue.in_memory import stub_of

@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from order_queue.shop.change_servicer import ChangeServicer
-from order_queue.shop.replica import ShopReplica
-from shop_rules.convert import order_record_from_proto
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.extensions.order_queue.change_servicer import ChangeServicer
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.rules.convert import order_record_from_proto
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import Context, MemoryQueue
 from utils.domain.order import PaymentMethod
@@ -38,7 +38,7 @@ class Queue(MemoryQueue):
 
     async def change(
         self, change: object, caller: str = "back_office", operator: str = "ada", **fields: Any
-    ) -> OrderRecord:
+    ) -> ShopRecord:
         text = change if isinstance(change, str) else json.dumps(change)
         request = change_pb2.ChangeOrderRequest(**{"order_id": ID, "change": text, "operator": operator} | fields)
         context = Context()

@@ -6,14 +6,14 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from order_queue.shop.change_servicer import OrderChanger
-from shop_rules.billing import bill_events as events
-from shop_rules.changes.fulfilment import Ship
-from shop_rules.changes.money import FinishRefund, RefundAll
-from shop_rules.changes.outbox import FinishMail, ResendMail
-from shop_rules.changes.personal_data import CorrectAddress, Erase, digest
-from shop_rules.record.bill import REVIEW, RefundState
-from shop_rules.record.mail import MailState
+from bookstore.shop.extensions.order_queue.change_servicer import OrderChanger
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.changes.fulfilment import Ship
+from bookstore.shop.rules.changes.money import FinishRefund, RefundAll
+from bookstore.shop.rules.changes.outbox import FinishMail, ResendMail
+from bookstore.shop.rules.changes.personal_data import CorrectAddress, Erase, digest
+from bookstore.shop.rules.record.bill import REVIEW, RefundState
+from bookstore.shop.rules.record.mail import MailState
 from tests.support.order_queue import words
 from tests.support.order_queue.billing import ERASE, FIRST, OPENED, PAID, Queue
 from utils.domain.order import QueuedOrder, Reason

@@ -3,10 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from order_queue.shop import commands
-from order_queue.shop.machine import ShopMachine
-from shop_rules.billing import bill_events as events, bookings
-from shop_rules.changes.customer import (
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.rules.billing import bill_events as events, bookings
+from bookstore.shop.rules.changes.customer import (
     LINK_PAUSE_MS,
     LINKS_MAX,
     OPEN_UNVERIFIED_MAX,
@@ -17,16 +17,16 @@ from shop_rules.changes.customer import (
     SendLink,
     Withdraw,
 )
-from shop_rules.changes.fulfilment import Pack, Ship
-from shop_rules.changes.outbox import FinishMail, ResendMail
-from shop_rules.changes.personal_data import Erase
-from shop_rules.mail.outbox import is_current
-from shop_rules.orders.order_status import OrderProblem, findings
-from shop_rules.record.bill import BillState, RefundState
-from shop_rules.record.mail import MailState
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import Transition
-from shop_rules.record.withdrawal import Withdrawal
+from bookstore.shop.rules.changes.fulfilment import Pack, Ship
+from bookstore.shop.rules.changes.outbox import FinishMail, ResendMail
+from bookstore.shop.rules.changes.personal_data import Erase
+from bookstore.shop.rules.mail.outbox import is_current
+from bookstore.shop.rules.orders.order_status import OrderProblem, findings
+from bookstore.shop.rules.record.bill import BillState, RefundState
+from bookstore.shop.rules.record.mail import MailState
+from bookstore.shop.rules.record.order_states import Transition
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from bookstore.shop.rules.record.withdrawal import Withdrawal
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Harness
 from utils.domain.order import PaymentMethod
@@ -65,7 +65,7 @@ class Queue(Harness):
         self.send_mail()
 
     @property
-    def record(self) -> OrderRecord:
+    def record(self) -> ShopRecord:
         record = self.machine.record(ID)
         assert record is not None
         return record

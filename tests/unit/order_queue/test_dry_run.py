@@ -5,12 +5,11 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from order_queue.shop import commands
-from order_queue.shop.completed import ledger_state, mail_rules, open_work
-from order_queue.shop.mail.mail_expiry import WAIT_S_MAX
-from shop_rules.billing import bill_events as events
-from shop_rules.changes.customer import GiveUp
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.extensions.order_queue import commands, ledger_state, mail_rules, open_work
+from bookstore.shop.extensions.order_queue.mail.mail_expiry import WAIT_S_MAX
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.changes.customer import GiveUp
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from tests.support.order_queue import words
 from tests.support.order_queue.billing import FIRST, OPENED, PAID, Queue
 from utils.rpc.errors import Internal
@@ -27,7 +26,7 @@ def two_orders() -> Queue:
 def break_for_first_order(patch: pytest.MonkeyPatch, module: object = mail_rules, name: str = "_caused") -> None:
     rule = getattr(module, name)
 
-    def broken(record: OrderRecord, *rest: object) -> object:
+    def broken(record: ShopRecord, *rest: object) -> object:
         if record.order_id == FIRST:
             raise KeyError("a bug")
         return rule(record, *rest)

@@ -1,4 +1,4 @@
-from order_queue.shop.completed.evicted_changes import EvictedChanges
+from order_queue.completed.evicted_changes import EvictedChanges
 
 
 def test_the_memory_is_bounded_and_keeps_the_latest_changes_in_any_order_of_eviction() -> None:

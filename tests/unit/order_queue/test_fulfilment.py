@@ -8,16 +8,16 @@ import psycopg
 import pytest
 from msgspec.structs import replace
 
-from order_queue.shop import log_format
-from order_queue.shop.commands import Bounds, Enqueue
-from order_queue.shop.fulfilment import fulfilment_servicer
-from order_queue.shop.fulfilment.eraser import Eraser
-from order_queue.shop.replica import ShopReplica
-from shop_rules.changes.fulfilment import Ship, Unship
-from shop_rules.changes.personal_data import Erase, EraseAll
-from shop_rules.orders.order_filter import RecordFilter
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import Transition
+from bookstore.shop.extensions.order_queue.commands import Bounds, Enqueue
+from bookstore.shop.extensions.order_queue.fulfilment import fulfilment_servicer
+from bookstore.shop.extensions.order_queue.fulfilment.eraser import Eraser
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.rules.changes.fulfilment import Ship, Unship
+from bookstore.shop.rules.changes.personal_data import Erase, EraseAll
+from bookstore.shop.rules.orders.order_filter import RecordFilter
+from bookstore.shop.rules.record.order_states import Transition
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue import log_format
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import FakeArchive, Harness
 from utils.identity.permissions import BACK_OFFICE, OPERATOR, ORCHESTRATOR, ORDER_QUEUE, SERVICES, may_call
@@ -34,7 +34,7 @@ def enqueue(number: int) -> Enqueue:
 
 
 class Archive(FakeArchive):
-    async def find(self, wanted: RecordFilter, count: int) -> list[OrderRecord]:
+    async def find(self, wanted: RecordFilter, count: int) -> list[ShopRecord]:
         if self.failure is not None:
             raise self.failure
         found = sorted(filter(wanted.includes, self.records.values()), key=lambda record: record.position)
@@ -71,7 +71,7 @@ class Fulfilment(Harness):
     async def erase(self, number: int) -> Any:
         return await self.change_order(words.order_id(number), Erase())
 
-    def kept(self, number: int) -> OrderRecord:
+    def kept(self, number: int) -> ShopRecord:
         record = self.machine.record(words.order_id(number))
         assert record is not None
         return record

@@ -8,16 +8,16 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.backup import restore
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.rules.accounts.ledger import entries_of
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.billing.bookings import Booking, Payment, Reversal, Settlement
+from bookstore.shop.rules.changes.fulfilment import Ship
+from bookstore.shop.rules.record.bill import BillState, RefundState
+from bookstore.shop.rules.record.disputes import DisputeState
+from bookstore.shop.rules.record.order_states import PaymentState, Transition
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.shop.mail.moment import moment_of
-from order_queue.shop import commands
-from shop_rules.accounts.ledger import entries_of
-from shop_rules.billing import bill_events as events
-from shop_rules.billing.bookings import Booking, Payment, Reversal, Settlement
-from shop_rules.changes.fulfilment import Ship
-from shop_rules.record.bill import BillState, RefundState
-from shop_rules.record.disputes import DisputeState
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import PaymentState, Transition
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import NO_BOUNDS, MemoryQueue
 from utils.domain.order import BillTerms, PaymentMethod, Seller, Tender
@@ -42,7 +42,7 @@ class Order:
             self.then(events.Opened(page, "https://pay.example"), events.Received(2_999, page, "pi_1"))
 
     @property
-    def record(self) -> OrderRecord:
+    def record(self) -> ShopRecord:
         return self.queue.records[self.order_id]
 
     def tries(self, change: events.BillEvent | Booking) -> Any:

@@ -14,24 +14,24 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.checks.providers import mail_problems
+from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue.mail.outbox_servicer import OutboxServicer
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.rules.record.mail import MailState
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from bookstore.shop.rules.record.withdrawal import Statement
 from orchestrator.shop.mail import mailer, no_server
 from orchestrator.shop.mail.message import Composer, OutgoingMail
 from orchestrator.shop.mail.outbox import OutboxClient
 from orchestrator.shop.mail.smtp import COMMAND_TIMEOUT_S
 from orchestrator.shop.mail.smtp_url import parse_smtp_url
-from order_queue.shop import commands
-from order_queue.shop.mail.outbox_servicer import OutboxServicer
-from order_queue.shop.replica import ShopReplica
-from shop_rules.record.mail import MailState
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.withdrawal import Statement
-from shop_rules.settings.schema import ShopSettings
 from tests.support.mail.examples import SEALER, SHOP
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Context, Harness
 from utils.observe import bugs
 from utils.pb import outbox_pb2 as pb
 from utils.rpc.errors import Unreachable
+from utils.settings.schema import ShopSettings
 
 DAY_S = 86_400
 OWNER = "owner"
@@ -128,7 +128,7 @@ class Queue(Harness):
             enqueue = commands.Enqueue(order, words.fingerprint(1), words.BOUNDS, delivery=b"sealed")
             self.commit(enqueue, words.complete(words.approved(number)))
 
-    def record(self, number: int) -> OrderRecord:
+    def record(self, number: int) -> ShopRecord:
         return self.machine.record(words.order_id(number))
 
     def states(self, *numbers: int) -> set[MailState]:
@@ -137,7 +137,7 @@ class Queue(Harness):
 
 @pytest.fixture
 def server(monkeypatch: pytest.MonkeyPatch) -> Server:
-    def composed(record: OrderRecord, number: int, *_: object, **__: object) -> OutgoingMail:
+    def composed(record: ShopRecord, number: int, *_: object, **__: object) -> OutgoingMail:
         is_for_owner = record.mails[number].kind.is_for_owner
         return OutgoingMail(SHOP.email, OWNER if is_for_owner else str(words.number_of(record.order_id)), b"")
 

@@ -6,16 +6,15 @@ import tracemalloc
 import pytest
 
 from benchmarks.memory.orders import Orders
+from bookstore.shop.extensions.order_queue.commands import Bounds, ClosePeriod
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.extensions.order_queue.wakeups import WakingMachine
+from bookstore.shop.rules.changes.money import RefundAll
 from deploy.compose_file import read_compose
-from order_queue import memory
+from order_queue import log_format, memory, snapshot_format
 from order_queue.capacity import capacity_problem
+from order_queue.completed import record_pages
 from order_queue.config import QueueConfig
-from order_queue.shop import log_format, snapshot_format
-from order_queue.shop.commands import Bounds, ClosePeriod
-from order_queue.shop.completed import record_pages
-from order_queue.shop.machine import ShopMachine
-from order_queue.shop.wakeups import WakingMachine
-from shop_rules.changes.money import RefundAll
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Harness
 from tests.support.order_queue.in_memory import NO_BOUNDS, MemoryQueue

@@ -4,11 +4,20 @@ from typing import Any
 import msgspec
 import pytest
 
-from order_queue.shop.commands import Bounds, Command, Completed, Evicted, Full, InArchive, Registered, ResultAlarm
-from order_queue.shop.log_format import encode
-from order_queue.shop.machine import ShopMachine
-from order_queue.shop.snapshot_format import SNAPSHOT
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.extensions.order_queue.commands import (
+    Bounds,
+    Command,
+    Completed,
+    Evicted,
+    Full,
+    InArchive,
+    Registered,
+    ResultAlarm,
+)
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.log_format import encode
+from order_queue.snapshot_format import SNAPSHOT
 from tests.support.order_queue import words
 from tests.support.order_queue.words import approved, complete, enqueue, mark_recorded, order_id, rejected, rejection
 from utils.clocks.history import append_event
@@ -44,7 +53,7 @@ def test_orders_completed_at_the_same_index_are_recorded_together() -> None:
 def test_an_order_arrives_at_its_index_and_waits() -> None:
     machine = words.machine()
     [outcome] = applied(machine, enqueue(1, 3, body=9), start=41)
-    expected = OrderRecord(
+    expected = ShopRecord(
         order_id(1),
         OrderState.PENDING,
         41,

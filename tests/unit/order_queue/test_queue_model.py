@@ -2,7 +2,7 @@
 
 from hypothesis import given, settings, strategies as st
 
-from order_queue.shop.commands import (
+from bookstore.shop.extensions.order_queue.commands import (
     Bounds,
     ChangeOrder,
     Command,
@@ -12,8 +12,8 @@ from order_queue.shop.commands import (
     MarkRecorded,
     RecordRejection,
 )
-from order_queue.shop.log_format import encode
-from shop_rules.changes.money import FinishRefund, RefundAll
+from bookstore.shop.rules.changes.money import FinishRefund, RefundAll
+from order_queue.log_format import encode
 from tests.support.order_queue import words
 from tests.support.order_queue.words import (
     approved,

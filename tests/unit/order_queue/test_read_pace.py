@@ -8,8 +8,8 @@ from contextlib import asynccontextmanager
 import pytest
 from msgspec.structs import replace
 
-from shop_rules.billing import bill_events as events
-from shop_rules.record.bill import RefundState
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.record.bill import RefundState
 from tests.support.order_queue import words
 from tests.support.order_queue.billing import FIRST, LONG, OPENED, PAID, Queue
 from utils.pb import billing_pb2 as pb, order_queue_pb2

@@ -4,9 +4,9 @@ import random
 
 import pytest
 
-from order_queue.shop.completed import record_pages
-from order_queue.shop.completed.record_pages import RecordPages, compressed, decode_record, encoded_records
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.completed import record_pages
+from order_queue.completed.record_pages import RecordPages, compressed, decode_record, encoded_records
 from tests.support.order_queue.words import order_id
 from utils.domain.order_result import OrderState
 
@@ -16,7 +16,7 @@ def test_pages_and_their_earlier_captures_match_a_dictionary(monkeypatch: pytest
     monkeypatch.setattr(record_pages, "CACHED_PAGES_MAX", 2)
     chance = random.Random(1)
     pages = RecordPages()
-    expected: dict[str, OrderRecord] = {}
+    expected: dict[str, ShopRecord] = {}
     for step in range(1_000):
         captured = pages.capture()
         before = list(expected.values())
@@ -31,7 +31,7 @@ def test_pages_and_their_earlier_captures_match_a_dictionary(monkeypatch: pytest
         chosen = order_id(chance.randrange(30))
         action = chance.choice(("put", "get", "remove")) if chosen in expected else "put"
         if action == "put":
-            expected[chosen] = OrderRecord(chosen, OrderState.APPROVED, step, b"")
+            expected[chosen] = ShopRecord(chosen, OrderState.APPROVED, step, b"")
             pages.put(expected[chosen])
         elif action == "get":
             assert pages.get(chosen) == expected[chosen]

@@ -10,9 +10,9 @@ import psycopg
 import pytest
 import structlog
 
-from order_queue.shop.commands import Bounds
-from order_queue.shop.records.recorder import BATCH_MAX, EVICT_BATCH_MAX
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.extensions.order_queue.commands import Bounds
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.records.recorder import BATCH_MAX, EVICT_BATCH_MAX
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Harness
 from tests.support.waiting import eventually_async
@@ -46,7 +46,7 @@ async def test_orders_that_complete_during_a_write_are_batched() -> None:
     queue = Harness()
 
     class BusyStore(FakeStore):
-        async def write(self, records: Sequence[OrderRecord]) -> None:
+        async def write(self, records: Sequence[ShopRecord]) -> None:
             await super().write(records)
             if len(self.batches) == 1:
                 queue.commit(words.rejection(2))

@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from shop_rules.billing import bill_events as events
-from shop_rules.record.bill import REVIEW
-from shop_rules.record.order_states import HoldReason
+from bookstore.shop.rules.billing import bill_events as events
+from bookstore.shop.rules.record.bill import REVIEW
+from bookstore.shop.rules.record.order_states import HoldReason
 from tests.support.order_queue import words
 from tests.support.order_queue.billing import OPENED, PAID, SHIP, Queue
 from utils.domain.order import Reason

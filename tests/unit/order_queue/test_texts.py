@@ -7,11 +7,11 @@ import pytest
 from msgspec.structs import replace
 from structlog.testing import capture_logs
 
+from bookstore.shop.rules.changes.change import Change
+from bookstore.shop.rules.changes.fulfilment import Ship
+from bookstore.shop.rules.changes.personal_data import Erase, EraseAll
 from order_queue.config import QueueConfig
-from order_queue.shop.texts import TextCipher
-from shop_rules.changes.change import Change
-from shop_rules.changes.fulfilment import Ship
-from shop_rules.changes.personal_data import Erase, EraseAll
+from order_queue.texts import TextCipher
 from tests.support.bookstore.local_queue import ADA, KEY
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import TEXTS, MemoryQueue

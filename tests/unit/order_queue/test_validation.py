@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from order_queue.shop import validation
+from order_queue import validation
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Context, Harness, approved, enqueue_request, rejected, rejection_request
 from utils.domain.amounts import AmountLine, Amounts

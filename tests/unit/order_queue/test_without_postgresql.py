@@ -4,11 +4,11 @@ from unittest import mock
 
 import pytest
 
-from order_queue.shop import log_format
-from order_queue.shop.bills.bill_servicer import BillServicer
-from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
-from order_queue.shop.records.record_store import RecordStore
-from order_queue.shop.replica import ShopReplica
+from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
+from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from order_queue import log_format
+from order_queue.records.record_store import RecordStore
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import Context, MemoryQueue
 from utils.pb.billing_pb2 import SetLiveRequest

@@ -13,16 +13,16 @@ import pytest
 from msgspec.structs import replace
 from structlog.testing import capture_logs
 
+from bookstore.shop.extensions.order_queue.commands import Bounds
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.rules.billing.bill_events import Received
+from bookstore.shop.rules.changes.money import FinishRefund
 from order_executor.commits import list_commits
-from order_queue.shop.backup.archive_servicer import ArchiveServicer
-from order_queue.shop.commands import Bounds
-from order_queue.shop.replica import ShopReplica
+from order_queue.backup.archive_servicer import ArchiveServicer
 from payment import rebuild
 from payment.journal_format import open_journal
 from payment.rebuild import Rebuild, mark_if_new
 from payment.servicer import PaymentServicer
-from shop_rules.billing.bill_events import Received
-from shop_rules.changes.money import FinishRefund
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Context, Harness
 from tests.support.payment.local_payment import GATEWAY, LocalPayment, Stub

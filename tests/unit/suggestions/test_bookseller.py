@@ -6,13 +6,13 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from shop_rules.catalogue import CatalogueBook
 from suggestions import listings as limits
 from suggestions.book_store import BookStore
 from suggestions.chooser import Chooser
 from suggestions.listings import Candidate, Listings, listing_of
 from suggestions.recommender import NEAR_COUNTS, Recommender
 from suggestions.sales import SalesWatcher, WorkSales
+from utils.catalogue import CatalogueBook
 from utils.domain.order import Book
 
 pytestmark = pytest.mark.usefixtures("without_fillers")

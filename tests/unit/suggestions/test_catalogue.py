@@ -1,9 +1,9 @@
 """LiveCatalogue knows whether the shop takes real payments."""
 
-from shop_rules.settings import stored
-from shop_rules.settings.schema import ShopSettings, Stripe
 from suggestions.catalogue import LiveCatalogue
 from tests.support.suggestions.fake_database import FakeDatabase
+from utils.settings import stored
+from utils.settings.schema import ShopSettings, Stripe
 
 
 async def test_the_shop_is_live_as_its_settings_say_and_if_they_are_unreadable() -> None:

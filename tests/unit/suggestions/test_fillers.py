@@ -6,11 +6,11 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from msgspec.structs import replace
 
-from shop_rules.catalogue import CatalogueBook, load_catalogue
 from suggestions import shortlist
 from suggestions.listings import Candidate, Listings, listing_of
 from suggestions.recommender import Recommender
 from suggestions.sales import WorkSales
+from utils.catalogue import CatalogueBook, load_catalogue
 
 
 def book(title: str, author: str, *subjects: str, description: str = "It is about the sea. " * 2) -> CatalogueBook:

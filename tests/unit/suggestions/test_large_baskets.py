@@ -4,9 +4,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from shop_rules.catalogue import CatalogueBook
 from suggestions import series
 from suggestions.listings import Listing, Listings
+from utils.catalogue import CatalogueBook
 
 
 def volumes(name: str, author: str, count: int) -> list[Listing]:

@@ -4,9 +4,9 @@ from collections.abc import Container
 
 import msgspec
 
-from shop_rules.catalogue import CatalogueBook
 from suggestions import listings as module
 from suggestions.listings import Listings
+from utils.catalogue import CatalogueBook
 
 
 def book(title: str, *subjects: str) -> CatalogueBook:

@@ -7,15 +7,15 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from hypothesis import given, strategies as st
 
-from shop_rules.catalogue import CatalogueBook, load_catalogue
-from shop_rules.catalogue.audience import is_for_children
-from shop_rules.catalogue.details import own_book_id
 from suggestions import recommender as module
 from suggestions.book_store import BookStore
 from suggestions.chooser import Chooser
 from suggestions.listings import Candidate, Listing, Listings
 from suggestions.postgres import StoreUnavailableError
 from suggestions.recommender import Recommender, Source, Suggestions
+from utils.catalogue import CatalogueBook, load_catalogue
+from utils.catalogue.audience import is_for_children
+from utils.catalogue.details import own_book_id
 from utils.domain.order import Book
 
 CATALOGUE = load_catalogue()

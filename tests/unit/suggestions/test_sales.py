@@ -8,13 +8,13 @@ import psycopg
 import pytest
 from structlog.testing import capture_logs
 
-from shop_rules.catalogue import CatalogueBook
 from suggestions.book_store import BookStore
 from suggestions.listings import Listings
 from suggestions.postgres import StoreUnavailableError
 from suggestions.sales import SalesWatcher
 from tests.support.startup import Startup
 from tests.support.virtual_time import VirtualTimeLoop
+from utils.catalogue import CatalogueBook
 from utils.storage.postgres import ServerDownError
 
 KELP = CatalogueBook("kelp", "Kelp", "Ida Quill", 2000, 100, 1, ("Fiction",), "")

@@ -4,12 +4,12 @@ from collections.abc import Sequence
 
 import pytest
 
-from shop_rules.catalogue import load_catalogue
 from suggestions.book_store import BookStore
 from suggestions.listings import Listing, listing_of
 from suggestions.postgres import StoreUnavailableError
 from suggestions.query_encoder import EncoderBusyError, QueryEncoder
 from suggestions.searcher import Found, Searcher
+from utils.catalogue import load_catalogue
 from utils.domain.order import Book
 
 NEAR = (Book("near", "Near", "Somebody"),)

@@ -3,11 +3,11 @@
 import pytest
 from hypothesis import given, strategies as st
 
-from shop_rules.catalogue.volumes import volume_number_of
-from shop_rules.catalogue.works import names_of_work
 from suggestions.listings import Listing
 from suggestions.people import people_of
 from suggestions.works import Works
+from utils.catalogue.volumes import volume_number_of
+from utils.catalogue.works import names_of_work
 
 
 def are_one_work(first: tuple[str, str], second: tuple[str, str]) -> bool:

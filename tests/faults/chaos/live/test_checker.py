@@ -8,14 +8,14 @@ from msgspec.structs import replace
 
 from bookstore.shop.books.levels import Level
 from bookstore.shop.checks.audit_stock import StockReport
+from bookstore.shop.rules.accounts import audit
+from bookstore.shop.rules.accounts.ledger import Posting, entries_of, posted
+from bookstore.shop.rules.billing.bill_events import WHOLE, Refund, refund_id_of
+from bookstore.shop.rules.record.bill import Bill, BillNotice, BillRefund, Closing, RefundState
+from bookstore.shop.rules.record.disputes import Dispute, DisputeStatus
+from bookstore.shop.rules.record.mail import Mail, MailKind, MailState
+from bookstore.shop.rules.record.shop_record import SentMark, ShopRecord
 from orchestrator.shop.mail.message import message_id
-from shop_rules.accounts import audit
-from shop_rules.accounts.ledger import Posting, entries_of, posted
-from shop_rules.billing.bill_events import WHOLE, Refund, refund_id_of
-from shop_rules.record.bill import Bill, BillNotice, BillRefund, Closing, RefundState
-from shop_rules.record.disputes import Dispute, DisputeStatus
-from shop_rules.record.mail import Mail, MailKind, MailState
-from shop_rules.record.order_record import OrderRecord, SentMark
 from tests.support.chaos.checker import Rule
 from tests.support.chaos.history import APPROVED, REJECTED, Exchange, History, PaymentMethod, Purchase, Route
 from tests.support.chaos.live.checker import OWNER_EMAIL, LiveRule, check_live
@@ -83,7 +83,7 @@ class Run:
         instrument = domain.PaymentInstrument(domain.PaymentMethod(method), "", "")
         order = domain.QueuedOrder(name, (domain.PricedItem(BOOK, 2, 1000),), 0, 2000, instrument)
         mails = tuple(Mail(kind, MailState.SENT) for kind in kinds)
-        self.outcome.records[name] = OrderRecord(name, OrderState.APPROVED, 1, b"", order=order, bill=bill, mails=mails)
+        self.outcome.records[name] = ShopRecord(name, OrderState.APPROVED, 1, b"", order=order, bill=bill, mails=mails)
         self.outcome.accounts[name] = account
         for number, kind in enumerate(kinds):
             recipient = OWNER_EMAIL if kind.is_for_owner else purchase.contact
@@ -132,7 +132,7 @@ class Run:
         """Sells two more copies for cash. `notes` replace the cashier's."""
         order = replace(self.outcome.records["due"].order, terms=domain.BillTerms(tender=domain.Tender.CASH))
         bill, sent = Bill(2000, received_cents=2000, is_paid=True), SentMark("chaos", "list", 0, is_collected=True)
-        self.outcome.records["till"] = OrderRecord(
+        self.outcome.records["till"] = ShopRecord(
             "till", OrderState.APPROVED, 1, b"", order=order, bill=bill, sent=sent
         )
         self.change_entry("till", 1, document="INV-000002")

@@ -21,7 +21,7 @@ import grpc
 import pytest
 
 from order_executor.bully.election import BullyElection
-from order_queue.shop import snapshot_format
+from order_queue import snapshot_format
 from tests.faults.simulation.loop import ProcessEnded
 from tests.faults.system.world.disk import JournalConnection
 from tests.faults.system.world.grpc_aio import Grpc

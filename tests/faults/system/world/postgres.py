@@ -9,11 +9,11 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from order_queue.shop.records.archive_store import ArchiveStore, LastBackup, LostChange
-from order_queue.shop.records.record_store import TIMEOUT_S, RecordStore
+from bookstore.shop.rules.orders.order_filter import RecordFilter
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.records.archive_store import ArchiveStore, LastBackup, LostChange
+from order_queue.records.record_store import TIMEOUT_S, RecordStore
 from order_queue.witnesses.marks_store import MarksStore
-from shop_rules.orders.order_filter import RecordFilter
-from shop_rules.record.order_record import OrderRecord
 from tests.faults.system.world.loop import current_process
 from tests.faults.system.world.network import Network
 from tests.faults.system.world.releases import CURRENT, Release
@@ -27,27 +27,27 @@ class Tables:
     """Each public method stands for the method of the same name in RecordStore, ArchiveStore or MarksStore."""
 
     def __init__(self, incarnation: int) -> None:
-        self.records: dict[str, OrderRecord] = {}
+        self.records: dict[str, ShopRecord] = {}
         self._recorded_at_ms: dict[str, int] = {}
         self._incarnation = incarnation
         self._marks = Marks()
         self._marks_version = 0
         self._last_backup = LastBackup()
 
-    def write(self, records: Sequence[OrderRecord]) -> None:
+    def write(self, records: Sequence[ShopRecord]) -> None:
         for record in records:
             self._recorded_at_ms.setdefault(record.order_id, time.time_ns() // 1_000_000)
             stored = self.records.get(record.order_id)
             if stored is None or record.changed_index > max(record.ended_index, stored.changed_index):
                 self.records[record.order_id] = record
 
-    def read(self, order_id: str) -> OrderRecord | None:
+    def read(self, order_id: str) -> ShopRecord | None:
         return self.records.get(order_id)
 
-    def page(self, after_position: int, count: int) -> list[OrderRecord]:
+    def page(self, after_position: int, count: int) -> list[ShopRecord]:
         return [record for record in self._by_position() if record.position > after_position][:count]
 
-    def find(self, wanted: RecordFilter, count: int, release: Release) -> list[OrderRecord]:
+    def find(self, wanted: RecordFilter, count: int, release: Release) -> list[ShopRecord]:
         """The filter is an object of `release`, so it can only read that release's records."""
         return [record for record in self._by_position() if wanted.includes(_converted(record, release))][:count]
 
@@ -96,7 +96,7 @@ class Tables:
             self._marks_version = version
             self._marks = Marks(identity=identity, queue_index=queue_index, database_index=database_index)
 
-    def _by_position(self) -> list[OrderRecord]:
+    def _by_position(self) -> list[ShopRecord]:
         return sorted(self.records.values(), key=lambda record: record.position)
 
 
@@ -150,14 +150,14 @@ def _converted(value: Any, release: Release) -> Any:
     if type(value) in (list, tuple):
         return [_converted(each, release) for each in value]
     match type(value).__name__:
-        case "OrderRecord" if not isinstance(value, release.own(OrderRecord)):
-            return msgspec.msgpack.decode(msgspec.msgpack.encode(value), type=release.own(OrderRecord))
+        case "ShopRecord" if not isinstance(value, release.own(ShopRecord)):
+            return msgspec.msgpack.decode(msgspec.msgpack.encode(value), type=release.own(ShopRecord))
         case "Marks":
             return release.own(Marks).FromString(value.SerializeToString())
     return value
 
 
-def _last_index(record: OrderRecord) -> int:
+def _last_index(record: ShopRecord) -> int:
     return max(record.changed_index, record.ended_index)
 
 

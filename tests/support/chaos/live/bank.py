@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final
 
-from shop_rules.record.bill import RefundState
-from shop_rules.record.disputes import DisputeStatus
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.rules.record.bill import RefundState
+from bookstore.shop.rules.record.disputes import DisputeStatus
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from tests.support.chaos.live.journal import Account, BankCase, Deed
 from tests.support.chaos.live.owner import Abandoned, Owner
 
@@ -36,7 +36,7 @@ class Bank(Owner):
                         undecided.append(order_id)
                 undecided = [it for it in undecided if self._desk.accounts[it].dispute.is_undecided]
 
-    def _open(self, record: OrderRecord, account: Account, openings: Iterator[DisputeStatus]) -> None:
+    def _open(self, record: ShopRecord, account: Account, openings: Iterator[DisputeStatus]) -> None:
         page, paid = record.bill.session_id, self._paid_at_stripe(record.order_id)
         is_plain = self._has_no_refund(record)
         status = next(openings) if is_plain else self._random.choice((DisputeStatus.INQUIRY, DisputeStatus.OPEN))
@@ -53,7 +53,7 @@ class Bank(Owner):
             self._deeds.add(Deed.BLOCKED if status is DisputeStatus.BLOCKED else Deed.RESOLVED)
         account.dispute = BankCase(dispute_id, status, share, is_converted)
 
-    def _continue(self, record: OrderRecord, case: BankCase) -> None:
+    def _continue(self, record: ShopRecord, case: BankCase) -> None:
         is_adverse = self._random.random() < 0.75
         if case.status is DisputeStatus.OPEN and is_adverse:
             self._stripe.close_dispute(case.dispute_id, "lost")
@@ -66,7 +66,7 @@ class Bank(Owner):
         else:
             case.drop(self._stripe)
 
-    def _has_no_refund(self, record: OrderRecord) -> bool:
+    def _has_no_refund(self, record: ShopRecord) -> bool:
         """After a small refund, nobody could tell whether a converted amount means the payment or its rest."""
         is_requested = any(refund.state is RefundState.REQUESTED for refund in record.bill.refunds)
         return not is_requested and not self._stripe.refunds(record.order_id)

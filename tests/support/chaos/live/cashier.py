@@ -7,9 +7,9 @@ from typing import Final
 from bookstore.launcher.system import secret
 from bookstore.shop.books import catalogue
 from bookstore.shop.customers import CustomerData
+from bookstore.shop.rules.record.entries import EntryKind, standing
 from bookstore.shop.sales import bills, counter, orders, owner_orders
 from bookstore.shop.storage import TooFewCopiesError
-from shop_rules.record.entries import EntryKind, standing
 from tests.support.chaos.live.clerk import Clerk
 from tests.support.chaos.live.journal import CounterSale, Deed, Deeds
 from tests.support.chaos.live.owner import OPERATOR, Abandoned

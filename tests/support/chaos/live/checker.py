@@ -11,18 +11,18 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
+from bookstore.shop.rules.accounts import audit
+from bookstore.shop.rules.accounts.ledger import entries_of, sum_of
+from bookstore.shop.rules.billing.bill_events import WHOLE, Refund, refund_id_of
+from bookstore.shop.rules.billing.bill_steps import next_step
+from bookstore.shop.rules.record.bill import REVIEW, Bill, BillRefund, BillState, Closing, RefundState
+from bookstore.shop.rules.record.dispute_keys import key_of
+from bookstore.shop.rules.record.disputes import DisputeState, DisputeStatus
+from bookstore.shop.rules.record.entries import EntryKind, merged, total_cents
+from bookstore.shop.rules.record.mail import MailKind, MailState
+from bookstore.shop.rules.record.order_states import FulfilmentState
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.shop.mail.message import message_id
-from shop_rules.accounts import audit
-from shop_rules.accounts.ledger import entries_of, sum_of
-from shop_rules.billing.bill_events import WHOLE, Refund, refund_id_of
-from shop_rules.billing.bill_steps import next_step
-from shop_rules.record.bill import REVIEW, Bill, BillRefund, BillState, Closing, RefundState
-from shop_rules.record.dispute_keys import key_of
-from shop_rules.record.disputes import DisputeState, DisputeStatus
-from shop_rules.record.entries import EntryKind, merged, total_cents
-from shop_rules.record.mail import MailKind, MailState
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import FulfilmentState
 from tests.support.chaos.checker import Rule, Violation
 from tests.support.chaos.history import APPROVED, REJECTED, Exchange, History, PaymentMethod, Purchase
 from tests.support.chaos.inventory import PLENTIFUL
@@ -67,7 +67,7 @@ class _Order:
     order_id: str
     purchase: Purchase
     exchanges: list[Exchange]
-    record: OrderRecord
+    record: ShopRecord
     bill: Bill
     account: Account
     entry: Entry
@@ -186,7 +186,7 @@ def _counter_agrees(outcome: Outcome) -> Iterator[Violation]:
         yield from (Violation(LiveRule.COUNTER, order_id, difference) for difference in differences)
 
 
-def _counter_differences(record: OrderRecord, sale: CounterSale) -> Iterator[str]:
+def _counter_differences(record: ShopRecord, sale: CounterSale) -> Iterator[str]:
     entries, till = entries_of(record), Counter[str]()
     for entry in entries:
         till[entry.method] += entry.amount_cents * entry.kind.is_money

@@ -6,10 +6,10 @@ from dataclasses import dataclass, field
 
 from bookstore.shop.books.levels import Level
 from bookstore.shop.checks.audit_stock import StockReport
-from shop_rules.billing.bill_events import Refund
-from shop_rules.record.disputes import DisputeStatus
-from shop_rules.record.entries import EntrySum
-from shop_rules.record.order_record import OrderRecord
+from bookstore.shop.rules.billing.bill_events import Refund
+from bookstore.shop.rules.record.disputes import DisputeStatus
+from bookstore.shop.rules.record.entries import EntrySum
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from tests.support.fake_stripe import Entry, FakeStripe
 from utils.domain.movements import MovementKind
 from utils.domain.order import Tender
@@ -167,7 +167,7 @@ class Report:
 class Outcome:
     """The state after a run. `records` and `stock` are the shop's. Dictionaries other than `stock` are by order id."""
 
-    records: dict[str, OrderRecord]
+    records: dict[str, ShopRecord]
     stock: dict[str, int]
     accounts: dict[str, Account]
     ledger: dict[str, Entry]

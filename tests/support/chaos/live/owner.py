@@ -10,16 +10,25 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from shop_rules.billing.bill_events import WHOLE, Cancel, OwnerRequest, Received, Refund, Release, Repaid, refund_id_of
-from shop_rules.billing.bookings import Booking, Payment, Reversal, Settlement
-from shop_rules.changes.fulfilment import Ship
-from shop_rules.changes.money import EditBill, RecordBooking
-from shop_rules.convert import order_record_from_proto
-from shop_rules.record.bill import OWED, Bill, BillState, RefundState
-from shop_rules.record.disputes import DisputeStatus
-from shop_rules.record.entries import EntrySum
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.record.order_states import Transition
+from bookstore.shop.rules.billing.bill_events import (
+    WHOLE,
+    Cancel,
+    OwnerRequest,
+    Received,
+    Refund,
+    Release,
+    Repaid,
+    refund_id_of,
+)
+from bookstore.shop.rules.billing.bookings import Booking, Payment, Reversal, Settlement
+from bookstore.shop.rules.changes.fulfilment import Ship
+from bookstore.shop.rules.changes.money import EditBill, RecordBooking
+from bookstore.shop.rules.convert import order_record_from_proto
+from bookstore.shop.rules.record.bill import OWED, Bill, BillState, RefundState
+from bookstore.shop.rules.record.disputes import DisputeStatus
+from bookstore.shop.rules.record.entries import EntrySum
+from bookstore.shop.rules.record.order_states import Transition
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from tests.support.chaos.actor import Actor
 from tests.support.chaos.history import APPROVED, Recorder
 from tests.support.chaos.live.journal import Account, BankCase, Deed, Deeds, Report
@@ -96,7 +105,7 @@ class Owner(Actor):
                     for _ in range(self._random.randint(*STEPS) if order_id else 0):
                         self._step(order_id)
 
-    def _read(self, order_id: str) -> OrderRecord:
+    def _read(self, order_id: str) -> ShopRecord:
         response = self._ask(OrderQueueServiceStub, "GetOrder", GetOrderRequest(order_id=order_id))
         return order_record_from_proto(response.record)
 
@@ -104,7 +113,7 @@ class Owner(Actor):
         record, account = self._read(order_id), self._desk.accounts[order_id]
         bill, is_hosted = record.bill, record.order.instrument.method.is_hosted
         # The weights. The owner also tries what the shop must refuse, such as packing an unpaid order.
-        choices: dict[Callable[[OrderRecord, Account], None], int] = {
+        choices: dict[Callable[[ShopRecord, Account], None], int] = {
             self._pack: 5 if record.allows(Transition.HAND_OVER) else 1,
             self._cancel: 1,
             self._refund_all: 1,
@@ -120,7 +129,7 @@ class Owner(Actor):
         }
         self._random.choices(list(choices), list(choices.values()))[0](record, account)
 
-    def _pack(self, record: OrderRecord, account: Account) -> None:
+    def _pack(self, record: ShopRecord, account: Account) -> None:
         request = change_request(record.order_id, Ship("chaos"), OPERATOR)
         shelf, copies = self._desk.shelf, _unrefunded(record, account)
         with shelf.handling(copies):
@@ -133,11 +142,11 @@ class Owner(Actor):
                 shelf.take(copies)
                 self._deeds.add(Deed.PACKED)
 
-    def _cancel(self, record: OrderRecord, _: Account) -> None:
+    def _cancel(self, record: ShopRecord, _: Account) -> None:
         if self._change(record, Cancel()):
             self._deeds.add(Deed.CANCELLED)
 
-    def _record_money(self, record: OrderRecord, account: Account) -> None:
+    def _record_money(self, record: ShopRecord, account: Account) -> None:
         missing_cents = record.bill.amount_cents - account.received_cents
         is_right = missing_cents > 0 and self._random.random() < 0.7
         amount_cents = missing_cents if is_right else self._random.randint(1, 2 * record.bill.amount_cents)
@@ -148,24 +157,24 @@ class Owner(Actor):
         deed = Deed.TRANSFER if is_right else Deed.WRONG_TRANSFER
         self._deeds.add(Deed.LATE_TRANSFER if record.bill.closing else deed)
 
-    def _mistype(self, record: OrderRecord, account: Account) -> None:
+    def _mistype(self, record: ShopRecord, account: Account) -> None:
         number = len(record.entries) + 1
         self._change(record, Payment(f"mistake {number}", 100 * record.bill.amount_cents))
         self._change(record, Reversal(number))
         account.shortfalls += _is_short(record, account)
         self._deeds.add(Deed.REVERSED)
 
-    def _write_off(self, record: OrderRecord, account: Account) -> None:
+    def _write_off(self, record: ShopRecord, account: Account) -> None:
         account.written_off_cents = record.bill.amount_cents - account.received_cents
         self._change(record, Settlement(-account.written_off_cents))
         self._deeds.add(Deed.WROTE_OFF)
 
-    def _refund_all(self, record: OrderRecord, account: Account) -> None:
+    def _refund_all(self, record: ShopRecord, account: Account) -> None:
         request = account.requests.get(WHOLE) or Refund(WHOLE, OPERATOR, "A test.", self._random.random() < 0.6)
         if self._refund(record, account, request):
             self._deeds.add(Deed.WHOLE_REFUND if record.bill.is_paid else Deed.CANCELLED)
 
-    def _refund_part(self, record: OrderRecord, account: Account) -> None:
+    def _refund_part(self, record: ShopRecord, account: Account) -> None:
         """The request ignores earlier refunds, so it may ask for more than is left."""
         item, by = self._random.choice(record.order.items), self._random.choice(("copies", "amount", "both"))
         request = Refund(
@@ -179,7 +188,7 @@ class Owner(Actor):
         if self._refund(record, account, request):
             self._deeds.add(Deed.PARTIAL_REFUND)
 
-    def _refund(self, record: OrderRecord, account: Account, request: Refund) -> bool:
+    def _refund(self, record: ShopRecord, account: Account, request: Refund) -> bool:
         """Shipped copies return to the shelf if they are restocked. Unshipped ones are thrown away if they are not."""
         shelf, is_packed = self._desk.shelf, account.paid_when_packed_cents is not None
         copies = _unrefunded(record, account) if request.key == WHOLE else Counter(request.copies)
@@ -202,12 +211,12 @@ class Owner(Actor):
                     shelf.take(copies)
         return True
 
-    def _release(self, record: OrderRecord, account: Account) -> None:
+    def _release(self, record: ShopRecord, account: Account) -> None:
         keys = tuple(notice.key for notice in record.bill.open_notices)
         account.released.update(keys)
         self._change(record, Release(keys))
 
-    def repay(self, record: OrderRecord, account: Account) -> None:
+    def repay(self, record: ShopRecord, account: Account) -> None:
         """Returns what is owed, but like a careful owner only while the shop and Stripe's dashboard agree."""
         bill = record.bill
         is_loss_unknown = account.dispute and account.dispute.returned_cents != sum(bill.chargebacks.values())
@@ -225,7 +234,7 @@ class Owner(Actor):
         theirs = {refund["id"]: refund["status"] == "failed" for refund in self._stripe.refunds(order_id)}
         return ours == theirs and all(refund.state is not RefundState.REQUESTED for refund in bill.refunds)
 
-    def _refund_in_dashboard(self, record: OrderRecord, account: Account) -> None:
+    def _refund_in_dashboard(self, record: ShopRecord, account: Account) -> None:
         # Stripe does not know of money that was repaid by hand, and would return it again.
         if not account.repaid_cents:
             amount = self._random.choice((None, self._random.randint(1, record.bill.amount_cents)))
@@ -233,7 +242,7 @@ class Owner(Actor):
                 self._stripe.refund_in_dashboard(record.bill.session_id, amount)
                 self._deeds.add(Deed.DASHBOARD_REFUND)
 
-    def _end_refund(self, record: OrderRecord, _: Account) -> None:
+    def _end_refund(self, record: ShopRecord, _: Account) -> None:
         refunds = [refund for refund in self._stripe.refunds(record.order_id) if refund["status"] != "failed"]
         if not refunds:
             return
@@ -244,7 +253,7 @@ class Owner(Actor):
         elif refund["status"] == "pending":
             self._stripe.settle_refund(refund["id"])
 
-    def _dispute(self, record: OrderRecord, account: Account) -> None:
+    def _dispute(self, record: ShopRecord, account: Account) -> None:
         """This one stays open until the run ends. bank.py has the other kinds."""
         if account.dispute is None:
             account.dispute = BankCase(self._stripe.dispute(record.bill.session_id), DisputeStatus.OPEN)
@@ -253,7 +262,7 @@ class Owner(Actor):
     def _paid_at_stripe(self, order_id: str) -> int:
         return sum(page["amount_total"] for page in self._stripe.sessions(order_id) if page["status"] == "complete")
 
-    def _change(self, record: OrderRecord, event: OwnerRequest | Booking) -> OrderRecord | None:
+    def _change(self, record: ShopRecord, event: OwnerRequest | Booking) -> ShopRecord | None:
         """Returns the changed order, or None if the shop refused the event. Some requests are sent twice."""
         change = RecordBooking(event) if isinstance(event, Booking) else EditBill(event)
         request = change_request(record.order_id, change, OPERATOR)
@@ -292,9 +301,9 @@ class Bookkeeper(Owner):
                 start_ms = end_ms
 
 
-def _is_short(record: OrderRecord, account: Account) -> bool:
+def _is_short(record: ShopRecord, account: Account) -> bool:
     return record.bill.state is BillState.DUE and 0 < account.received_cents < record.bill.amount_cents
 
 
-def _unrefunded(record: OrderRecord, account: Account) -> Counter[str]:
+def _unrefunded(record: ShopRecord, account: Account) -> Counter[str]:
     return Counter({item.book_key: item.quantity for item in record.order.items}) - account.refunded_copies

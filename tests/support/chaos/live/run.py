@@ -12,10 +12,9 @@ from pathlib import Path
 import httpx
 import msgspec
 
-from shop_rules.accounts.audit import through_provider
-from shop_rules.convert import order_record_from_proto
-from shop_rules.record.order_record import OrderRecord
-from shop_rules.settings.schema import OnCollection, Prepayment, ShopSettings, Stripe, Tax
+from bookstore.shop.rules.accounts.audit import through_provider
+from bookstore.shop.rules.convert import order_record_from_proto
+from bookstore.shop.rules.record.shop_record import ShopRecord
 from tests.support.chaos.checker import Violation, check_orders
 from tests.support.chaos.history import APPROVED, PENDING, REJECTED, Exchange, History, PaymentMethod
 from tests.support.chaos.live.bank import Bank
@@ -41,6 +40,7 @@ from utils.domain.delivery import DeliveryOption
 from utils.domain.order import UnpaidLimits
 from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.pb.fulfilment_pb2_grpc import FulfilmentServiceStub
+from utils.settings.schema import OnCollection, Prepayment, ShopSettings, Stripe, Tax
 
 CYCLES = 110
 CUSTOMERS = 8
@@ -169,7 +169,7 @@ class World:
             self._counter_sales,
         )
 
-    def _records(self) -> Iterator[OrderRecord]:
+    def _records(self) -> Iterator[ShopRecord]:
         request = ListOrdersRequest()
         while True:
             page = self._observer.ask_queue(FulfilmentServiceStub, "ListOrders", request)

@@ -9,7 +9,6 @@ from bookstore.shop.errors import UnavailableError
 from bookstore.shop.sales.orders import iter_orders
 from bookstore.shop.shop_book import ShopBook
 from db_node.stock_history import MOVEMENTS_MAX
-from shop_rules.catalogue.details import own_book_id
 from tests.support.chaos.live.clerk import Clerk
 from tests.support.chaos.live.journal import Count, Deed, Deeds, StockEntry, Stockroom
 from tests.support.chaos.live.owner import Abandoned
@@ -17,6 +16,7 @@ from tests.support.chaos.live.shelf import Shelf
 from tests.support.chaos.machines import Machines
 from tests.support.chaos.run import Stage
 from tests.support.waiting import eventually
+from utils.catalogue.details import own_book_id
 from utils.db_client.keys import STOCK_PREFIX
 from utils.domain.movements import MovementKind
 

@@ -1,0 +1,91 @@
+"""Reads the orders that PostgreSQL does not have yet: the pending ones, and the completed ones that are unrecorded.
+
+There can be thousands, and Raft's heartbeats share the event loop. So every scan yields to the loop after each slice.
+"""
+
+import asyncio
+import bisect
+from collections import Counter
+from collections.abc import AsyncIterator, Collection
+from operator import attrgetter
+from typing import Final
+
+from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.rules.orders.order_filter import RecordFilter
+from bookstore.shop.rules.record.shop_record import ShopRecord
+from utils.rpc.errors import Unavailable
+
+# Every call decodes all unrecorded orders. With more than this, lists would slow down the recorder's catching up.
+_UNRECORDED_MAX: Final = 2_000
+# A slice takes about 2 ms, because the many lists of one page of the back office each run one in the same iteration.
+_COMPLETED_SLICE: Final = 20
+_PENDING_SLICE: Final = 200
+
+
+class UnarchivedOrders:
+    """The orders that were pending or unrecorded when this object was made. It serves one call.
+
+    Query PostgreSQL afterwards, and ignore its rows for `read_ids`. An order that is recorded or evicted meanwhile is
+    then counted exactly once.
+    """
+
+    def __init__(self, machine: ShopMachine, *, with_pending: bool) -> None:
+        """Raises Unavailable if too many orders are unrecorded."""
+        if machine.unrecorded_count > _UNRECORDED_MAX:
+            raise Unavailable(f"{machine.unrecorded_count} orders are not yet in PostgreSQL: try again later")
+        self._machine = machine
+        self._pending = machine.queue.snapshot() if with_pending else []
+        self._unrecorded_ids = machine.unrecorded_ids()
+        self.read_ids: set[str] = set()
+
+    async def completed(self) -> AsyncIterator[ShopRecord]:
+        """Yields the latest record of each unrecorded order, unless it has been evicted since."""
+        for number, order_id in enumerate(self._unrecorded_ids, 1):
+            record = self._machine.record(order_id)
+            if record is not None:
+                self.read_ids.add(order_id)
+                yield record
+            if number % _COMPLETED_SLICE == 0:
+                await asyncio.sleep(0)
+
+    async def find(self, wanted: RecordFilter, count: int) -> list[ShopRecord]:
+        """Returns the first `count` matching orders."""
+        found = await self._find_pending(wanted, count)
+        async for record in self.completed():
+            if wanted.includes(record):
+                bisect.insort(found, record, key=wanted.rank)
+                del found[count:]
+        return found
+
+    async def pending_copies(self, book_keys: Collection[str]) -> Counter[str]:
+        """Returns the copies that pending orders want of these books. No keys means all books."""
+        copies: Counter[str] = Counter()
+        for number, record in enumerate(self._pending, 1):
+            for item in record.items:
+                if not book_keys or item.book_key in book_keys:
+                    copies[item.book_key] += item.quantity
+                    self.read_ids.add(record.order_id)
+            if number % _PENDING_SLICE == 0:
+                await asyncio.sleep(0)
+        return copies
+
+    async def _find_pending(self, wanted: RecordFilter, count: int) -> list[ShopRecord]:
+        found: list[ShopRecord] = []
+        for number, pending in enumerate(self._pending_in_range(wanted), 1):
+            record = self._machine.marked(pending)
+            if wanted.includes(record):
+                self.read_ids.add(record.order_id)
+                found.append(record)
+                if len(found) == count:
+                    break
+            if number % _PENDING_SLICE == 0:
+                await asyncio.sleep(0)
+        return found
+
+    def _pending_in_range(self, wanted: RecordFilter) -> list[ShopRecord]:
+        """Returns the pending orders between the filter's two positions, in the sequence of its list."""
+        position = attrgetter("position")
+        start = bisect.bisect_right(self._pending, wanted.after, key=position)
+        end = bisect.bisect_left(self._pending, wanted.before, key=position) if wanted.before else None
+        records = self._pending[start:end]
+        return records[::-1] if wanted.newest_first else records
