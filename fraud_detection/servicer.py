@@ -16,13 +16,13 @@ from utils.generative_ai.errors import GenerativeAiError
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import fraud_detection_pb2 as pb, fraud_detection_pb2_grpc as pb_grpc
-from utils.rpc import convert
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument
 from utils.verification.events import Event
 from utils.verification.peer import Check, RejectionError, VerificationPeer
 from utils.verification.run_state import RunOutcome
 from utils.verification.wire import outcome_to_proto
+from utils.wire import convert
 
 log = get_logger()
 

@@ -9,9 +9,9 @@ from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.pb.order_queue_pb2 import OrderRecord
 from utils.pb.two_phase_commit_pb2 import ListCommitsResponse
-from utils.rpc.convert import payment_method_from_proto
 from utils.two_phase_commit.convert import attempt_to_proto
 from utils.two_phase_commit.decision_log import PublishFinished
+from utils.wire.convert import payment_method_from_proto
 
 
 async def list_commits(archive: ArchiveServiceStub, election: Election, after: int) -> ListCommitsResponse:

@@ -5,6 +5,8 @@ from collections.abc import AsyncIterator
 from functools import partial
 from pathlib import Path
 
+from bookstore.shop.extensions.order_executor.bills import Bills
+from bookstore.shop.extensions.order_executor.refunds import Refunds
 from order_executor.bully.election import BullyElection
 from order_executor.bully.fenced_log_client import FencedLogClient
 from order_executor.config import ExecutorConfig
@@ -18,8 +20,6 @@ from order_executor.queue_client import OrderQueueClient
 from order_executor.retry_policy import OPERATION_TIMEOUT_S
 from order_executor.rotation import rotate_after
 from order_executor.servicer import ExecutorServicer
-from order_executor.shop.bills import Bills
-from order_executor.shop.refunds import Refunds
 from order_executor.stuck_orders import StuckOrderServicer
 from order_executor.witness import ExecutorWitness
 from utils.clocks.history import DATABASE, PAYMENT

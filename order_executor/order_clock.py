@@ -25,7 +25,7 @@ from utils.two_phase_commit.messages import Attempt
 # Each epoch gets its own range of clock values. The range is so large that a leader cannot exhaust it on one order.
 COUNTS_PER_EPOCH = 1 << 20
 # An order's history has at most this many events. The queue never accepts a result with a longer history
-# (utils.rpc.convert).
+# (utils.wire.convert).
 RESULT_EVENTS_MAX = 64
 
 

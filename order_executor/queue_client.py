@@ -12,11 +12,11 @@ from utils.pb import order_queue_pb2, refund_pb2
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.pb.refund_pb2_grpc import RefundServiceStub
 from utils.raft.io.service_errors import raft_errors
-from utils.rpc import convert
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.containment import report_bug
 from utils.rpc.errors import Internal
 from utils.two_phase_commit.messages import Compensation
+from utils.wire import convert
 
 
 class OrderQueueClient:

@@ -13,12 +13,12 @@ from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.order_executor_pb2_grpc import OrderExecutorServiceServicer
 from utils.pb.story_pb2_grpc import StoryServiceServicer
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceServicer
-from utils.rpc.convert import history_to_proto, order_id_from_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument
 from utils.two_phase_commit import convert
 from utils.two_phase_commit.decision_log import PublishFinished
 from utils.two_phase_commit.io.recorder import record_received, record_sent
+from utils.wire.convert import history_to_proto, order_id_from_proto
 
 # The maximum number of two-phase commit attempts in one Resolve request. Participants send smaller batches.
 ATTEMPTS_MAX = 1_024

@@ -17,13 +17,13 @@ from utils.clocks.history import last_clock, pack_clock
 from utils.domain.reasons import CANCELLED
 from utils.observe.logging import get_logger
 from utils.pb import stuck_order_pb2 as pb, stuck_order_pb2_grpc
-from utils.rpc.convert import order_id_from_proto, packed_clock_from_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.convert import position_from_proto
 from utils.two_phase_commit.decision_log import RecordDecision, dry_run
 from utils.two_phase_commit.messages import Attempt
+from utils.wire.convert import order_id_from_proto, packed_clock_from_proto
 
 log = get_logger()
 

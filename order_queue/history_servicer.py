@@ -3,8 +3,8 @@
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from order_queue.replica import known
 from utils.pb import story_pb2 as pb, story_pb2_grpc
-from utils.rpc.convert import history_to_proto, order_id_from_proto
 from utils.rpc.dispatch import CallContext
+from utils.wire.convert import history_to_proto, order_id_from_proto
 
 
 class HistoryServicer(story_pb2_grpc.StoryServiceServicer):

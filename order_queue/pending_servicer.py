@@ -15,9 +15,9 @@ from utils.domain.order_result import OrderState
 from utils.pb import stuck_order_pb2 as pb, stuck_order_pb2_grpc
 from utils.pb.stuck_order_pb2_grpc import StuckOrderServiceStub
 from utils.rpc.cluster import ClusterChannel
-from utils.rpc.convert import onward_clock_to_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, PermissionDenied, ServiceError, Unimplemented
+from utils.wire.convert import onward_clock_to_proto
 
 # A list must not take long just because the executors are down. A change waits for their election.
 _LIST_TIMEOUT_S: Final = 1.0

@@ -26,9 +26,9 @@ from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import order_queue_pb2 as pb
 from utils.rpc.containment import contained, report_bug
-from utils.rpc.convert import onward_clock_to_proto, packed_history_from_proto, queued_order_to_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import Internal, NotLeader, ResourceExhausted
+from utils.wire.convert import onward_clock_to_proto, packed_history_from_proto, queued_order_to_proto
 
 log = get_logger()
 

@@ -34,10 +34,10 @@ from utils.domain.order import (
 from utils.domain.order_result import OrderResult
 from utils.domain.personal import is_sealed, personal_fields
 from utils.pb import bill_pb2, order_pb2, order_queue_pb2
-from utils.rpc import convert
 from utils.rpc.errors import InvalidArgument, Unimplemented
 from utils.rpc.mirror import flat_from_proto
 from utils.settings.charges import items_cents
+from utils.wire import convert
 
 # Together, ORDER_BYTES_MAX and HANDED_OUT_MAX ensure that a poll response never exceeds the message size limit.
 ORDER_BYTES_MAX: Final = 96 * 1024

@@ -12,6 +12,7 @@ from pathlib import Path
 from utils.imports import no_garbage_collection
 
 with no_garbage_collection():
+    from bookstore.shop.extensions.payment.provider_servicer import ProviderServicer
     from payment.config import PaymentConfig, PaymentNodeConfig, StripeConfig, read_config
     from payment.journal_format import JOURNAL_FILE, open_journal
     from payment.level_follower import LevelFollower
@@ -19,7 +20,6 @@ with no_garbage_collection():
     from payment.payments import Charge, Payments
     from payment.rebuild import Rebuild, mark_if_new
     from payment.servicer import PaymentServicer
-    from payment.shop.provider_servicer import ProviderServicer
     from utils.clocks.history import PAYMENT
     from utils.cluster.upgrades import MemberServicer
     from utils.config import from_environment
@@ -48,7 +48,7 @@ class PaymentServer(Service):
         stripe = None
         if (stripe_config := from_environment(StripeConfig)).key:
             # The SDK is large, and most shops lack a key.
-            from payment.shop.stripe_provider import StripeProvider  # noqa: PLC0415
+            from bookstore.shop.extensions.payment.stripe_provider import StripeProvider  # noqa: PLC0415
 
             stripe = StripeProvider(stripe_config)
             stack.push_async_callback(stripe.disconnect)

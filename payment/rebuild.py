@@ -32,7 +32,6 @@ from utils.observe.logging import get_logger
 from utils.pb import two_phase_commit_pb2 as pb
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
 from utils.rpc.cluster import ClusterChannel
-from utils.rpc.convert import instrument_from_proto
 from utils.rpc.detours import Origin
 from utils.rpc.errors import ServiceError
 from utils.runtime.retries import Backoff, is_worth_logging, retry
@@ -41,6 +40,7 @@ from utils.storage.durable_files import sync_directory
 from utils.two_phase_commit.convert import attempt_from_proto
 from utils.two_phase_commit.io.journal import REBUILDING_FILE, JournalledParticipant
 from utils.two_phase_commit.messages import Attempt
+from utils.wire.convert import instrument_from_proto
 
 log = get_logger()
 

@@ -6,12 +6,12 @@ from payment.payments import CardPaymentState, Charge, Payments
 from payment.replicated_payments import ReplicatedPayments
 from utils.pb import payment_pb2 as pb, payment_pb2_grpc, witness_pb2_grpc
 from utils.pb.witness_pb2 import GetMarksRequest, Marks
-from utils.rpc.convert import order_id_from_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotFound
 from utils.two_phase_commit.convert import attempt_to_proto
 from utils.two_phase_commit.io.journal import JournalledParticipant
 from utils.two_phase_commit.known_orders import known_order
+from utils.wire.convert import order_id_from_proto
 
 CAPTURES_MAX = 1_000
 

@@ -11,13 +11,13 @@ from suggestions.searcher import Searcher
 from utils.domain.order import ITEMS_MAX, TITLE_LENGTH_MAX
 from utils.observe.logging import get_logger
 from utils.pb import suggestions_pb2 as pb, suggestions_pb2_grpc as pb_grpc
-from utils.rpc.convert import book_to_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument, Unavailable
 from utils.verification.events import Event
 from utils.verification.peer import Check, VerificationPeer
 from utils.verification.runs import LocalRun
 from utils.verification.wire import outcome_to_proto
+from utils.wire.convert import book_to_proto
 
 log = get_logger()
 

@@ -7,12 +7,12 @@ from transaction_verification import payment_rules
 from utils.domain.order import PaymentInstrument, PaymentMethod, Reason
 from utils.observe.logging import get_logger
 from utils.pb import transaction_verification_pb2 as pb, transaction_verification_pb2_grpc as pb_grpc
-from utils.rpc import convert
 from utils.rpc.dispatch import CallContext
 from utils.verification import rules
 from utils.verification.events import Event
 from utils.verification.peer import Check, VerificationPeer
 from utils.verification.wire import outcome_to_proto
+from utils.wire import convert
 
 log = get_logger()
 

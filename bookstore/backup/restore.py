@@ -23,7 +23,7 @@ from bookstore.shop.extensions.order_queue import commands
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.rules.billing.bill_rules import new_bill
 from bookstore.shop.rules.billing.bill_steps import BillStep, StepKind, next_step
-from bookstore.shop.rules.changes.outbox import FinishMail
+from bookstore.shop.rules.changes.mail_changes import FinishMail
 from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.database_machine import DatabaseMachine

@@ -43,7 +43,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
             "STRIPE_SECRET_KEY is a live key, which moves real money. "
             "For this command only, set the variable STRIPE_SECRET_KEY to a sandbox key (sk_test_...)."
         )
-    from payment.shop import sandbox_check  # noqa: PLC0415 - Stripe's SDK would slow down every other command
+    from bookstore.shop.extensions.payment import sandbox_check  # noqa: PLC0415 - Stripe's SDK would slow down every other command
 
     with exit_on(ValueError, prefix="--amount: "):
         amount_cents = sandbox_check.amount_to_pay(arguments.amount, arguments.currency)

@@ -19,7 +19,7 @@ def mentions(delivery: Delivery, text: str) -> bool:
 
 
 def has_phone(delivery: Delivery, text: str) -> bool:
-    from utils.verification import phones  # noqa: PLC0415 - slow, and only a search by customer needs it
+    from bookstore.shop.rules import phones  # noqa: PLC0415 - slow, and only a search by customer needs it
 
     return phones.has_phone(delivery, text)
 

@@ -16,9 +16,9 @@ from utils.pb import story_pb2, story_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
-from utils.rpc.convert import history_from_proto
 from utils.rpc.detours import Origin
 from utils.rpc.errors import NotFound, ServiceError
+from utils.wire.convert import history_from_proto
 
 _TIMEOUT_S: Final = 3.0
 

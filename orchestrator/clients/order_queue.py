@@ -26,12 +26,12 @@ from utils.pb import (
 )
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
-from utils.rpc.convert import queued_order_to_proto, reason_to_proto
 from utils.rpc.detours import Origin
 from utils.rpc.errors import DeadlineExceeded, ServiceError
 from utils.rpc.mirror import fields_of
 from utils.storage.sealed_texts import open_texts
 from utils.storage.sealing import Sealer
+from utils.wire.convert import queued_order_to_proto, reason_to_proto
 
 _Response = TypeVar("_Response")
 

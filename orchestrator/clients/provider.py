@@ -9,9 +9,9 @@ from utils.pb import billing_pb2_grpc
 from utils.pb.billing_pb2 import CheckProviderRequest
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import StubChannel
-from utils.rpc.convert import payment_method_to_proto
 from utils.rpc.errors import DeadlineExceeded, ServiceError
 from utils.rpc.replicas import ReplicaChannel
+from utils.wire.convert import payment_method_to_proto
 
 # Only the node that asked Stripe for a page knows of this failure, but every node would meet it.
 _PAGE_REFUSED: Final = "page_refused"

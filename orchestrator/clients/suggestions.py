@@ -9,8 +9,8 @@ from utils.cluster.topology import split_addresses
 from utils.domain.order import Book
 from utils.pb import covers_pb2, covers_pb2_grpc, suggestions_pb2 as pb, suggestions_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
-from utils.rpc.convert import book_from_proto
 from utils.rpc.replicas import ReplicaChannel
+from utils.wire.convert import book_from_proto
 
 # This timeout is longer than the suggestions service's own timeouts for its text encoder and PostgreSQL.
 TIMEOUT_S: Final = 2.0

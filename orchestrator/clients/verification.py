@@ -17,10 +17,10 @@ from utils.pb.suggestions_pb2_grpc import SuggestionsServiceStub
 from utils.pb.transaction_verification_pb2 import VerifyTransactionRequest
 from utils.pb.transaction_verification_pb2_grpc import TransactionVerificationServiceStub
 from utils.pb.verification_pb2 import RunId, RunStart
-from utils.rpc import convert
 from utils.rpc.channel import Channel
 from utils.verification.run_state import RunOutcome
 from utils.verification.wire import outcome_from_proto
+from utils.wire import convert
 
 SUGGESTIONS_MAX: Final = 5
 

@@ -16,11 +16,11 @@ from utils.pb.fraud_detection_pb2 import RetractOrderRequest
 from utils.pb.fraud_detection_pb2_grpc import FraudDetectionServiceStub
 from utils.pb.verification_pb2 import ForgetRequest, RunId, StopRequest
 from utils.pb.verification_pb2_grpc import VerificationPeerStub
-from utils.rpc import convert
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
 from utils.verification.wire import OVER_MAX
+from utils.wire import convert
 
 log = get_logger()
 

@@ -14,9 +14,9 @@ from orchestrator.model.stages import PricedCheckout
 from utils.clocks.vector_clock import VectorClock
 from utils.pb.verification_pb2 import RunStart
 from utils.rpc.blocking import BlockingRuntime
-from utils.rpc.convert import clock_to_proto
 from utils.rpc.errors import DeadlineExceeded
 from utils.verification.wire import DEADLINE_SHARE
+from utils.wire.convert import clock_to_proto
 
 
 class VerificationClient:

@@ -129,7 +129,7 @@ def test_every_http_server_gets_the_trusted_proxies() -> None:
 
 @pytest.mark.skipif(sys.platform != "linux", reason="the script needs the container's GNU find")
 def test_the_reloader_leaves_out_the_private_bytecode_of_make_up(tmp_path: Path) -> None:
-    folders = ["payment", "payment/shop", "bookstore/shop", "utils"]
+    folders = ["payment", "bookstore/shop/extensions/payment", "bookstore/shop", "utils"]
     for folder in folders:
         (tmp_path / folder).mkdir()
     (tmp_path / "payment/__pycache__").mkdir(mode=0o700)

@@ -1,6 +1,6 @@
 """Failures that other shops have reported, replayed on one live bookstore with the fake Stripe.
 
-tests/integration/payment/test_reported_failures.py has the reports that need no whole shop.
+tests/integration/shop/extensions/payment/test_reported_failures.py has the reports that need no whole shop.
 A test's docstring names the report on GitHub. "woo-stripe" is woocommerce/woocommerce-gateway-stripe.
 """
 

@@ -1,4 +1,4 @@
-"""The queue's record of an order. utils/rpc/order_records.py converts it for other services."""
+"""The queue's record of an order. utils/wire/order_records.py converts it for other services."""
 
 from typing import TypeVar
 

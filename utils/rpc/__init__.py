@@ -11,6 +11,6 @@ far less CPU time than a gRPC call for each. Every call has a timeout. Read in t
 5. detours.py and links.py: how calls get around a faulty link.
 6. batching.py and blocking.py: many items in one call, and calls from threads.
 
-service.py runs a service's process, and transport.py has gRPC's options and TLS. convert.py and mirror.py convert
-messages.
+service.py runs a service's process, and transport.py has gRPC's options and TLS. mirror.py converts between a struct
+and the message that has the same fields.
 """

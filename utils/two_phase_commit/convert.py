@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import ITEMS_MAX, ORDER_ID, QUANTITY_MAX, TITLE_LENGTH_MAX, PricedItem
 from utils.pb import order_pb2, two_phase_commit_pb2 as pb
-from utils.rpc import convert
 from utils.rpc.errors import InvalidArgument
 from utils.two_phase_commit.messages import (
     Acknowledgement,
@@ -21,6 +20,7 @@ from utils.two_phase_commit.messages import (
     Vote,
     VoteKind,
 )
+from utils.wire import convert
 
 # SQLite and msgpack keep these numbers as signed 64-bit integers.
 NUMBER_MAX = 2**63 - 1

@@ -6,12 +6,12 @@ Every `..._from_proto` except `epoch_from_proto` raises InvalidArgument for a mi
 from utils.clocks.history import DATABASE, PAYMENT
 from utils.domain.order import REASONS_MAX
 from utils.pb import decision_log_pb2 as pb
-from utils.rpc.convert import order_id_from_proto, packed_history_from_proto, reason_from_proto, reason_to_proto
 from utils.rpc.errors import InvalidArgument
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.convert import attempt_from_proto, attempt_to_proto
 from utils.two_phase_commit.decision_log import Command, PublishFinished, RecordDecision, RecordFinished
 from utils.two_phase_commit.fenced_log import Epoch
+from utils.wire.convert import order_id_from_proto, packed_history_from_proto, reason_from_proto, reason_to_proto
 
 NAME_LENGTH_MAX = 64
 

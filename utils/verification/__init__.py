@@ -8,5 +8,5 @@ vector clock shows that its prerequisites have happened. The first failure stops
 3. peer.py: how a service performs its events.
 4. runs.py, notifier.py and wire.py: the table of runs, the notifications to peers, and their messages.
 
-rules.py, address_rules.py and phones.py check items and user data. The orchestrator also uses them, to check a form.
+rules.py and address_rules.py check items and user data. The orchestrator also uses them, to check a form.
 """

@@ -16,7 +16,6 @@ from utils.observe import recording, tracing
 from utils.observe.logging import debug_is_on, get_logger
 from utils.pb import verification_pb2 as pb, verification_pb2_grpc
 from utils.pb.servicers import add_servicers
-from utils.rpc.convert import clock_to_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument, ResourceExhausted, Unavailable
 from utils.rpc.server import RpcServer
@@ -25,6 +24,7 @@ from utils.verification.events import PREREQUISITES, Event, events_of
 from utils.verification.notifier import Notifier
 from utils.verification.run_state import ImpossibleNotificationError, RunOutcome
 from utils.verification.runs import LocalRun, RunId, RunLimits, RunTable
+from utils.wire.convert import clock_to_proto
 
 log = get_logger()
 

@@ -9,11 +9,11 @@ from utils.clocks.history import CACHED_MAX
 from utils.clocks.vector_clock import ClockItems, VectorClock
 from utils.domain.order import ORDER_ID
 from utils.pb import vector_clock_pb2, verification_pb2
-from utils.rpc.convert import bounded_clock_from_proto, reason_from_proto, reason_to_proto, write_clock
 from utils.rpc.errors import InvalidArgument
 from utils.verification.events import SERVICES, Event
 from utils.verification.run_state import RunOutcome
 from utils.verification.runs import LocalRun, RunId
+from utils.wire.convert import bounded_clock_from_proto, reason_from_proto, reason_to_proto, write_clock
 
 NOTIFICATIONS_MAX = 256
 OVER_MAX = 256

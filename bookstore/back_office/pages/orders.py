@@ -25,7 +25,7 @@ from bookstore.shop.rules.accounts.ledger import entries_of, paid_by, refund_ten
 from bookstore.shop.rules.accounts.sales import sale_of_record
 from bookstore.shop.rules.billing.bookings import Reversal, Settlement
 from bookstore.shop.rules.invoices.document import title_of
-from bookstore.shop.rules.mail.outbox import acknowledgement_of, undelivered
+from bookstore.shop.rules.mail.queued_mail import acknowledgement_of, undelivered
 from bookstore.shop.rules.orders.order_lists import LISTS, TO_ERASE_AGAIN
 from bookstore.shop.rules.orders.order_status import needs_attention
 from bookstore.shop.rules.record.bill import OWED, REVIEW, Bill

@@ -14,9 +14,9 @@ from utils.pb.introspection_pb2 import GetCountersRequest
 from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
 from utils.pb.outbox_pb2 import GetMailStatusRequest
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
-from utils.rpc.convert import payment_method_to_proto
 from utils.rpc.errors import DeadlineExceeded, ServiceError, Unreachable
 from utils.rpc.transport import Credentials
+from utils.wire.convert import payment_method_to_proto
 
 # The first request to Stripe ends within 5 s. A check of the mail server may outlast the wait, which is no problem.
 _MAIL_WAIT_MS: Final = 5_500

@@ -23,13 +23,13 @@ from typing import Final
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError
+from bookstore.shop.extensions.payment.provider import FailureCause
 from bookstore.shop.rules.billing.bill_events import BillEvent, Noticed, RefundReported
 from bookstore.shop.rules.convert import event_from_proto
 from bookstore.shop.rules.record.bill import Bill, RefundState
 from bookstore.shop.rules.record.dispute_keys import marked
 from bookstore.shop.rules.record.disputes import Disputed, DisputeState
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from payment.shop.provider import FailureCause
 from utils.pb.billing_pb2 import ReadPaymentRequest
 from utils.rpc.errors import DeadlineExceeded, ServiceError, Unreachable
 from utils.runtime.retries import Backoff, retry

@@ -10,12 +10,12 @@ from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.fulfilment.packing import delete_slips
 from bookstore.shop.rules.changes.personal_data import Erase, EraseAll
 from bookstore.shop.rules.orders.order_lists import TO_ERASE_AGAIN
+from bookstore.shop.rules.phones import phone_of
 from bookstore.shop.rules.record.bill import BillState
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.orders import OrderFilter, OrderOutcome, get_order, list_orders
 from utils.domain import spelling
 from utils.storage.format_levels import FINISH_COMMAND
-from utils.verification.phones import phone_of
 
 # Why each kind of open bill needs the customer's data, and what closes it.
 _OPEN_BILLS: Final = {

@@ -13,7 +13,7 @@ from utils.domain.order_record import OrderRecord
 from utils.domain.reasons import without_typed_text
 from utils.pb import bill_pb2, order_queue_pb2
 from utils.rpc.mirror import builtins_of, converted, fields_of, flat_from_proto, flat_to_proto, joined, split
-from utils.rpc.order_records import record_fields, record_to_proto
+from utils.wire.order_records import record_fields, record_to_proto
 
 # These fields are converted by hand below, or never leave the queue.
 _BY_HAND = (

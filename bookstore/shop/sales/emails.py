@@ -4,8 +4,8 @@ from typing import NamedTuple
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError
-from bookstore.shop.rules.changes.outbox import ResendMail
-from bookstore.shop.rules.mail.outbox import why_not_again, withdrawal_of
+from bookstore.shop.rules.changes.mail_changes import ResendMail
+from bookstore.shop.rules.mail.queued_mail import why_not_again, withdrawal_of
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import order_timeline
 from bookstore.shop.sales.orders import get_order

@@ -45,9 +45,9 @@ from utils.domain.order import (
 )
 from utils.domain.order_result import OrderState
 from utils.pb.order_queue_pb2 import EnqueueRequest, GetOrderRequest
-from utils.rpc.convert import queued_order_to_proto
 from utils.settings.charges import charges_for
 from utils.settings.schema import ShopSettings
+from utils.wire.convert import queued_order_to_proto
 
 WAIT_S: Final = 8.0
 

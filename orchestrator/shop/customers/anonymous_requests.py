@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
+from bookstore.shop.rules.phones import has_phone
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.rules.record.withdrawal import Statement
 from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
@@ -17,7 +18,6 @@ from orchestrator.web.rate_limit import RateLimit
 from utils.domain.mailbox import mailbox
 from utils.domain.order_number import order_number
 from utils.observe.logging import get_logger
-from utils.verification.phones import has_phone
 
 log = get_logger()
 

@@ -16,7 +16,7 @@ from bookstore.shop.rules.accounts.ledger import entries_of
 from bookstore.shop.rules.billing.bill_terms import payee_of
 from bookstore.shop.rules.invoices.document import title_of
 from bookstore.shop.rules.invoices.logo import Logo
-from bookstore.shop.rules.mail.outbox import refund_of, withdrawal_of
+from bookstore.shop.rules.mail.queued_mail import refund_of, withdrawal_of
 from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.rules.record.withdrawal import Statement

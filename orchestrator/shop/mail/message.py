@@ -15,7 +15,7 @@ from email.message import EmailMessage
 from email.utils import format_datetime
 from typing import Final
 
-from bookstore.shop.rules.mail.outbox import is_current, withdrawal_of
+from bookstore.shop.rules.mail.queued_mail import is_current, withdrawal_of
 from bookstore.shop.rules.record.mail import Mail, MailKind
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.rules.record.withdrawal import Statement, statement_owner

@@ -13,7 +13,7 @@ from typing import Final
 from flask import Blueprint, Response, request
 from msgspec.structs import replace
 
-from bookstore.shop.rules.mail.outbox import acknowledgement_of
+from bookstore.shop.rules.mail.queued_mail import acknowledgement_of
 from bookstore.shop.rules.record.withdrawal import COMMENT_LENGTH_MAX, NAME_LENGTH_MAX
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.shop.customers.anonymous_requests import AnonymousRequests

@@ -12,12 +12,12 @@ from functools import partial
 
 import pytest
 
+from bookstore.shop.extensions.order_executor.refunds import Refunds
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.values import KeyEntry
 from lab.faults.in_process import POINTS, Point
 from order_executor.executor import Executor
 from order_executor.leader_epoch import LeaderEpoch
-from order_executor.shop.refunds import Refunds
 from payment.payments import CardPaymentState
 from tests.faults.crashes.services import Database, Log, Payment, Queue, Trap
 from tests.faults.simulation.loop import SimulatedLoop

@@ -6,6 +6,8 @@ from typing import Any
 
 from google.protobuf.message import Message
 
+from bookstore.shop.extensions.order_executor.bills import Bills
+from bookstore.shop.extensions.order_executor.refunds import Refunds
 from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
 from bookstore.shop.extensions.order_queue.bills.refund_servicer import RefundServicer
 from bookstore.shop.extensions.order_queue.change_servicer import ChangeServicer
@@ -14,6 +16,7 @@ from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.extensions.order_queue.wakeups import WakingMachine
+from bookstore.shop.extensions.payment.provider_servicer import ProviderServicer
 from db_node.database_machine import DatabaseMachine
 from db_node.decision_servicer import DecisionLogServicer
 from db_node.freshness import Freshness
@@ -25,8 +28,6 @@ from order_executor.executor import Executor
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.queue_client import OrderQueueClient
 from order_executor.servicer import ExecutorServicer
-from order_executor.shop.bills import Bills
-from order_executor.shop.refunds import Refunds
 from order_queue import log_format
 from order_queue.backup.archive_servicer import ArchiveServicer
 from order_queue.claims import Claims
@@ -36,7 +37,6 @@ from order_queue.wakeups import Wakeups
 from payment.payment_machine import PaymentMachine
 from payment.replicated_payments import ReplicatedPayments
 from payment.servicer import PaymentServicer
-from payment.shop.provider_servicer import ProviderServicer
 from payment.simulated_gateway import SimulatedGateway
 from tests.support.fake_consensus import FakeConsensus
 from tests.support.order_queue.in_memory import NO_BOUNDS, TEXTS, Context

@@ -5,6 +5,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from bookstore.shop.extensions.order_executor.refunds import Refunds
 from bookstore.shop.extensions.order_queue.change_servicer import OrderChanger
 from bookstore.shop.extensions.order_queue.commands import Changed, Evicted
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
@@ -13,7 +14,6 @@ from bookstore.shop.rules.changes.money import RefundAll
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.database_machine import DatabaseMachine, Restock
 from order_executor.ports import UnfinishedRefund
-from order_executor.shop.refunds import Refunds
 from order_queue.records import record_store
 from payment.payments import CardPayment, CardPaymentState, Payments
 from tests.faults.simulation.mutation import mutant
@@ -24,7 +24,7 @@ _QUEUE = "tests/unit/order_queue/test_refunds.py::test_"
 _RECORDS = "tests/integration/order_queue/test_record_store.py::test_"
 _DATABASE = "tests/unit/db_node/test_database_machine.py::test_"
 _PAYMENT = "tests/unit/payment/test_payments.py::test_"
-_EXECUTOR = "tests/unit/order_executor/test_refunds.py::test_"
+_EXECUTOR = "tests/unit/shop/extensions/order_executor/test_refunds.py::test_"
 
 
 # Mutants of the payment service

@@ -7,7 +7,7 @@ from db_node import json_values
 from db_node.database_machine import DatabaseMachine
 from tests.faults.simulation.mutation import mutant
 from utils.clocks.history import last_clock
-from utils.rpc.convert import clock_to_proto
+from utils.wire.convert import clock_to_proto
 
 _PROPERTY = "tests/faults/inputs/test_accepted_values.py::test_no_accepted_value_does_harm_later"
 _CLIENTS = f"{_PROPERTY}[serve_clients]"

@@ -17,8 +17,8 @@ from utils.domain.order import Customer, PaymentMethod
 from utils.domain.order_result import OrderState
 from utils.pb import order_queue_pb2 as pb
 from utils.rpc.blocking import BlockingRuntime
-from utils.rpc.convert import queued_order_to_proto
 from utils.settings.schema import ShopSettings
+from utils.wire.convert import queued_order_to_proto
 
 # Without an address of its own, the shop writes only to customers.
 QUIET_SHOP = replace(SHOP, email="")

@@ -26,7 +26,7 @@ from bookstore.shop.rules.accounts.sales import Sales
 from bookstore.shop.rules.billing import bill_events as events, bookings
 from bookstore.shop.rules.changes.customer import Withdraw
 from bookstore.shop.rules.changes.fulfilment import Pack, Ship
-from bookstore.shop.rules.changes.outbox import FinishMail, ResendMail
+from bookstore.shop.rules.changes.mail_changes import FinishMail, ResendMail
 from bookstore.shop.rules.changes.personal_data import CorrectContact, Erase
 from bookstore.shop.rules.orders.order_lists import TO_ERASE_AGAIN
 from bookstore.shop.rules.record.entries import EntryKind, EntrySum

@@ -28,10 +28,10 @@ from utils.pb.backup_pb2_grpc import BackupServiceStub
 from utils.pb.payment_pb2_grpc import PaymentServiceStub
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
-from utils.rpc.convert import instrument_to_proto
 from utils.rpc.errors import FailedPrecondition, ServiceError, Unavailable
 from utils.two_phase_commit.io.participant_service import ParticipantClient
 from utils.two_phase_commit.messages import ResolutionKind, VoteKind
+from utils.wire.convert import instrument_to_proto
 
 CENTS = 700
 

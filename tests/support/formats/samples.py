@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from bookstore.shop.extensions.order_queue import commands as queue, old_formats as old
 from bookstore.shop.rules.billing import bill_events, bookings
-from bookstore.shop.rules.changes import customer, fulfilment, money, outbox, personal_data
+from bookstore.shop.rules.changes import customer, fulfilment, mail_changes as outbox, money, personal_data
 from bookstore.shop.rules.changes.change import Change
 from bookstore.shop.rules.changes.personal_data import digest
 from bookstore.shop.rules.record.bill import RefundState

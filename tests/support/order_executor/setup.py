@@ -8,12 +8,12 @@ from functools import partial
 from types import MappingProxyType
 from typing import Any, Literal
 
+from bookstore.shop.extensions.order_executor.refunds import Refunds
 from order_executor.consensus_election import ConsensusElection
 from order_executor.executor import Executor
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.ports import OrderQueue
 from order_executor.queue_client import OrderQueueClient
-from order_executor.shop.refunds import Refunds
 from tests.support.fake_consensus import FakeConsensus, FakeStatus
 from tests.support.order_executor.world import ParticipantDouble, World
 from tests.support.waiting import eventually_async

@@ -11,7 +11,7 @@ from order_queue.records.record_store import RecordStore
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import Context, MemoryQueue
 from utils.pb import order_queue_pb2 as pb
-from utils.rpc.convert import queued_order_to_proto, reason_to_proto
+from utils.wire.convert import queued_order_to_proto, reason_to_proto
 
 WAIT_MS = 20_000
 

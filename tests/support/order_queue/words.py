@@ -20,7 +20,7 @@ from bookstore.shop.rules.changes import money
 from bookstore.shop.rules.changes.change import Change
 from bookstore.shop.rules.changes.customer import GiveUp
 from bookstore.shop.rules.changes.fulfilment import Ship
-from bookstore.shop.rules.changes.outbox import FinishMail
+from bookstore.shop.rules.changes.mail_changes import FinishMail
 from bookstore.shop.rules.changes.personal_data import Erase
 from bookstore.shop.rules.record.shop_record import SentMark, ShopRecord
 from utils.domain.order import BillTerms, Book, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason

@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from bookstore.shop.rules.changes.outbox import FinishMail
+from bookstore.shop.rules.changes.mail_changes import FinishMail
 from bookstore.shop.rules.record.mail import MailState
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import ADA, LocalQueue

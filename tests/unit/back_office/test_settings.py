@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.books import catalogue
-from bookstore.shop.rules.changes.outbox import FinishMail
+from bookstore.shop.rules.changes.mail_changes import FinishMail
 from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.settings import apply_settings, preview_settings, read_settings
 from bookstore.shop.settings_file.form import SECTIONS

@@ -8,14 +8,14 @@ from bookstore.shop.checks.audit import audit
 from bookstore.shop.connection import Shop
 from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.extensions.payment.provider import BilledOrder
+from bookstore.shop.extensions.payment.provider_servicer import ProviderServicer
+from bookstore.shop.extensions.payment.stripe_provider import StripeProvider
 from bookstore.shop.rules.accounts.audit import Rule
 from bookstore.shop.rules.billing.bill_events import BillEvent
 from bookstore.shop.rules.billing.bill_rules import new_bill
 from order_queue.backup.archive_servicer import ArchiveServicer
 from payment.payments import CardPayment, CardPaymentState, Charge
-from payment.shop.provider import BilledOrder
-from payment.shop.provider_servicer import ProviderServicer
-from payment.shop.stripe_provider import StripeProvider
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Harness
 from tests.support.payment.local_payment import LocalPayment, Stub

@@ -18,6 +18,9 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from bookstore.shop.extensions.order_queue.ledger_state import LedgerState
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.extensions.payment import stripe_provider
+from bookstore.shop.extensions.payment.provider_servicer import ProviderServicer
+from bookstore.shop.extensions.payment.stripe_provider import StripeProvider
 from bookstore.shop.rules.accounts.audit import Rule
 from bookstore.shop.rules.billing.bill_events import Received, Refund, RefundReported
 from bookstore.shop.rules.changes.fulfilment import Ship
@@ -28,9 +31,6 @@ from db_node.database_machine import Decide, OrderedCopies, Prepare, Restock
 from order_queue.backup.archive_servicer import ArchiveServicer
 from order_queue.records.archive_store import LastBackup
 from payment.config import StripeConfig
-from payment.shop import stripe_provider
-from payment.shop.provider_servicer import ProviderServicer
-from payment.shop.stripe_provider import StripeProvider
 from tests.support.bookstore.local_database import LocalDatabase
 from tests.support.fake_stripe import FakeStripe
 from tests.support.order_queue import words

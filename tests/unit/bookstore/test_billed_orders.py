@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from bookstore.shop.extensions.order_queue import commands
 from bookstore.shop.rules.billing import bill_events as events
 from bookstore.shop.rules.billing.lost_sales import skipped_restock
-from bookstore.shop.rules.changes.outbox import FinishMail
+from bookstore.shop.rules.changes.mail_changes import FinishMail
 from bookstore.shop.rules.record.bill import BillState, RefundState
 from bookstore.shop.rules.record.mail import MailState
 from tests.support.bookstore.local_queue import ADA, LAB_BOOK, LocalQueue

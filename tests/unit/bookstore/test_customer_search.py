@@ -6,12 +6,12 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.customer_matching import mentions
+from bookstore.shop.rules.phones import has_phone
 from tests.support.bookstore.local_queue import ADA, LocalQueue
 from tests.support.wording import Containing
 from tests.unit.bookstore.order_output import listed
 from utils.domain.delivery import Delivery
 from utils.domain.order import Customer
-from utils.verification.phones import has_phone
 
 GIFT = replace(
     ADA,

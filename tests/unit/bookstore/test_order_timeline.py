@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from bookstore.shop.extensions.order_queue import commands
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.rules.billing import bill_events as events, bookings
-from bookstore.shop.rules.changes import customer, fulfilment, money, outbox, personal_data
+from bookstore.shop.rules.changes import customer, fulfilment, mail_changes as outbox, money, personal_data
 from bookstore.shop.rules.changes.change import CallerRole, Cause, Change, timeline_item
 from bookstore.shop.rules.convert import order_record_from_proto, order_record_to_proto
 from bookstore.shop.rules.orders.timeline import ITEMS_MAX, with_item

@@ -6,14 +6,14 @@ import pytest
 from utils.clocks.history import HistoryEvent, pack
 from utils.clocks.vector_clock import VectorClock
 from utils.pb.vector_clock_pb2 import VectorClock as ClockMessage
-from utils.rpc.convert import (
+from utils.rpc.errors import InvalidArgument
+from utils.wire.convert import (
     clock_to_proto,
     onward_clock_to_proto,
     packed_clock_from_proto,
     packed_clock_to_proto,
     packed_history_from_proto,
 )
-from utils.rpc.errors import InvalidArgument
 
 GOOD = pack(
     HistoryEvent("payment", "prepared", VectorClock({"order_executor": 1 << 20, "payment": 1}), epoch=1, number=1)

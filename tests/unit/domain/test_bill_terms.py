@@ -7,8 +7,8 @@ from bookstore.shop.rules.billing.bill_terms import payee_of, terms_for
 from tests.support.order_queue import words
 from utils.domain.order import Payee, PaymentMethod, QueuedOrder
 from utils.i18n.translation import LANGUAGES
-from utils.rpc.convert import queued_order_from_proto, queued_order_to_proto
 from utils.settings.schema import Prepayment, ShopSettings
+from utils.wire.convert import queued_order_from_proto, queued_order_to_proto
 
 SETTINGS = ShopSettings(prepayment=Prepayment("Lantern Books", "GB33BUKB20201555555555", "BUKBGB22"))
 

@@ -12,7 +12,7 @@ from fraud_detection.rules import Instrument, OrderFacts, SignalKind
 from fraud_detection.second_opinion import RISK, Opinion, features, signal_of
 from utils.domain.order import Address, Customer, OrderItem
 from utils.pb import order_pb2
-from utils.rpc.convert import items_from_proto
+from utils.wire.convert import items_from_proto
 
 FACTS = OrderFacts(
     customer=Customer("Mari Maasikas", "mari.maasikas@secret-domain.ee"),

@@ -7,7 +7,7 @@ from tests.support.bookstore.order_lives import billed
 from tests.support.order_queue.in_memory import MemoryQueue
 from utils.domain.order import PaymentMethod
 from utils.pb.order_queue_pb2 import EnqueueRequest
-from utils.rpc.convert import queued_order_to_proto
+from utils.wire.convert import queued_order_to_proto
 
 
 @pytest.mark.parametrize(("level", "requested", "stored"), [(15, 3, 3), (17, 3, 3), (17, 4, 3), (17, 2, 2)])

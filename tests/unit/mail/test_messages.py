@@ -5,7 +5,7 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.rules.billing import bill_events as events, bill_rules
-from bookstore.shop.rules.mail.outbox import is_true
+from bookstore.shop.rules.mail.queued_mail import is_true
 from bookstore.shop.rules.record.bill import RefundState
 from bookstore.shop.rules.record.mail import Mail, MailKind, MailState
 from bookstore.shop.rules.record.shop_record import ShopRecord

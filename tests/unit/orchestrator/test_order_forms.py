@@ -12,7 +12,7 @@ from werkzeug.test import TestResponse
 
 from bookstore.shop.extensions.order_queue.fulfilment.customer_servicer import CustomerServicer
 from bookstore.shop.rules.changes.customer import OPEN_UNVERIFIED_MAX, WITHDRAWALS_MAX
-from bookstore.shop.rules.changes.outbox import FinishMail
+from bookstore.shop.rules.changes.mail_changes import FinishMail
 from bookstore.shop.rules.changes.personal_data import Erase
 from bookstore.shop.rules.record.mail import MailKind, MailState
 from bookstore.shop.rules.record.withdrawal import Statement, statement_owner

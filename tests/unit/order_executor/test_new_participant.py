@@ -15,10 +15,10 @@ from tests.support.order_executor.world import (
 )
 from tests.support.waiting import eventually_async
 from utils.clocks.history import EVENTS_MAX, unpack
-from utils.rpc.convert import packed_history_from_proto
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import RecordDecision, encode
 from utils.two_phase_commit.messages import Attempt, Transaction
+from utils.wire.convert import packed_history_from_proto
 
 
 class Points(Ledger):

@@ -18,8 +18,8 @@ from tests.support.order_queue.billing import ERASE, FIRST, LONG, OPENED, PAID, 
 from tests.support.order_queue.harness import started
 from utils.domain.order import PaymentMethod, QueuedOrder, UnpaidLimits
 from utils.pb import bill_pb2, billing_pb2 as pb, order_queue_pb2
-from utils.rpc.convert import queued_order_to_proto
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, NotLeader, ResourceExhausted
+from utils.wire.convert import queued_order_to_proto
 
 TRANSFER = words.billed(1, PaymentMethod.PREPAYMENT)
 

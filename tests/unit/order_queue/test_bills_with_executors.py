@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from bookstore.backup import restore
 from bookstore.shop.books import movements
+from bookstore.shop.extensions.order_executor.bills import Bills
 from bookstore.shop.rules.billing import bill_events as events
 from bookstore.shop.rules.billing.bill_steps import next_step
 from bookstore.shop.rules.convert import event_from_proto, event_to_proto
@@ -19,7 +20,6 @@ from bookstore.shop.sales.order_timeline import timeline
 from db_node.database_machine import DatabaseMachine
 from db_node.replicated_participant import ReplicatedParticipant
 from order_executor.failing_steps import FailingSteps
-from order_executor.shop.bills import Bills
 from tests.support.order_queue import words
 from tests.support.order_queue.billing import FIRST, OPENED, PAID, Peer, Queue
 from tests.support.order_queue.in_memory import stub_of
@@ -34,7 +34,7 @@ from utils.rpc.errors import Unreachable
 
 @pytest.fixture(autouse=True)
 def _orders_are_new(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("order_executor.shop.bills._now_ms", lambda: words.order(1).accepted_at_ms)
+    monkeypatch.setattr("bookstore.shop.extensions.order_executor.bills._now_ms", lambda: words.order(1).accepted_at_ms)
 
 
 @asynccontextmanager

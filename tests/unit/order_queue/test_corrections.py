@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from bookstore.shop.extensions.order_queue.change_servicer import OrderChanger
 from bookstore.shop.rules.billing import bill_events as events
 from bookstore.shop.rules.changes.fulfilment import Ship
+from bookstore.shop.rules.changes.mail_changes import FinishMail, ResendMail
 from bookstore.shop.rules.changes.money import FinishRefund, RefundAll
-from bookstore.shop.rules.changes.outbox import FinishMail, ResendMail
 from bookstore.shop.rules.changes.personal_data import CorrectAddress, Erase, digest
 from bookstore.shop.rules.record.bill import REVIEW, RefundState
 from bookstore.shop.rules.record.mail import MailState

@@ -18,9 +18,9 @@ from bookstore.shop.rules.changes.customer import (
     Withdraw,
 )
 from bookstore.shop.rules.changes.fulfilment import Pack, Ship
-from bookstore.shop.rules.changes.outbox import FinishMail, ResendMail
+from bookstore.shop.rules.changes.mail_changes import FinishMail, ResendMail
 from bookstore.shop.rules.changes.personal_data import Erase
-from bookstore.shop.rules.mail.outbox import is_current
+from bookstore.shop.rules.mail.queued_mail import is_current
 from bookstore.shop.rules.orders.order_status import OrderProblem, findings
 from bookstore.shop.rules.record.bill import BillState, RefundState
 from bookstore.shop.rules.record.mail import MailState

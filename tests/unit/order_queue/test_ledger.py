@@ -22,8 +22,8 @@ from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import NO_BOUNDS, MemoryQueue
 from utils.domain.order import BillTerms, PaymentMethod, Seller, Tender
 from utils.pb.order_queue_pb2 import EnqueueRequest
-from utils.rpc.convert import queued_order_to_proto
 from utils.rpc.errors import InvalidArgument
+from utils.wire.convert import queued_order_to_proto
 
 TERMS = BillTerms(seller=Seller("1 High Street"), country="GB")
 

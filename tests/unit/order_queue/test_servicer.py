@@ -22,8 +22,8 @@ from tests.support.order_queue.harness import (
 )
 from utils.pb import order_queue_pb2 as pb
 from utils.raft.errors import OutcomeUnknownError, ProposalRefusedError
-from utils.rpc.convert import queued_order_to_proto
 from utils.rpc.errors import NotFound, NotLeader, ResourceExhausted, Unavailable
+from utils.wire.convert import queued_order_to_proto
 
 
 async def test_enqueue_returns_the_first_record_of_an_order() -> None:

@@ -18,9 +18,9 @@ from tests.support.order_queue.in_memory import TEXTS, MemoryQueue
 from tests.support.order_queue.old_texts import seal_texts
 from utils.config import from_environment
 from utils.pb import change_pb2, order_queue_pb2 as pb
-from utils.rpc.convert import queued_order_to_proto
 from utils.storage.sealing import CannotOpenError, Sealer
 from utils.storage.text_key import text_key_of
+from utils.wire.convert import queued_order_to_proto
 
 ID = words.order(1).order_id
 CODE = "ADA-40TH"

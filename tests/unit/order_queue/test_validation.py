@@ -20,8 +20,8 @@ from utils.domain.order import (
     TITLE_LENGTH_MAX,
 )
 from utils.pb import bill_pb2, order_pb2, order_queue_pb2 as pb
-from utils.rpc.convert import queued_order_to_proto
 from utils.rpc.errors import InvalidArgument
+from utils.wire.convert import queued_order_to_proto
 
 
 def order() -> pb.QueuedOrder:

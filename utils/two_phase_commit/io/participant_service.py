@@ -11,7 +11,6 @@ from utils.pb import story_pb2, story_pb2_grpc, two_phase_commit_pb2 as pb, two_
 from utils.pb.servicers import add_servicers
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.containment import contained, is_service_error
-from utils.rpc.convert import history_to_proto, order_id_from_proto, packed_history_from_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import Internal, InvalidArgument
 from utils.rpc.server import RpcServer
@@ -29,6 +28,7 @@ from utils.two_phase_commit.messages import (
     Vote,
 )
 from utils.two_phase_commit.participant import Record
+from utils.wire.convert import history_to_proto, order_id_from_proto, packed_history_from_proto
 
 log = get_logger()
 

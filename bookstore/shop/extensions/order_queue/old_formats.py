@@ -12,7 +12,7 @@ from bookstore.shop.extensions.order_queue.commands import Bounds, ChangeOrder, 
 from bookstore.shop.rules.billing import bill_events
 from bookstore.shop.rules.billing.bill_events import BillEvent
 from bookstore.shop.rules.billing.bookings import Booking
-from bookstore.shop.rules.changes import customer, fulfilment, money, outbox, personal_data
+from bookstore.shop.rules.changes import customer, fulfilment, mail_changes as outbox, money, personal_data
 from bookstore.shop.rules.changes.change import Cause, Change as TypedChange
 from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.rules.record.shop_record import ReadyMark, SentMark, ShopRecord

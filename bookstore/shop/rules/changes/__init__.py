@@ -7,7 +7,7 @@ import functools
 import operator
 from typing import Any, Final
 
-from bookstore.shop.rules.changes import customer, fulfilment, money, outbox, personal_data
+from bookstore.shop.rules.changes import customer, fulfilment, mail_changes as outbox, money, personal_data
 from bookstore.shop.rules.changes.change import Change
 
 KINDS: Final[tuple[type[Change], ...]] = tuple(

@@ -4,7 +4,7 @@ import enum
 from collections.abc import Iterator
 from typing import Literal, NamedTuple
 
-from bookstore.shop.rules.mail.outbox import undelivered
+from bookstore.shop.rules.mail.queued_mail import undelivered
 from bookstore.shop.rules.record.bill import Bill
 from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.rules.record.order_states import (

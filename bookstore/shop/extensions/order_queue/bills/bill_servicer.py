@@ -20,10 +20,10 @@ from utils.etcd.config import OPEN_ETCD
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb, billing_pb2_grpc
-from utils.rpc.convert import onward_clock_to_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, NotFound, Unavailable
 from utils.rpc.mirror import fields_of, struct_from_proto
+from utils.wire.convert import onward_clock_to_proto
 
 log = get_logger()
 

@@ -14,9 +14,9 @@ from order_queue.replica import poll_deadline, remaining_s
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import refund_pb2 as pb, refund_pb2_grpc
-from utils.rpc.convert import onward_clock_to_proto, packed_history_from_proto, priced_item_to_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, NotFound
+from utils.wire.convert import onward_clock_to_proto, packed_history_from_proto, priced_item_to_proto
 
 log = get_logger()
 

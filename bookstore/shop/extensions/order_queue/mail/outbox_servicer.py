@@ -10,7 +10,7 @@ from bookstore.shop.extensions.order_queue.mail.mail_status import SILENCE_S_MAX
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.extensions.order_queue.schedule import JobSchedule
 from bookstore.shop.extensions.order_queue.wakeups import MAIL
-from bookstore.shop.rules.changes.outbox import FinishMail
+from bookstore.shop.rules.changes.mail_changes import FinishMail
 from bookstore.shop.rules.record.mail import Mail, MailState
 from order_queue import validation
 from order_queue.replica import poll_deadline, remaining_s

@@ -5,11 +5,11 @@ from typing import Final
 
 from stripe.params.checkout import SessionCreateParams
 
+from bookstore.shop.extensions.payment.provider import BilledOrder, FailureCause, Unusable
+from bookstore.shop.extensions.payment.stripe_amounts import payable_units
+from bookstore.shop.extensions.payment.stripe_api import Refused, StripeApi
+from bookstore.shop.extensions.payment.stripe_objects import Session
 from bookstore.shop.rules.billing.bill_events import Opened
-from payment.shop.provider import BilledOrder, FailureCause, Unusable
-from payment.shop.stripe_amounts import payable_units
-from payment.shop.stripe_api import Refused, StripeApi
-from payment.shop.stripe_objects import Session
 from utils.rpc.errors import Unavailable
 
 # A Checkout Session lives from 30 minutes to 24 hours. The margins cover the time that a request takes.

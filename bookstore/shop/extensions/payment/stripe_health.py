@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 from time import monotonic
 from typing import Final
 
-from payment.shop.provider import FailureCause, Unusable
+from bookstore.shop.extensions.payment.provider import FailureCause, Unusable
 from utils.runtime.retries import Backoff
 from utils.runtime.tasks import Tasks
 

@@ -22,6 +22,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.order_executor.unread_events import UnreadEvents
 from bookstore.shop.rules.billing.bill_events import PROVIDER_EVENTS_KEPT_MS, BillEvent, NotOpened, Restocked
 from bookstore.shop.rules.billing.bill_steps import BillStep, StepKind
 from bookstore.shop.rules.billing.lost_sales import skipped_restock
@@ -30,19 +31,18 @@ from bookstore.shop.rules.record.order_states import PaymentState
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_executor.failing_steps import FailingSteps
 from order_executor.retry_policy import REFUND_POLL_WAIT_S, step_timeout_s, until_answered
-from order_executor.shop.unread_events import UnreadEvents
 from utils.clocks.history import DATABASE, ORDER_EXECUTOR, PAYMENT
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb
 from utils.pb.billing_pb2_grpc import BillServiceStub, ProviderServiceStub
 from utils.rpc.containment import report_bug
-from utils.rpc.convert import packed_clock_from_proto
 from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound, ServiceError, Unavailable
 from utils.rpc.mirror import struct_from_proto
 from utils.runtime.retries import Backoff, repeat, retry
 from utils.two_phase_commit.io.participant_service import Participant
 from utils.two_phase_commit.messages import Compensated, Compensation
+from utils.wire.convert import packed_clock_from_proto
 
 log = get_logger()
 

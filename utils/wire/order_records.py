@@ -9,8 +9,8 @@ from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderState
 from utils.extensions import SHOP_IS_MISSING
 from utils.pb import order_queue_pb2 as pb
-from utils.rpc.convert import queued_order_from_proto, queued_order_to_proto, reason_from_proto, reason_to_proto
 from utils.rpc.errors import FailedPrecondition, InvalidArgument
+from utils.wire.convert import queued_order_from_proto, queued_order_to_proto, reason_from_proto, reason_to_proto
 
 _STATES_TO_PROTO: Final = {state: pb.OrderRecord.State.Value(f"STATE_{state.name}") for state in OrderState}
 _STATES_FROM_PROTO: Final = {number: state for state, number in _STATES_TO_PROTO.items()}

@@ -5,7 +5,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from bookstore.shop.rules.changes.change import CallerRole, Cause, Change, item_of
-from bookstore.shop.rules.mail.outbox import why_not_again
+from bookstore.shop.rules.mail.queued_mail import why_not_again
 from bookstore.shop.rules.record.mail import Mail, MailState
 from bookstore.shop.rules.record.order_states import ChangeRefusedError
 from bookstore.shop.rules.record.shop_record import ShopRecord, TimelineItem

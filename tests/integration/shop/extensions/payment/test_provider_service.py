@@ -10,15 +10,15 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.launcher.owner_secrets import STRIPE_SECRET_KEY
+from bookstore.shop.extensions.payment import sandbox_check
+from bookstore.shop.extensions.payment.provider import ManualProvider
+from bookstore.shop.extensions.payment.provider_servicer import ProviderServicer
 from bookstore.shop.rules.billing.bill_events import BillEvent, Expired, Opened
 from bookstore.shop.rules.billing.bill_steps import BillStep, StepKind
 from bookstore.shop.rules.convert import event_from_proto, order_record_to_proto
 from bookstore.shop.rules.record.bill import Bill, BillRefund, RefundState
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from payment.config import StripeConfig
-from payment.shop import sandbox_check
-from payment.shop.provider import ManualProvider
-from payment.shop.provider_servicer import ProviderServicer
 from tests.support.fake_stripe import FakeStripe
 from tests.support.order_queue.in_memory import Context
 from tests.support.payment.payment_process import payment_process
@@ -26,10 +26,10 @@ from tests.support.two_phase_commit.builders import attempt, commit, order_id, t
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
 from utils.domain.order_result import OrderState
 from utils.pb import billing_pb2 as pb
-from utils.rpc.convert import payment_method_to_proto
 from utils.rpc.errors import InvalidArgument, Unavailable
 from utils.rpc.mirror import fields_of
 from utils.two_phase_commit.messages import VoteKind
+from utils.wire.convert import payment_method_to_proto
 
 REFUND = BillRefund("a" * 32, 500)
 

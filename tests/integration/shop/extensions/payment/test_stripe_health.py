@@ -6,22 +6,22 @@ from types import SimpleNamespace
 import pytest
 from structlog.testing import capture_logs
 
+from bookstore.shop.extensions.payment import stripe_health
+from bookstore.shop.extensions.payment.provider import FailureCause, Unusable
+from bookstore.shop.extensions.payment.provider_servicer import ProviderServicer
+from bookstore.shop.extensions.payment.stripe_health import Forbidden, StripeHealth
+from bookstore.shop.extensions.payment.stripe_provider import StripeProvider
 from bookstore.shop.rules.billing.bill_events import NotOpened, Opened
 from payment.config import StripeConfig
-from payment.shop import stripe_health
-from payment.shop.provider import FailureCause, Unusable
-from payment.shop.provider_servicer import ProviderServicer
-from payment.shop.stripe_health import Forbidden, StripeHealth
-from payment.shop.stripe_provider import StripeProvider
-from tests.integration.payment.stripe_account import DAY_S, new_order, provider, stripe
+from tests.integration.shop.extensions.payment.stripe_account import DAY_S, new_order, provider, stripe
 from tests.support.order_queue.in_memory import Context
 from tests.support.socks_proxy import all_proxy, socks_proxy
 from utils.config import ConfigError
 from utils.domain.order import PaymentMethod
 from utils.pb import billing_pb2 as pb
-from utils.rpc.convert import payment_method_to_proto
 from utils.rpc.dispatch import run_unary
 from utils.rpc.errors import DeadlineExceeded, Unavailable, from_status, to_status
+from utils.wire.convert import payment_method_to_proto
 
 __all__ = ["provider", "stripe"]
 

@@ -7,10 +7,10 @@ from typing import Annotated, Any, Final, Generic, Literal, TypeVar
 
 import msgspec
 
+from bookstore.shop.extensions.payment.stripe_amounts import from_units
 from bookstore.shop.rules.billing.bill_events import Noticed, Obstacle, Received, RefundReported
 from bookstore.shop.rules.record.bill import RefundState
 from bookstore.shop.rules.record.disputes import Case, Details, Disputed, DisputeState
-from payment.shop.stripe_amounts import from_units
 from utils.domain.order import ORDER_ID
 
 _T = TypeVar("_T")

@@ -8,17 +8,25 @@ from typing import Final
 
 import msgspec
 
+from bookstore.shop.extensions.payment.provider import (
+    SET_KEY,
+    BilledOrder,
+    FailureCause,
+    ManualProvider,
+    Provider,
+    Unusable,
+    in_time,
+)
 from bookstore.shop.rules.billing.bill_events import Report
 from bookstore.shop.rules.billing.bill_steps import BillStep, StepKind
 from bookstore.shop.rules.convert import event_to_proto, order_record_from_proto
-from payment.shop.provider import SET_KEY, BilledOrder, FailureCause, ManualProvider, Provider, Unusable, in_time
 from utils.domain.order import PaymentMethod
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb, billing_pb2_grpc
-from utils.rpc.convert import payment_method_from_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, InvalidArgument
 from utils.rpc.mirror import struct_from_proto
+from utils.wire.convert import payment_method_from_proto
 
 log = get_logger()
 

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 import structlog
 
-from order_executor.shop import refunds
+from bookstore.shop.extensions.order_executor import refunds
 from tests.support.order_executor.setup import Setup
 from tests.support.order_executor.world import ObservedQueue, ParticipantDouble, World, order_id, queued_order
 from tests.support.waiting import eventually_async

@@ -9,10 +9,7 @@ from msgspec.structs import replace
 from stripe import StripeObject
 from stripe.params import EventListParams, RefundCreateParams, RefundListParams
 
-from bookstore.shop.rules.billing.bill_events import Expired, NotOpened, Obstacle, Opened, RefundReported, Report
-from bookstore.shop.rules.record.bill import BillRefund, RefundState
-from payment.config import StripeConfig
-from payment.shop.provider import (
+from bookstore.shop.extensions.payment.provider import (
     BilledOrder,
     EventPage,
     FailureCause,
@@ -23,11 +20,11 @@ from payment.shop.provider import (
     owed,
     unreachable,
 )
-from payment.shop.stripe_amounts import payable_units, to_units
-from payment.shop.stripe_api import REQUEST_TIMEOUT_S, Refused, StoredFailure, StripeApi, UnknownId
-from payment.shop.stripe_health import Forbidden
-from payment.shop.stripe_ledger import ledger_page
-from payment.shop.stripe_objects import (
+from bookstore.shop.extensions.payment.stripe_amounts import payable_units, to_units
+from bookstore.shop.extensions.payment.stripe_api import REQUEST_TIMEOUT_S, Refused, StoredFailure, StripeApi, UnknownId
+from bookstore.shop.extensions.payment.stripe_health import Forbidden
+from bookstore.shop.extensions.payment.stripe_ledger import ledger_page
+from bookstore.shop.extensions.payment.stripe_objects import (
     DISPUTE_CODES,
     EVENT_SUBJECTS,
     PaymentIntent,
@@ -37,7 +34,10 @@ from payment.shop.stripe_objects import (
     StripeList,
     StripeRefund,
 )
-from payment.shop.stripe_pages import is_about_the_amount, open_page, pages_refused, try_page
+from bookstore.shop.extensions.payment.stripe_pages import is_about_the_amount, open_page, pages_refused, try_page
+from bookstore.shop.rules.billing.bill_events import Expired, NotOpened, Obstacle, Opened, RefundReported, Report
+from bookstore.shop.rules.record.bill import BillRefund, RefundState
+from payment.config import StripeConfig
 from utils.domain.money import CURRENCY_CODE
 from utils.observe.logging import get_logger
 from utils.rpc.errors import FailedPrecondition, NotFound, Unavailable

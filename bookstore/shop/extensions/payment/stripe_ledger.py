@@ -5,11 +5,11 @@ from typing import Final
 from stripe.params import RefundListParams
 from stripe.params.checkout import SessionListParams
 
+from bookstore.shop.extensions.payment.provider import LedgerLine
+from bookstore.shop.extensions.payment.stripe_amounts import from_units
+from bookstore.shop.extensions.payment.stripe_api import StripeApi
+from bookstore.shop.extensions.payment.stripe_objects import StripeList, StripeRefund, Tagged
 from bookstore.shop.rules.record.bill import RefundState
-from payment.shop.provider import LedgerLine
-from payment.shop.stripe_amounts import from_units
-from payment.shop.stripe_api import StripeApi
-from payment.shop.stripe_objects import StripeList, StripeRefund, Tagged
 
 # A cursor is the id of the last session, or this prefix and the id of the last refund.
 _REFUNDS: Final = "refunds:"

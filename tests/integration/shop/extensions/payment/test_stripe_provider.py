@@ -12,16 +12,16 @@ import stripe as sdk
 from msgspec.structs import replace
 from structlog.testing import capture_logs
 
+from bookstore.shop.extensions.payment import stripe_objects, stripe_provider
+from bookstore.shop.extensions.payment.provider import BilledOrder
+from bookstore.shop.extensions.payment.provider_servicer import ProviderServicer
+from bookstore.shop.extensions.payment.stripe_provider import StripeProvider
 from bookstore.shop.rules.billing.bill_events import Expired, NotOpened, Received, Refund, RefundReported, Report
 from bookstore.shop.rules.convert import event_from_proto
 from bookstore.shop.rules.record.bill import BillRefund, RefundState
 from bookstore.shop.rules.record.disputes import Case, Disputed, DisputeState
 from payment.config import StripeConfig
-from payment.shop import stripe_objects, stripe_provider
-from payment.shop.provider import BilledOrder
-from payment.shop.provider_servicer import ProviderServicer
-from payment.shop.stripe_provider import StripeProvider
-from tests.integration.payment.stripe_account import (
+from tests.integration.shop.extensions.payment.stripe_account import (
     DAY_S,
     HOUR_S,
     MINUTE_S,

@@ -13,15 +13,15 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.order_executor.bills import Bills
 from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.extensions.payment.provider_servicer import ProviderServicer
+from bookstore.shop.extensions.payment.stripe_provider import StripeProvider
 from bookstore.shop.rules.billing import bill_events as events
 from bookstore.shop.rules.record.bill import Bill, BillState, RefundState
 from orchestrator.shop.responses import order_response
-from order_executor.shop.bills import Bills
-from payment.shop.provider_servicer import ProviderServicer
-from payment.shop.stripe_provider import StripeProvider
-from tests.integration.payment.stripe_account import provider, stripe
+from tests.integration.shop.extensions.payment.stripe_account import provider, stripe
 from tests.support.fake_stripe import FakeStripe, Fault
 from tests.support.order_queue import words
 from tests.support.order_queue.billing import FIRST, Peer, Queue
