@@ -10,9 +10,9 @@ from flask.ctx import AppContext
 from flask_cors import CORS
 from werkzeug.exceptions import HTTPException
 
+from orchestrator.api.responses import error_response, json_response, problem_response
 from orchestrator.model.problems import Problem
 from orchestrator.routes import Routes
-from orchestrator.shop.responses import error_response, json_response, problem_response
 from orchestrator.web.canned import METRIC_LABELS, PROBLEM
 from utils.api.origins import OWN_ORIGIN, accept_own_origin, origin_patterns
 from utils.api.wsgi import ARRIVED_AT

@@ -4,14 +4,22 @@ from contextlib import ExitStack, closing
 
 from flask import Flask
 
+from bookstore.shop.extensions.orchestrator.billing import Billing
+from bookstore.shop.extensions.orchestrator.mail import start_mailer
+from bookstore.shop.extensions.orchestrator.order_links import OrderLinks
+from bookstore.shop.extensions.orchestrator.pages.customer_area import customer_area
+from bookstore.shop.extensions.orchestrator.provider import ProviderClient
 from orchestrator.app import create_app
+from orchestrator.catalogue.book_finder import BookFinder
+from orchestrator.catalogue.catalogue_cache import CatalogueCache
+from orchestrator.catalogue.catalogue_follower import CatalogueFollower
+from orchestrator.catalogue.discovery import Discovery
 from orchestrator.clients.cross_check import CrossCheckClient
 from orchestrator.clients.database import BlockingDatabase
 from orchestrator.clients.groups import OrderGroups
 from orchestrator.clients.history import HistoryClient
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.clients.probes import ReadinessProber
-from orchestrator.clients.provider import ProviderClient
 from orchestrator.clients.suggestions import SuggestionsClient
 from orchestrator.clients.verification import VerificationService
 from orchestrator.clients.verification_client import VerificationClient
@@ -19,24 +27,16 @@ from orchestrator.config import OrchestratorConfig
 from orchestrator.deadline import ShutdownDeadline
 from orchestrator.identity import Identities
 from orchestrator.routes import Routes
-from orchestrator.shop.billing import Billing
-from orchestrator.shop.catalogue.book_finder import BookFinder
-from orchestrator.shop.catalogue.catalogue_cache import CatalogueCache
-from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
-from orchestrator.shop.catalogue.discovery import Discovery
-from orchestrator.shop.checkout import ShopCheckout
-from orchestrator.shop.mail import start_mailer
-from orchestrator.shop.mail.smtp_url import is_off
-from orchestrator.shop.order_links import OrderLinks
-from orchestrator.shop.storefront.basket import basket_page
-from orchestrator.shop.storefront.brand import brand_files
-from orchestrator.shop.storefront.covers import cover_images
-from orchestrator.shop.storefront.customer_area import customer_area
-from orchestrator.shop.storefront.info import info_pages
-from orchestrator.shop.storefront.pages import catalogue_pages
-from orchestrator.shop.storefront.site import Site
+from orchestrator.sale import ShopCheckout
 from orchestrator.status.order_lookup import CheckoutLimits
+from orchestrator.storefront.basket import basket_page
+from orchestrator.storefront.brand import brand_files
+from orchestrator.storefront.covers import cover_images
+from orchestrator.storefront.info import info_pages
+from orchestrator.storefront.pages import catalogue_pages
+from orchestrator.storefront.site import Site
 from orchestrator.verification import Verification
+from utils.api.smtp_url import is_off
 from utils.catalogue import sample_books
 from utils.clocks.history import DATABASE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.cluster.topology import split_addresses

@@ -10,26 +10,26 @@ from flask import Blueprint, Response, g, request
 from msgspec.structs import asdict
 from werkzeug.http import parse_dict_header, parse_list_header, parse_options_header
 
+from bookstore.shop.extensions.orchestrator.billing import Billing
+from bookstore.shop.extensions.orchestrator.order_links import OrderLinks
+from bookstore.shop.extensions.orchestrator.order_summary import summary_of
 from bookstore.shop.rules.record.shop_record import ShopRecord
+from orchestrator.api import responses
+from orchestrator.api.checkout_check import check_checkout
+from orchestrator.api.history_responses import clock_response, event_text, trace_response
+from orchestrator.api.quotes import quote
+from orchestrator.api.responses import book_response, json_response
+from orchestrator.catalogue.book_finder import BookFinder
+from orchestrator.catalogue.catalogue_cache import CatalogueCache
+from orchestrator.catalogue.discovery import Discovery
+from orchestrator.catalogue.part import part_of
 from orchestrator.checkout import Ticket
 from orchestrator.clients.history import HistoryClient
-from orchestrator.history_responses import clock_response, event_text, trace_response
 from orchestrator.identity import Client
 from orchestrator.model import problems
 from orchestrator.model.history import CollectedHistory
 from orchestrator.model.readiness import Component
-from orchestrator.shop import responses
-from orchestrator.shop.billing import Billing
-from orchestrator.shop.catalogue.book_finder import BookFinder
-from orchestrator.shop.catalogue.catalogue_cache import CatalogueCache
-from orchestrator.shop.catalogue.discovery import Discovery
-from orchestrator.shop.catalogue.part import part_of
-from orchestrator.shop.checkout import ShopCheckout
-from orchestrator.shop.checkout_check import check_checkout
-from orchestrator.shop.order_links import OrderLinks
-from orchestrator.shop.order_summary import summary_of
-from orchestrator.shop.quotes import quote
-from orchestrator.shop.responses import book_response, json_response
+from orchestrator.sale import ShopCheckout
 from orchestrator.status.shiviz import shiviz_log
 from orchestrator.web.admission import LEASE_S, SLOT, Slot
 from orchestrator.web.json_body import decode_object

@@ -8,12 +8,12 @@ from typing import Any
 from urllib.parse import urlencode, urlsplit
 
 from benchmarks.features.shop import OPERATOR, TIMEOUT_S, FilledShop, Order, all_days
+from bookstore.shop.extensions.orchestrator.order_links import OrderLinks
 from bookstore.shop.fulfilment import packing
 from bookstore.shop.rules.accounts.ledger import entries_of
 from bookstore.shop.rules.record.entries import EntryKind
 from bookstore.shop.sales import bills, emails, orders, refunds
 from bookstore.shop.shop_book import ShopBook
-from orchestrator.shop.order_links import OrderLinks
 from tests.support.waiting import eventually
 
 

@@ -14,8 +14,8 @@ from bookstore.launcher import postgres
 from bookstore.launcher.system import POSTGRES
 from bookstore.shop.connection import Shop
 from bookstore.testing.running import RunningSystem
+from orchestrator.catalogue.catalogue_follower import CatalogueFollower
 from orchestrator.clients.database import BlockingDatabase
-from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
 from tests.support.shop import WITHOUT_MODEL
 from utils.cluster.topology import NODE_PREFIXES, PAYMENT
 from utils.identity.permissions import DB_NODE, ORDER_QUEUE

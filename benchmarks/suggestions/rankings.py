@@ -10,9 +10,9 @@ from types import SimpleNamespace
 from typing import Any, Final
 
 from benchmarks.processes import running_postgres
-from orchestrator.shop.catalogue.discovery import Discovery
-from orchestrator.shop.index.book_query import BookQuery
-from orchestrator.shop.index.catalogue import Catalogue
+from orchestrator.catalogue.discovery import Discovery
+from orchestrator.catalogue.index.book_query import BookQuery
+from orchestrator.catalogue.index.catalogue import Catalogue
 from suggestions.book_rows import text_of
 from suggestions.book_store import BookStore
 from suggestions.book_writer import BookWriter

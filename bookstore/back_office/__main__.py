@@ -47,7 +47,7 @@ def _follow_database(config: BackOfficeConfig) -> "DatabaseStore":
 
 def _watch(config: BackOfficeConfig, shared: "DatabaseStore | None") -> None:
     """Runs until the process ends. A shop without a mail server does not load the checks and the email libraries."""
-    from orchestrator.shop.mail.smtp_url import is_off  # noqa: PLC0415
+    from utils.api.smtp_url import is_off  # noqa: PLC0415
 
     if is_off(config.smtp_url):
         return

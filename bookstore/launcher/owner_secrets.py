@@ -129,7 +129,7 @@ def _stripe_key(value: str) -> str:
 
 
 def _smtp_url(value: str) -> str:
-    from orchestrator.shop.mail.smtp_url import is_off, parse_smtp_url  # noqa: PLC0415 - as above
+    from utils.api.smtp_url import is_off, parse_smtp_url  # noqa: PLC0415 - as above
 
     if is_off(value):
         return "email is turned off"

@@ -11,7 +11,7 @@ import pytest
 
 from bookstore.launcher.system import PAGE
 from bookstore.testing.running import RunningSystem
-from orchestrator.shop.index.facets import Facet
+from orchestrator.catalogue.index.facets import Facet
 from tests.support.plain_socket import answered
 from tests.support.waiting import TIMEOUT_S
 from utils.api.sample_order import order_body

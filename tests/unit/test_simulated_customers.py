@@ -12,7 +12,7 @@ import pytest
 from benchmarks.load import buy
 from lab.customers import Customers
 from lab.timeline import Timeline
-from orchestrator.shop.schemas import parse_checkout
+from orchestrator.api.schemas import parse_checkout
 from tests.support.orchestrator.shop import LiveShop
 from tests.support.waiting import eventually_async
 

@@ -15,9 +15,8 @@ from bookstore.shop import storage
 from bookstore.shop.checks.health import HealthProblem
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
-from bookstore.shop.sales import reports
-from orchestrator.shop.mail.message import Composer, SkippedError
-from orchestrator.shop.mail.smtp import (
+from bookstore.shop.extensions.orchestrator.mail.message import Composer, SkippedError
+from bookstore.shop.extensions.orchestrator.mail.smtp import (
     AbandonedError,
     LoginPausedError,
     RecipientRefusedError,
@@ -25,7 +24,8 @@ from orchestrator.shop.mail.smtp import (
     SmtpClient,
     is_about_login,
 )
-from orchestrator.shop.mail.smtp_url import parse_smtp_url
+from bookstore.shop.sales import reports
+from utils.api.smtp_url import parse_smtp_url
 from utils.observe.logging import get_logger
 from utils.runtime.retries import Backoff
 from utils.settings.schema import ShopSettings

@@ -1,4 +1,4 @@
-// Adds what only the browser knows to a book's page, which orchestrator/shop/storefront/templates/book.html renders.
+// Adds what only the browser knows to a book's page, which orchestrator/storefront/templates/book.html renders.
 
 import { basket } from "./basket.js";
 import { LAST_LIST_KEY } from "./catalogue.js";

@@ -1,5 +1,5 @@
 // Connects the books that the server has rendered to the basket, and keeps their prices and stock up to date.
-// Each is an element with `data-book-id`: see orchestrator/shop/storefront/templates/book_cards.html.
+// Each is an element with `data-book-id`: see orchestrator/storefront/templates/book_cards.html.
 
 import { basket } from "./basket.js";
 import { books } from "./books.js";

@@ -1,5 +1,5 @@
 // Shows another list without loading a new page, so that the search field and the checkout beside the list keep their
-// state. The server renders every list: see orchestrator/shop/storefront/templates/home.html.
+// state. The server renders every list: see orchestrator/storefront/templates/home.html.
 
 import { books } from "./books.js";
 import { enableCards } from "./cards.js";

@@ -1,5 +1,5 @@
 // Shows covers in lists that scripts build, and replaces an uploaded cover that fails to load with the generated one.
-// orchestrator/shop/storefront/templates/cover.html renders the same element on the server.
+// orchestrator/storefront/templates/cover.html renders the same element on the server.
 
 // Shows the book's cover in `frame`. The frame has a fixed size, so nothing moves when the image arrives.
 export function showCover(frame, book) {

@@ -5,7 +5,7 @@ from typing import Any, Final
 import msgspec
 
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from orchestrator.history_responses import trace_response
+from orchestrator.api.history_responses import trace_response
 from orchestrator.model.history import CollectedHistory
 from order_executor.order_clock import COUNTS_PER_EPOCH
 from utils.clocks.history import DATABASE, ORCHESTRATOR, ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT, HistoryEvent

@@ -8,10 +8,10 @@ import pytest
 from msgspec.structs import replace
 from playwright.sync_api import Browser, Page, expect
 
+from bookstore.shop.extensions.orchestrator.order_summary import summary_of
 from bookstore.shop.rules.record.bill import Bill, Closing
 from bookstore.shop.rules.record.shop_record import ReadyMark, ShopRecord
-from orchestrator.shop.order_summary import summary_of
-from orchestrator.shop.responses import order_response
+from orchestrator.api.responses import order_response
 from tests.support.chromium import fake_page, follow, hook, press
 from tests.support.frontend.fake_orchestrator import ORDER_ID, ORDER_PATH, FakeOrchestrator
 from utils.domain.delivery import DeliveryOption

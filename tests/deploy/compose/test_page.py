@@ -9,8 +9,8 @@ import httpx
 import pytest
 from playwright.sync_api import Browser, expect
 
+from bookstore.shop.extensions.orchestrator.pages.order_forms import BURST
 from frontend.server import PAGE
-from orchestrator.shop.storefront.order_forms import BURST
 from tests.support.chromium import hook, needs_chromium, save_screenshot
 from tests.support.compose import Compose, docker
 from tests.support.frontend.visit import (

@@ -20,7 +20,7 @@ from utils.verification.events import Event
 SHOW_THE_SEVENTH_CHECK = """
 from bookstore.shop.sales import order_history
 from lab import verification_steps
-from orchestrator.history_responses import event_text
+from orchestrator.api.history_responses import event_text
 from utils.clocks.history import HistoryEvent
 from utils.verification.events import CLOCK_OF, OWNER, SERVICES
 
@@ -48,7 +48,7 @@ CARRY_THE_NEW_FIELD = """
 from bookstore.shop.extensions.order_queue import log_format
 from bookstore.shop.extensions.order_queue.commands import Bounds, Enqueue
 from orchestrator.model.stages import PricedCheckout
-from orchestrator.shop.schemas import parse_checkout
+from orchestrator.api.schemas import parse_checkout
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem
 from utils.rpc import convert

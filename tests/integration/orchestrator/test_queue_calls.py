@@ -12,7 +12,7 @@ from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import ShutdownDeadline
 from orchestrator.identity import Identities
 from orchestrator.model.problems import OrderUnconfirmed, QueueFull
-from orchestrator.shop.checkout import ShopCheckout
+from orchestrator.sale import ShopCheckout
 from orchestrator.status.order_lookup import CheckoutLimits
 from tests.integration.orchestrator.cluster import Cluster, Held, Hook, unavailable
 from tests.support.orchestrator.fakes import SEALER, FakePrices, FakeVerifier, body

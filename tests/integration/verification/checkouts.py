@@ -5,10 +5,10 @@ import secrets
 from typing import Any
 
 from fraud_detection.rules import OrderFacts
+from orchestrator.api.schemas import parse_checkout
 from orchestrator.clients.verification import VerificationService
 from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.stages import PricedCheckout
-from orchestrator.shop.schemas import parse_checkout
 from orchestrator.verification import Verification
 from suggestions.chooser import Chooser
 from tests.integration.generative_ai.real_client import client

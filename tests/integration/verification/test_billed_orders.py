@@ -5,7 +5,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from orchestrator.shop.schemas import parse_checkout
+from orchestrator.api.schemas import parse_checkout
 from tests.integration.verification.checkouts import VerificationStage, order
 from utils.api.sample_order import order_body
 from utils.domain.delivery import DeliveryOption

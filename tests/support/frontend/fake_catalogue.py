@@ -8,14 +8,14 @@ from dataclasses import dataclass, field
 from flask import Flask
 from flask.testing import FlaskClient
 
+from orchestrator.catalogue.catalogue_cache import CatalogueCache
+from orchestrator.catalogue.catalogue_follower import Loaded
+from orchestrator.catalogue.discovery import Discovery
+from orchestrator.catalogue.index.catalogue import Catalogue
 from orchestrator.clients.suggestions import FoundBooks, RecommendedBooks
 from orchestrator.model.problems import ComponentUnavailable
-from orchestrator.shop.catalogue.catalogue_cache import CatalogueCache
-from orchestrator.shop.catalogue.catalogue_follower import Loaded
-from orchestrator.shop.catalogue.discovery import Discovery
-from orchestrator.shop.index.catalogue import Catalogue
-from orchestrator.shop.storefront.pages import catalogue_pages
-from orchestrator.shop.storefront.site import Site
+from orchestrator.storefront.pages import catalogue_pages
+from orchestrator.storefront.site import Site
 from utils.catalogue import CatalogueBook, load_catalogue
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import price_key, stock_key

@@ -13,18 +13,18 @@ from urllib.parse import parse_qs, urlsplit
 
 from flask import Flask, Response, request
 
+from bookstore.shop.extensions.orchestrator.order_links import OrderLinks
+from orchestrator.api.checkout_check import check_checkout
+from orchestrator.api.responses import book_response, json_response, problem_response, shop_response
+from orchestrator.api.schemas import parse_quote
+from orchestrator.catalogue.part import Part, part_of
 from orchestrator.model.problems import ComponentUnavailable, Problem
-from orchestrator.shop.catalogue.part import Part, part_of
-from orchestrator.shop.checkout_check import check_checkout
-from orchestrator.shop.order_links import OrderLinks
-from orchestrator.shop.responses import book_response, json_response, problem_response, shop_response
-from orchestrator.shop.schemas import parse_quote
-from orchestrator.shop.storefront.basket import basket_page
-from orchestrator.shop.storefront.brand import brand_files
-from orchestrator.shop.storefront.covers import cover_images
-from orchestrator.shop.storefront.info import info_pages
-from orchestrator.shop.storefront.pages import catalogue_pages
-from orchestrator.shop.storefront.site import Site
+from orchestrator.storefront.basket import basket_page
+from orchestrator.storefront.brand import brand_files
+from orchestrator.storefront.covers import cover_images
+from orchestrator.storefront.info import info_pages
+from orchestrator.storefront.pages import catalogue_pages
+from orchestrator.storefront.site import Site
 from tests.support.frontend.fake_catalogue import FakeCatalogue
 from utils.domain.order import PaymentMethod, PricedItem
 from utils.rpc.errors import NotFound

@@ -2,13 +2,13 @@
 
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.orchestrator.mail.message import Composer
+from bookstore.shop.extensions.orchestrator.order_links import OrderLinks
 from bookstore.shop.rules.billing import bill_events, bill_rules
 from bookstore.shop.rules.record.mail import Mail, MailKind
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from orchestrator.shop.mail.message import Composer
-from orchestrator.shop.mail.smtp_url import parse_smtp_url
-from orchestrator.shop.order_links import OrderLinks
 from tests.support.mail_server import ReceivedMail
+from utils.api.smtp_url import parse_smtp_url
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address, BillTerms, Customer, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
 from utils.domain.order_result import OrderState

@@ -6,15 +6,15 @@ from typing import Any
 
 from werkzeug.test import TestResponse
 
+from bookstore.shop.extensions.orchestrator.order_links import OrderLinks
+from bookstore.shop.extensions.orchestrator.pages.customer_area import customer_area
 from bookstore.shop.rules.billing.bill_events import BillEvent, Received, RefundReported
 from bookstore.shop.rules.changes.fulfilment import Ship
 from bookstore.shop.rules.record.bill import RefundState
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.rules.record.withdrawal import Statement
-from orchestrator.shop.order_links import OrderLinks
-from orchestrator.shop.storefront.brand import brand_files
-from orchestrator.shop.storefront.customer_area import customer_area
-from orchestrator.shop.storefront.site import Site
+from orchestrator.storefront.brand import brand_files
+from orchestrator.storefront.site import Site
 from tests.support.orchestrator.fakes import SEALER
 from tests.support.orchestrator.shop import SETTINGS, LiveShop
 from tests.support.order_queue import words

@@ -9,20 +9,20 @@ from concurrent.futures import Future
 from functools import partial
 from typing import Any
 
+from bookstore.shop.extensions.orchestrator.provider import ProviderClient
 from bookstore.shop.extensions.order_queue import commands
 from bookstore.shop.rules.billing import bill_events
 from bookstore.shop.rules.record.shop_record import ShopRecord
+from orchestrator.catalogue.index.catalogue import CatalogueEntry
 from orchestrator.clients.database import BlockingDatabase, Stock
 from orchestrator.clients.history import HistoryClient
 from orchestrator.clients.order_queue import BlockingOrderQueue
-from orchestrator.clients.provider import ProviderClient
 from orchestrator.clients.suggestions import FoundBooks, RecommendedBooks, SuggestionsClient
 from orchestrator.clients.verification import Finding, VerificationRun, VerificationService
 from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.history import CollectedHistory
 from orchestrator.model.problems import OrderNotFound
 from orchestrator.model.stages import PricedCheckout, RequestedItem
-from orchestrator.shop.index.catalogue import CatalogueEntry
 from orchestrator.verification import Verdict
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import MemoryQueue

@@ -6,20 +6,20 @@ from flask import Flask, Response
 from flask.testing import FlaskClient
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.orchestrator.billing import Billing
+from bookstore.shop.extensions.orchestrator.order_links import OrderLinks
 from bookstore.shop.rules.billing import bill_events
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.app import create_app
+from orchestrator.catalogue.book_finder import BookFinder
+from orchestrator.catalogue.catalogue_cache import CatalogueCache
+from orchestrator.catalogue.catalogue_follower import CatalogueFollower
+from orchestrator.catalogue.discovery import Discovery
 from orchestrator.clients.database import Stock
 from orchestrator.identity import Identities
 from orchestrator.model.readiness import Component
 from orchestrator.routes import Routes
-from orchestrator.shop.billing import Billing
-from orchestrator.shop.catalogue.book_finder import BookFinder
-from orchestrator.shop.catalogue.catalogue_cache import CatalogueCache
-from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
-from orchestrator.shop.catalogue.discovery import Discovery
-from orchestrator.shop.checkout import ShopCheckout
-from orchestrator.shop.order_links import OrderLinks
+from orchestrator.sale import ShopCheckout
 from orchestrator.status.order_lookup import CheckoutLimits
 from orchestrator.verification import Verdict
 from tests.support.orchestrator.api import check_response

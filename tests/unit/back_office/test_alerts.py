@@ -18,8 +18,8 @@ from bookstore.back_office.database_store import DatabaseStore
 from bookstore.shop import storage
 from bookstore.shop.checks import health, providers
 from bookstore.shop.checks.health import HealthProblem
+from bookstore.shop.extensions.orchestrator.mail import smtp
 from bookstore.shop.settings import preview_settings
-from orchestrator.shop.mail import smtp
 from tests.support.back_office.local_office import LocalOffice, local_office
 from tests.support.mail_server import MailFault, MailServer, ReceivedMail
 from tests.support.wording import Containing

@@ -4,7 +4,7 @@ from typing import Any
 
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.identity import Identities
-from orchestrator.shop.checkout import ShopCheckout
+from orchestrator.sale import ShopCheckout
 from orchestrator.status.order_lookup import CheckoutLimits
 from orchestrator.status.recent_orders import RecentOrders
 from orchestrator.verification import Verdict

@@ -8,11 +8,11 @@ from flask import Flask
 from flask.testing import FlaskClient
 from msgspec.structs import replace
 
-from orchestrator.shop.storefront.basket import basket_page
-from orchestrator.shop.storefront.brand import brand_files
-from orchestrator.shop.storefront.info import info_pages
-from orchestrator.shop.storefront.pages import catalogue_pages
-from orchestrator.shop.storefront.site import Site
+from orchestrator.storefront.basket import basket_page
+from orchestrator.storefront.brand import brand_files
+from orchestrator.storefront.info import info_pages
+from orchestrator.storefront.pages import catalogue_pages
+from orchestrator.storefront.site import Site
 from tests.support.frontend.fake_catalogue import FakeCatalogue
 from tests.support.logos import logo
 from utils.catalogue import CatalogueBook

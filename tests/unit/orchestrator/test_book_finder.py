@@ -5,12 +5,12 @@ from collections.abc import Iterator, Sequence
 
 import pytest
 
+from orchestrator.catalogue.book_finder import CANDIDATES_MAX, BookFinder
+from orchestrator.catalogue.catalogue_follower import CatalogueFollower
 from orchestrator.clients.database import Stock
 from orchestrator.model.problems import BookAmbiguous, BookNotFound, ComponentUnavailable, RequestInvalid
 from orchestrator.model.stages import RequestedItem
-from orchestrator.shop.catalogue.book_finder import CANDIDATES_MAX, BookFinder
-from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
-from orchestrator.shop.pricing import PricedItems, price_items
+from orchestrator.pricing import PricedItems, price_items
 from tests.support.orchestrator.fakes import UNAVAILABLE, FakeDatabase
 from tests.support.waiting import TIMEOUT_S, eventually
 from utils.catalogue import CatalogueBook, load_catalogue
@@ -52,8 +52,8 @@ def shop() -> FinderOnFakes:
 @pytest.fixture
 def running(shop: FinderOnFakes, monkeypatch: pytest.MonkeyPatch) -> Iterator[FinderOnFakes]:
     """Yields a shop whose cache refreshes only on demand, never periodically."""
-    monkeypatch.setattr("orchestrator.shop.catalogue.catalogue_follower.REFRESH_INTERVAL_S", 3_600)
-    monkeypatch.setattr("orchestrator.shop.catalogue.book_finder.WAIT_S", TIMEOUT_S)
+    monkeypatch.setattr("orchestrator.catalogue.catalogue_follower.REFRESH_INTERVAL_S", 3_600)
+    monkeypatch.setattr("orchestrator.catalogue.book_finder.WAIT_S", TIMEOUT_S)
     first = shop.follower.loaded
     shop.follower.start()
     eventually(lambda: shop.follower.loaded is not first, "the thread has refreshed the cache", TIMEOUT_S)
@@ -182,7 +182,7 @@ def test_cached_books_are_sold_during_a_database_outage_and_others_are_not_calle
 
 
 def test_the_cache_catches_up_after_a_database_outage(shop: FinderOnFakes, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("orchestrator.shop.catalogue.catalogue_follower.REFRESH_INTERVAL_S", 0.001)
+    monkeypatch.setattr("orchestrator.catalogue.catalogue_follower.REFRESH_INTERVAL_S", 0.001)
     shop.add("Emma")
     shop.database.failure = UNAVAILABLE
     shop.database.reads.clear()
@@ -197,7 +197,7 @@ def test_the_cache_catches_up_after_a_database_outage(shop: FinderOnFakes, monke
 
 
 def test_nothing_is_ordered_or_rejected_while_the_cache_is_loading(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("orchestrator.shop.catalogue.book_finder.WAIT_S", 0.01)
+    monkeypatch.setattr("orchestrator.catalogue.book_finder.WAIT_S", 0.01)
     shop = FinderOnFakes()
     shop.database.add("Emma")
     changes, has_page, may_finish = shop.database.changes, threading.Event(), threading.Event()

@@ -12,10 +12,10 @@ from flask import Flask
 from flask.testing import FlaskClient
 from PIL import Image, ImageColor
 
-from orchestrator.shop.storefront import theme
-from orchestrator.shop.storefront.brand import brand_files
-from orchestrator.shop.storefront.info import info_pages
-from orchestrator.shop.storefront.site import Site
+from orchestrator.storefront import theme
+from orchestrator.storefront.brand import brand_files
+from orchestrator.storefront.info import info_pages
+from orchestrator.storefront.site import Site
 from tests.support.logos import logo
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
 from utils.domain.money import SHIPPING_CENTS

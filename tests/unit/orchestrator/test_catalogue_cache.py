@@ -8,12 +8,12 @@ from unittest import mock
 import pytest
 from structlog.testing import capture_logs
 
+from orchestrator.catalogue.catalogue_cache import CatalogueCache
+from orchestrator.catalogue.catalogue_follower import CatalogueFollower
+from orchestrator.catalogue.index.catalogue import EDITIONS_MAX
+from orchestrator.catalogue.part import LIMIT_MAX, Part, part_of
 from orchestrator.clients.database import Stock
 from orchestrator.model.problems import BookNotFound, ComponentUnavailable, QueryInvalid
-from orchestrator.shop.catalogue.catalogue_cache import CatalogueCache
-from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
-from orchestrator.shop.catalogue.part import LIMIT_MAX, Part, part_of
-from orchestrator.shop.index.catalogue import EDITIONS_MAX
 from tests.support.orchestrator.fakes import FakeDatabase
 from tests.support.startup import WAITING, Startup, messages
 from tests.support.waiting import eventually

@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from orchestrator.api.checkout_check import check_checkout
+from orchestrator.api.schemas import parse_checkout
 from orchestrator.model.problems import NotOffered
-from orchestrator.shop.checkout_check import check_checkout
-from orchestrator.shop.schemas import parse_checkout
 from tests.support.orchestrator.fakes import body
 from utils.domain.amounts import Amounts
 from utils.domain.delivery import DeliveryOption

@@ -12,9 +12,9 @@ from PIL import Image
 from orchestrator.app import create_app
 from orchestrator.model.problems import BookNotFound
 from orchestrator.routes import Routes
-from orchestrator.shop.storefront.cover_png import as_png
-from orchestrator.shop.storefront.covers import cover_images
-from orchestrator.shop.storefront.generated_cover import as_svg, design
+from orchestrator.storefront.cover_png import as_png
+from orchestrator.storefront.covers import cover_images
+from orchestrator.storefront.generated_cover import as_svg, design
 from tests.support.orchestrator.api import check_response
 from utils.rpc.errors import DeadlineExceeded, NotFound, PermissionDenied, Unavailable
 

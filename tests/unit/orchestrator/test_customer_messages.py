@@ -7,10 +7,10 @@ import pytest
 from flask import Response
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.orchestrator.order_summary import summary_of
 from db_node.keyspace import Keyspace
 from db_node.values import StoredValue
-from orchestrator.shop.customer_messages import advice
-from orchestrator.shop.order_summary import summary_of
+from orchestrator.api.customer_messages import advice
 from orchestrator.verification import Verdict
 from tests.support.orchestrator.fakes import fail_first
 from tests.support.orchestrator.shop import FRAUD, PAUSED, SETTINGS, LiveShop

@@ -4,10 +4,10 @@ from urllib.parse import quote
 
 import pytest
 
+from orchestrator.catalogue import discovery as module
+from orchestrator.catalogue.discovery import Discovery
 from orchestrator.clients.database import Stock
 from orchestrator.model.problems import ComponentUnavailable
-from orchestrator.shop.catalogue import discovery as module
-from orchestrator.shop.catalogue.discovery import Discovery
 from tests.support.orchestrator.fakes import UNAVAILABLE, FakeGuide
 from tests.support.orchestrator.shop import AppOnFakes
 from utils.domain.order import Book

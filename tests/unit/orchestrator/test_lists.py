@@ -9,9 +9,9 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from orchestrator.shop.catalogue import similar_books
-from orchestrator.shop.catalogue.similar_books import WAIT_S
-from orchestrator.shop.index.facets import Facet, key_of
+from orchestrator.catalogue import similar_books
+from orchestrator.catalogue.index.facets import Facet, key_of
+from orchestrator.catalogue.similar_books import WAIT_S
 from tests.support.frontend.fake_catalogue import BOOKS, FakeCatalogue
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
 from tests.support.wording import Containing

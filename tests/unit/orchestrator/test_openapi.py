@@ -6,12 +6,12 @@ from typing import Any
 import pytest
 from jsonschema import Draft202012Validator
 
+from orchestrator.api.schemas import parse_checkout
 from orchestrator.app import create_app
+from orchestrator.catalogue import discovery
 from orchestrator.model.problems import Problem, RequestInvalid
 from orchestrator.routes import WAIT_S_MAX, Routes
-from orchestrator.shop.catalogue import discovery
-from orchestrator.shop.schemas import parse_checkout
-from orchestrator.shop.storefront.covers import cover_images
+from orchestrator.storefront.covers import cover_images
 from orchestrator.web.edge import BODY_BYTES_MAX
 from orchestrator.web.json_body import decode_object
 from tests.support.orchestrator.api import API, FILE, METHODS, operations, resolve, schema

@@ -10,10 +10,10 @@ import pytest
 from defusedxml import ElementTree
 from flask.testing import FlaskClient
 
+from orchestrator.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.config import OrchestratorConfig
 from orchestrator.model.problems import ComponentUnavailable
-from orchestrator.shop.catalogue.catalogue_cache import CatalogueCache
-from orchestrator.shop.storefront import pages
+from orchestrator.storefront import pages
 from tests.support.frontend.fake_catalogue import FakeCatalogue
 from utils.catalogue import CatalogueBook
 from utils.config import ConfigError, from_environment

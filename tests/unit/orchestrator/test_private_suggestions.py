@@ -5,8 +5,8 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
+from orchestrator.api.responses import order_response
 from orchestrator.clients.verification import VerificationRun, suggest_books
-from orchestrator.shop.responses import order_response
 from tests.support.orchestrator.customer_area import Customer
 from tests.support.orchestrator.fakes import BOOK
 from tests.support.orchestrator.shop import SETTINGS, LiveShop

@@ -3,9 +3,9 @@ from typing import Any
 
 import pytest
 
+from orchestrator.api.schemas import parse_checkout
 from orchestrator.model.problems import RequestInvalid
 from orchestrator.model.stages import CheckoutRequest, RequestedItem
-from orchestrator.shop.schemas import parse_checkout
 from tests.support.orchestrator.fakes import CARD_NUMBER, CVV, body
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, PaymentMethod
 

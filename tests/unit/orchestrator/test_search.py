@@ -4,12 +4,12 @@ from typing import Any
 
 import pytest
 
+from orchestrator.catalogue.catalogue_cache import CatalogueCache, Listing
+from orchestrator.catalogue.catalogue_follower import CatalogueFollower
+from orchestrator.catalogue.index.book_index import BookIndex, IndexedOffer
+from orchestrator.catalogue.index.book_query import BookQuery, Sort
+from orchestrator.catalogue.index.facets import Facet, language_code
 from orchestrator.clients.database import Stock
-from orchestrator.shop.catalogue.catalogue_cache import CatalogueCache, Listing
-from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
-from orchestrator.shop.index.book_index import BookIndex, IndexedOffer
-from orchestrator.shop.index.book_query import BookQuery, Sort
-from orchestrator.shop.index.facets import Facet, language_code
 from tests.support.orchestrator.fakes import FakeDatabase
 from utils.catalogue import CatalogueBook, load_catalogue
 from utils.catalogue.authors import authors_of

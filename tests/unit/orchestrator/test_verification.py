@@ -3,12 +3,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from orchestrator.api.schemas import parse_checkout
 from orchestrator.clients.verification import VerificationService
 from orchestrator.identity import Identities
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.model.stages import PricedCheckout
-from orchestrator.shop.checkout import ShopCheckout
-from orchestrator.shop.schemas import parse_checkout
+from orchestrator.sale import ShopCheckout
 from orchestrator.verification import COLLECT_S, SUGGESTIONS_S, Verdict, Verification
 from tests.support.orchestrator.fakes import (
     BOOK,

@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.backup import restore
+from bookstore.shop.extensions.orchestrator.mail.moment import moment_of
 from bookstore.shop.extensions.order_queue import commands
 from bookstore.shop.rules.accounts.ledger import entries_of
 from bookstore.shop.rules.billing import bill_events as events
@@ -17,7 +18,6 @@ from bookstore.shop.rules.record.bill import BillState, RefundState
 from bookstore.shop.rules.record.disputes import DisputeState
 from bookstore.shop.rules.record.order_states import PaymentState, Transition
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from orchestrator.shop.mail.moment import moment_of
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import NO_BOUNDS, MemoryQueue
 from utils.domain.order import BillTerms, PaymentMethod, Seller, Tender

@@ -14,20 +14,20 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.checks.providers import mail_problems
+from bookstore.shop.extensions.orchestrator.mail import mailer, no_server
+from bookstore.shop.extensions.orchestrator.mail.message import Composer, OutgoingMail
+from bookstore.shop.extensions.orchestrator.mail.outbox import OutboxClient
+from bookstore.shop.extensions.orchestrator.mail.smtp import COMMAND_TIMEOUT_S
 from bookstore.shop.extensions.order_queue import commands
 from bookstore.shop.extensions.order_queue.mail.outbox_servicer import OutboxServicer
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.rules.record.withdrawal import Statement
-from orchestrator.shop.mail import mailer, no_server
-from orchestrator.shop.mail.message import Composer, OutgoingMail
-from orchestrator.shop.mail.outbox import OutboxClient
-from orchestrator.shop.mail.smtp import COMMAND_TIMEOUT_S
-from orchestrator.shop.mail.smtp_url import parse_smtp_url
 from tests.support.mail.examples import SEALER, SHOP
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Context, Harness
+from utils.api.smtp_url import parse_smtp_url
 from utils.observe import bugs
 from utils.pb import outbox_pb2 as pb
 from utils.rpc.errors import Unreachable
@@ -447,4 +447,4 @@ async def test_email_resumes_after_a_bug_in_its_loop_and_the_orchestrator_names_
         await asyncio.sleep(60)
         assert queue.states(1) == {MailState.SENT}
     (problem,) = bugs.problems()
-    assert problem.startswith("raised an unexpected KeyError at orchestrator/shop/mail/outbox.py:")
+    assert problem.startswith("raised an unexpected KeyError at bookstore/shop/extensions/orchestrator/mail/outbox.py:")

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from bookstore.shop.books.levels import Level
 from bookstore.shop.checks.audit_stock import StockReport
+from bookstore.shop.extensions.orchestrator.mail.message import message_id
 from bookstore.shop.rules.accounts import audit
 from bookstore.shop.rules.accounts.ledger import Posting, entries_of, posted
 from bookstore.shop.rules.billing.bill_events import WHOLE, Refund, refund_id_of
@@ -15,7 +16,6 @@ from bookstore.shop.rules.record.bill import Bill, BillNotice, BillRefund, Closi
 from bookstore.shop.rules.record.disputes import Dispute, DisputeStatus
 from bookstore.shop.rules.record.mail import Mail, MailKind, MailState
 from bookstore.shop.rules.record.shop_record import SentMark, ShopRecord
-from orchestrator.shop.mail.message import message_id
 from tests.support.chaos.checker import Rule
 from tests.support.chaos.history import APPROVED, REJECTED, Exchange, History, PaymentMethod, Purchase, Route
 from tests.support.chaos.live.checker import OWNER_EMAIL, LiveRule, check_live

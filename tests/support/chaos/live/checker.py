@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.orchestrator.mail.message import message_id
 from bookstore.shop.rules.accounts import audit
 from bookstore.shop.rules.accounts.ledger import entries_of, sum_of
 from bookstore.shop.rules.billing.bill_events import WHOLE, Refund, refund_id_of
@@ -22,7 +23,6 @@ from bookstore.shop.rules.record.entries import EntryKind, merged, total_cents
 from bookstore.shop.rules.record.mail import MailKind, MailState
 from bookstore.shop.rules.record.order_states import FulfilmentState
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from orchestrator.shop.mail.message import message_id
 from tests.support.chaos.checker import Rule, Violation
 from tests.support.chaos.history import APPROVED, REJECTED, Exchange, History, PaymentMethod, Purchase
 from tests.support.chaos.inventory import PLENTIFUL

@@ -20,7 +20,7 @@ from bookstore.shop.extensions.payment.provider_servicer import ProviderServicer
 from bookstore.shop.extensions.payment.stripe_provider import StripeProvider
 from bookstore.shop.rules.billing import bill_events as events
 from bookstore.shop.rules.record.bill import Bill, BillState, RefundState
-from orchestrator.shop.responses import order_response
+from orchestrator.api.responses import order_response
 from tests.integration.shop.extensions.payment.stripe_account import provider, stripe
 from tests.support.fake_stripe import FakeStripe, Fault
 from tests.support.order_queue import words

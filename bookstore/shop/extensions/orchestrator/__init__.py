@@ -1,0 +1,1 @@
+"""What the shop adds to the orchestrator: bills, email, and the pages on which customers follow their orders."""
