@@ -5,6 +5,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from decimal import Decimal
 
+import jinja2
 from flask import Blueprint, Response, g, request
 
 from bookstore.shop.extensions.orchestrator.order_summary import zone_of
@@ -46,6 +47,11 @@ class Site:
             "includes_tax": _includes_tax,
             "script_messages": translation.script_messages,
         }
+
+    def add_templates(self, package: str) -> None:
+        """Adds the templates of another package, which may extend the storefront's."""
+        assert self.templates.loader is not None
+        self.templates.loader = jinja2.ChoiceLoader([self.templates.loader, jinja2.PackageLoader(package)])
 
     def blueprint(self, name: str) -> Blueprint:
         """Returns a blueprint whose views run in the shop's language, and whose Problems become pages."""

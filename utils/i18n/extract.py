@@ -14,7 +14,6 @@ _DIRECTORIES: Final = (
     "bookstore/shop",
     "frontend/page",
     "orchestrator",
-    "bookstore/shop/rules",
     "transaction_verification",
     "utils",
 )

@@ -37,6 +37,7 @@ def customer_area(
     acknowledge: Acknowledge | None = None,
 ) -> tuple[Blueprint, ...]:
     """`key` is ORDER_ID_KEY."""
+    site.add_templates("bookstore.shop.extensions.orchestrator.pages")
     identities, links = Identities(key), OrderLinks(key)
 
     def visitor() -> str:

@@ -20,7 +20,9 @@ LINKS = OrderLinks("a secret of some length")
 
 def paid_order(sealer: Sealer = SEALER) -> tuple[LiveShop, str]:
     shop = LiveShop()
-    shop.app.register_blueprint(invoice_pages(Site(), shop.queue, LINKS, sealer))
+    site = Site()
+    site.add_templates("bookstore.shop.extensions.orchestrator.pages")
+    shop.app.register_blueprint(invoice_pages(site, shop.queue, LINKS, sealer))
     order = shop.order("prepayment").get_json()
     shop.queue.change_bill(order["orderId"], Received(order["amountCents"]))
     shop.queue.calls.clear()
