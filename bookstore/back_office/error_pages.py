@@ -8,7 +8,7 @@ from flask_wtf.csrf import CSRFError
 from werkzeug.exceptions import HTTPException, RequestEntityTooLarge
 
 from bookstore.back_office import forms
-from bookstore.shop.confirmation import UnconfirmedError
+from bookstore.operation.confirmation import UnconfirmedError
 from bookstore.shop.errors import ShopError
 from utils.observe import bugs
 from utils.observe.logging import get_logger

@@ -26,8 +26,8 @@ from flask import abort, current_app, flash, g, redirect, request
 from werkzeug import Response
 
 from bookstore.back_office.context import office, record
+from bookstore.operation.confirmation import UnconfirmedError
 from bookstore.shop import owner_money
-from bookstore.shop.confirmation import UnconfirmedError
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, ShopError, UnavailableError
 
 UNAVAILABLE: Final = "A part of the shop is not responding."

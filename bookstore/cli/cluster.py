@@ -31,7 +31,7 @@ from bookstore.cli import cluster_loss, hints, order_argument, warnings
 from bookstore.cli.cluster_table import print_members
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes
 from bookstore.cli.table import print_table, table_of
-from bookstore.shop.checks import clusters
+from bookstore.operation import clusters
 from utils.cluster.node_status import ask_each, ask_status
 from utils.pb import raft_pb2, raft_pb2_grpc, witness_pb2_grpc
 from utils.rpc.channel import Channel, UnaryMethod

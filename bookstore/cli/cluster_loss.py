@@ -5,8 +5,8 @@ import sys
 import time
 from typing import Final
 
-from bookstore.shop.checks import witnesses
-from bookstore.shop.checks.clusters import FormatCommand
+from bookstore.operation import witnesses
+from bookstore.operation.clusters import FormatCommand
 from utils.cluster.witnesses import ABSTAINS, ACCEPTABLE, names
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR
 from utils.pb.witness_pb2 import AcceptStoreLossRequest, AnnounceQueueLossRequest

@@ -3,7 +3,7 @@
 from typing import Final
 
 from bookstore.cli.table import print_table, table_of
-from bookstore.shop.checks.clusters import ClusterState
+from bookstore.operation.clusters import ClusterState
 from utils.pb import raft_pb2
 
 _NUMBERS: Final = ("term", "commit", "applied", "match", "lag", "snapshot")

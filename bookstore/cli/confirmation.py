@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable
 from typing import TypeVar
 
-from bookstore.shop.confirmation import UnconfirmedError
+from bookstore.operation.confirmation import UnconfirmedError
 
 _Result = TypeVar("_Result")
 

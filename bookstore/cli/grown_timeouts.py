@@ -13,7 +13,7 @@ from typing import Final
 from bookstore.cli import internal_pages
 from bookstore.launcher.state import SystemState
 from bookstore.launcher.system import PAGE, POSTGRES
-from bookstore.shop.checks.clusters import and_list
+from bookstore.operation.clusters import and_list
 from utils.api.problem_list import TIMEOUTS_PATH
 from utils.cluster.node_status import ask_each
 from utils.cluster.topology import BACK_OFFICE, HOST, ORCHESTRATOR

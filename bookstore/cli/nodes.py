@@ -11,10 +11,10 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from bookstore.cli import hints
-from bookstore.cli.export_file import export_file
 from bookstore.launcher import participants
 from bookstore.launcher.certificates import operator_credentials
 from bookstore.launcher.state import read_state
+from bookstore.shop.commands.export_file import export_file
 from bookstore.shop.errors import ShopError
 from bookstore.shop.owner_money import with_amounts
 from utils.cluster.topology import PAYMENT

@@ -12,8 +12,8 @@ import msgspec
 
 from bookstore.cli.nodes import added_participants, addressed_nodes
 from bookstore.cli.table import print_table, table_of
-from bookstore.shop.checks.clusters import and_list
-from bookstore.shop.checks.in_doubt import InDoubtReport, OrderInDoubt, orders_in_doubt
+from bookstore.operation.clusters import and_list
+from bookstore.operation.in_doubt import InDoubtReport, OrderInDoubt, orders_in_doubt
 from utils.clocks.history import DATABASE, PAYMENT
 from utils.cluster import topology
 from utils.domain.order import PaymentMethod

@@ -11,9 +11,10 @@ from rich.markup import escape
 
 from bookstore.cli import grown_timeouts, warnings
 from bookstore.cli.table import print_table, table_of
-from bookstore.shop.checks import providers, servers
+from bookstore.operation import servers
+from bookstore.operation.servers import State
+from bookstore.shop.checks import providers
 from bookstore.shop.checks.health import resolved_addresses
-from bookstore.shop.checks.servers import State
 from utils.api import plain_http
 from utils.cluster.node_status import ask_each
 from utils.cluster.topology import ORCHESTRATOR, VERIFICATION_SERVICES

@@ -9,7 +9,7 @@ from bookstore.cli import confirmation, down, hints
 from bookstore.cli.nodes import Commands
 from bookstore.launcher import data_files, etcd_keys, state, stored_shop
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
-from bookstore.shop.confirmation import require_confirmation
+from bookstore.operation.confirmation import require_confirmation
 
 
 def add_parser(commands: Commands) -> None:

@@ -14,7 +14,7 @@ from typing import Final
 
 from bookstore.cli import backup
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, exit_on, is_remote
-from bookstore.shop.checks import witnesses
+from bookstore.operation import witnesses
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError
 from utils.cluster.upgrades import active_level

@@ -12,9 +12,9 @@ from bookstore.cli import hints, internal_pages
 from bookstore.cli.nodes import addressed_nodes, is_remote
 from bookstore.launcher.state import SystemState
 from bookstore.launcher.system import PAGE, POSTGRES
+from bookstore.operation.advice import Advice, advise
+from bookstore.operation.clusters import FormatCommand, plain_command
 from bookstore.shop.checks import closed_shop, providers
-from bookstore.shop.checks.advice import Advice, advise
-from bookstore.shop.checks.clusters import FormatCommand, plain_command
 from utils.api import problem_list
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT
 from utils.db_client.client import DatabaseClient

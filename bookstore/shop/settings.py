@@ -18,9 +18,9 @@ import msgspec
 from babel import Locale
 from msgspec.structs import replace
 
+from bookstore.operation.confirmation import require_confirmation
 from bookstore.shop import catching_up, going_live, owner_money, storage
 from bookstore.shop.books import catalogue_cache
-from bookstore.shop.confirmation import require_confirmation
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.settings_file import featured

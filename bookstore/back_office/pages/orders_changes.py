@@ -27,7 +27,7 @@ from bookstore.back_office.pages.orders import (
     show,
 )
 from bookstore.back_office.pages.posted_refund import make_refund
-from bookstore.shop.confirmation import UnconfirmedError
+from bookstore.operation.confirmation import UnconfirmedError
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.fulfilment import collection, delivery, packing, parcels, privacy
 from bookstore.shop.fulfilment.clearance import check_clearance

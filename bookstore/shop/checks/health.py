@@ -12,8 +12,9 @@ from typing import Final, Literal
 
 import msgspec
 
-from bookstore.shop.checks import closed_shop, dates, providers, servers
-from bookstore.shop.checks.advice import Advice, advise
+from bookstore.operation import servers
+from bookstore.operation.advice import Advice, advise
+from bookstore.shop.checks import closed_shop, dates, providers
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from utils.catalogue.covers import ALL_COVERS

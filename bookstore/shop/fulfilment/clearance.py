@@ -15,8 +15,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from bookstore.operation.confirmation import require_confirmation
 from bookstore.shop.catching_up import packing_obstacle
-from bookstore.shop.confirmation import require_confirmation
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError, RefusedError, ShopError
 from bookstore.shop.fulfilment.payment_check import unconfirmed_payments

@@ -5,7 +5,7 @@ import itertools
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from bookstore.shop.confirmation import require_confirmation
+from bookstore.operation.confirmation import require_confirmation
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import RefusedError, ShopError, is_unknown_method
 from bookstore.shop.rules.record.shop_record import ShopRecord

@@ -42,7 +42,7 @@ def direct_link_has_no_head_start(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_DETOURS}a_slow_process_causes_no_detour_and_no_blame_on_the_network")
 def blames_the_network_for_a_slow_process(patch: pytest.MonkeyPatch) -> None:
     """Mutant: `status` reports the links of a process that is short of CPU time."""
-    patch.setattr("bookstore.shop.checks.links._is_prompt_during", mock.AsyncMock(return_value=True))
+    patch.setattr("bookstore.operation.links._is_prompt_during", mock.AsyncMock(return_value=True))
 
 
 @mutant(killer=_RELAYS)
@@ -84,7 +84,7 @@ def hides_a_slow_journal(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_CELL}[postgres-link]")
 def hides_the_link_to_postgresql(patch: pytest.MonkeyPatch) -> None:
     """Mutant: orders are not recorded, and `status` says nothing."""
-    patch.setattr("bookstore.shop.checks.advice.POSTGRES", "another store")
+    patch.setattr("bookstore.operation.advice.POSTGRES", "another store")
 
 
 @mutant(killer=f"{_LOST_DATABASE}status_names_a_step_for_as_long_as_it_fails")
@@ -132,7 +132,7 @@ def anyone_takes_orders(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_DETOURS}a_slow_process_causes_no_detour_and_no_blame_on_the_network")
 def overlooks_a_slow_process(patch: pytest.MonkeyPatch) -> None:
     """Mutant: `status` calls a throttled process healthy."""
-    patch.setattr("bookstore.shop.checks.links._is_late", mock.AsyncMock(return_value=False))
+    patch.setattr("bookstore.operation.links._is_late", mock.AsyncMock(return_value=False))
 
 
 @mutant(killer="tests/unit/engines/test_engines.py::test_a_damaged_file_is_repaired_and_still_refuses_another_engine")

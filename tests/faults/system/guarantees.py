@@ -8,7 +8,7 @@ import contextlib
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from bookstore.shop.checks import clusters, replicas
+from bookstore.operation import clusters, replicas
 from bookstore.shop.rules.convert import order_record_to_proto
 from tests.faults.system.customers import FRAUD, QUEUE_FULL, STOCK, Order
 from tests.faults.system.shop import SimulatedShop

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from bookstore.cli import cluster as cluster_command
 from bookstore.launcher.health import PROBE_TIMEOUT_S
-from bookstore.shop.checks.advice import advise
+from bookstore.operation.advice import advise
 from tests.faults.system.customers import STOCK, Customers
 from tests.faults.system.world.patches import OUTPUT
 from tests.faults.system.world.postgres import POSTGRES

@@ -6,7 +6,7 @@ import pytest
 
 from bookstore.backup.cut import download
 from bookstore.cli import upgrade
-from bookstore.shop.checks import advice
+from bookstore.operation import advice
 from bookstore.shop.extensions.order_queue import machine
 from bookstore.shop.rules.changes.personal_data import SetNote, digest
 from order_queue import log_format, snapshot_format, upgrade_gate

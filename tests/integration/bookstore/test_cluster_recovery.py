@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from bookstore.cli import cluster as command_line
-from bookstore.shop.checks import clusters
+from bookstore.operation import clusters
 from tests.integration.raft.commands import cluster_command, command, failing_command
 from tests.support.journal import Journal
 from tests.support.raft_cluster import RaftCluster, raft_cluster

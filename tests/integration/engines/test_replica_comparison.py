@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.shop.checks import replicas
-from bookstore.shop.checks.replicas import ReplicaComparison
+from bookstore.operation import replicas
+from bookstore.operation.replicas import ReplicaComparison
 from db_node.database_machine import DatabaseMachine, Write, encode
 from db_node.remembered_requests import RequestId
 from db_node.values import StoredValue

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.shop.checks import advice
+from bookstore.operation import advice
 from tests.support.order_queue.harness import enqueue_request
 from tests.support.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, local_queue
 from tests.support.wording import Containing

@@ -9,7 +9,7 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from bookstore.shop.checks import advice, witnesses
+from bookstore.operation import advice, witnesses
 from bookstore.shop.extensions.order_queue import commands
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from db_node.database_machine import Decide, OrderedCopies, Prepare, RaiseEpoch, Seed

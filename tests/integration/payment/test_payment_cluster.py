@@ -13,8 +13,8 @@ import pytest
 from bookstore.backup.cut import download
 from bookstore.cli import cluster as cluster_command
 from bookstore.launcher.ports import reserve_ports
+from bookstore.operation.in_doubt import orders_in_doubt
 from bookstore.shop.checks.audit_sources import SimulatedPayments, read_journal
-from bookstore.shop.checks.in_doubt import orders_in_doubt
 from bookstore.shop.connection import Shop
 from payment.payments import CardPaymentState
 from payment.simulated_gateway import SimulatedGateway

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.shop.checks.advice import advise
+from bookstore.operation.advice import advise
 from bookstore.shop.checks.providers import own_problems
 from order_queue.texts import TextCipher
 from tests.support.journal import Journal

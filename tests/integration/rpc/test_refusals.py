@@ -10,7 +10,7 @@ from unittest import mock
 import pytest
 import structlog
 
-from bookstore.shop.checks import replicas
+from bookstore.operation import replicas
 from tests.support.identities import Identities
 from tests.support.rpc.payment_double import PaymentDouble
 from tests.support.rpc.serving import Get, serve, stub_of

@@ -11,10 +11,10 @@ import psycopg
 import pytest
 from PIL import Image
 
-from bookstore.cli import books
-from bookstore.cli.book_output import console
 from bookstore.shop.books import catalogue, covers
 from bookstore.shop.books.cover_images import encode_cover
+from bookstore.shop.commands import books
+from bookstore.shop.commands.book_output import console
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, UnavailableError
 from orchestrator.clients.suggestions import SuggestionsClient

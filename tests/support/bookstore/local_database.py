@@ -11,9 +11,10 @@ from unittest import mock
 
 import pytest
 
-from bookstore.cli import books, database, settings
+from bookstore.cli import database
 from bookstore.shop import connection
 from bookstore.shop.books import imports
+from bookstore.shop.commands import books, settings
 from bookstore.shop.connection import Shop
 from db_node.book_index import BookIndexServicer
 from db_node.database_machine import Command, DatabaseMachine, Decide, OrderedCopies, Prepare, Seed, encode

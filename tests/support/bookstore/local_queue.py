@@ -11,8 +11,8 @@ from unittest import mock
 from msgspec.structs import replace
 from structlog.testing import capture_logs
 
-from bookstore.cli import orders as cli
 from bookstore.shop import connection
+from bookstore.shop.commands import orders as cli
 from bookstore.shop.errors import UnavailableError
 from bookstore.shop.extensions.order_queue.commands import ChangeOrder
 from bookstore.shop.rules.billing import bill_events as events
@@ -144,7 +144,7 @@ class LocalQueue:
         settings = [self.settings or UnavailableError("the database is down")]
         with (
             mock.patch.object(connection, "ClusterChannel", return_value=self),
-            mock.patch("bookstore.cli.orders_output.read_settings", side_effect=settings),
+            mock.patch("bookstore.shop.commands.orders_output.read_settings", side_effect=settings),
             mock.patch.object(cli, "_show_history"),
             mock.patch.dict("os.environ", ORDER_ID_KEY=KEY),
             # The servicers would otherwise log to standard output.

@@ -8,8 +8,8 @@ from unittest import mock
 
 from structlog.testing import capture_logs
 
-from bookstore.cli import ledger as cli
 from bookstore.shop import connection
+from bookstore.shop.commands import ledger as cli
 from bookstore.shop.errors import UnavailableError
 from tests.support.bookstore.local_queue import LocalQueue
 from utils.domain.order import BillTerms, Seller

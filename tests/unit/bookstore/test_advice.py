@@ -6,9 +6,10 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from bookstore.shop.checks import clusters, health, replicas, servers, witnesses
-from bookstore.shop.checks.advice import _about_cluster, _about_witnesses
-from bookstore.shop.checks.probes import confirmed
+from bookstore.operation import clusters, replicas, servers, witnesses
+from bookstore.operation.advice import _about_cluster, _about_witnesses
+from bookstore.operation.probes import confirmed
+from bookstore.shop.checks import health
 from tests.support.wording import Containing
 from utils.cluster.witnesses import POSTGRES
 from utils.pb.raft_pb2 import DOUBT_DAMAGED, DOUBT_EMPTY, DOUBT_UNCONFIRMED, GetRaftStatusResponse, Member
@@ -121,7 +122,7 @@ def test_a_cluster_is_whole_only_if_every_voter_responds_without_doubt() -> None
 class TestOnlyASecondMissedProbeIsReported:
     async def test_for_a_voter(self, monkeypatch: pytest.MonkeyPatch, misses: int) -> None:
         states = [cluster(a=LEADER, b=FOLLOWER)] * misses + [cluster(a=LEADER, b=FOLLOWER, c=FOLLOWER)]
-        monkeypatch.setattr("bookstore.shop.checks.advice._about_problems", AsyncMock(return_value=[]))
+        monkeypatch.setattr("bookstore.operation.advice._about_problems", AsyncMock(return_value=[]))
         monkeypatch.setattr(clusters, "describe", AsyncMock(side_effect=states))
         assert len(await _about_cluster("db_node", (), clusters.plain_command, None)) == misses - 1
 

@@ -10,10 +10,10 @@ from unittest.mock import AsyncMock
 import pytest
 from msgspec.structs import replace
 
-from bookstore.cli import audit as cli
 from bookstore.shop.books import catalogue, stock
 from bookstore.shop.checks import audit as audit_module, audit_sources, health
 from bookstore.shop.checks.audit import audit
+from bookstore.shop.commands import audit as cli
 from bookstore.shop.connection import Shop
 from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from bookstore.shop.extensions.order_queue.ledger_state import LedgerState

@@ -8,7 +8,8 @@ from unittest import mock
 
 import pytest
 
-from bookstore.shop.checks import advice, dates, health
+from bookstore.operation import advice
+from bookstore.shop.checks import dates, health
 from bookstore.shop.extensions.order_queue import commands
 from bookstore.shop.extensions.order_queue.fulfilment import fulfilment_servicer
 from bookstore.shop.extensions.order_queue.machine import ShopMachine

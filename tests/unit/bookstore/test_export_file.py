@@ -10,7 +10,7 @@ from unittest import mock
 import pytest
 
 from bookstore.backup import archive, keys
-from bookstore.cli.export_file import export_file
+from bookstore.shop.commands.export_file import export_file
 
 
 @pytest.fixture

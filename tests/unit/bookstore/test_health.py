@@ -69,7 +69,7 @@ async def problems_of(
         return found
 
     monkeypatch.setattr(health, "_PROBE_TIMEOUT_S", 0.01)
-    monkeypatch.setattr("bookstore.shop.checks.servers.ask_each", ask_each)
+    monkeypatch.setattr("bookstore.operation.servers.ask_each", ask_each)
     advised = asyncio.ensure_future(AsyncMock(return_value=[])())
     return await health._service_problems(Mock(), health.Nodes(**{field: tuple(results)}), field, advised)
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from bookstore.shop.log_entries import DecodedEntry, decode_entry
+from bookstore.operation.log_entries import DecodedEntry, decode_entry
 from db_node import database_machine as database
 from db_node.remembered_requests import RequestId
 from db_node.values import LoggedOperation

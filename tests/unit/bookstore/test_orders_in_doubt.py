@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from bookstore.launcher.ports import reserve_ports
-from bookstore.shop.checks.in_doubt import orders_in_doubt
+from bookstore.operation.in_doubt import orders_in_doubt
 from examples.loyalty import SCHEMA, Earned, Points
 from tests.support.two_phase_commit.builders import attempt, commit, order_id, transaction
 from utils.rpc.server import RpcServer

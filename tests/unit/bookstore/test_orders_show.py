@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.cli import orders
 from bookstore.launcher.system import PORTS
+from bookstore.shop.commands import orders
 from tests.support.lab.scenes import trace
 from utils.cluster.topology import HOST, ORCHESTRATOR
 

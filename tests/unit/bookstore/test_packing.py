@@ -15,9 +15,9 @@ import pytest
 from msgspec.structs import replace
 from openpyxl import load_workbook
 
-from bookstore.cli import orders as cli
-from bookstore.cli.orders_output import show_order
 from bookstore.shop import connection
+from bookstore.shop.commands import orders as cli
+from bookstore.shop.commands.orders_output import show_order
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError

@@ -10,8 +10,8 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from bookstore.cli import settings as command
 from bookstore.shop.books import catalogue, imports
+from bookstore.shop.commands import settings as command
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotConfiguredError, RefusedError, UnavailableError
 from bookstore.shop.settings import apply_settings, preview_settings, read_file, read_settings

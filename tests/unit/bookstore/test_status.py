@@ -12,7 +12,7 @@ from bookstore.cli import main, warnings
 from bookstore.launcher import environment, state
 from bookstore.launcher.ports import reserve_ports
 from bookstore.launcher.system import PAGE
-from bookstore.shop.checks.advice import Advice
+from bookstore.operation.advice import Advice
 from tests.support.frontend.serving import served
 from utils.cluster.topology import ORCHESTRATOR, ProcessState
 from utils.etcd.config import OPEN_ETCD

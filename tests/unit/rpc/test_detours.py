@@ -8,8 +8,8 @@ from collections.abc import AsyncIterator
 import pytest
 import structlog
 
-from bookstore.shop.checks.advice import advise
-from bookstore.shop.checks.links import faulty_links
+from bookstore.operation.advice import advise
+from bookstore.operation.links import faulty_links
 from tests.support.rpc.serving import Get, stub_of
 from tests.support.startup import WAITING, Startup, messages
 from tests.unit.rpc.memory_network import DEAD, SILENT, SLOW, Host, MemoryNetwork

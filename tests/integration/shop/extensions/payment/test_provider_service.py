@@ -75,7 +75,7 @@ async def test_a_step_that_outlasts_the_callers_deadline_is_unavailable(monkeypa
 
 
 def test_the_sdk_is_not_imported_without_need() -> None:
-    program = "import sys, payment.__main__, bookstore.cli.payments; sys.exit('stripe' in sys.modules)"
+    program = "import sys, payment.__main__, bookstore.shop.commands.payments; sys.exit('stripe' in sys.modules)"
     subprocess.run([sys.executable, "-c", program], check=True)
 
 

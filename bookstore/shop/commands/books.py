@@ -18,13 +18,13 @@ import argparse
 import sys
 from pathlib import Path
 
-from bookstore.cli import book_arguments, book_stock
-from bookstore.cli.book_output import LISTED_MAX, console, copies, print_book, print_books
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, operator_of
 from bookstore.shop.books import candidates, catalogue, totals
 from bookstore.shop.books.browsing import running_low
 from bookstore.shop.books.catalogue import EDITABLE
 from bookstore.shop.books.lookup import find_book
+from bookstore.shop.commands import book_arguments, book_stock
+from bookstore.shop.commands.book_output import LISTED_MAX, console, copies, print_book, print_books
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
 from utils.domain.movements import MovementKind
@@ -38,7 +38,7 @@ def add_parser(commands: Commands) -> None:
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     try:
         if arguments.action in ("import", "export", "cover", "covers", "progress"):
-            from bookstore.cli import book_files  # noqa: PLC0415 - slow, and the other actions do not need it
+            from bookstore.shop.commands import book_files  # noqa: PLC0415 - slow, and the other actions do not need it
 
             book_files.run(data_directory, arguments)
         else:

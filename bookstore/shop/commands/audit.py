@@ -16,9 +16,10 @@ from typing import Final, NoReturn
 
 from bookstore.cli import warnings
 from bookstore.cli.nodes import Commands, add_described, addressed_nodes, error_text
-from bookstore.shop.checks import health, replicas, witnesses
+from bookstore.operation import replicas, witnesses
+from bookstore.operation.clusters import FormatCommand
+from bookstore.shop.checks import health
 from bookstore.shop.checks.audit import audit
-from bookstore.shop.checks.clusters import FormatCommand
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from utils.cluster.topology import PAYMENT

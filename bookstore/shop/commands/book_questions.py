@@ -5,12 +5,12 @@ import sys
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from bookstore.cli.book_output import console
 from bookstore.shop.book_lists.choices import VALUE_MEANINGS, Choices
 from bookstore.shop.book_lists.layouts import FIELDS, QUALIFYING
 from bookstore.shop.book_lists.outline import OutlineColumn
 from bookstore.shop.book_lists.questions import Question, still_open
 from bookstore.shop.book_lists.rows import BookRows
+from bookstore.shop.commands.book_output import console
 
 VALUE_FLAGS: Final = {meaning: f"--{meaning.replace(' ', '-')}" for meaning in VALUE_MEANINGS}
 _COLUMN_ADVICE: Final = (

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 
 from rich.progress import BarColumn, MofNCompleteColumn, Progress
 
-from bookstore.cli.book_output import console
+from bookstore.shop.commands.book_output import console
 
 
 @contextlib.contextmanager

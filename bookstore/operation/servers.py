@@ -6,7 +6,7 @@ from enum import Enum, auto
 from functools import partial
 from typing import Final
 
-from bookstore.shop.checks.probes import confirmed
+from bookstore.operation.probes import confirmed
 from utils.cluster.node_status import ask_each, is_serving
 from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import DNS_PREFIX

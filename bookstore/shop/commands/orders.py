@@ -51,9 +51,10 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from bookstore.cli import orders_emails, orders_lists, orders_money, orders_shipping
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, is_remote, operator_of
-from bookstore.cli.orders_output import (
+from bookstore.launcher.system import PORTS
+from bookstore.shop.commands import orders_emails, orders_lists, orders_money, orders_shipping
+from bookstore.shop.commands.orders_output import (
     read_settings_or_warn,
     say,
     show_delivery,
@@ -61,7 +62,6 @@ from bookstore.cli.orders_output import (
     show_order,
     show_withdrawals,
 )
-from bookstore.launcher.system import PORTS
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError

@@ -17,8 +17,8 @@ from datetime import date
 from pathlib import Path
 
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, exit_on, write_export
-from bookstore.cli.orders_lists import add_days, chosen_days
 from bookstore.cli.table import print_table, table_of
+from bookstore.shop.commands.orders_lists import add_days, chosen_days
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError, ShopError
 from bookstore.shop.sales import accounts, ledger_export

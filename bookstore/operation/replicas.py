@@ -23,8 +23,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from bookstore.shop.checks import clusters
-from bookstore.shop.checks.clusters import and_list
+from bookstore.operation import clusters
+from bookstore.operation.clusters import and_list
 from utils.cluster.node_status import ask_each
 from utils.pb.digest_pb2 import GetDigestRequest, GetDigestResponse
 from utils.pb.digest_pb2_grpc import DigestServiceStub

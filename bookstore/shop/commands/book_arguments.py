@@ -5,11 +5,11 @@ import re
 from pathlib import Path
 from typing import Final
 
-from bookstore.cli import book_questions, book_stock
-from bookstore.cli.book_output import SHOWN_MAX
 from bookstore.cli.nodes import Commands, parse_address, parse_addresses
 from bookstore.shop.books.browsing import LOW_STOCK_COPIES
 from bookstore.shop.books.catalogue import EDITABLE
+from bookstore.shop.commands import book_questions, book_stock
+from bookstore.shop.commands.book_output import SHOWN_MAX
 from utils.domain.movements import MovementKind
 
 ADDING: Final = (MovementKind.DELIVERY, MovementKind.RETURN)

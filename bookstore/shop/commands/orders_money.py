@@ -9,7 +9,7 @@ from typing import Final
 
 from bookstore.cli import confirmation
 from bookstore.cli.nodes import Commands, add_change, error_text
-from bookstore.cli.orders_output import read_settings_or_warn, say, show_order
+from bookstore.shop.commands.orders_output import read_settings_or_warn, say, show_order
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError
 from bookstore.shop.owner_money import with_amounts

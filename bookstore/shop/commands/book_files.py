@@ -3,12 +3,12 @@
 import argparse
 from pathlib import Path
 
-from bookstore.cli import book_import, covers
-from bookstore.cli.book_output import console
 from bookstore.cli.nodes import addressed_nodes, write_export
-from bookstore.cli.progress import progress_bar
 from bookstore.shop.books import catalogue, imports
 from bookstore.shop.books.exports import export_books
+from bookstore.shop.commands import book_import, covers
+from bookstore.shop.commands.book_output import console
+from bookstore.shop.commands.progress import progress_bar
 from bookstore.shop.connection import Shop
 
 

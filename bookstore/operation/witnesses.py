@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from typing import Final
 
+from bookstore.operation.clusters import FormatCommand
 from bookstore.shop import catching_up
-from bookstore.shop.checks.clusters import FormatCommand
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, ShopError
 from utils.cluster.witnesses import ABSTAINS, KEY, POSTGRES, VERDICT_TIMEOUT_S, names

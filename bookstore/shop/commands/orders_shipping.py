@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from bookstore.cli import confirmation
 from bookstore.cli.nodes import Commands, add_change
-from bookstore.cli.orders_money import TENDERS
-from bookstore.cli.orders_output import read_settings_or_warn, say, show_delivery, show_withdrawals
+from bookstore.shop.commands.orders_money import TENDERS
+from bookstore.shop.commands.orders_output import read_settings_or_warn, say, show_delivery, show_withdrawals
 from bookstore.shop.connection import Shop
 from bookstore.shop.fulfilment import collection, delivery, packing
 from bookstore.shop.rules.record.order_states import FulfilmentState

@@ -6,10 +6,10 @@ import warnings
 from collections import Counter
 from pathlib import Path
 
-from bookstore.cli.book_output import NOT_APPLIED, SHOWN_MAX, console, print_first
 from bookstore.cli.nodes import addressed_nodes
-from bookstore.cli.progress import progress_bar
 from bookstore.shop.books import covers
+from bookstore.shop.commands.book_output import NOT_APPLIED, SHOWN_MAX, console, print_first
+from bookstore.shop.commands.progress import progress_bar
 from bookstore.shop.connection import Shop
 
 

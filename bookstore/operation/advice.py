@@ -7,9 +7,10 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-from bookstore.shop.checks import clusters, dates, links, witnesses
-from bookstore.shop.checks.clusters import FormatCommand, plain_command
-from bookstore.shop.checks.probes import confirmed
+from bookstore.operation import clusters, links, witnesses
+from bookstore.operation.clusters import FormatCommand, plain_command
+from bookstore.operation.probes import confirmed
+from bookstore.shop.checks import dates
 from utils.cluster.node_status import ask_each
 from utils.cluster.upgrades import active_level
 from utils.cluster.witnesses import POSTGRES

@@ -9,9 +9,9 @@ from typing import get_args
 
 from msgspec.structs import replace
 
-from bookstore.cli.export_file import export_file
 from bookstore.cli.nodes import Commands
-from bookstore.cli.orders_output import show_list
+from bookstore.shop.commands.export_file import export_file
+from bookstore.shop.commands.orders_output import show_list
 from bookstore.shop.connection import Shop
 from bookstore.shop.rules.orders.order_status import Status
 from bookstore.shop.rules.record.shop_record import ShopRecord

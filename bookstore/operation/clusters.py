@@ -7,7 +7,7 @@ from functools import partial
 
 from babel.lists import format_list
 
-from bookstore.shop.checks.probes import confirmed
+from bookstore.operation.probes import confirmed
 from utils.cluster.node_status import ask_each
 from utils.pb import raft_pb2
 from utils.pb.raft_pb2_grpc import RaftAdminServiceStub

@@ -7,13 +7,13 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from bookstore.cli import book_questions, book_stock
-from bookstore.cli.book_output import NOT_APPLIED, SHOWN_MAX, console, describe_change, print_first, warn
 from bookstore.cli.nodes import addressed_nodes, operator_of
-from bookstore.cli.progress import progress_bar
 from bookstore.shop.book_lists.choices import Choices
 from bookstore.shop.book_lists.rows import BookRows, UnclearListError
 from bookstore.shop.books import imports
+from bookstore.shop.commands import book_questions, book_stock
+from bookstore.shop.commands.book_output import NOT_APPLIED, SHOWN_MAX, console, describe_change, print_first, warn
+from bookstore.shop.commands.progress import progress_bar
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError
 from bookstore.shop.storage import read_settings

@@ -4,7 +4,7 @@ import argparse
 import contextlib
 
 from bookstore.cli.nodes import Commands, add_change
-from bookstore.cli.orders_output import say
+from bookstore.shop.commands.orders_output import say
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from bookstore.shop.fulfilment import delivery
