@@ -1,4 +1,4 @@
-"""The errors that the shop library shares with the layer below it, which reads book lists."""
+"""The errors of operations on a bookstore. Their messages are written for its owner."""
 
 
 class ShopError(Exception):
@@ -15,3 +15,22 @@ class ShopError(Exception):
 
 class InvalidInputError(ShopError):
     """An argument or an imported file is invalid."""
+
+
+class NotFoundError(ShopError):
+    """The book or order does not exist."""
+
+
+class RefusedError(ShopError):
+    """The current state of the order or the shop does not allow the operation."""
+
+
+class NotConfiguredError(ShopError):
+    """The operation needs a service address or a secret key that was not passed to Shop.
+
+    `argument` names the missing argument.
+    """
+
+
+class UnavailableError(ShopError):
+    """A service is down or timed out. The operation may have taken effect."""

@@ -25,7 +25,8 @@ from typing import Final, NamedTuple, NoReturn
 
 import msgspec
 
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.connection import TIMEOUT_S
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotFoundError, RefusedError, ShopError, UnavailableError
 from utils.db_client.client import DatabaseEntry, Operation
 from utils.db_client.keys import OFFICE_PREFIX

@@ -23,7 +23,7 @@ from typing import IO, Any, Final
 import msgspec
 import pyrage
 
-from bookstore.shop.errors import InvalidInputError, RefusedError
+from bookstore.errors import InvalidInputError, RefusedError
 from utils.runtime import portability
 from utils.storage.durable_files import sync_directory
 

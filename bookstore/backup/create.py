@@ -20,9 +20,9 @@ from bookstore.backup.ownership import ORDER_ID_KEY, Ownership
 from bookstore.backup.report import FileInTheWayError
 from bookstore.backup.series import dated
 from bookstore.backup.turn import keep_turn, take_turn
-from bookstore.shop.checks import health
-from bookstore.shop.connection import Shop
-from bookstore.shop.errors import ShopError, UnavailableError
+from bookstore.connection import ClusterConnection
+from bookstore.errors import ShopError, UnavailableError
+from bookstore.operation import order_archive
 from utils.identity.permissions import ORDER_EXECUTOR, ORDER_QUEUE
 
 # These files are copied from the data directory. A part has the name of its file.
@@ -57,7 +57,12 @@ class Backup:
 
 
 def back_up(
-    source: Source, path: Path, recipients: Sequence[Any] = (), *, is_dated: bool = False, shop: Shop | None = None
+    source: Source,
+    path: Path,
+    recipients: Sequence[Any] = (),
+    *,
+    is_dated: bool = False,
+    shop: ClusterConnection | None = None,
 ) -> Backup:
     """Replaces the file atomically. Raises ShopError or OSError, and the file is then unchanged.
 
@@ -68,7 +73,7 @@ def back_up(
     name. `recipients` are the public keys to encrypt for. `shop` is a connection to the queue that stays open.
     """
     if shop is None:
-        with Shop(queue_nodes=source.addresses[ORDER_QUEUE]) as own:
+        with ClusterConnection(queue_nodes=source.addresses[ORDER_QUEUE]) as own:
             return back_up(source, path, recipients, is_dated=is_dated, shop=own)
     if recipients:
         recipients = [*recipients, ownership.label(ownership.shop_id(source.data_directory))]
@@ -78,7 +83,7 @@ def back_up(
 
 
 @contextlib.contextmanager
-def _connecting(source: Source, shop: Shop) -> Iterator[Connections]:
+def _connecting(source: Source, shop: ClusterConnection) -> Iterator[Connections]:
     connections = shop.run(Connections.open, source.addresses, source.database_url, shop.backups)
     try:
         yield connections
@@ -87,14 +92,19 @@ def _connecting(source: Source, shop: Shop) -> Iterator[Connections]:
 
 
 def _check_and_write(
-    source: Source, path: Path, write: Callable[[IO[bytes]], Awaitable[None]], *, is_dated: bool, shop: Shop
+    source: Source,
+    path: Path,
+    write: Callable[[IO[bytes]], Awaitable[None]],
+    *,
+    is_dated: bool,
+    shop: ClusterConnection,
 ) -> Backup:
     partial = path.with_name(f"{path.name}.partial")
     # A backup of a shop that has lost data, or with the wrong key, would replace the good ones.
     shop_id = ownership.shop_id(source.data_directory)
     shop.require_intact(shop_id, fresh=True, timeout_s=_LEADER_TIMEOUT_S)
     # This call waits for a leader by itself, so it is not repeated.
-    status = health.check_archive(shop)
+    status = order_archive.check_archive(shop)
     if is_dated or (status.missing and path.is_file()):
         path = dated(path, datetime.now(UTC))
     with archive.replacing(path, partial) as file:
@@ -104,7 +114,7 @@ def _check_and_write(
             try:
                 # PostgreSQL may have failed over. The backup must have the rows that the queue then writes again, and
                 # must not replace a file that has the others.
-                if is_loss_new := attempt > 1 and health.check_archive(shop).missing > status.missing:
+                if is_loss_new := attempt > 1 and order_archive.check_archive(shop).missing > status.missing:
                     raise UnavailableError("PostgreSQL lost orders during the backup: run the command again")
                 _run_to_its_end(shop, functools.partial(write, file))
                 break
@@ -143,7 +153,7 @@ def _check_replaceable(path: Path, shop_id: str) -> Path | None:
             return dated(path, moment)
 
 
-def _run_to_its_end(shop: Shop, call: Callable[[], Awaitable[None]]) -> None:
+def _run_to_its_end(shop: ClusterConnection, call: Callable[[], Awaitable[None]]) -> None:
     """Like `shop.run`, but Ctrl-C also stops the call, which would otherwise keep writing to a closed file."""
     tasks: list[Any] = []
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import pyrage
 
-from bookstore.shop.errors import InvalidInputError
+from bookstore.errors import InvalidInputError
 from utils.storage.durable_files import create_file
 
 _IDENTITY_PREFIX: Final = "AGE-SECRET-KEY-"

@@ -18,7 +18,7 @@ from typing import Any, Final
 import pyrage
 
 from bookstore.backup import archive
-from bookstore.shop.errors import InvalidInputError
+from bookstore.errors import InvalidInputError
 from utils.cluster.witnesses import fingerprint
 
 ORDER_ID_KEY: Final = "secrets/order_id_key"

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from bookstore.shop.checks import health
-from bookstore.shop.connection import Shop
-from bookstore.shop.errors import RefusedError, ShopError
+from bookstore.connection import ClusterConnection
+from bookstore.errors import RefusedError, ShopError
+from bookstore.operation import order_archive
 from utils.pb.archive_pb2 import SetBackupProblemRequest
 
 # In Compose, this variable has the host's name for the working directory.
@@ -26,12 +26,12 @@ class FileInTheWayError(RefusedError):
     """The file that a backup would replace is not one of this shop's backups."""
 
 
-def record_backup(shop: Shop, recorded_up_to: int, path: Path) -> None:
+def record_backup(shop: ClusterConnection, recorded_up_to: int, path: Path) -> None:
     """`recorded_up_to` is from a `check_archive` that returned before the backup began. Raises ShopError."""
-    health.record_backup(shop, recorded_up_to, _as_utf8(location(path)))
+    order_archive.record_backup(shop, recorded_up_to, _as_utf8(location(path)))
 
 
-def set_problem(shop: Shop, problem: str) -> None:
+def set_problem(shop: ClusterConnection, problem: str) -> None:
     """An empty `problem` clears the alert. Raises ShopError."""
     shop.run(shop.archive.SetBackupProblem, SetBackupProblemRequest(problem=problem), timeout=_TIMEOUT_S)
 

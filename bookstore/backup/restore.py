@@ -17,8 +17,8 @@ from bookstore.backup import archive, tables
 from bookstore.backup.create import BACK_OFFICE, KEYS
 from bookstore.backup.ownership import ORDER_ID_KEY
 from bookstore.backup.target import Target
+from bookstore.errors import InvalidInputError, RefusedError
 from bookstore.launcher import participants
-from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.extensions.order_queue import commands
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.rules.billing.bill_rules import new_bill

@@ -15,9 +15,10 @@ from typing import Final, NoReturn
 
 from bookstore.backup import create, report
 from bookstore.backup.series import Series
-from bookstore.shop.checks import dates, health
-from bookstore.shop.connection import Shop
-from bookstore.shop.errors import ShopError
+from bookstore.connection import ClusterConnection
+from bookstore.errors import ShopError
+from bookstore.operation import order_archive
+from bookstore.operation.dates import is_future
 from utils.identity.permissions import ORDER_QUEUE
 from utils.pb.archive_pb2 import CheckArchiveResponse
 from utils.runtime.retries import Backoff
@@ -43,7 +44,7 @@ class Job:
     # Returns the shop's current addresses, which can change when it restarts.
     find_source: Callable[[], create.Source]
     # Writes a backup and returns its file. The last argument says whether old backups may be removed.
-    back_up: Callable[[create.Source, Shop, bool], Path]
+    back_up: Callable[[create.Source, ClusterConnection, bool], Path]
 
 
 class Schedule:
@@ -52,7 +53,7 @@ class Schedule:
         self._every_s = every_s
         self._is_live_values = MODES[mode]
         # All backups share one connection, because gRPC never frees an event loop that it has used.
-        self._connection: tuple[create.Source, Shop] | None = None
+        self._connection: tuple[create.Source, ClusterConnection] | None = None
         # The Unix time of the next attempt, or None if the folder has yet to be read.
         self._due_at: float | None = None
         self._newest: Path | None = None
@@ -74,7 +75,7 @@ class Schedule:
         """Makes a backup if one is due, and keeps the shop's alert up to date."""
         try:
             source, shop = self._connect()
-            status = health.check_archive(shop)
+            status = order_archive.check_archive(shop)
             has_written = False
             if status.is_live in self._is_live_values:
                 has_written = self._check_folder(source, status) and self._back_up_if_due(source, shop, status)
@@ -93,11 +94,11 @@ class Schedule:
             if not self._problem:
                 self._last_warning = ""
 
-    def _connect(self) -> tuple[create.Source, Shop]:
+    def _connect(self) -> tuple[create.Source, ClusterConnection]:
         source = self._job.find_source()
         if self._connection is None or self._connection[0] != source:
             self._disconnect()
-            self._connection = source, Shop(queue_nodes=source.addresses[ORDER_QUEUE])
+            self._connection = source, ClusterConnection(queue_nodes=source.addresses[ORDER_QUEUE])
         return self._connection
 
     def _disconnect(self) -> None:
@@ -135,7 +136,7 @@ class Schedule:
 
     def _must_prove_itself(self, status: CheckArchiveResponse) -> bool:
         """Returns whether the shop has an alert that only a new backup clears, as after a restore or a restart."""
-        is_known = status.last_backup_ms and not dates.is_future(status.last_backup_ms)
+        is_known = status.last_backup_ms and not is_future(status.last_backup_ms)
         has_failed = status.backup_problem not in ("", self._problem_of_left_over())
         return not self._has_written and (not is_known or has_failed)
 
@@ -146,7 +147,7 @@ class Schedule:
     def _problem_of_left_over(self) -> str:
         return report.problem_of_left_over([file for file in self._left_over if os.access(file, os.F_OK)])
 
-    def _back_up_if_due(self, source: create.Source, shop: Shop, status: CheckArchiveResponse) -> bool:
+    def _back_up_if_due(self, source: create.Source, shop: ClusterConnection, status: CheckArchiveResponse) -> bool:
         """Returns whether a backup was written."""
         # If the wait is longer than the interval, the clock was set back.
         if self._due_at is None or 0 < self._due_at - time.time() <= self._every_s:

@@ -21,7 +21,7 @@ from typing import Final
 from bookstore.backup import archive, ownership
 from bookstore.backup.ownership import Ownership
 from bookstore.launcher import backups
-from bookstore.shop.checks.dates import SKEW
+from bookstore.operation.dates import SKEW
 
 BEFORE_UPGRADE: Final = Path("before-upgrade.backup")
 # For this long, the owner can still return to the release before an upgrade.

@@ -13,7 +13,7 @@ import psycopg
 from psycopg.sql import SQL, Identifier, Literal
 
 from bookstore.backup.archive import ArchivedTable
-from bookstore.shop.errors import InvalidInputError, UnavailableError
+from bookstore.errors import InvalidInputError, UnavailableError
 from order_queue.records import record_schema
 from suggestions import cover_store
 from utils.storage import postgres

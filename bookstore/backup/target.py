@@ -21,11 +21,11 @@ from typing import IO, Final
 
 import psycopg
 
+from bookstore.errors import RefusedError, UnavailableError
 from bookstore.launcher import data_files, etcd_keys, gitignore, participants, postgres, state
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.system import POSTGRES, free_ports
-from bookstore.shop.errors import RefusedError, UnavailableError
 from utils.cluster.engines import UNFINISHED_RESTORE
 from utils.cluster.topology import CLUSTER_NODES, NODE_PREFIXES, PAYMENT, nodes_of
 from utils.identity.permissions import BACK_OFFICE

@@ -29,12 +29,12 @@ from bookstore.backup.series import BEFORE_UPGRADE, Series, dated
 from bookstore.backup.target import Target
 from bookstore.cli import hints
 from bookstore.cli.nodes import Commands, add_described, addressed_nodes, error_text, exit_on, is_remote
+from bookstore.connection import ClusterConnection
+from bookstore.errors import InvalidInputError, ShopError, UnavailableError
 from bookstore.launcher import backups, data_files, gitignore, participants, postgres
 from bookstore.launcher.state import read_state
 from bookstore.launcher.system import POSTGRES
 from bookstore.shop import catching_up
-from bookstore.shop.connection import Shop
-from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
 from utils.cluster.topology import CLUSTER_NODES, CLUSTER_NODES_MAX, NODE_PREFIXES, PAYMENT
 from utils.config import ConfigError, from_environment, variable
 from utils.identity.permissions import ORDER_QUEUE
@@ -155,7 +155,7 @@ def _back_up(data_directory: Path, arguments: argparse.Namespace) -> None:
         Schedule(job, arguments.every, arguments.when or "always").run()
 
 
-def before_upgrade(shop: Shop, data_directory: Path, file: Path | None, encrypt_to: str | None) -> None:
+def before_upgrade(shop: ClusterConnection, data_directory: Path, file: Path | None, encrypt_to: str | None) -> None:
     """Writes a backup, by default under a name that later expires. Raises ShopError, ConfigError or OSError."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     file = file or _backup_folder(data_directory) / dated(BEFORE_UPGRADE, datetime.now(UTC))
@@ -177,7 +177,7 @@ def _backup_folder(data_directory: Path) -> Path:
 
 
 def _back_up_once(path: Path, arguments: argparse.Namespace, source: create.Source, *, is_watched: bool) -> None:
-    with Shop(queue_nodes=source.addresses[ORDER_QUEUE]) as shop:
+    with ClusterConnection(queue_nodes=source.addresses[ORDER_QUEUE]) as shop:
         try:
             _write(path, arguments, source, shop, may_remove_old=True)
         except (ShopError, OSError) as error:
@@ -215,7 +215,9 @@ def _source_of_schedule(data_directory: Path, arguments: argparse.Namespace) -> 
         raise UnavailableError(str(failure)) from None
 
 
-def _write(path: Path, arguments: argparse.Namespace, source: create.Source, shop: Shop, may_remove_old: bool) -> Path:
+def _write(
+    path: Path, arguments: argparse.Namespace, source: create.Source, shop: ClusterConnection, may_remove_old: bool
+) -> Path:
     """Writes a backup to the absolute `path`, and prints what it did. Raises ShopError or OSError."""
     try:
         recipients = _recipients(source.data_directory, arguments)

@@ -13,10 +13,10 @@ import msgspec
 
 from bookstore.cli import order_argument
 from bookstore.cli.nodes import addressed_nodes, exit_on
+from bookstore.errors import ShopError
 from bookstore.operation import clusters
 from bookstore.operation.log_entries import DecodedEntry, decode_entry
 from bookstore.shop.connection import Shop
-from bookstore.shop.errors import ShopError
 from bookstore.shop.sales.orders import resolve_order_id
 from utils.observe.log_text import printable
 from utils.pb import raft_pb2, raft_pb2_grpc

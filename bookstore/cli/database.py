@@ -18,8 +18,9 @@ from pathlib import Path
 
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, exit_on
 from bookstore.cli.table import print_table, table_of
-from bookstore.shop.connection import TIMEOUT_S, Shop
-from bookstore.shop.errors import ShopError
+from bookstore.connection import TIMEOUT_S
+from bookstore.errors import ShopError
+from bookstore.shop.connection import Shop
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import OFFICE_PREFIX, PRICE_PREFIX, STOCK_PREFIX
 from utils.rpc.errors import ServiceError

@@ -8,9 +8,9 @@ from typing import Final
 
 from bookstore.cli import hints, order_argument
 from bookstore.cli.nodes import Commands, addressed_nodes, exit_on
+from bookstore.errors import ShopError
 from bookstore.launcher.merged_logs import MergedLogs, logged_order_id
 from bookstore.launcher.state import read_state
-from bookstore.shop.errors import ShopError
 from utils.cluster.topology import PAYMENT, cluster_of
 from utils.domain.order_number import position_of
 from utils.identity import permissions

@@ -9,37 +9,31 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from bookstore.cli import hints
+from bookstore.cli import extension, hints
+from bookstore.cli.extension import Command
 from bookstore.launcher import environment
 from utils.imports import no_garbage_collection
 
-# Each command's module in this package, and its line in --help. Only the chosen module is imported, because importing
-# all of them takes seconds.
-COMMANDS: Final = {
-    "up": ("up", "start everything, show progress, stop it on Ctrl-C"),
-    "dev": ("up", "like up, and restart a service when its source is saved"),
-    "run": ("run", "run one process of dev in this terminal, for a debugger"),
-    "logs": ("logs", "show the logs of all processes, merged by time"),
-    "down": ("down", "stop the running bookstore"),
-    "status": ("status", "show every process, its health, its memory (PSS) and its version"),
-    "reset": ("reset", "stop the bookstore and delete its data; a live shop needs a confirmation"),
-    "db": ("database", "read and write the database"),
-    "cluster": ("cluster", "show and change a cluster's membership, and read its log"),
-    "settings": ("settings", "import and export the shop's settings"),
-    "secrets": ("secrets", "store the Stripe key and the mail server's login"),
-    "books": ("books", "import, list, export, add, edit, restock and remove books"),
-    "orders": ("orders", "list, pack, refund and export orders"),
-    "ledger": ("ledger", "add up and export sales and money, for accounting"),
-    "payments": ("payments", "try Stripe payments in a sandbox"),
-    "ai": ("ai", "try the prompts for Google's generative AI"),
-    "back-office": ("back_office", "get into the back office"),
-    "audit": ("audit", "check the orders against payments, refunds, reservations and stock"),
-    "backup": ("backup", "write the running shop into one file"),
-    "backups": ("backup", "list the backups on this machine, also those of deleted shops"),
-    "backup-key": ("backup", "make a key for encrypted backups"),
-    "restore": ("backup", "make a new shop from a backup"),
-    "upgrade": ("upgrade", "finish an upgrade, after which the previous release cannot return"),
+_OWN_COMMANDS: Final = {
+    "up": Command("bookstore.cli.up", "start everything, show progress, stop it on Ctrl-C"),
+    "dev": Command("bookstore.cli.up", "like up, and restart a service when its source is saved"),
+    "run": Command("bookstore.cli.run", "run one process of dev in this terminal, for a debugger"),
+    "logs": Command("bookstore.cli.logs", "show the logs of all processes, merged by time"),
+    "down": Command("bookstore.cli.down", "stop the running bookstore"),
+    "status": Command("bookstore.cli.status", "show every process, its health, its memory (PSS) and its version"),
+    "reset": Command("bookstore.cli.reset", "stop the bookstore and delete its data; a live shop needs a confirmation"),
+    "db": Command("bookstore.cli.database", "read and write the database"),
+    "cluster": Command("bookstore.cli.cluster", "show and change a cluster's membership, and read its log"),
+    "secrets": Command("bookstore.cli.secrets", "store the Stripe key and the mail server's login"),
+    "ai": Command("bookstore.cli.ai", "try the prompts for Google's generative AI"),
+    "backup": Command("bookstore.cli.backup", "write the running shop into one file"),
+    "backups": Command("bookstore.cli.backup", "list the backups on this machine, also those of deleted shops"),
+    "backup-key": Command("bookstore.cli.backup", "make a key for encrypted backups"),
+    "restore": Command("bookstore.cli.backup", "make a new shop from a backup"),
+    "upgrade": Command("bookstore.cli.upgrade", "finish an upgrade, after which the previous release cannot return"),
 }
+# Only the chosen command's module is imported, because importing all of them takes seconds.
+COMMANDS: Final = extension.installed().commands(_OWN_COMMANDS)
 
 
 def main(words: Sequence[str] | None = None) -> None:
@@ -95,7 +89,7 @@ class _Commands(argparse._SubParsersAction):  # type: ignore[type-arg]  # noqa: 
         module, _ = COMMANDS[values[0]]
         environment.prepare()
         with no_garbage_collection():
-            command = importlib.import_module(f"bookstore.cli.{module}")
+            command = importlib.import_module(module)
         self.choices.clear()
         command.add_parser(self)
         super().__call__(parser, namespace, values, option_string)

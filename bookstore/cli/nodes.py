@@ -11,11 +11,10 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from bookstore.cli import hints
+from bookstore.errors import ShopError
 from bookstore.launcher import participants
 from bookstore.launcher.certificates import operator_credentials
 from bookstore.launcher.state import read_state
-from bookstore.shop.commands.export_file import export_file
-from bookstore.shop.errors import ShopError
 from bookstore.shop.owner_money import with_amounts
 from utils.cluster.topology import PAYMENT
 from utils.config import ConfigError, from_environment, variable
@@ -137,11 +136,6 @@ def exit_on(*kinds: type[Exception], prefix: str = "") -> Iterator[None]:
         yield
     except kinds as error:
         sys.exit(prefix + error_text(error))
-
-
-def write_export(path: Path, content: bytes) -> None:
-    with export_file(path) as file:
-        file.write(content)
 
 
 def parse_address(text: str) -> str:

@@ -14,9 +14,9 @@ from typing import Final
 
 from bookstore.cli import backup
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, exit_on, is_remote
+from bookstore.connection import ClusterConnection
+from bookstore.errors import InvalidInputError, ShopError
 from bookstore.operation import witnesses
-from bookstore.shop.connection import Shop
-from bookstore.shop.errors import InvalidInputError, ShopError
 from utils.cluster.upgrades import active_level
 from utils.config import ConfigError
 from utils.identity.permissions import ORDER_QUEUE
@@ -45,7 +45,7 @@ def _run(data_directory: Path, arguments: argparse.Namespace) -> None:
         if arguments.nodes and not arguments.no_backup:
             raise InvalidInputError("--nodes names only the queue, which is not enough for a backup: add --no-backup")
         queue = addressed_nodes(data_directory, arguments, ORDER_QUEUE)
-        with Shop(queue_nodes=queue) as shop:
+        with ClusterConnection(queue_nodes=queue) as shop:
             if not shop.run(needs_finishing, queue):
                 print("There is nothing to finish: the shop already writes the formats of this release.")
                 return

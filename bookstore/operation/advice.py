@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from bookstore.operation import clusters, links, witnesses
 from bookstore.operation.clusters import FormatCommand, plain_command
+from bookstore.operation.dates import in_utc
 from bookstore.operation.probes import confirmed
 from bookstore.shop.checks import dates
 from utils.cluster.node_status import ask_each
@@ -170,7 +171,7 @@ async def _about_pending_orders(channel: StubChannel) -> list[Advice]:
         return []
     if time.time() * 1_000 - record.order.accepted_at_ms < PENDING_MINUTES_MAX * 60_000:
         return []
-    since = dates.in_utc(record.order.accepted_at_ms)
+    since = in_utc(record.order.accepted_at_ms)
     text = f"Order {order_number(oldest.position)} has been pending since {since}."
     with contextlib.suppress(ServiceError):
         request = ListWaitsRequest(order_ids=[oldest.order_id])

@@ -7,7 +7,7 @@ A name, unlike "yes", does not confirm the same command in the wrong terminal.
 
 import unicodedata
 
-from bookstore.shop.errors import RefusedError
+from bookstore.errors import RefusedError
 
 
 class UnconfirmedError(RefusedError):

@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 from typing import Final
 
+from bookstore.connection import ClusterConnection
+from bookstore.errors import RefusedError, ShopError
 from bookstore.operation.clusters import FormatCommand
 from bookstore.shop import catching_up
-from bookstore.shop.connection import Shop
-from bookstore.shop.errors import RefusedError, ShopError
 from utils.cluster.witnesses import ABSTAINS, KEY, POSTGRES, VERDICT_TIMEOUT_S, names
 from utils.identity.permissions import ORDER_QUEUE
 from utils.pb import witness_pb2 as pb
@@ -58,7 +58,7 @@ async def ask(stub: CrossCheckServiceStub) -> pb.Verdict:
     return verdict
 
 
-def accept_loss(shop: Shop, stores: Sequence[str]) -> pb.AcceptStoreLossResponse:
+def accept_loss(shop: ClusterConnection, stores: Sequence[str]) -> pb.AcceptStoreLossResponse:
     """Continues without what `stores` have lost. Returns what is known to be missing, in full sentences.
 
     `missing` is empty if there was nothing to accept. The database and the executors need no finding, because after

@@ -6,8 +6,9 @@ shipments, payments, refunds and stock counts, because that is how they catch up
 
 from typing import Final
 
+from bookstore.connection import TIMEOUT_S
 from bookstore.shop.books.levels import DISPLAY_TIMEOUT_S
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError, NotFoundError, RefusedError, ShopError
 from utils.pb.fulfilment_pb2 import CheckShipmentsRequest
 from utils.settings import stored

@@ -1,6 +1,13 @@
 """The errors of shop operations. Their messages are written for the shop's owner."""
 
-from bookstore.errors import InvalidInputError, ShopError
+from bookstore.errors import (
+    InvalidInputError,
+    NotConfiguredError,
+    NotFoundError,
+    RefusedError,
+    ShopError,
+    UnavailableError,
+)
 
 __all__ = [
     "InvalidInputError",
@@ -11,25 +18,6 @@ __all__ = [
     "UnavailableError",
     "is_unknown_method",
 ]
-
-
-class NotFoundError(ShopError):
-    """The book or order does not exist."""
-
-
-class RefusedError(ShopError):
-    """The current state of the order or the shop does not allow the operation."""
-
-
-class NotConfiguredError(ShopError):
-    """The operation needs a service address or a secret key that was not passed to Shop.
-
-    `argument` names the missing argument.
-    """
-
-
-class UnavailableError(ShopError):
-    """A service is down or timed out. The operation may have taken effect."""
 
 
 def is_unknown_method(error: ShopError) -> bool:

@@ -16,10 +16,11 @@ import time
 from collections.abc import Mapping
 from typing import Final
 
+from bookstore.connection import TIMEOUT_S
 from bookstore.shop import storage
 from bookstore.shop.books import recounts, stock
 from bookstore.shop.books.recounts import GOING_LIVE
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import UnavailableError
 from bookstore.shop.rules.billing.bill_events import Received
 from bookstore.shop.rules.billing.bill_steps import next_step

@@ -18,10 +18,11 @@ import msgspec
 from babel import Locale
 from msgspec.structs import replace
 
+from bookstore.connection import TIMEOUT_S
 from bookstore.operation.confirmation import require_confirmation
 from bookstore.shop import catching_up, going_live, owner_money, storage
 from bookstore.shop.books import catalogue_cache
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.settings_file import featured
 from bookstore.shop.settings_file.problems import problem

@@ -10,7 +10,8 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.connection import TIMEOUT_S
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotFoundError, RefusedError
 from bookstore.shop.shop_book import BookChange, ShopBook
 from utils.catalogue import CatalogueBook, load_catalogue

@@ -13,7 +13,7 @@ def page() -> str:
     # The real parser has only placeholders, until a command is chosen.
     commands = argparse.ArgumentParser(prog=hints.COMMAND).add_subparsers()
     for module in {module for module, _ in COMMANDS.values()}:
-        importlib.import_module(f"bookstore.cli.{module}").add_parser(commands)
+        importlib.import_module(module).add_parser(commands)
     parts = [
         "# Commands",
         "This page has the `--help` of every command. See also [how to install and use it](../operate/command.md).",

@@ -17,11 +17,11 @@ import pyrage
 import pytest
 import yaml
 
+from bookstore import connection
 from bookstore.backup import archive, create, keys, report, schedule, series
 from bookstore.cli import backup
 from bookstore.launcher.backups import LocalBackups, earlier_default_folder
-from bookstore.shop import connection
-from bookstore.shop.checks import dates
+from bookstore.operation import dates
 from bookstore.shop.errors import UnavailableError
 from deploy.compose_file import ROOT
 from tests.support.bookstore.repositories import added_by_git, git
@@ -137,7 +137,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
         mock.patch.multiple(series, datetime=made),
         mock.patch.multiple(dates, time=made),
         mock.patch.object(connection.archive_pb2_grpc, "ArchiveServiceStub", made.connect),
-        mock.patch.object(connection.Shop, "require_intact"),
+        mock.patch.object(connection.ClusterConnection, "require_intact"),
     ):
         yield made
 

@@ -16,7 +16,7 @@ import pytest
 
 from bookstore.backup import restore
 from bookstore.backup.series import Series
-from bookstore.shop.checks import health
+from bookstore.operation import order_archive
 from bookstore.shop.errors import UnavailableError
 from bookstore.shop.rules.record.bill import BillState
 from bookstore.shop.sales import orders, refunds
@@ -133,7 +133,9 @@ def test_a_restored_live_shop_learns_of_later_refunds_and_lists_later_payments(t
         with RunningSystem(tmp_path / "shop", settings) as system, client(system) as http, library(system) as shop:
             live = LiveShop(system, http, shop)
             live.configure()
-            scheduled = Path(eventually(lambda: health.check_archive(shop).backup_location, "a backup is made", 120))
+            scheduled = Path(
+                eventually(lambda: order_archive.check_archive(shop).backup_location, "a backup is made", 120)
+            )
             assert scheduled.parents[1] == tmp_path / "shop-backups/bookstore-backups"
             assert restore.verify(scheduled).sample_books == "on"
             title = live.new_book(copies=5)

@@ -51,7 +51,7 @@ def test_every_command_has_a_row():
     parser = argparse.ArgumentParser()
     group = parser.add_subparsers()
     for module in {module for module, _ in COMMANDS.values()}:
-        importlib.import_module(f"bookstore.cli.{module}").add_parser(group)
+        importlib.import_module(module).add_parser(group)
     rows = [tuple(shlex.split(row.target)) for row in ROWS if isinstance(row, Command)]
     assert [words for words in commands_below(parser) if not any(row[: len(words)] == words for row in rows)] == []
 

@@ -11,6 +11,7 @@ from typing import Any, Final, TypedDict, Unpack
 
 from msgspec.structs import replace
 
+from bookstore.connection import TIMEOUT_S
 from bookstore.shop import storage
 from bookstore.shop.book_lists import names
 from bookstore.shop.book_lists.currencies import prices_in
@@ -20,7 +21,7 @@ from bookstore.shop.books.browsing import low_stock
 from bookstore.shop.books.comparison import Comparison
 from bookstore.shop.books.lookup import find_book, search
 from bookstore.shop.books.stock import StockChange, adjust_stock
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from bookstore.shop.shop_book import BookChange, ShopBook
 from bookstore.shop.storage import retry_conflicts

@@ -12,11 +12,12 @@ import weakref
 from collections.abc import Iterator
 from typing import Final
 
+from bookstore.connection import TIMEOUT_S
 from bookstore.shop import storage
 from bookstore.shop.book_lists import names
 from bookstore.shop.books import lookup
 from bookstore.shop.books.listings import Row, SortedBooks
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import UnavailableError
 from bookstore.shop.shop_book import ShopBook
 from utils.db_client import keys

@@ -9,8 +9,9 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
+from bookstore.connection import TIMEOUT_S
 from bookstore.shop.books import levels
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.rules.orders.copies import committed_copies, ordered_copies, taken_copies
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.shop_book import ShopBook

@@ -11,10 +11,11 @@ from typing import IO, Final
 
 import msgspec
 
+from bookstore.connection import TIMEOUT_S
 from bookstore.shop.books import candidates, catalogue
 from bookstore.shop.books.cover_files import CoverFile, FileProblem, codes_of, list_files, match_files
 from bookstore.shop.books.cover_images import encode_cover
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.shop_book import BookChange, ShopBook
 from utils.catalogue.covers import digest_of

@@ -10,6 +10,7 @@ from typing import IO, Final
 
 import msgspec
 
+from bookstore.connection import TIMEOUT_S
 from bookstore.shop import storage
 from bookstore.shop.book_lists.choices import Choices
 from bookstore.shop.book_lists.currencies import prices_in
@@ -29,7 +30,7 @@ from bookstore.shop.books.import_progress import (
     EXPORT_IS_OLD_KEY,
     export_is_old,
 )
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, ShopError, UnavailableError
 from bookstore.shop.shop_book import BookChange
 from utils.db_client.client import Operation

@@ -12,8 +12,9 @@ from typing import Final
 
 import msgspec
 
+from bookstore.connection import TIMEOUT_S
 from bookstore.shop import storage
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError, UnavailableError
 from bookstore.shop.rules.convert import order_record_from_proto
 from bookstore.shop.rules.orders.copies import changing_copies, committed_copies

@@ -8,8 +8,9 @@ import time
 from collections.abc import Collection
 from typing import Final
 
+from bookstore.connection import TIMEOUT_S
 from bookstore.shop import storage
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.rules.orders.order_status import is_test_or_practice
 from utils.db_client import keys
 from utils.db_client.client import Operation

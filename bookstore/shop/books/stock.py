@@ -7,9 +7,10 @@ from typing import Final, Self
 import msgspec
 from msgspec.structs import replace
 
+from bookstore.connection import TIMEOUT_S
 from bookstore.shop import storage
 from bookstore.shop.books import browsing, checkpoints, levels, recounts
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
 from bookstore.shop.shop_book import ShopBook
 from utils.db_client import keys

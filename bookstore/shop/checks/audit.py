@@ -12,6 +12,7 @@ from typing import Final
 
 import msgspec
 
+from bookstore.operation import order_archive
 from bookstore.shop.checks import health
 from bookstore.shop.checks.audit_sources import (
     Ledger,
@@ -97,7 +98,7 @@ class _Sources(msgspec.Struct, frozen=True):
 
 def audit(shop: Shop) -> Report:
     """Needs a Shop with the queue, the database and payment. Raises UnavailableError if something cannot be read."""
-    archive = health.check_archive(shop, thorough=True)
+    archive = order_archive.check_archive(shop, thorough=True)
     stock_audit = StockAudit(shop)
     orders = _read_orders(shop, stock_audit)
     stock = stock_audit.finish(are_orders_lost=archive.missing > 0 or archive.has_accepted_loss)
@@ -178,7 +179,7 @@ def _accepted_as_lost(shop: Shop, unlisted: Sequence[str]) -> set[str]:
     """The queue keeps the id of every evicted order, which tells a lost order from one that never existed."""
     lost: set[str] = set()
     for start in range(0, len(unlisted), _IDS_PER_CALL):
-        archive = health.check_archive(shop, order_ids=unlisted[start : start + _IDS_PER_CALL])
+        archive = order_archive.check_archive(shop, order_ids=unlisted[start : start + _IDS_PER_CALL])
         if not archive.missing:
             lost.update(archive.evicted_ids)
     return lost

@@ -6,7 +6,8 @@ from typing import Final
 
 import msgspec
 
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.connection import TIMEOUT_S
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, UnavailableError
 from bookstore.shop.rules.billing.bill_events import BillEvent
 from bookstore.shop.rules.convert import event_from_proto

@@ -9,10 +9,11 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 
+from bookstore.connection import TIMEOUT_S
 from bookstore.shop import storage
 from bookstore.shop.books.catalogue import list_books
 from bookstore.shop.books.levels import Level
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.rules.accounts import audit as rules
 from bookstore.shop.rules.orders.copies import changing_copies, committed_copies, taken_copies
 from bookstore.shop.rules.record.shop_record import ShopRecord

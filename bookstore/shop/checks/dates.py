@@ -1,11 +1,10 @@
 """Finds the dates that a clock which ran ahead has left in the shop (docs/operate/runbook.md)."""
 
 import contextlib
-import time
 from collections.abc import Callable
-from datetime import timedelta
 from typing import Final
 
+from bookstore.operation.dates import horizon_ms, in_utc, is_future
 from bookstore.shop.rules.accounts.ledger import entries_of
 from bookstore.shop.rules.convert import order_record_from_proto
 from utils.pb.archive_pb2 import CheckArchiveRequest
@@ -15,13 +14,7 @@ from utils.pb.fulfilment_pb2_grpc import FulfilmentServiceStub
 from utils.rpc.channel import StubChannel
 from utils.rpc.errors import ServiceError
 
-# A date may be this far ahead, because the clocks of two machines differ.
-SKEW: Final = timedelta(minutes=5)
 _DOCUMENTS_SHOWN: Final = 5
-
-
-def is_future(at_ms: int) -> bool:
-    return at_ms > _horizon_ms()
 
 
 async def future_dates(queue: StubChannel, command: Callable[..., str], timeout_s: float) -> list[str]:
@@ -42,7 +35,7 @@ async def future_dates(queue: StubChannel, command: Callable[..., str], timeout_
                 f"The last backup is dated {in_utc(status.last_backup_ms)}, so its age is unknown. "
                 "Check the server's clock. Once it is right, make a backup."
             )
-        request = ListOrdersRequest(entries_from_ms=_horizon_ms(), entries_before_ms=2**63 - 1)
+        request = ListOrdersRequest(entries_from_ms=horizon_ms(), entries_before_ms=2**63 - 1)
         found += _about_entries(await fulfilment.ListOrders(request, timeout=timeout_s))
     return found
 
@@ -72,11 +65,3 @@ def _documents_clause(numbers: list[str]) -> str:
     if len(numbers) > _DOCUMENTS_SHOWN:
         listed += " and others"
     return f", with the documents {listed}"
-
-
-def in_utc(at_ms: int) -> str:
-    return time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(at_ms / 1_000))
-
-
-def _horizon_ms() -> int:
-    return int((time.time() + SKEW.total_seconds()) * 1_000)

@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import re
 import time
-from collections.abc import Awaitable, Sequence
+from collections.abc import Awaitable
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
@@ -14,14 +14,15 @@ import msgspec
 
 from bookstore.operation import servers
 from bookstore.operation.advice import Advice, advise
-from bookstore.shop.checks import closed_shop, dates, providers
+from bookstore.operation.dates import is_future
+from bookstore.shop.checks import closed_shop, providers
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from utils.catalogue.covers import ALL_COVERS
 from utils.cluster.node_status import ask_each, is_serving
 from utils.cluster.topology import split_addresses
 from utils.config import variable
-from utils.pb.archive_pb2 import AcceptLossRequest, CheckArchiveRequest, CheckArchiveResponse, RecordBackupRequest
+from utils.pb.archive_pb2 import CheckArchiveRequest, CheckArchiveResponse
 from utils.rpc.errors import ServiceError
 from utils.rpc.names import resolve
 from utils.rpc.replicas import DNS_PREFIX
@@ -33,8 +34,6 @@ from utils.settings.schema import ShopSettings
 BACKUP_DAYS_MAX: Final = 2
 _DAY_MS: Final = 86_400_000
 _PROBE_TIMEOUT_S: Final = 2.0
-# The queue may have to write all its orders again.
-_ARCHIVE_TIMEOUT_S: Final = 60.0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -102,23 +101,6 @@ def problems(
     return closed + shop.run(ask_all) + _certificate_problems(shop)
 
 
-def check_archive(shop: Shop, *, thorough: bool = False, order_ids: Sequence[str] = ()) -> CheckArchiveResponse:
-    """Has the queue write again what PostgreSQL lacks. Returns what is still missing, and what a backup would cover."""
-    request = CheckArchiveRequest(thorough=thorough, order_ids=order_ids)
-    return shop.run(shop.archive.CheckArchive, request, timeout=_ARCHIVE_TIMEOUT_S)
-
-
-def record_backup(shop: Shop, recorded_up_to: int, location: str = "") -> None:
-    """Records a finished backup. `recorded_up_to` is from a `check_archive` that returned before the backup began."""
-    request = RecordBackupRequest(recorded_up_to=recorded_up_to, location=location)
-    shop.run(shop.archive.RecordBackup, request, timeout=_ARCHIVE_TIMEOUT_S)
-
-
-def accept_loss(shop: Shop, orders: int) -> None:
-    """Stops reporting the orders that PostgreSQL has lost. Raises RefusedError if their number is not `orders`."""
-    shop.run(shop.archive.AcceptLoss, AcceptLossRequest(orders=orders), timeout=_ARCHIVE_TIMEOUT_S)
-
-
 def last_backup_ms(shop: Shop) -> int:
     """Returns when the last backup finished, in Unix milliseconds, or 0 if none is recorded or it is in the future."""
     return last_backup(shop)[0]
@@ -127,7 +109,7 @@ def last_backup_ms(shop: Shop) -> int:
 def last_backup(shop: Shop) -> tuple[int, str]:
     """Returns the time as `last_backup_ms` does, and the path of the file, which is empty if it is not recorded."""
     status = shop.run(shop.archive.CheckArchive, CheckArchiveRequest(), timeout=_PROBE_TIMEOUT_S)
-    return (0, "") if dates.is_future(status.last_backup_ms) else (status.last_backup_ms, status.backup_location)
+    return (0, "") if is_future(status.last_backup_ms) else (status.last_backup_ms, status.backup_location)
 
 
 def archive_problems(status: CheckArchiveResponse) -> list[HealthProblem]:

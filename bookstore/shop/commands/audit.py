@@ -16,9 +16,8 @@ from typing import Final, NoReturn
 
 from bookstore.cli import warnings
 from bookstore.cli.nodes import Commands, add_described, addressed_nodes, error_text
-from bookstore.operation import replicas, witnesses
+from bookstore.operation import order_archive, replicas, witnesses
 from bookstore.operation.clusters import FormatCommand
-from bookstore.shop.checks import health
 from bookstore.shop.checks.audit import audit
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
@@ -68,7 +67,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
                 return
             _exit_if_stopped(shop, data_directory)
             if arguments.accept_lost_orders:
-                health.accept_loss(shop, arguments.accept_lost_orders)
+                order_archive.accept_loss(shop, arguments.accept_lost_orders)
                 print("No lost order is reported any more. Make a backup now.")
                 return
             shop.run(warnings.print_advice, data_directory, warnings.cluster_addresses(data_directory))

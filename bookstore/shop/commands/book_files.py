@@ -3,11 +3,12 @@
 import argparse
 from pathlib import Path
 
-from bookstore.cli.nodes import addressed_nodes, write_export
+from bookstore.cli.nodes import addressed_nodes
 from bookstore.shop.books import catalogue, imports
 from bookstore.shop.books.exports import export_books
 from bookstore.shop.commands import book_import, covers
 from bookstore.shop.commands.book_output import console
+from bookstore.shop.commands.export_file import write_export
 from bookstore.shop.commands.progress import progress_bar
 from bookstore.shop.connection import Shop
 

@@ -12,11 +12,11 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from bookstore.cli.nodes import addressed_nodes, is_remote, operator_of
+from bookstore.operation.dates import in_utc
 from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.rows import read_fields
 from bookstore.shop.books import catalogue, levels, movements, stock, totals
 from bookstore.shop.books.levels import Level
-from bookstore.shop.checks.dates import in_utc
 from bookstore.shop.commands.book_output import console, copies, describe_change, warn
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError

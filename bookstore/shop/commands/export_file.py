@@ -88,3 +88,8 @@ def _try_rename(partial: Path, path: Path) -> bool:
 def _sync(file: IO[bytes]) -> None:
     file.flush()
     portability.sync(file.fileno())
+
+
+def write_export(path: Path, content: bytes) -> None:
+    with export_file(path) as file:
+        file.write(content)

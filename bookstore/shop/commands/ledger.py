@@ -16,8 +16,9 @@ import sys
 from datetime import date
 from pathlib import Path
 
-from bookstore.cli.nodes import Commands, add_command, addressed_nodes, exit_on, write_export
+from bookstore.cli.nodes import Commands, add_command, addressed_nodes, exit_on
 from bookstore.cli.table import print_table, table_of
+from bookstore.shop.commands.export_file import write_export
 from bookstore.shop.commands.orders_lists import add_days, chosen_days
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError, ShopError

@@ -19,13 +19,15 @@ from pathlib import Path
 from typing import Final
 
 from bookstore.cli import confirmation
-from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, parse_addresses, write_export
+from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, parse_addresses
+from bookstore.connection import TIMEOUT_S
 from bookstore.shop import settings
 from bookstore.shop.books.publishers import books_by_publisher
 from bookstore.shop.checks import closed_shop, delivery_prices, duties
 from bookstore.shop.checks.settings_checklist import stripe_problem
 from bookstore.shop.commands.book_output import console
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.commands.export_file import write_export
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.settings import SettingsPreview
 from bookstore.shop.settings_file.writing import Difference

@@ -8,7 +8,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from bookstore.shop.connection import TIMEOUT_S
+from bookstore.connection import TIMEOUT_S
 from bookstore.shop.errors import NotFoundError, RefusedError, UnavailableError
 from utils.api import plain_http
 from utils.clocks.history import WAIVED

@@ -9,7 +9,8 @@ from typing import Final
 
 import msgspec
 
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.connection import TIMEOUT_S
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, ShopError, UnavailableError
 from bookstore.shop.rules.orders.order_lists import LISTS
 from bookstore.shop.rules.orders.order_status import Status

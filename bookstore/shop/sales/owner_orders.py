@@ -20,10 +20,11 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from bookstore.connection import TIMEOUT_S
 from bookstore.shop import owner_money, storage
 from bookstore.shop.books import catalogue_cache
 from bookstore.shop.catching_up import require_caught_up
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.rules.billing.bill_terms import terms_for
 from bookstore.shop.rules.record.shop_record import ShopRecord

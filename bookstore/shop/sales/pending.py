@@ -5,8 +5,9 @@ import itertools
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
+from bookstore.connection import TIMEOUT_S
 from bookstore.operation.confirmation import require_confirmation
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, ShopError, is_unknown_method
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.orders import get_order

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
-from bookstore.shop.checks import health
+from bookstore.operation import order_archive
 from bookstore.shop.connection import Shop
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import set_stock
@@ -117,7 +117,7 @@ def test_a_demonstration_shop_is_backed_up_only_with_the_profile(moved: Moved) -
 def test_a_live_shop_is_backed_up_by_default_and_knows_the_hosts_folder_and_its_loss(moved: Moved) -> None:
     """This test comes last, because it makes the shop live and replaces the folder."""
     with Shop(queue_nodes=ORDER_QUEUE) as shop:
-        status = functools.partial(health.check_archive, shop)
+        status = functools.partial(order_archive.check_archive, shop)
         before_ms = status().last_backup_ms
         shop.run(shop.bills.SetLive, SetLiveRequest(live=True), timeout=60)
         eventually(lambda: status().last_backup_ms > before_ms, "the first backup is written", READY_TIMEOUT_S)

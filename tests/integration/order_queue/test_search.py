@@ -15,7 +15,6 @@ import psycopg
 import pytest
 from msgspec.structs import replace
 
-from bookstore.shop import connection
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, UnavailableError
@@ -177,7 +176,7 @@ def history(
     queue, store = LocalQueue(tmp_path), RecordStore(postgres.dsn)
     queue.is_upgraded = getattr(request, "param", "") != "released"
     with (
-        mock.patch.object(connection, "ClusterChannel", return_value=queue),
+        mock.patch("bookstore.connection.ClusterChannel", return_value=queue),
         Shop(queue_nodes=["127.0.0.1:1"], customers=CustomerData(KEY)) as shop,
     ):
         yield History(queue, shop, store)

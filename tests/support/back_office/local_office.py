@@ -115,8 +115,8 @@ def local_office(folder: Path, **settings: Any) -> Iterator[LocalOffice]:
     database, queue, nodes = LocalDatabase(), LocalQueue(folder), ("127.0.0.1:1",)
     config = BackOfficeConfig(data_dir=str(folder), order_id_key=KEY, db_nodes=nodes, order_queue=nodes, **settings)
     with (
-        mock.patch.object(connection, "DatabaseClient", database.client),
-        mock.patch.object(connection, "ClusterChannel", return_value=queue),
+        mock.patch("bookstore.connection.DatabaseClient", database.client),
+        mock.patch("bookstore.connection.ClusterChannel", return_value=queue),
         # The addresses are placeholders, so Today must not probe them.
         mock.patch.object(faults, "_nodes", return_value=health.Nodes()),
         mock.patch.object(today, "_WAIT_S", TIMEOUT_S * PATIENCE),

@@ -12,7 +12,6 @@ from unittest import mock
 import pytest
 
 from bookstore.cli import database
-from bookstore.shop import connection
 from bookstore.shop.books import imports
 from bookstore.shop.commands import books, settings
 from bookstore.shop.connection import Shop
@@ -109,7 +108,7 @@ class LocalDatabase:
 @contextlib.contextmanager
 def local_shop(local: LocalDatabase) -> Iterator[Shop]:
     """Makes every Shop use the `local` database, even a Shop that a CLI command creates."""
-    with mock.patch.object(connection, "DatabaseClient", local.client), Shop(database_nodes=["127.0.0.1:1"]) as shop:
+    with mock.patch("bookstore.connection.DatabaseClient", local.client), Shop(database_nodes=["127.0.0.1:1"]) as shop:
         yield shop
 
 

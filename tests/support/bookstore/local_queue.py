@@ -11,7 +11,6 @@ from unittest import mock
 from msgspec.structs import replace
 from structlog.testing import capture_logs
 
-from bookstore.shop import connection
 from bookstore.shop.commands import orders as cli
 from bookstore.shop.errors import UnavailableError
 from bookstore.shop.extensions.order_queue.commands import ChangeOrder
@@ -143,7 +142,7 @@ class LocalQueue:
         parsed = parser.parse_args(["orders", "--nodes", "127.0.0.1:1", *map(str, arguments)])
         settings = [self.settings or UnavailableError("the database is down")]
         with (
-            mock.patch.object(connection, "ClusterChannel", return_value=self),
+            mock.patch("bookstore.connection.ClusterChannel", return_value=self),
             mock.patch("bookstore.shop.commands.orders_output.read_settings", side_effect=settings),
             mock.patch.object(cli, "_show_history"),
             mock.patch.dict("os.environ", ORDER_ID_KEY=KEY),

@@ -29,8 +29,8 @@ def billed(number: int, method: PaymentMethod, tender: Tender | None = None, edi
 def follow_an_order(method: PaymentMethod, life: list[tuple[str, int]], upgrade: int) -> None:
     queue, order = MemoryQueue(), billed(1, method, edition=0 if upgrade else EDITION)
     with (
-        mock.patch.object(connection, "ClusterChannel", return_value=queue),
-        mock.patch.object(connection, "BlockingRuntime", InlineRuntime),
+        mock.patch("bookstore.connection.ClusterChannel", return_value=queue),
+        mock.patch("bookstore.connection.BlockingRuntime", InlineRuntime),
         connection.Shop(queue_nodes=["a:1"]) as shop,
         (accountant := Accountant(queue, shop, is_upgraded=not upgrade)).calendar(),
     ):

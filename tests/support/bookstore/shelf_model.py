@@ -186,9 +186,9 @@ class Bookshop(RuleBasedStateMachine):
         self.database, self.queue = LocalDatabase(), Queue(self.meanwhile)
         self.resources = contextlib.ExitStack()
         for context in (
-            mock.patch.object(connection, "DatabaseClient", self.database.client),
-            mock.patch.object(connection, "ClusterChannel", return_value=self.queue),
-            mock.patch.object(connection, "BlockingRuntime", InlineRuntime),
+            mock.patch("bookstore.connection.DatabaseClient", self.database.client),
+            mock.patch("bookstore.connection.ClusterChannel", return_value=self.queue),
+            mock.patch("bookstore.connection.BlockingRuntime", InlineRuntime),
             # Nothing would happen during a wait.
             mock.patch.object(levels, "exact_levels", partial(levels.exact_levels, wait_s=0)),
             capture_logs(),

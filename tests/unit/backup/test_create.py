@@ -11,9 +11,9 @@ from unittest import mock
 import pytest
 
 from bookstore.backup import create, ownership, report, tables
-from bookstore.shop.checks import health
-from bookstore.shop.connection import Shop
-from bookstore.shop.errors import RefusedError, UnavailableError
+from bookstore.connection import ClusterConnection
+from bookstore.errors import RefusedError, UnavailableError
+from bookstore.operation import order_archive
 from tests.support.waiting import eventually
 from utils.cluster.witnesses import fingerprint
 from utils.pb.archive_pb2 import CheckArchiveResponse
@@ -28,7 +28,7 @@ def require_intact(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest
     monkeypatch.chdir(tmp_path_factory.mktemp("shop"))
     Path("secrets").mkdir()
     Path(ownership.ORDER_ID_KEY).write_text("the key\n")
-    with mock.patch.object(Shop, "require_intact") as check:
+    with mock.patch.object(ClusterConnection, "require_intact") as check:
         yield check
 
 
@@ -46,7 +46,10 @@ def _every_file_is_this_shops(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture
 def status() -> Iterator[CheckArchiveResponse]:
     response = CheckArchiveResponse()
-    with mock.patch.object(health, "check_archive", return_value=response), mock.patch.object(report, "record_backup"):
+    with (
+        mock.patch.object(order_archive, "check_archive", return_value=response),
+        mock.patch.object(report, "record_backup"),
+    ):
         yield response
 
 
@@ -89,7 +92,9 @@ def test_no_file_is_replaced_if_postgresql_loses_orders_between_two_attempts(
     monkeypatch.setattr(create, "RETRY_AFTER_S", 0)
     (path := tmp_path / "shop.backup").write_bytes(b"old")
     with (
-        mock.patch.object(health, "check_archive", side_effect=[CheckArchiveResponse(missing=n) for n in (0, 9)]),
+        mock.patch.object(
+            order_archive, "check_archive", side_effect=[CheckArchiveResponse(missing=n) for n in (0, 9)]
+        ),
         mock.patch.object(create, "_write", side_effect=[FailedPrecondition("PostgreSQL is gone"), None]),
         pytest.raises(UnavailableError, match="lost orders during the backup"),
     ):
@@ -129,7 +134,7 @@ def test_ctrl_c_stops_the_writing_before_the_file_is_closed_although_the_connect
 
     previous = signal.signal(signal.SIGUSR1, interrupt_once)
     try:
-        with Shop() as shop, mock.patch.object(create, "_write", write), pytest.raises(KeyboardInterrupt):
+        with ClusterConnection() as shop, mock.patch.object(create, "_write", write), pytest.raises(KeyboardInterrupt):
             create.back_up(SOURCE, tmp_path / "shop.backup", shop=shop)
     finally:
         signal.signal(signal.SIGUSR1, previous)

@@ -8,7 +8,6 @@ from unittest import mock
 
 from structlog.testing import capture_logs
 
-from bookstore.shop import connection
 from bookstore.shop.commands import ledger as cli
 from bookstore.shop.errors import UnavailableError
 from tests.support.bookstore.local_queue import LocalQueue
@@ -32,7 +31,7 @@ def ledger(queue: LocalQueue, *arguments: object) -> str:
     cli.add_parser(parser.add_subparsers())
     parsed = parser.parse_args(["ledger", "--nodes", "127.0.0.1:1", *map(str, arguments)])
     with (
-        mock.patch.object(connection, "ClusterChannel", return_value=queue),
+        mock.patch("bookstore.connection.ClusterChannel", return_value=queue),
         mock.patch.object(cli, "read_settings", side_effect=[queue.settings or UnavailableError("no database")]),
         capture_logs(),
         contextlib.redirect_stdout(io.StringIO()) as output,

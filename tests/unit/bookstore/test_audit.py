@@ -10,8 +10,9 @@ from unittest.mock import AsyncMock
 import pytest
 from msgspec.structs import replace
 
+from bookstore.operation import order_archive
 from bookstore.shop.books import catalogue, stock
-from bookstore.shop.checks import audit as audit_module, audit_sources, health
+from bookstore.shop.checks import audit as audit_module, audit_sources
 from bookstore.shop.checks.audit import audit
 from bookstore.shop.commands import audit as cli
 from bookstore.shop.connection import Shop
@@ -205,7 +206,7 @@ def test_the_owner_is_told_how_to_reopen_after_a_loss(books: Books, command: Cal
 
 
 def test_lost_records_are_a_mismatch(books: Books, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(health, "check_archive", lambda *_, **__: CheckArchiveResponse(missing=3))
+    monkeypatch.setattr(order_archive, "check_archive", lambda *_, **__: CheckArchiveResponse(missing=3))
     (mismatch,) = audit(books.shop).mismatches
     assert str(mismatch).startswith("a completed order has no record: PostgreSQL has lost 3; `restore --records`")
 
@@ -234,7 +235,7 @@ def test_an_audit_during_payments_rebuild_is_incomplete(
     books: Books, command: Callable[[], Any], monkeypatch: pytest.MonkeyPatch, missing: int, advice: str
 ) -> None:
     books.approve(1)
-    monkeypatch.setattr(health, "check_archive", lambda *_, **__: CheckArchiveResponse(missing=missing))
+    monkeypatch.setattr(order_archive, "check_archive", lambda *_, **__: CheckArchiveResponse(missing=missing))
     monkeypatch.setattr(books.payment.servicer, "_is_rebuilding", lambda: True)
     monkeypatch.setattr(audit_sources, "REBUILD_WAIT_S", 0)
     status, lines = command()
@@ -429,7 +430,7 @@ def test_a_difference_that_a_lost_order_may_explain_is_only_noted(
     for title in ("Kelp", "Dulse"):
         sales.add_book(title, 2)
     sales.database.sell("Kelp")
-    monkeypatch.setattr(health, "check_archive", lambda *_, **__: CheckArchiveResponse(**loss))
+    monkeypatch.setattr(order_archive, "check_archive", lambda *_, **__: CheckArchiveResponse(**loss))
     report = audit(sales.books.shop)
     assert Rule.MOVEMENTS not in [mismatch.rule for mismatch in report.mismatches]
     assert (report.books, report.notes[-1]) == (1, Containing("Not checked", "stock", "lost orders", "(1)"))

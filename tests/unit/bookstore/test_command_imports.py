@@ -25,7 +25,7 @@ def test_each_listed_command_has_its_own_help(name, monkeypatch, capsys):
 @pytest.mark.parametrize(
     ("command", "needed", "unneeded"),
     [
-        ("--help", "argparse", "asyncio grpc rich bookstore.shop"),
+        ("--help", "argparse", "asyncio grpc rich bookstore.shop.commands bookstore.shop.rules"),
         ("orders list", "grpc", f"{HEAVY} PIL rich tomlkit bookstore.shop.book_lists bookstore.backup"),
         ("books show Emma", "bookstore.shop.books.catalogue", f"{HEAVY} {NOT_FOR_BOOKS} bookstore.shop.books.imports"),
         ("books import a.csv", "bookstore.shop.book_lists.encodings", HEAVY),

@@ -9,7 +9,7 @@ from unittest import mock
 import pytest
 
 from bookstore.operation import advice
-from bookstore.shop.checks import dates, health
+from bookstore.shop.checks import health
 from bookstore.shop.extensions.order_queue import commands
 from bookstore.shop.extensions.order_queue.fulfilment import fulfilment_servicer
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
@@ -28,7 +28,7 @@ AHEAD_MS = NOW_MS + 400 * DAY_MS
 
 @pytest.fixture
 def queue(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> LocalQueue:
-    monkeypatch.setattr(dates, "time", mock.Mock(wraps=time, time=lambda: NOW_MS / 1_000))
+    monkeypatch.setattr("bookstore.operation.dates.time", mock.Mock(wraps=time, time=lambda: NOW_MS / 1_000))
     monkeypatch.setattr(fulfilment_servicer, "now_ms", lambda: NOW_MS)
     return LocalQueue(tmp_path)
 

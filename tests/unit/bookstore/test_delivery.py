@@ -7,7 +7,6 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from bookstore.shop import connection
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
@@ -50,7 +49,7 @@ class Order:
 def order(tmp_path: Path) -> Iterator[Order]:
     queue = LocalQueue(tmp_path)
     with (
-        mock.patch.object(connection, "ClusterChannel", return_value=queue),
+        mock.patch("bookstore.connection.ClusterChannel", return_value=queue),
         mock.patch.object(delivery, "read_settings", return_value=SETTINGS),
         Shop(queue_nodes=["127.0.0.1:1"], customers=CustomerData(KEY)) as shop,
     ):

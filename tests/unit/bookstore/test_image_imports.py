@@ -7,6 +7,6 @@ from bookstore.cli.main import COMMANDS
 
 
 def test_the_commands_and_the_back_office_load_without_rattler() -> None:
-    commands = ", ".join(f"bookstore.cli.{module}" for module, _ in COMMANDS.values())
+    commands = ", ".join(module for module, _ in COMMANDS.values())
     script = f"import sys; sys.modules['rattler'] = None; import bookstore.back_office.app, {commands}"
     subprocess.run([sys.executable, "-c", script], check=True)

@@ -15,7 +15,6 @@ import pytest
 from msgspec.structs import replace
 from openpyxl import load_workbook
 
-from bookstore.shop import connection
 from bookstore.shop.commands import orders as cli
 from bookstore.shop.commands.orders_output import show_order
 from bookstore.shop.connection import Shop
@@ -92,7 +91,7 @@ def queue() -> Queue:
 @pytest.fixture
 def shop(queue: Queue) -> Iterator[Shop]:
     with (
-        mock.patch.object(connection, "ClusterChannel", return_value=queue),
+        mock.patch("bookstore.connection.ClusterChannel", return_value=queue),
         Shop(queue_nodes=["127.0.0.1:1"], customers=CUSTOMERS) as shop,
     ):
         yield shop

@@ -2,9 +2,10 @@
 
 from contextlib import suppress
 
+from bookstore.connection import TIMEOUT_S
 from bookstore.shop.books import browsing, catalogue, levels, stock
 from bookstore.shop.checks.audit_stock import StockAudit
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import UnavailableError
 from bookstore.shop.sales.orders import iter_orders
 from bookstore.shop.shop_book import ShopBook
