@@ -62,7 +62,7 @@ class World:
     def before_upgrade(self, public_key: str = "") -> str:
         """Writes the backup of `upgrade finish`, and returns its name."""
         file = self.folder / f"before-upgrade-{self.now(UTC):%Y%m%dT%H%M%SZ}.backup"
-        with connection.Shop(queue_nodes=["127.0.0.1:1"]) as shop:
+        with connection.ClusterConnection(queue_nodes=["127.0.0.1:1"]) as shop:
             backup.before_upgrade(shop, self.folder.parent, file, public_key)
         return file.name
 
