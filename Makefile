@@ -60,9 +60,8 @@ test-all: setup ## Runs every test that 'make test' leaves out, with containers:
 	@echo "Testing services together, the page, faults and containers; the first images take minutes to build..."
 	@$(PYTEST) -n 3 $(OTHER_TESTS)
 
-# Run the parts one after the other, because some bind the same ports. tests/unit/test_suite_parts.py checks that they
-# add up to `test-all`.
-test-all-services: setup ## Part of test-all: services together, stored formats and the benchmark's rivals
+# These parts add up to `test-all`. Run them one after the other, because some bind the same ports.
+test-all-services: setup ## Part of test-all: services together, and stored formats
 	@$(PYTEST) -n 3 tests/integration
 
 test-all-e2e: setup ## Part of test-all: whole bookstores through the API and the commands, their secrets and their telemetry
