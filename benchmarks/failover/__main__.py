@@ -22,7 +22,7 @@ from typing import Final
 from benchmarks.against import CHECKOUT
 from benchmarks.costs import settle
 from benchmarks.failover.conditions import CONDITIONS, Run, Trial, starved_sales
-from benchmarks.failover.report import MISSED, RELEASE_1_4, RELEASE_1_5, Case, Report, format_seconds
+from benchmarks.failover.report import MISSED, Case, Report, format_seconds
 from benchmarks.failover.shop import CLUSTERS, ENGINES, FAULTS, Shop, running_shop
 from benchmarks.stalls import usable_cores
 from tests.support.environment import isolate
@@ -40,9 +40,9 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument(
         "--versions",
         nargs="+",
-        default=[RELEASE_1_4, RELEASE_1_5, "."],
+        default=["."],
         metavar="COMMIT",
-        help="`.` is this checkout; the last version is judged (default: %(default)s)",
+        help="measure these side by side, and judge the last one; the default, `.`, is this checkout",
     )
     parser.add_argument("--leaders", nargs="+", choices=CLUSTERS, default=list(CLUSTERS))
     parser.add_argument("--faults", nargs="+", choices=FAULTS, default=list(FAULTS))
@@ -98,7 +98,7 @@ def main() -> None:
         Trial(cluster, fault, moment)
         for fault, moment, cluster in itertools.product(faults, moments, arguments.leaders)
     ]
-    report = Report(versions)
+    report = Report(versions, arguments.engine)
     with contextlib.ExitStack() as stack:
         shops = [stack.enter_context(running_shop(version, arguments.engine)) for version in versions]
         for shop in shops:

@@ -131,13 +131,12 @@ def _starved(run: Run) -> Iterator[None]:
 class Condition(NamedTuple):
     label: str
     measure: Callable[[Run], Failovers]
-    # A failover may take this multiple of release 1.4's time on a calm machine.
+    # A failover may take this multiple of its goal on a calm machine.
     goal_ratio: int
 
 
-CALM: Final = "calm"
 CONDITIONS: Final = {
-    CALM: Condition("a calm machine", _calm, 1),
+    "calm": Condition("a calm machine", _calm, 1),
     "pauses": Condition("pauses of 0.4 s every 10 s", partial(_pausing, Rhythm(stopped_s=0.4, period_s=10)), 2),
     "long-pauses": Condition("pauses of 0.9 s every 9 s", partial(_pausing, Rhythm(stopped_s=0.9, period_s=9)), 2),
     "after-starvation": Condition(f"{_AFTER_STARVATION_S:.0f} s after starvation", _after_starvation, 2),

@@ -6,16 +6,17 @@ from collections import defaultdict
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from benchmarks.failover.conditions import CALM, CONDITIONS, SALES_S, STARVED_PERCENT
-from benchmarks.failover.shop import FAILOVER_S_MAX
+from benchmarks.failover.conditions import CONDITIONS, SALES_S, STARVED_PERCENT
+from benchmarks.failover.shop import FAILOVER_S_MAX, KILLED, STOPPED
 from bookstore.cli.table import print_table, table_of
 
-RELEASE_1_4: Final = "cbb886e"
-RELEASE_1_5: Final = "214041d"
 MISSED: Final = "MISSED"
-# Election timeouts are random, and a silent peer is checked twice a second.
-_NOISE_S: Final = 0.5
-_NOISE_OF_SALES: Final = 0.1
+# The seconds until the next approved order on a calm machine. The system simulator has the same limits.
+_GOALS_S: Final = {STOPPED: 3.0, KILLED: 1.5}
+# With etcd, the next leader must wait until its predecessor's lease has expired, whatever the fault was.
+_ETCD_GOAL_S: Final = 5.0
+# The orders that a starved shop must approve in each repetition, on average.
+_SALES_GOAL: Final = 3
 _NONE: Final = "-"
 
 
@@ -26,8 +27,9 @@ class Case(NamedTuple):
 
 
 class Report:
-    def __init__(self, versions: Sequence[str]) -> None:
+    def __init__(self, versions: Sequence[str], engine: str) -> None:
         self._versions = versions
+        self._engine = engine
         self._failovers_s: dict[Case, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
         self._sales: dict[str, list[int]] = defaultdict(list)
 
@@ -53,12 +55,11 @@ class Report:
         samples = self._failovers_s[case]
         figures = [_seconds(samples.get(version, ())) for version in self._versions]
         row = [condition.label, f"seconds, leader of the {case.cluster} {case.fault}", *figures]
-        baseline = self._failovers_s.get(case._replace(condition=CALM), {}).get(RELEASE_1_4)
+        calm_goal_s = _ETCD_GOAL_S if self._engine == "etcd" else _GOALS_S[case.fault]
+        goal_s = condition.goal_ratio * calm_goal_s
         judged = samples.get(self._versions[-1])
-        if not baseline or not judged or math.isinf(statistics.median(baseline)):
-            return [*row, _NONE, _NONE]
-        goal_s = condition.goal_ratio * statistics.median(baseline)
-        return [*row, f"≤ {goal_s:.2f}", _verdict(statistics.median(judged) - goal_s, _NOISE_S)]
+        verdict = _verdict(is_met=statistics.median(judged) <= goal_s) if judged else _NONE
+        return [*row, f"≤ {goal_s:.2f}", verdict]
 
     def _sales_row(self) -> list[str]:
         # After Ctrl-C, one version may have completed more repetitions than another.
@@ -67,18 +68,14 @@ class Report:
         figures = [str(sums.get(version, _NONE)) for version in self._versions]
         runs = f", sum of {repetitions} runs" if repetitions > 1 else ""
         row = [f"{STARVED_PERCENT} % of one core", f"orders approved in {SALES_S:.0f} s{runs}", *figures]
-        goal = sums.get(RELEASE_1_5)
+        goal = _SALES_GOAL * repetitions
         judged = sums.get(self._versions[-1])
-        # A machine on which release 1.5 sells nothing is too slow to show a loss.
-        if not goal or judged is None:
-            return [*row, _NONE, _NONE]
-        return [*row, f"≥ {goal}", _verdict(goal - judged, _NOISE_OF_SALES * goal)]
+        verdict = _NONE if judged is None else _verdict(is_met=judged >= goal)
+        return [*row, f"≥ {goal}", verdict]
 
 
-def _verdict(shortfall: float, noise: float) -> str:
-    if shortfall <= 0:
-        return "met"
-    return "within noise" if shortfall <= noise else MISSED
+def _verdict(*, is_met: bool) -> str:
+    return "met" if is_met else MISSED
 
 
 def _seconds(samples: Sequence[float]) -> str:

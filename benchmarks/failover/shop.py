@@ -22,8 +22,9 @@ from tests.support.etcd import EtcdMembers
 from utils.cluster.node_status import NodeStatus, ask_each, ask_status
 
 CLUSTERS: Final = {"queue": "order_queue", "database": "db_node", "executors": "order_executor"}
+STOPPED: Final = "stopped"
 KILLED: Final = "killed"
-FAULTS: Final = {"stopped": signal.SIGSTOP, KILLED: signal.SIGKILL}
+FAULTS: Final = {STOPPED: signal.SIGSTOP, KILLED: signal.SIGKILL}
 ENGINES: Final = {
     "raft": {},
     "bully": {"EXECUTOR_ELECTION": "bully"},
