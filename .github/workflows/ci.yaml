@@ -10,9 +10,16 @@ permissions:
 
 jobs:
   ci:
+    name: ${{ matrix.part }} on ${{ matrix.os }}
     strategy:
       fail-fast: false
       matrix:
+        os: [ubuntu-24.04, macos-15]
+        # These are all the parts of .ci/run.
+        part: [test, test-integration, check, compose]
+        # The macOS runner has no Docker.
+        exclude:
+          - {os: macos-15, part: compose}
         # Both runners come with Google Chrome.
         include:
           - {os: ubuntu-24.04, must_run: caddy cc chromium docker etcd git-history pebble}
@@ -34,8 +41,8 @@ jobs:
         run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends etcd-server pebble
       - if: runner.os == 'macOS'
         run: for host in 2 3 4; do sudo ifconfig lo0 alias "127.0.0.$host"; done
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.part }}
       # A newly published vulnerability should not fail an unrelated change.
-      - if: runner.os == 'Linux'
+      - if: runner.os == 'Linux' && matrix.part == 'check'
         run: make audit
         continue-on-error: true

@@ -85,7 +85,8 @@ def test_every_make_target_exists() -> None:
 
 
 def test_ci_calls_the_test_command_of_the_readme() -> None:
-    assert ["make", "test"] in [line.split()[:2] for line in (ROOT / ".ci/run").read_text().splitlines()]
+    (parts,) = re.findall(r'^all_parts="(.*)"', (ROOT / ".ci/run").read_text(), re.MULTILINE)
+    assert "test" in parts.split()
 
 
 def test_the_addresses_are_those_of_make_up() -> None:
