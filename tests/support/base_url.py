@@ -14,7 +14,7 @@ from tests.support.waiting import eventually
 
 READY_TIMEOUT_S = 30
 # Collecting all files would take longer than these tests do.
-_FILES = ("tests/e2e/test_smoke.py", "tests/promises/test_promises.py")
+_FILES = ("tests/e2e/test_smoke.py", "tests/e2e/test_simultaneous_orders.py", "tests/promises/test_promises.py")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -30,13 +30,23 @@ class Customer:
         return sorted(books, key=lambda book: book["stock"], reverse=True)
 
     def in_stock(self, *, scarcest: bool = False, besides: Json | None = None) -> Json:
-        """Returns a book with its current stock. The list of books is cached, and may still show a sold copy."""
-        books = [book for book in self.books() if book["stock"]]
+        """Returns a book with its current stock."""
+        (book,) = self.several_in_stock(1, scarcest=scarcest, besides=besides)
+        return book
+
+    def several_in_stock(
+        self, count: int, *, copies_min: int = 1, scarcest: bool = False, besides: Json | None = None
+    ) -> list[Json]:
+        """Returns different books with their current stock. The list of books is cached, and may show a sold copy."""
+        books = [book for book in self.books() if book["stock"] >= copies_min]
         if besides:
             books = [book for book in books if book["bookId"] != besides["bookId"]]
+        found = []
         for book in reversed(books) if scarcest else books:
-            if stock := self.stock(book):
-                return book | {"stock": stock}
+            if (stock := self.stock(book)) >= copies_min:
+                found.append(book | {"stock": stock})
+            if len(found) == count:
+                return found
         assert self.system is None, "the tests' own shop has enough books"
         pytest.skip("the shop has too few books left in stock")
 
