@@ -45,8 +45,8 @@ TEST_WORKERS := 2
 # CI runs `make test` in a second environment, which has the newest Python.
 TEST_VENV := $(VENV)
 
-test: setup ## Tests every promise of the README on a running bookstore, and runs the unit tests
-	@echo "Testing every promise of the README on a separate bookstore, and running the unit tests..."
+test: setup ## Tests the README's guarantees on a running bookstore with simulated payments, and runs the unit tests
+	@echo "Testing the README's guarantees on a separate bookstore, and running the unit tests..."
 	@$(TEST_VENV)/bin/python -m pytest $(PYTEST_OPTIONS) -n $(TEST_WORKERS) $(FIRST_TESTS)
 	@echo "All tests passed, except for any that are listed as skipped. CI also runs 'make test-integration'."
 
@@ -201,7 +201,7 @@ bench-telemetry: setup ## Shows what it costs to trace 1 % of the orders, or all
 bench-fraud: setup ## Prints precision and recall of fraud detection on a labelled set (SEED=n)
 	@$(PYTHON) -m benchmarks.fraud $(if $(SEED),--seed $(SEED))
 
-bench-failover: setup ## Times failovers on calm, pausing and starved machines, beside releases 1.4 and 1.5 (ONLY=rows, VERSIONS="id ... .", LEADERS, FAULTS, ENGINE, RUNS=n)
+bench-failover: setup ## Times failovers on calm, pausing and starved machines, and checks their goals (ONLY=rows, VERSIONS="id ... .", LEADERS, FAULTS, ENGINE, RUNS=n)
 	@$(PYTHON) -m benchmarks.failover $(ONLY) $(if $(VERSIONS),--versions $(VERSIONS)) $(if $(LEADERS),--leaders $(LEADERS)) \
 		$(if $(FAULTS),--faults $(FAULTS)) $(if $(ENGINE),--engine $(ENGINE)) $(if $(RUNS),--repetitions $(RUNS))
 

@@ -1,4 +1,7 @@
-"""Tests each guarantee in the README against a running bookstore, with injected crashes."""
+"""Tests each guarantee in the README against a running bookstore, with injected crashes.
+
+Its payments are simulated. tests/e2e/test_bills.py tests what guarantee 3 says about real ones, which need a live shop.
+"""
 
 import os
 import shutil
@@ -17,14 +20,16 @@ import pytest
 
 from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import POSTGRES, QUEUE_NODES
+from bookstore.shop.books import catalogue, levels, stock as counting
+from bookstore.shop.connection import Shop
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import runtime, set_stock
 from tests.promises import leader_kills
 from tests.promises.leader_kills import APPROVED, REJECTED, LeaderKills, paused
 from tests.support.impatient import impatient_orchestrator
 from tests.support.needs import skip_without
-from tests.support.secrets.marks import card, report, search_all
-from tests.support.secrets.shopper import CVV
+from tests.support.secrets.marks import Mark, card, report, search_all
+from tests.support.secrets.shopper import ADDRESS, CVV, USER
 from tests.support.secrets.tables import tables_of
 from tests.support.shop import FIXED_PAYMENT_OUTCOMES, WITHOUT_MODEL, bank_transfer_body, captures, leader, stock
 from tests.support.waiting import eventually
@@ -44,7 +49,13 @@ from utils.storage.postgres_stand_in import StandIn
 pytestmark = pytest.mark.system
 
 CARD_NUMBER = "378282246310005"
-CARD_MARKS = (card("the card's number", CARD_NUMBER), CVV)
+PRIVATE_MARKS = (
+    card("the card's number", CARD_NUMBER),
+    CVV,
+    Mark("the customer's name", USER["name"]),
+    Mark("the customer's email address", USER["contact"]),
+    Mark("the customer's street", ADDRESS["street"]),
+)
 BUYERS = 50
 # The number of titles that have only one copy for the buyers to compete for. `make last-copy` uses 100.
 LAST_COPIES = int(os.environ.get("LAST_COPY_ROUNDS", "3"))
@@ -177,6 +188,20 @@ def test_2_the_stock_falls_by_the_approved_copies_though_every_leader_is_killed(
     assert kills.sold == approved_copies
 
 
+def test_2_a_stocktake_does_not_offer_a_copy_that_waits_for_shipping(system: RunningSystem, http: httpx.Client) -> None:
+    title = "Book E"
+    set_stock(system, {title: 1})
+    assert http.post("/checkout", json=order_body((title, 1))).json()["status"] == APPROVED
+    nodes = system.state.addresses
+    with Shop(database_nodes=nodes("db_node"), queue_nodes=nodes("order_queue")) as shop:
+        book = catalogue.get_book(shop, title)
+        before = counting.count_baseline(shop, book)
+        # The bookseller counts the sold copy, and finds one more.
+        counting.set_stock(shop, book.book_id, 2, before, request_id=uuid.uuid4().hex, is_count=True)
+        assert levels.exact_levels(shop, [book])[book.key] == levels.Level(available=1, committed=1)
+    assert codes_of(http.post("/checkout", json=order_body((title, 2))).json()) == ["out_of_stock"]
+
+
 def test_3_only_approved_orders_are_charged_though_every_leader_is_killed(kills: LeaderKills) -> None:
     assert kills.captured == {order.result["orderId"]: order.result["amountCents"] for order in kills.approved}
 
@@ -250,12 +275,13 @@ def test_5_the_same_key_gives_the_same_order_though_every_leader_is_killed(
 def _order_by_card(http: httpx.Client) -> bytes:
     """Returns the id of an approved order."""
     details = {"number": CARD_NUMBER, "expirationDate": expiration(years=2), "cvv": CVV.value}
-    result = http.post("/checkout", json=order_body(("Book A", 1), creditCard=details)).json()
+    body = order_body(("Book A", 1), creditCard=details, user=USER, billingAddress=ADDRESS)
+    result = http.post("/checkout", json=body).json()
     assert result["status"] == "Order Approved"
     return str(result["orderId"]).encode()
 
 
-def test_6_no_card_is_left_in_a_log_a_queue_or_on_a_disk(system: RunningSystem, http: httpx.Client) -> None:
+def test_6_no_card_name_or_address_is_readable_in_a_log_or_on_a_disk(system: RunningSystem, http: httpx.Client) -> None:
     order_id = _order_by_card(http)
     kept = []
     for path in system.data_directory.rglob("*"):
@@ -263,19 +289,19 @@ def test_6_no_card_is_left_in_a_log_a_queue_or_on_a_disk(system: RunningSystem, 
         with suppress(FileNotFoundError):
             if path.is_file():
                 kept.append((str(path), path.read_bytes()))
-    # As a control, the search must find the order id. A match proves that the search reads the places where card data
+    # As a control, the search must find the order id. A match proves that the search reads the places where such data
     # could leak.
     assert sum(order_id in data for _, data in kept) > 5
-    assert not (found := list(search_all(kept, CARD_MARKS))), report(found)
+    assert not (found := list(search_all(kept, PRIVATE_MARKS))), report(found)
 
 
-def test_6_no_card_is_left_in_postgresql(system: RunningSystem, http: httpx.Client) -> None:
+def test_6_no_card_name_or_address_is_readable_in_postgresql(system: RunningSystem, http: httpx.Client) -> None:
     if StandIn.of(system.data_directory).is_active():
         skip_without("postgres", "PostgreSQL with pgvector is not installed, and could not be downloaded")
     order_id = _order_by_card(http)
     url = database_url(system.data_directory, system.state.process(POSTGRES).port)
     eventually(lambda: any(order_id in data for _, data in tables_of(url)), "PostgreSQL has the order", 60)
-    assert not (found := list(search_all(tables_of(url), CARD_MARKS))), report(found)
+    assert not (found := list(search_all(tables_of(url), PRIVATE_MARKS))), report(found)
 
 
 def test_7_services_accept_only_authorised_callers(system: RunningSystem) -> None:
