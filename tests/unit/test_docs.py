@@ -53,6 +53,12 @@ def test_the_example_of_a_test_passes(tmp_path):
     test()
 
 
+def test_the_example_of_a_test_with_a_whole_bookstore_is_one_of_the_tests():
+    (example,) = re.findall(r"```python\n(.*?)```", read("docs/develop/tests.md"), re.DOTALL)
+    _docstring, _, code = read("tests/e2e/test_dead_leader.py").partition("\n\n")
+    assert example == code
+
+
 def excerpts():
     """Returns the file and the code of each excerpt in the tour."""
     tour = (ROOT / "docs/learn/tour.md").read_text()
@@ -79,13 +85,15 @@ def test_the_import_rule_covers_every_file_of_the_tour():
 
 
 def test_each_requirement_names_a_test_that_exists():
-    rows = re.findall(r"^(\d+)\. (.*)", (ROOT / "docs/learn/requirements.md").read_text(), re.MULTILINE)
+    rows = re.findall(r"^(\d+)\. (.*\n(?:\n| .*\n)*)", read("docs/learn/requirements.md"), re.MULTILINE)
     assert [int(number) for number, _ in rows] == list(range(1, 35))
     for number, row in rows:
-        tests = re.findall(r'\]\(\.\./\.\./(tests/[\w/]+\.py) "(test_\w+)"\)', row)
+        tests = re.findall(r"- Test: \[(.*)\]\(\.\./\.\./(tests/[\w/]+\.py)\)", row)
         assert tests, f"requirement {number} names no test"
-        for path, name in tests:
-            assert f"def {name}(" in (ROOT / path).read_text(), f"{path} has no {name}"
+        for sentence, path in tests:
+            words = re.findall(r"\w+", sentence.removeprefix("Guarantee ").replace("'", "").lower())
+            name = "_".join(["test", *words])
+            assert f"def {name}(" in read(path), f"{path} has no {name}"
 
 
 def test_the_architecture_diagram_has_the_ports_of_compose_and_a_protocol_on_each_arrow():
