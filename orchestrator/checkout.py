@@ -1,7 +1,7 @@
 """The checkout flow: price an order, verify it and enqueue it. status/order_lookup.py waits for it to complete.
 
-An infrastructure failure must never be reported as a rejection, and an order must never be accepted twice. The
-shop's prices, settings and terms of payment are behind the `Sale` interface.
+An infrastructure failure must never be reported as a rejection, and an order must never be accepted twice. sale.py
+parses and prices the request.
 """
 
 import time
@@ -11,13 +11,13 @@ from typing import Any, Final, Protocol
 
 from msgspec.structs import replace
 
-from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.clients.groups import OrderGroups
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import Deadline, ShutdownDeadline
 from orchestrator.identity import Client, Identities
 from orchestrator.model import problems
-from orchestrator.model.stages import CheckoutRequest, PricedCheckout
+from orchestrator.model.stages import PricedCheckout
+from orchestrator.sale import Sale, Sales
 from orchestrator.status.order_lookup import (
     CALL_TIMEOUT_S,
     FLIGHT_WAIT_S,
@@ -27,7 +27,8 @@ from orchestrator.status.order_lookup import (
 )
 from orchestrator.status.recent_orders import RecentOrders
 from orchestrator.verification import Verdict
-from utils.domain.order import QueuedOrder, UnpaidLimits
+from utils.domain.order import QueuedOrder
+from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderState
 from utils.domain.reasons import may_quote_request, without_typed_text
 from utils.observe.logging import get_logger
@@ -60,26 +61,6 @@ class Verifier(Protocol):
         """Raises ComponentUnavailable."""
 
 
-class Sale(Protocol):
-    """One valid request, under the terms that the shop had when it arrived."""
-
-    @property
-    def request(self) -> CheckoutRequest: ...
-
-    @property
-    def limits(self) -> UnpaidLimits | None:
-        """The shop's own limits, which the queue applies to the order."""
-
-    def price(self, order_id: str) -> PricedCheckout:
-        """Raises a Problem if the order cannot have the price that the customer saw."""
-
-    def with_terms(self, order: QueuedOrder, client: Client, *, timeout_s: float) -> QueuedOrder:
-        """Adds the terms of payment to a verified order. Raises RequestInvalid, ComponentUnavailable."""
-
-    def refusal(self, order: QueuedOrder, error: ResourceExhausted) -> problems.Problem | None:
-        """Explains the queue's error if one of `limits` caused it."""
-
-
 @dataclass(frozen=True)
 class Ticket:
     """The identity and deadlines of one checkout request."""
@@ -101,7 +82,7 @@ class CheckoutFlow(OrderLookup):
         self,
         *,
         identities: Identities,
-        read_sale: Callable[[Mapping[str, Any]], Sale],
+        sales: Sales,
         verifier: Verifier,
         queue: BlockingOrderQueue,
         sealer: Sealer,
@@ -109,11 +90,13 @@ class CheckoutFlow(OrderLookup):
         shutdown: ShutdownDeadline | None = None,
         sleep: Sleep | None = None,
         groups: OrderGroups | None = None,
+        require_intact: Callable[[], None] = lambda: None,
     ) -> None:
-        """`read_sale` parses a request's body, or raises a Problem. `groups` is that of the verifier and the queue."""
+        """`groups` is that of the verifier and the queue. `require_intact` may raise ComponentUnavailable."""
         super().__init__(identities=identities, queue=queue, limits=limits, shutdown=shutdown)
         self._sleep = sleep or time.sleep
-        self._read_sale = read_sale
+        self.sales = sales
+        self._require_intact = require_intact
         self._verifier = verifier
         self._sealer = sealer
         self._recent = RecentOrders()
@@ -133,19 +116,21 @@ class CheckoutFlow(OrderLookup):
             keyed=idempotency_key is not None,
             waits=waits,
             accept_by=Deadline(self._limits.accept_s, self._shutdown),
-            wait_until=Deadline(self._limits.wait_s if wait_s is None else wait_s, self._shutdown),
+            wait_until=self.start_waiting(wait_s),
             client=client,
         )
 
-    def accept(self, ticket: Ticket, body: Mapping[str, Any]) -> ShopRecord:
+    def accept(self, ticket: Ticket, body: Mapping[str, Any]) -> OrderRecord:
         """Returns the queue's record of the accepted or rejected order. An earlier request may have created the record.
 
         ComponentUnavailable means that this request ordered nothing, although an earlier one may have. OrderUnconfirmed
         means that the outcome is unknown. Any other Problem means that nothing was ordered.
         """
+        # With the wrong key, a repeated checkout would get another order id.
+        self._require_intact()
         fingerprint = self._identities.fingerprint(body)
         try:
-            sale = self._read_sale(body)
+            sale = self.sales.read(body)
         except (problems.OrdersPaused, problems.NotOffered, problems.ComponentUnavailable):
             # An earlier request with this idempotency key may have placed its order under other terms.
             self._flights.wait_for(ticket.order_id, timeout_s=ticket.accept_by.remaining_s(FLIGHT_WAIT_S))
@@ -154,14 +139,14 @@ class CheckoutFlow(OrderLookup):
             raise
         log.info("request received", order_id=ticket.order_id, items=len(sale.request.items), keyed=ticket.keyed)
 
-        def place() -> ShopRecord:
+        def place() -> OrderRecord:
             with self._groups.in_progress(ticket.order_id):
                 return self._place(ticket, sale, fingerprint)
 
         if not ticket.keyed:
             return place()
 
-        def accept_once() -> ShopRecord:
+        def accept_once() -> OrderRecord:
             earlier = self._earlier(ticket, may_be_stale=True) if self._recent.needs_lookup(ticket.order_id) else None
             if earlier is None or _lacks_typed_text(earlier):
                 try:
@@ -177,7 +162,7 @@ class CheckoutFlow(OrderLookup):
 
         return self._flights.run(ticket.order_id, fingerprint, accept_once, timeout_s=ticket.accept_by.remaining_s())
 
-    def _place(self, ticket: Ticket, sale: Sale, fingerprint: bytes) -> ShopRecord:
+    def _place(self, ticket: Ticket, sale: Sale, fingerprint: bytes) -> OrderRecord:
         priced = sale.price(ticket.order_id)
         verdict = self._verify(ticket, priced)
         if verdict.reasons:
@@ -213,7 +198,7 @@ class CheckoutFlow(OrderLookup):
 
     def _enqueue(
         self, ticket: Ticket, sale: Sale, order: QueuedOrder, fingerprint: bytes, verdict: Verdict
-    ) -> ShopRecord:
+    ) -> OrderRecord:
         """The channel may deliver the order more than once. The queue deduplicates by order id."""
         delivery = self._sealer.seal(sale.request.delivery.encoded(), order.order_id)
         with self._long_poll_slot(ticket.waits) as may_wait:
@@ -234,7 +219,7 @@ class CheckoutFlow(OrderLookup):
                 log.warning("the queue refuses an order", order_id=order.order_id, error=error.message)
                 raise problems.ComponentUnavailable(_UPGRADE_NOT_FINISHED) from error
 
-    def _reject(self, ticket: Ticket, fingerprint: bytes, verdict: Verdict) -> ShopRecord:
+    def _reject(self, ticket: Ticket, fingerprint: bytes, verdict: Verdict) -> OrderRecord:
         """Records the rejection in the queue, so that a retry gets the same response."""
         stored = without_typed_text(verdict.reasons)
         timeout_s = ticket.accept_by.remaining_s(CALL_TIMEOUT_S if ticket.keyed else _BEST_EFFORT_TIMEOUT_S)
@@ -246,7 +231,7 @@ class CheckoutFlow(OrderLookup):
             log.warning("a rejection could not be recorded", order_id=ticket.order_id, error=error.message)
             if ticket.keyed:
                 raise problems.ComponentUnavailable(_UNAVAILABLE) from error
-            return ShopRecord(
+            return OrderRecord(
                 ticket.order_id,
                 OrderState.REJECTED,
                 0,
@@ -258,7 +243,7 @@ class CheckoutFlow(OrderLookup):
             record = replace(record, reasons=verdict.reasons)
         return _same_body(record, fingerprint)
 
-    def _earlier(self, ticket: Ticket, *, may_be_stale: bool) -> ShopRecord | None:
+    def _earlier(self, ticket: Ticket, *, may_be_stale: bool) -> OrderRecord | None:
         """Returns the order from an earlier request with this idempotency key, so that a retry can skip verification.
 
         A stale read is cheaper, but can miss an order that was just accepted. A miss is safe, because the order is
@@ -295,12 +280,12 @@ def _verified(priced: PricedCheckout, verdict: Verdict) -> QueuedOrder:
     return priced.accepted(verdict.instrument, verdict.books, verdict.risk_score, verdict.clock, review_reasons)
 
 
-def _lacks_typed_text(record: ShopRecord) -> bool:
+def _lacks_typed_text(record: OrderRecord) -> bool:
     """Whether a retry must be verified again to get the first response's wording. The stored outcome still stands."""
     return record.order is None and any(map(may_quote_request, record.reasons))
 
 
-def _same_body(record: ShopRecord, fingerprint: bytes) -> ShopRecord:
+def _same_body(record: OrderRecord, fingerprint: bytes) -> OrderRecord:
     if record.fingerprint != fingerprint:
         raise problems.KeyReused("This Idempotency-Key was used for another order; use a new one.")
     return record

@@ -4,42 +4,36 @@ from contextlib import ExitStack, closing
 
 from flask import Flask
 
-from bookstore.shop.extensions.orchestrator.billing import Billing
-from bookstore.shop.extensions.orchestrator.mail import start_mailer
-from bookstore.shop.extensions.orchestrator.order_links import OrderLinks
-from bookstore.shop.extensions.orchestrator.pages.customer_area import customer_area
-from bookstore.shop.extensions.orchestrator.provider import ProviderClient
 from orchestrator.app import create_app
 from orchestrator.catalogue.book_finder import BookFinder
 from orchestrator.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.catalogue.catalogue_follower import CatalogueFollower
 from orchestrator.catalogue.discovery import Discovery
+from orchestrator.checkout import CheckoutFlow
 from orchestrator.clients.cross_check import CrossCheckClient
 from orchestrator.clients.database import BlockingDatabase
 from orchestrator.clients.groups import OrderGroups
 from orchestrator.clients.history import HistoryClient
-from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.clients.probes import ReadinessProber
 from orchestrator.clients.suggestions import SuggestionsClient
 from orchestrator.clients.verification import VerificationService
 from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.config import OrchestratorConfig
 from orchestrator.deadline import ShutdownDeadline
+from orchestrator.extension import Extension
 from orchestrator.identity import Identities
 from orchestrator.routes import Routes
-from orchestrator.sale import ShopCheckout
 from orchestrator.status.order_lookup import CheckoutLimits
 from orchestrator.storefront.basket import basket_page
 from orchestrator.storefront.brand import brand_files
 from orchestrator.storefront.covers import cover_images
 from orchestrator.storefront.info import info_pages
 from orchestrator.storefront.pages import catalogue_pages
-from orchestrator.storefront.site import Site
 from orchestrator.verification import Verification
-from utils.api.smtp_url import is_off
 from utils.catalogue import sample_books
 from utils.clocks.history import DATABASE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.cluster.topology import split_addresses
+from utils.extensions import load_extension
 from utils.rpc.blocking import BlockingRuntime
 from utils.storage.sealing import Sealer
 
@@ -77,14 +71,22 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     stack.callback(verification.close)
     identities = Identities(config.order_id_key)
     sealer = Sealer([*config.delivery_key.split(), config.order_id_key])
-    billing = Billing(identities, ProviderClient(runtime, config.payment_service), config.cors_origins)
-    queue = BlockingOrderQueue(runtime, config.order_queue, groups, sealer, shutdown)
-    witnesses = stack.enter_context(closing(CrossCheckClient(runtime, config.order_queue, config.order_id_key)))
-    checkout = ShopCheckout(
+    extension = load_extension("orchestrator", Extension)(
+        config=config,
+        runtime=runtime,
+        shutdown=shutdown,
+        groups=groups,
         identities=identities,
-        books=finder,
+        sealer=sealer,
+        catalogue=catalogue,
+        finder=finder,
+    )
+    witnesses = stack.enter_context(closing(CrossCheckClient(runtime, config.order_queue, config.order_id_key)))
+    checkout = CheckoutFlow(
+        identities=identities,
+        sales=extension.sales,
         verifier=verification,
-        queue=queue,
+        queue=extension.queue,
         sealer=sealer,
         limits=CheckoutLimits(
             wait_s=config.checkout_wait_s,
@@ -92,54 +94,30 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
             waiting_max=config.http_threads * 3 // 4,
         ),
         shutdown=shutdown,
-        settings=catalogue.settings,
-        billing=billing,
-        sends_email=bool(config.smtp_url) and not is_off(config.smtp_url),
-        awaits_mail_server=not config.smtp_url,
         groups=groups,
         require_intact=witnesses.require,
     )
-
-    mail = start_mailer(
-        runtime,
-        config.order_queue,
-        config.smtp_url,
-        sealer,
-        catalogue.known_settings,
-        key=config.order_id_key,
-        back_office_url=config.back_office_url,
-    )
-    stack.callback(mail.close)
 
     discovery = Discovery(suggestions, finder)
     routes = Routes(
         checkout,
         catalogue,
         discovery,
-        HistoryClient(runtime, clusters, participants),
+        HistoryClient(runtime, clusters, participants, extension.queue.read_record),
         lambda: prober() | witnesses.components(),
         finder=finder,
         checkout_probe=lambda: prober.checkout() | witnesses.components(),
-        billing=billing,
-        links=OrderLinks(config.order_id_key),
+        order_responses=extension.order_responses,
     )
 
-    site = Site(catalogue.listed_settings, config.shop_url)
+    site = extension.site
     blueprints = (
         cover_images(suggestions.image, catalogue.book),
         catalogue_pages(site, catalogue, discovery),
         basket_page(site),
         brand_files(site),
         info_pages(site),
-        *customer_area(
-            site,
-            queue,
-            sealer,
-            config.order_id_key,
-            sends_email=checkout.sends_email,
-            shutdown=shutdown,
-            acknowledge=mail.acknowledge,
-        ),
+        *extension.start(routes, stack),
     )
     app = create_app(routes, *blueprints, cors_origins=config.cors_origins, shop_url=catalogue.shop_url)
     return app, stack, runtime

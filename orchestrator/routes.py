@@ -1,6 +1,5 @@
-"""The routes of utils/api/bookstore.yaml."""
+"""The routes of utils/api/bookstore.yaml. The shop adds the one that cancels an unpaid order."""
 
-import re
 from collections.abc import Callable
 from dataclasses import KW_ONLY, dataclass, field
 from pathlib import Path
@@ -8,43 +7,34 @@ from typing import Any, Final
 
 from flask import Blueprint, Response, g, request
 from msgspec.structs import asdict
-from werkzeug.http import parse_dict_header, parse_list_header, parse_options_header
 
-from bookstore.shop.extensions.orchestrator.billing import Billing
-from bookstore.shop.extensions.orchestrator.order_links import OrderLinks
-from bookstore.shop.extensions.orchestrator.order_summary import summary_of
-from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.api import responses
 from orchestrator.api.checkout_check import check_checkout
-from orchestrator.api.history_responses import clock_response, event_text, trace_response
+from orchestrator.api.current_request import preferences, preferred_wait_s, request_body
+from orchestrator.api.history_responses import clock_response, event_text
+from orchestrator.api.order_responses import OrderResponses
 from orchestrator.api.quotes import quote
 from orchestrator.api.responses import book_response, json_response
 from orchestrator.catalogue.book_finder import BookFinder
 from orchestrator.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.catalogue.discovery import Discovery
 from orchestrator.catalogue.part import part_of
-from orchestrator.checkout import Ticket
+from orchestrator.checkout import CheckoutFlow, Ticket
 from orchestrator.clients.history import HistoryClient
 from orchestrator.identity import Client
 from orchestrator.model import problems
 from orchestrator.model.history import CollectedHistory
 from orchestrator.model.readiness import Component
-from orchestrator.sale import ShopCheckout
 from orchestrator.status.shiviz import shiviz_log
 from orchestrator.web.admission import LEASE_S, SLOT, Slot
-from orchestrator.web.json_body import decode_object
 from utils.api.origins import ALIAS
 from utils.domain.order import ORDER_ID
+from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderState
 from utils.observe import tracing
 
-WAIT_S_MAX: Final = 20
 API_FILE: Final = Path(__file__).parents[1] / "utils/api/bookstore.yaml"
 _API_PATH: Final = "/openapi.yaml"
-_MEDIA_TYPES: Final = ("application/json", "text/plain", "")
-# The JSON decoder detects which of these encodings the body uses.
-_CHARSETS: Final = ("utf-8", "utf8", "us-ascii", "utf-16", "utf-16le", "utf-16be")
-_WAIT = re.compile(r"[0-9]{1,9}")
 _CLOCK_FORMATS: Final = ("json", "shiviz")
 # Just after a start, a response about an order waits this long for the settings, which decide what it may show.
 _SETTINGS_WAIT_S: Final = 1.0
@@ -59,7 +49,7 @@ Probe = Callable[[], dict[str, Component]]
 class Routes:
     """The Flask views. They set `g.order_id` for the request's log line and span."""
 
-    checkout: ShopCheckout
+    checkout: CheckoutFlow
     cache: CatalogueCache
     discovery: Discovery
     histories: HistoryClient
@@ -68,14 +58,12 @@ class Routes:
     finder: BookFinder
     # Covers only what accepting an order needs. It defaults to `probe`.
     checkout_probe: Probe | None = None
-    billing: Billing | None = None
-    # Without it, no response has `orderPath`.
-    links: OrderLinks | None = None
+    order_responses: OrderResponses = field(default_factory=OrderResponses)
     _api: bytes = field(default_factory=API_FILE.read_bytes, init=False, repr=False)
 
     def blueprint(self) -> Blueprint:
         routes = Blueprint("bookstore", __name__)
-        routes.register_error_handler(problems.Problem, self._problem)
+        routes.register_error_handler(problems.Problem, self.respond_with_problem)
         routes.get("/")(self.get_index)
         routes.get(_API_PATH)(self.get_api)
         # A proxy that was set up for an earlier release forwards /v2, but neither /shop nor /quote.
@@ -87,7 +75,6 @@ class Routes:
         routes.post("/v2/checkout/check")(self.check_checkout)
         routes.post("/v2/checkout/outcome")(self.get_outcome)
         routes.get("/v2/orders/<order_id>")(self.get_order)
-        routes.post("/v2/orders/<order_id>/cancel")(self.cancel_order)
         routes.get("/v2/orders/<order_id>/trace")(self.get_trace)
         routes.get("/v2/orders/<order_id>/clock")(self.get_clock)
         routes.get("/books")(self.list_books)
@@ -113,12 +100,13 @@ class Routes:
 
     def get_shop(self) -> Response:
         settings, version = self.cache.versioned_settings()
-        unavailable = self.billing.unavailable_methods(settings) if self.billing else []
-        body = responses.shop_response(settings, sends_email=self.checkout.sends_email, unavailable=unavailable)
+        sales = self.checkout.sales
+        unavailable = sales.unavailable_methods(settings)
+        body = responses.shop_response(settings, sends_email=sales.sends_email, unavailable=unavailable)
         return json_response(body, headers={"Settings-Version": str(version)})
 
     def get_quote(self) -> Response:
-        return json_response(quote(_body(), self.finder, self.cache.settings))
+        return json_response(quote(request_body(), self.finder, self.cache.settings))
 
     def checkout_and_wait(self) -> Response:
         ticket, record = self._accepted(waits=True)
@@ -128,11 +116,11 @@ class Routes:
                 "Your order is accepted and still being processed; you do not need to order again.",
                 order_id=record.order_id,
             )
-        return self._order(record, **self._page_link(record))
+        return self.respond_with_order(record, to_buyer=True)
 
     def checkout_async(self) -> Response:
-        is_async = "respond-async" in _preferences()
-        wait_s = 0.0 if is_async else _wait_s()
+        is_async = "respond-async" in preferences()
+        wait_s = 0.0 if is_async else preferred_wait_s()
         ticket, record = self._accepted(waits=wait_s > 0, wait_s=wait_s)
         if record.order is None:
             reasons = responses.public_reasons(record, self.cache.known_settings(_SETTINGS_WAIT_S))
@@ -142,7 +130,7 @@ class Routes:
         if ticket.waits:
             record = self.checkout.wait_for_completion(record, ticket.wait_until)
             if not record.is_in_progress:
-                completed = self._order(record, **self._page_link(record))
+                completed = self.respond_with_order(record, to_buyer=True)
                 completed.headers.update(headers | {"Preference-Applied": f"wait={wait_s:g}"})
                 return completed
         self._hold_slot_while_pending(record)
@@ -151,15 +139,10 @@ class Routes:
             status = 202
             headers["Preference-Applied"] = "respond-async"
         # A retry gets the same response as the first request, even if the order has completed since then.
-        body = {
-            "orderId": record.order_id,
-            "orderNumber": record.number,
-            "status": responses.STATUSES[OrderState.PENDING],
-        }
-        return json_response(body | self._page_link(record), status=status, headers=headers)
+        return json_response(self.order_responses.accepted(record), status=status, headers=headers)
 
     def check_checkout(self) -> Response:
-        return json_response({"reasons": check_checkout(_body(), self.cache.settings())})
+        return json_response({"reasons": check_checkout(request_body(), self.cache.settings())})
 
     def get_outcome(self) -> Response:
         """Returns the outcome of an earlier checkout to a client that never received the response."""
@@ -172,20 +155,15 @@ class Routes:
         record = self.checkout.outcome(key)
         g.order_id = record.order_id
         if is_secret:
-            return self._order(record, **self._page_link(record))
+            return self.respond_with_order(record, to_buyer=True)
         self._refuse_short_key(record)
-        return self._order(record)
+        return self.respond_with_order(record)
 
     def get_order(self, order_id: str) -> Response:
-        return self._order(self.checkout.order(order_id, wait_s=_wait_s()))
-
-    def cancel_order(self, order_id: str) -> Response:
-        record = self.checkout.cancel(order_id)
-        g.order_id = record.order_id
-        return self._order(record)
+        return self.respond_with_order(self.checkout.order(order_id, wait_s=preferred_wait_s()))
 
     def get_trace(self, order_id: str) -> Response:
-        return json_response(trace_response(self._history(order_id)))
+        return json_response(self.order_responses.trace(self._history(order_id)))
 
     def get_clock(self, order_id: str) -> Response:
         wanted = request.args.get("format", "json")
@@ -239,7 +217,16 @@ class Routes:
         body |= responses.error_response("not_ready", f"not ready: {', '.join(unready)}")
         return json_response(body, status=503, headers={"Retry-After": "1"})
 
-    def _accepted(self, *, waits: bool, wait_s: float | None = None) -> tuple[Ticket, ShopRecord]:
+    def respond_with_order(self, record: OrderRecord, *, to_buyer: bool = False) -> Response:
+        """`to_buyer` says that the client has placed the order, or knows its secret key."""
+        _trace_outcome(record)
+        settings = self.cache.known_settings(_SETTINGS_WAIT_S)
+        return json_response(self.order_responses.order(record, settings, to_buyer=to_buyer))
+
+    def respond_with_problem(self, problem: problems.Problem) -> Response:
+        return responses.problem_response(problem, self.cache.known_settings())
+
+    def _accepted(self, *, waits: bool, wait_s: float | None = None) -> tuple[Ticket, OrderRecord]:
         environ = request.environ
         client = Client(
             address=request.remote_addr or "",
@@ -250,7 +237,7 @@ class Routes:
         g.order_id = ticket.order_id
         slot: Slot = environ.get(SLOT) or Slot()
         try:
-            record = self.checkout.accept(ticket, _body())
+            record = self.checkout.accept(ticket, request_body())
         except problems.QueueFull:
             slot.is_queue_full = True
             raise
@@ -258,35 +245,19 @@ class Routes:
         _trace_outcome(record)
         return ticket, record
 
-    def _hold_slot_while_pending(self, record: ShopRecord) -> None:
+    def _hold_slot_while_pending(self, record: OrderRecord) -> None:
         """The client may poll another orchestrator, or never, so admission control watches the order itself."""
         slot: Slot | None = request.environ.get(SLOT)
         if slot is not None and record.state is OrderState.PENDING:
             slot.completion = self.checkout.watch(record.order_id, wait_s=LEASE_S)
 
-    def _order(self, record: ShopRecord, **fields: str) -> Response:
-        _trace_outcome(record)
-        settings = self.cache.known_settings(_SETTINGS_WAIT_S)
-        body = responses.order_response(record, settings) | fields
-        # Wording takes time, so only the clients that show it pay for it.
-        if record.state is OrderState.APPROVED and settings and "summary" in _preferences():
-            body["summary"] = summary_of(record, settings)
-        return json_response(body)
-
-    def _refuse_short_key(self, record: ShopRecord | None = None) -> None:
+    def _refuse_short_key(self, record: OrderRecord | None = None) -> None:
         """Raises KeyInvalid unless the shop is a demonstration, and `record` is no real order."""
         if not responses.shows_internals(self.cache.settings(), record):
             raise problems.KeyInvalid(
                 f"This shop looks up only an Idempotency-Key of {_SECRET_KEY_LENGTH} or more characters, because a "
                 "shorter one can be guessed. Repeat the checkout with the same key and body instead."
             )
-
-    def _problem(self, problem: problems.Problem) -> Response:
-        return responses.problem_response(problem, self.cache.known_settings())
-
-    def _page_link(self, record: ShopRecord) -> dict[str, str]:
-        """The page shows the address, so its path is only for a client that has placed the order or knows its key."""
-        return {"orderPath": self.links.page_path(record.order_id)} if self.links and record.order else {}
 
     def _history(self, order_id: str) -> CollectedHistory:
         if not ORDER_ID.fullmatch(order_id):
@@ -300,31 +271,5 @@ class Routes:
         raise problems.NotPublic("This shop does not publish the event history of this order.")
 
 
-def _trace_outcome(record: ShopRecord) -> None:
+def _trace_outcome(record: OrderRecord) -> None:
     tracing.annotate_outcome(record.state.value, (reason.code for reason in record.reasons))
-
-
-def _body() -> dict[str, Any]:
-    """Raises UnsupportedMediaType, BodyInvalid."""
-    if request.mimetype not in _MEDIA_TYPES:
-        raise problems.UnsupportedMediaType("The body should be application/json (or text/plain that holds JSON).")
-    if request.mimetype_params.get("charset", "utf-8").lower() not in _CHARSETS:
-        raise problems.UnsupportedMediaType("The body should be in UTF-8.")
-    if request.headers.get("Content-Encoding", "identity").lower() != "identity":
-        raise problems.UnsupportedMediaType("The body should not be compressed.")
-    return decode_object(request.get_data())
-
-
-def _preferences() -> dict[str, str | None]:
-    """Returns the values of the Prefer header (RFC 7240) by name, such as {"respond-async": None, "wait": "10"}."""
-    preferences: dict[str, str | None] = {}
-    for item in parse_list_header(request.headers.get("Prefer", "").lower()):
-        preference, _parameters = parse_options_header(item)
-        # Of a repeated preference, only the first counts (section 2).
-        preferences = parse_dict_header(preference) | preferences
-    return preferences
-
-
-def _wait_s() -> float:
-    wait = _preferences().get("wait") or ""
-    return float(min(int(wait), WAIT_S_MAX)) if _WAIT.fullmatch(wait) else 0.0

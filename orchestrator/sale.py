@@ -1,114 +1,84 @@
-"""Gives the checkout flow (checkout.py) the shop's settings, prices, bills and email."""
+"""Parses and prices a checkout request under the current settings, for the checkout flow (checkout.py).
+
+The checkout alone takes only simulated payments. The shop subclasses both classes to write bills.
+"""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final
 
-from bookstore.shop.extensions.orchestrator.billing import Billing, too_many_unpaid
-from bookstore.shop.extensions.orchestrator.customers.cancellation import CancellingLookup
-from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.api.schemas import parse_checkout
 from orchestrator.catalogue.book_finder import BookFinder
-from orchestrator.checkout import CheckoutFlow, Sleep, Ticket, Verifier
-from orchestrator.clients.groups import OrderGroups
-from orchestrator.clients.order_queue import BlockingOrderQueue
-from orchestrator.deadline import ShutdownDeadline
 from orchestrator.identity import Client, Identities
 from orchestrator.model import problems
 from orchestrator.model.stages import CheckoutRequest, PricedCheckout
 from orchestrator.pricing import check_currency, price_items
-from orchestrator.status.order_lookup import CheckoutLimits
 from utils.domain.money import AMOUNT_CENTS_MAX
-from utils.domain.order import IN_SHOP, QueuedOrder, UnpaidLimits
+from utils.domain.order import PaymentMethod, QueuedOrder, UnpaidLimits
+from utils.extensions import SHOP_IS_MISSING
+from utils.observe.logging import get_logger
 from utils.rpc.errors import ResourceExhausted
 from utils.settings.charges import charges_for
 from utils.settings.schema import ShopSettings
-from utils.storage.sealing import Sealer
+
+log = get_logger()
+
+_CANNOT_BILL: Final = f"the settings are those of a live shop, whose orders need bills, but {SHOP_IS_MISSING}"
 
 
-class ShopCheckout(CheckoutFlow, CancellingLookup):
-    """The checkout flow, with each request read and priced under the shop's current settings."""
+class Sales:
+    """Turns each request into a Sale. Thread-safe."""
+
+    sends_email = False
 
     def __init__(
-        self,
-        *,
-        identities: Identities,
-        books: BookFinder,
-        verifier: Verifier,
-        queue: BlockingOrderQueue,
-        sealer: Sealer,
-        limits: CheckoutLimits | None = None,
-        shutdown: ShutdownDeadline | None = None,
-        sleep: Sleep | None = None,
-        settings: Callable[[], ShopSettings] = ShopSettings,
-        billing: Billing | None = None,
-        sends_email: bool = False,
-        awaits_mail_server: bool = False,
-        groups: OrderGroups | None = None,
-        require_intact: Callable[[], None] = lambda: None,
+        self, identities: Identities, books: BookFinder, settings: Callable[[], ShopSettings] = ShopSettings
     ) -> None:
-        """`settings` and `require_intact` may raise ComponentUnavailable. A live shop needs `billing`.
+        """`settings` may raise ComponentUnavailable."""
+        self.identities = identities
+        self.books = books
+        self.settings = settings
 
-        With `awaits_mail_server`, a live shop's orders get email although none can be sent yet.
-        """
-        super().__init__(
-            identities=identities,
-            read_sale=self._sale,
-            verifier=verifier,
-            queue=queue,
-            sealer=sealer,
-            limits=limits,
-            shutdown=shutdown,
-            sleep=sleep,
-            groups=groups,
-        )
-        self._settings = settings
-        self._billing = billing
-        self.sends_email = sends_email
-        self._awaits_mail_server = awaits_mail_server
-        self._books = books
-        self._require_intact = require_intact
+    def read(self, body: Mapping[str, Any]) -> "Sale":
+        """Raises a Problem if the request is invalid, or if nothing can be sold now."""
+        settings = self.settings()
+        # Only live settings offer a real payment method. Its order would be approved, and never be paid.
+        if settings.is_live:
+            log.error("an order is refused", error=_CANNOT_BILL)
+            raise problems.ComponentUnavailable(f"Nothing was ordered: {_CANNOT_BILL}.")
+        return Sale(self, self._parse(body, settings), settings, notify=False)
 
-    def accept(self, ticket: Ticket, body: Mapping[str, Any]) -> ShopRecord:
-        # With the wrong key, a repeated checkout would get another order id.
-        self._require_intact()
-        return super().accept(ticket, body)
+    def unavailable_methods(self, settings: ShopSettings) -> list[PaymentMethod]:
+        """Returns those of the settings' payment methods with which an order would now be refused."""
+        return list(settings.real_payment_methods)
 
-    def _sale(self, body: Mapping[str, Any]) -> "_ShopSale":
-        settings = self._settings()
+    def _parse(self, body: Mapping[str, Any], settings: ShopSettings) -> CheckoutRequest:
         # The pause comes first, so that nobody corrects a request that would be refused anyway.
         if settings.is_paused:
             raise problems.OrdersPaused(settings.pause_notice)
-        request = parse_checkout(body, settings)
-        notify = self.sends_email or (self._awaits_mail_server and settings.is_live)
-        return _ShopSale(request, settings, self._settings, self._books, self._billing, self._identities, notify)
+        return parse_checkout(body, settings)
 
 
 @dataclass(frozen=True)
-class _ShopSale:
-    """See `Sale` for the documentation of the methods."""
+class Sale:
+    """One valid request, under the settings that applied when it arrived."""
 
+    sales: Sales
     request: CheckoutRequest
     settings: ShopSettings
-    current_settings: Callable[[], ShopSettings]
-    books: BookFinder
-    billing: Billing | None
-    identities: Identities
+    # Whether the customer gets email about the order.
     notify: bool
 
-    @property
-    def limits(self) -> UnpaidLimits | None:
-        return None if self.request.payment_method.is_simulated else self.settings.unpaid_limits
-
     def price(self, order_id: str) -> PricedCheckout:
+        """Raises a Problem if the order cannot have the price that the customer saw."""
         request = self.request
         settings = self.settings
         if request.shown_currency not in ("", settings.currency):
             raise problems.CurrencyChanged(
                 f"The shop's prices are in {settings.currency}; nothing was ordered. Please reload them."
             )
-        priced = price_items(request.items, self.books, is_live=settings.is_live)
-        check_currency(settings.currency, self.current_settings)
+        priced = price_items(request.items, self.sales.books, is_live=settings.is_live)
+        check_currency(settings.currency, self.sales.settings)
         amounts = charges_for(priced.items, request.option, request.country, settings)
         if amounts.total_cents > AMOUNT_CENTS_MAX:
             raise problems.TotalTooHigh("The order total exceeds the limit for a single payment.")
@@ -123,7 +93,7 @@ class _ShopSale:
             requested=priced.requested,
             items=priced.items,
             unknown_titles=priced.unknown_titles,
-            customer_hash=self.identities.customer_hash(request.customer.contact),
+            customer_hash=self.sales.identities.customer_hash(request.customer.contact),
             currency=settings.currency,
             notify=self.notify and not from_lab,
             from_lab=from_lab,
@@ -131,12 +101,15 @@ class _ShopSale:
         )
 
     def with_terms(self, order: QueuedOrder, client: Client, *, timeout_s: float) -> QueuedOrder:
-        if self.request.payment_method.is_simulated:
-            return order
-        assert self.billing is not None, "a live shop cannot write bills"
-        country = IN_SHOP if self.request.option.collect else self.request.country
-        return self.billing.billed(order, self.settings, client, country, timeout_s=timeout_s)
+        """Adds the terms of payment to a verified order. Raises RequestInvalid, ComponentUnavailable."""
+        assert self.request.payment_method.is_simulated, "a real payment needs a bill"
+        return order
+
+    @property
+    def limits(self) -> UnpaidLimits | None:
+        """The limits on unpaid copies that the queue applies to the order. A simulated payment is never due."""
+        return None
 
     def refusal(self, order: QueuedOrder, error: ResourceExhausted) -> problems.Problem | None:
-        limit = error.metadata.get("unpaid")
-        return too_many_unpaid(limit, order, self.limits) if limit and self.limits else None
+        """Explains the queue's error if one of `limits` caused it."""
+        return None

@@ -4,7 +4,7 @@ from typing import Any, Final
 
 import msgspec
 
-from orchestrator.api.responses import STATUSES, non_empty, refund_response
+from orchestrator.api.responses import STATUSES, non_empty
 from orchestrator.model.history import DECISIONS, VOTES, AttemptKey, CollectedHistory, attempt_of
 from orchestrator.status.shiviz import in_causal_order
 from utils.clocks.history import ORDER_EXECUTOR, HistoryEvent
@@ -35,7 +35,7 @@ def trace_response(history: CollectedHistory) -> dict[str, Any]:
         "pending": _pending(history),
         "unrecorded": _unrecorded(history),
         **clock_response(history),
-        **non_empty(confirmationCode=record.confirmation_code, refund=record.refund and refund_response(record.refund)),
+        **non_empty(confirmationCode=record.confirmation_code),
     }
 
 
@@ -104,8 +104,7 @@ def _state(history: CollectedHistory, attempt: AttemptKey) -> str:
 def _pending(history: CollectedHistory) -> list[str]:
     """Returns the steps that remain for the order, based on the services that responded."""
     if history.record.state is not OrderState.PENDING:
-        refund = history.record.refund
-        return ["an executor processes the refund"] if refund is not None and not refund.refund_code else []
+        return []
     pending: list[str] = []
     if history.decided is not None:
         waiting = [name for name in history.participants if not history.delivered(name) and name not in history.missing]

@@ -1,22 +1,19 @@
 """Builds JSON responses, whose schemas are in utils/api/bookstore.yaml."""
 
 from collections.abc import Sequence
-from datetime import UTC, datetime
 from typing import Any, Final
 
 import msgspec
 from flask import Response
 
-from bookstore.shop.rules.billing.bill_terms import payee_of
-from bookstore.shop.rules.record.bill import Bill, BillState
-from bookstore.shop.rules.record.shop_record import ShopRecord, WholeRefund
 from orchestrator.api.customer_messages import pause_notice, problem_message, translated_reasons, without_accusation
 from orchestrator.model.problems import BookAmbiguous, Problem, TotalRaised
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.amounts import Amounts
 from utils.domain.delivery import DeliveryOption
 from utils.domain.money import decimals
-from utils.domain.order import Book, PaymentMethod, QueuedOrder, Reason
+from utils.domain.order import Book, PaymentMethod, Reason
+from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderState
 from utils.settings.country import home_country
 from utils.settings.schema import DEMONSTRATION, ShopSettings
@@ -41,7 +38,7 @@ def order_location(order_id: str) -> str:
     return f"/v2/orders/{order_id}"
 
 
-def shows_internals(settings: ShopSettings | None, record: ShopRecord | None = None) -> bool:
+def shows_internals(settings: ShopSettings | None, record: OrderRecord | None = None) -> bool:
     """Returns whether a response may have risk scores, clocks, traces, node names and refund reasons.
 
     Only a demonstration shop shows them, and never for a real order, because the settings may be outdated. A shop
@@ -51,13 +48,13 @@ def shows_internals(settings: ShopSettings | None, record: ShopRecord | None = N
     return settings is not None and not settings.is_live and not is_real
 
 
-def public_reasons(record: ShopRecord, settings: ShopSettings | None) -> tuple[Reason, ...]:
+def public_reasons(record: OrderRecord, settings: ShopSettings | None) -> tuple[Reason, ...]:
     if shows_internals(settings, record):
         return record.reasons
     return tuple(dict.fromkeys(map(without_accusation, record.reasons)))
 
 
-def public_suggestions(record: ShopRecord, settings: ShopSettings | None) -> tuple[Book, ...]:
+def public_suggestions(record: OrderRecord, settings: ShopSettings | None) -> tuple[Book, ...]:
     """Only a demonstration shows suggestions that may depend on the purchases of the contact that somebody typed."""
     order = record.order
     if order is not None and (order.has_basket_only_suggestions or shows_internals(settings, record)):
@@ -65,7 +62,7 @@ def public_suggestions(record: ShopRecord, settings: ShopSettings | None) -> tup
     return ()
 
 
-def order_response(record: ShopRecord, settings: ShopSettings | None = DEMONSTRATION) -> dict[str, Any]:
+def order_response(record: OrderRecord, settings: ShopSettings | None = DEMONSTRATION) -> dict[str, Any]:
     """Returns a body that conforms to the OpenAPI schema `Order`, and also to `EndedOrder` for a completed order."""
     internals = shows_internals(settings, record)
     order = record.order
@@ -78,61 +75,25 @@ def order_response(record: ShopRecord, settings: ShopSettings | None = DEMONSTRA
     }
     if internals:
         body["riskScore"] = record.risk_score
-    # Clients take a confirmation code for proof of payment.
-    if record.confirmation_code and (record.bill is None or record.bill.is_paid):
+    if record.confirmation_code:
         body["confirmationCode"] = record.confirmation_code
     if record.orders_ahead is not None:
         body["ordersAhead"] = record.orders_ahead
     if order is not None:
-        body["orderNumber"] = number = record.number
+        body["orderNumber"] = record.number
         body["currency"] = order.currency
         body["currencyDecimals"] = decimals(order.currency)
         body["amountCents"] = order.amount_cents
         body |= amounts_response(order.amounts)
         if internals:
             body["clock"] = VectorClock(order.clock).counts
-        if record.bill is not None:
-            body["bill"] = _bill_response(record.bill, order, number, settings)
-    if record.refund is not None:
-        body["refund"] = refund_response(record.refund)
-        if not internals:
-            del body["refund"]["reason"]
-    if record.is_withdrawn:
-        body["withdrawn"] = True
-    return body | _handover_response(record)
-
-
-def _handover_response(record: ShopRecord) -> dict[str, str]:
-    if record.sent is not None and record.is_sent:
-        return {"collectedAt" if record.sent.is_collected else "sentAt": _time(record.sent.sent_at_ms)}
-    return {"readyAt": _time(record.ready.at_ms)} if record.ready and record.can_be_collected else {}
+    return body
 
 
 def amounts_response(amounts: Amounts) -> dict[str, Any]:
     """Returns the fields that an order and a quote have in common."""
     body = {"shippingCents": amounts.shipping_cents, "taxCents": amounts.tax_cents}
     return {**body, "adjustments": amounts.adjustments} if amounts.adjustments else body
-
-
-def _bill_response(bill: Bill, order: QueuedOrder, reference: str, settings: ShopSettings | None) -> dict[str, Any]:
-    method = order.instrument.method
-    body: dict[str, Any] = {
-        "state": bill.state,
-        "method": method,
-        "amountCents": bill.amount_cents,
-        "dueAt": _time(bill.due_at_ms or order.accepted_at_ms),
-        "paidCents": bill.received_cents,
-        "refundedCents": bill.refunded_cents,
-        "reference": reference,
-    }
-    if bill.state is BillState.DUE and bill.difference_cents < 0:
-        body["missingCents"] = -bill.difference_cents
-    body |= non_empty(owedCents=bill.owed_cents, disputed=bill.is_disputed, cause=bill.closing)
-    if bill.state is BillState.DUE and bill.collecting:
-        body |= non_empty(url=bill.url)
-        if bank := payee_of(order, settings):
-            body |= {"accountHolder": bank.account_holder, "iban": bank.iban, "bic": bank.bic, "account": bank.account}
-    return body
 
 
 def shop_response(
@@ -175,16 +136,6 @@ def _option_response(option: DeliveryOption) -> dict[str, Any]:
         "collect": option.collect,
         "time": option.time,
     }
-
-
-def refund_response(refund: WholeRefund) -> dict[str, str]:
-    status = "REFUNDED" if refund.refund_code else "REQUESTED"
-    body = {"status": status, "reason": refund.reason, "requestedAt": _time(refund.requested_at_ms)}
-    return body | non_empty(refundCode=refund.refund_code)
-
-
-def _time(unix_ms: int) -> str:
-    return datetime.fromtimestamp(unix_ms / 1_000, UTC).isoformat()
 
 
 def book_response(book: Book) -> dict[str, str]:

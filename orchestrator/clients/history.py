@@ -1,18 +1,18 @@
 """Collects an order's event history from the services that each hold a part of it."""
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 import msgspec
 
-from bookstore.shop.rules.convert import order_record_from_proto
 from orchestrator.model.history import Claim, CollectedHistory
 from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
 from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE
+from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderState
 from utils.identity.permissions import ORCHESTRATOR
-from utils.pb import story_pb2, story_pb2_grpc
+from utils.pb import order_queue_pb2, story_pb2, story_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
@@ -25,13 +25,18 @@ _TIMEOUT_S: Final = 3.0
 
 class HistoryClient:
     def __init__(
-        self, runtime: BlockingRuntime, clusters: Mapping[str, Sequence[str]], participants: Mapping[str, str]
+        self,
+        runtime: BlockingRuntime,
+        clusters: Mapping[str, Sequence[str]],
+        participants: Mapping[str, str],
+        read_record: Callable[[order_queue_pb2.OrderRecord], OrderRecord],
     ) -> None:
         """The keys of both mappings are the host names that appear in events.
 
         Although the database is a participant, pass it in `clusters`.
         """
         self._runtime = runtime
+        self._read_record = read_record
         origin = Origin(ORCHESTRATOR)
         self._others: dict[str, Channel | ClusterChannel] = {
             **{name: runtime.open(ClusterChannel, addresses, origin=origin) for name, addresses in clusters.items()},
@@ -52,7 +57,7 @@ class HistoryClient:
         if isinstance(response, ServiceError):
             raise ComponentUnavailable("The order's status is temporarily unavailable. Please try again.") from response
         claim = Claim(response.claimed_by, response.claimed_in_epoch) if response.claimed_by else None
-        history = CollectedHistory(order_record_from_proto(response.record), history_from_proto(response.events), claim)
+        history = CollectedHistory(self._read_record(response.record), history_from_proto(response.events), claim)
         if history.record.state is not OrderState.PENDING:
             return history
         responses = await asyncio.gather(*(self._query(channel, order_id) for channel in self._others.values()))

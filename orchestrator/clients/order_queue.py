@@ -9,29 +9,29 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from bookstore.shop.rules.convert import order_record_from_proto
-from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.clients.groups import OrderGroups
 from orchestrator.deadline import ShutdownDeadline
+from orchestrator.model.problems import OrderUnconfirmed
 from utils.clocks.history import EventHistory
 from utils.domain.order import QueuedOrder, Reason, UnpaidLimits
+from utils.domain.order_record import OrderRecord
 from utils.identity.permissions import ORCHESTRATOR
+from utils.observe.logging import get_logger
 from utils.pb import (
-    change_pb2,
-    change_pb2_grpc,
-    customer_pb2,
-    customer_pb2_grpc,
     order_queue_pb2 as pb,
     order_queue_pb2_grpc,
 )
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.detours import Origin
-from utils.rpc.errors import DeadlineExceeded, ServiceError
+from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, ServiceError
 from utils.rpc.mirror import fields_of
 from utils.storage.sealed_texts import open_texts
 from utils.storage.sealing import Sealer
 from utils.wire.convert import queued_order_to_proto, reason_to_proto
+from utils.wire.order_records import record_from_proto
+
+log = get_logger()
 
 _Response = TypeVar("_Response")
 
@@ -45,7 +45,7 @@ class BlockingOrderQueue:
     """The request threads' client of the order queue.
 
     All calls are idempotent, and the channel retries them. They block until `timeout_s` or the shutdown deadline at the
-    latest, and raise `utils.rpc.errors.ServiceError`.
+    latest, and raise `utils.rpc.errors.ServiceError`, or the error of `read_record`.
     """
 
     def __init__(
@@ -63,10 +63,8 @@ class BlockingOrderQueue:
         new_channel = partial(ClusterChannel, addresses, origin=Origin(ORCHESTRATOR), try_timeout_s=TRY_TIMEOUT_S)
         # A group is a batch already, so the batching delay would only hold it up.
         self._enqueue = order_queue_pb2_grpc.OrderQueueServiceStub(runtime.open(new_channel)).Enqueue
-        channel = runtime.open(new_channel, linger_s=LINGER_S)
-        self._stub = order_queue_pb2_grpc.OrderQueueServiceStub(channel)
-        self._changes = change_pb2_grpc.ChangeServiceStub(channel)
-        self._customers = customer_pb2_grpc.CustomerServiceStub(channel)
+        self._channel = runtime.open(new_channel, linger_s=LINGER_S)
+        self._stub = order_queue_pb2_grpc.OrderQueueServiceStub(self._channel)
 
     def enqueue(
         self,
@@ -78,7 +76,7 @@ class BlockingOrderQueue:
         wait_s: float,
         timeout_s: float,
         unpaid_limits: UnpaidLimits | None = None,
-    ) -> ShopRecord:
+    ) -> OrderRecord:
         """Enqueues the order and returns its record. If the order id already has a record, returns that record.
 
         Waits up to `wait_s` for the order to complete. `delivery` must already be encrypted.
@@ -107,7 +105,7 @@ class BlockingOrderQueue:
         history: EventHistory,
         *,
         timeout_s: float,
-    ) -> ShopRecord:
+    ) -> OrderRecord:
         """Records the rejection and returns its record. If the order id already has a record, returns that record."""
         request = pb.RecordRejectionRequest(
             order_id=order_id,
@@ -128,7 +126,7 @@ class BlockingOrderQueue:
         check_bill: bool = False,
         with_delivery: bool = False,
         from_leader: bool = False,
-    ) -> ShopRecord:
+    ) -> OrderRecord:
         """Returns the order, waiting up to `wait_s` while it is in progress. Raises NotFound.
 
         A read with `may_be_stale` is cheaper, but can miss the latest changes. With `check_bill`, the provider is
@@ -161,16 +159,16 @@ class BlockingOrderQueue:
         # The call outlives the request, so it stays out of the request's trace.
         return Context().run(self._runtime.submit, call())
 
-    def find_order(self, position: int, *, timeout_s: float) -> ShopRecord:
-        """Returns the approved order at this position, with its encrypted data. Raises NotFound."""
-        request = customer_pb2.FindOrderRequest(position=position)
-        return self._opened(self._run(self._customers.FindOrder(request, timeout=timeout_s)).record)
-
-    def change(self, order_id: str, change: msgspec.Struct, *, timeout_s: float) -> ShopRecord:
-        """Makes a customer's change. Raises FailedPrecondition if the order refuses it."""
-        text = msgspec.json.encode(change).decode()
-        request = change_pb2.ChangeOrderRequest(order_id=order_id, change=text)
-        return self._opened(self._run(self._changes.ChangeOrder(request, timeout=timeout_s)).record)
+    @staticmethod
+    def read_record(message: pb.OrderRecord) -> OrderRecord:
+        """Raises OrderUnconfirmed for a record with the shop's fields, because its bill may be unpaid or refunded."""
+        try:
+            return record_from_proto(message)
+        except FailedPrecondition as error:
+            log.error("an order cannot be read", order_id=message.order_id, error=error.message)  # noqa: TRY400
+            raise OrderUnconfirmed(
+                f"The order's status cannot be shown: {error.message}.", order_id=message.order_id
+            ) from error
 
     def _run(self, call: Coroutine[Any, Any, _Response]) -> _Response:
         response = self._runtime.submit(call)
@@ -179,5 +177,5 @@ class BlockingOrderQueue:
             raise DeadlineExceeded("the queue did not respond before the shutdown deadline")
         return response.result()
 
-    def _opened(self, message: pb.OrderRecord) -> ShopRecord:
-        return open_texts(order_record_from_proto(message), self._sealer)
+    def _opened(self, message: pb.OrderRecord) -> OrderRecord:
+        return open_texts(self.read_record(message), self._sealer)

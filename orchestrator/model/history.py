@@ -5,8 +5,8 @@ from typing import Final
 
 import msgspec
 
-from bookstore.shop.rules.record.shop_record import ShopRecord
 from utils.clocks.history import DATABASE, PAYMENT, HistoryEvent
+from utils.domain.order_record import OrderRecord
 
 # Maps a participant's event to its vote.
 VOTES: Final = {"prepared": "commit", "declined": "abort", "busy": "busy"}
@@ -23,7 +23,7 @@ class Claim(msgspec.Struct, frozen=True):
 
 
 class CollectedHistory(msgspec.Struct, frozen=True):
-    record: ShopRecord
+    record: OrderRecord
     events: tuple[HistoryEvent, ...]
     claim: Claim | None = None
     # The current two-phase commit attempt, if an executor is processing the order and has not reached a decision.

@@ -7,7 +7,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Final
 
-from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import Deadline, ShutdownDeadline
 from orchestrator.identity import Identities
@@ -17,6 +16,8 @@ from orchestrator.model.problems import (
 )
 from orchestrator.status.single_flight import SingleFlight
 from utils.domain.order import ORDER_ID, Reason
+from utils.domain.order_record import OrderRecord
+from utils.domain.order_result import OrderState
 from utils.observe.logging import get_logger
 from utils.rpc.errors import (
     DeadlineExceeded,
@@ -31,7 +32,8 @@ log = get_logger()
 CALL_TIMEOUT_S: Final = 3.0
 # How long a request waits for another one that is placing the same order in this process.
 FLIGHT_WAIT_S: Final = 5.0
-# How long a status request waits for the payment page or the cancellation of an approved order, even without Prefer.
+# How long a status request waits, even without Prefer, for an approved order that is still in progress. The shop's
+# orders are in progress while their payment page is being opened, or while they are being cancelled.
 _BILL_WAIT_S: Final = 2.0
 TRANSIENT: Final = (Unavailable, DeadlineExceeded)
 _WITHDRAWN: Final = Reason(
@@ -69,7 +71,7 @@ class OrderLookup:
         self._flights = SingleFlight()
         self._waiting = threading.BoundedSemaphore(self._limits.waiting_max)
 
-    def outcome(self, idempotency_key: str) -> ShopRecord:
+    def outcome(self, idempotency_key: str) -> OrderRecord:
         """Returns the outcome of the checkout with this idempotency key.
 
         If the queue has not accepted the order yet, the checkout is withdrawn. The withdrawal is recorded in the queue
@@ -88,7 +90,11 @@ class OrderLookup:
         log.info("outcome requested", order_id=order_id, state=record.state)
         return record
 
-    def wait_for_completion(self, record: ShopRecord, deadline: Deadline) -> ShopRecord:
+    def start_waiting(self, wait_s: float | None = None) -> Deadline:
+        """Returns a new request's deadline for `wait_for_completion`. `wait_s` overrides the limit."""
+        return Deadline(self._limits.wait_s if wait_s is None else wait_s, self._shutdown)
+
+    def wait_for_completion(self, record: OrderRecord, deadline: Deadline) -> OrderRecord:
         """Waits while the order is in progress. Returns it as it is if the deadline passes or no slot is free."""
         if not record.is_in_progress:
             return record
@@ -99,7 +105,7 @@ class OrderLookup:
         """See `BlockingOrderQueue.watch`."""
         return self._queue.watch(order_id, wait_s=wait_s)
 
-    def _poll(self, deadline: Deadline, record: ShopRecord) -> ShopRecord:
+    def _poll(self, deadline: Deadline, record: OrderRecord) -> OrderRecord:
         """A node ends each long poll after a few seconds, so that a hung node can be told from a slow order."""
         try:
             while record.is_in_progress and (wait_s := deadline.remaining_s()) > 0:
@@ -110,19 +116,20 @@ class OrderLookup:
             log.warning("polling an accepted order failed", order_id=record.order_id, error=error.message)
         return record
 
-    def order(self, order_id: str, *, wait_s: float, with_delivery: bool = False) -> ShopRecord:
+    def order(self, order_id: str, *, wait_s: float, with_delivery: bool = False) -> OrderRecord:
         """Returns the order, waiting up to `wait_s` for it to complete. Raises OrderNotFound, ComponentUnavailable."""
-        record = self._find(order_id, from_leader=True, check_bill=True, with_delivery=with_delivery)
-        if record.bill is not None:
+        record = self.find(order_id, from_leader=True, check_bill=True, with_delivery=with_delivery)
+        if record.state is OrderState.APPROVED:
             wait_s = max(wait_s, _BILL_WAIT_S)
-        latest = self.wait_for_completion(record, Deadline(wait_s, self._shutdown)) if wait_s > 0 else record
+        latest = self.wait_for_completion(record, self.start_waiting(wait_s)) if wait_s > 0 else record
         if with_delivery and latest is not record:
-            return self._find(order_id, from_leader=True, with_delivery=True)
+            return self.find(order_id, from_leader=True, with_delivery=True)
         return latest
 
-    def _find(
+    def find(
         self, order_id: str, *, from_leader: bool, check_bill: bool = False, with_delivery: bool = False
-    ) -> ShopRecord:
+    ) -> OrderRecord:
+        """Returns the order without waiting. Raises OrderNotFound, ComponentUnavailable."""
         if not ORDER_ID.fullmatch(order_id):
             raise OrderNotFound("This is not a valid order id.")
         try:

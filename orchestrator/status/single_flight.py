@@ -7,8 +7,8 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Future, wait
 
-from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.model.problems import ComponentUnavailable, KeyReused
+from utils.domain.order_record import OrderRecord
 
 
 class SingleFlight:
@@ -20,17 +20,17 @@ class SingleFlight:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         # The fingerprint and the result of each order's first request.
-        self._flights: dict[str, tuple[bytes, Future[ShopRecord]]] = {}
+        self._flights: dict[str, tuple[bytes, Future[OrderRecord]]] = {}
 
     def run(
-        self, order_id: str, fingerprint: bytes, accept: Callable[[], ShopRecord], *, timeout_s: float
-    ) -> ShopRecord:
+        self, order_id: str, fingerprint: bytes, accept: Callable[[], OrderRecord], *, timeout_s: float
+    ) -> OrderRecord:
         """Calls `accept`, unless another request for the same order is already in flight.
 
         In that case, waits for the other request and shares its result or exception. Raises KeyReused if the two
         requests have different bodies, and ComponentUnavailable after `timeout_s`.
         """
-        own: Future[ShopRecord] = Future()
+        own: Future[OrderRecord] = Future()
         with self._lock:
             first_fingerprint, first = self._flights.setdefault(order_id, (fingerprint, own))
         if first_fingerprint != fingerprint:

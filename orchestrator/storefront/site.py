@@ -5,10 +5,8 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from decimal import Decimal
 
-import jinja2
 from flask import Blueprint, Response, g, request
 
-from bookstore.shop.extensions.orchestrator.order_summary import zone_of
 from orchestrator.model.problems import ComponentUnavailable, Problem, RequestInvalid
 from orchestrator.storefront.delivery_terms import delivery_terms
 from orchestrator.storefront.templating import templates_of
@@ -17,7 +15,6 @@ from utils.i18n import translation
 from utils.i18n.countries import CODES
 from utils.settings.country import home_country
 from utils.settings.schema import ShopSettings
-from utils.text.display import display_date, display_time
 from utils.text.money_text import display_amount
 
 
@@ -35,23 +32,17 @@ class Site:
             "orchestrator.storefront", autoescape=True, keep_trailing_newline=True, auto_reload=False
         )
         self.templates.filters |= {
-            "amount": display_amount,
             "money": lambda cents, shop: display_amount(cents, shop.currency, shop.locale),
-            "date": lambda at_ms, shop: display_date(at_ms, zone_of(shop), shop.locale),
-            "date_time": lambda at_ms, shop: display_time(at_ms, zone_of(shop), shop.locale),
             "paragraphs": re.compile(r"\n\s*\n").split,
         }
         self.templates.globals |= {
             "country_codes": CODES,
             "delivery_terms": delivery_terms,
+            # Only the shop has the pages on which customers find and withdraw from their orders.
+            "has_order_pages": False,
             "includes_tax": _includes_tax,
             "script_messages": translation.script_messages,
         }
-
-    def add_templates(self, package: str) -> None:
-        """Adds the templates of another package, which may extend the storefront's."""
-        assert self.templates.loader is not None
-        self.templates.loader = jinja2.ChoiceLoader([self.templates.loader, jinja2.PackageLoader(package)])
 
     def blueprint(self, name: str) -> Blueprint:
         """Returns a blueprint whose views run in the shop's language, and whose Problems become pages."""
@@ -59,15 +50,6 @@ class Site:
         routes.before_request(self._begin)
         routes.teardown_request(_end)
         routes.register_error_handler(Problem, self.problem_page)
-        return routes
-
-    def private_blueprint(self, name: str) -> Blueprint:
-        """Returns a blueprint for a customer's own pages, which are neither cached nor indexed.
-
-        Give each route with a secret the argument `order_id`, because such a route is traced without its arguments.
-        """
-        routes = self.blueprint(name)
-        routes.after_request(_keep_private)
         return routes
 
     @property
@@ -115,11 +97,6 @@ class Site:
 def _includes_tax(shop: ShopSettings) -> bool:
     """Pages do not know the customer's country, so they describe a sale at home."""
     return Decimal(shop.tax.percent_for(home_country(shop) or "")) > 0
-
-
-def _keep_private(response: Response) -> Response:
-    response.headers.update({"Cache-Control": "no-store", "X-Robots-Tag": "noindex"})
-    return response
 
 
 def _end(_error: BaseException | None) -> None:

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from playwright.sync_api import Browser, Page, expect
 
 from bookstore.shop.extensions.orchestrator.order_summary import summary_of
+from bookstore.shop.extensions.orchestrator.responses import shop_order_response
 from bookstore.shop.rules.record.bill import Bill, Closing
 from bookstore.shop.rules.record.shop_record import ReadyMark, ShopRecord
-from orchestrator.api.responses import order_response
 from tests.support.chromium import fake_page, follow, hook, press
 from tests.support.frontend.fake_orchestrator import ORDER_ID, ORDER_PATH, FakeOrchestrator
 from utils.domain.delivery import DeliveryOption
@@ -61,7 +61,7 @@ def billed(
     order = QueuedOrder(ORDER_ID, items, 290, 1490, instrument, currency="GBP", terms=BillTerms())
     bill = Bill(1490, DUE_AT_MS, **{"collecting": True, **facts})
     record = ShopRecord(ORDER_ID, OrderState.APPROVED, 104, b"", order=order, bill=bill, ready=ready)
-    response: dict[str, Any] = msgspec.to_builtins(order_response(record, settings))
+    response: dict[str, Any] = msgspec.to_builtins(shop_order_response(record, settings))
     return response | {"summary": msgspec.to_builtins(summary_of(record, settings))}
 
 

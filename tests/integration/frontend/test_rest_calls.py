@@ -22,9 +22,9 @@ from deploy.compose_file import ROOT
 from frontend import proxy
 from frontend.config import FrontendConfig
 from frontend.server import PAGE
+from orchestrator.api.current_request import WAIT_S_MAX
 from orchestrator.api.responses import problem_response
 from orchestrator.config import OrchestratorConfig
-from orchestrator.routes import WAIT_S_MAX
 from orchestrator.web.admission import WAIT_S
 from orchestrator.web.canned import PROBLEM
 from orchestrator.web.edge import BODY_BYTES_MAX, Edge

@@ -10,10 +10,15 @@ from pathlib import Path
 
 import httpx
 import pytest
+from flask.testing import FlaskClient
 
 from bookstore.launcher.ports import reserve_ports
+from orchestrator.composition import compose
+from orchestrator.config import OrchestratorConfig
+from orchestrator.deadline import ShutdownDeadline
 from tests.integration.orchestrator.cluster import Cluster
 from tests.support.waiting import eventually
+from utils.config import from_environment
 
 START_S_MAX = 60
 ROOT = Path(__file__).parents[3]
@@ -86,6 +91,16 @@ def environment(cluster: Cluster, port: int, **settings: str) -> dict[str, str]:
         "VERIFICATION_TIMEOUT_S": "30",
     }
     return {**os.environ, **addresses, **own, **settings}
+
+
+@contextlib.contextmanager
+def composed(cluster: Cluster) -> Iterator[FlaskClient]:
+    """Runs an orchestrator inside the test's own process."""
+    app, closing, _ = compose(from_environment(OrchestratorConfig, environment(cluster, port=1)), ShutdownDeadline())
+    with closing:
+        client = app.test_client()
+        eventually(lambda: client.get("/books").status_code == 200, "the catalogue is cached", START_S_MAX)
+        yield client
 
 
 @contextlib.contextmanager

@@ -1,30 +1,13 @@
 """Tests orchestrators that `compose` builds inside the test's own process."""
 
 import contextlib
-from collections.abc import Iterator
 
-from flask.testing import FlaskClient
-
-from orchestrator.composition import compose
-from orchestrator.config import OrchestratorConfig
-from orchestrator.deadline import ShutdownDeadline
 from tests.integration.orchestrator.cluster import Cluster
-from tests.integration.orchestrator.conftest import START_S_MAX, environment
+from tests.integration.orchestrator.conftest import composed
 from tests.support.orchestrator.fakes import body
-from tests.support.waiting import eventually
 from utils.catalogue.details import BookDetails, encode
-from utils.config import from_environment
 from utils.db_client.keys import DETAILS_PREFIX, price_key
 from utils.pb import database_pb2 as db
-
-
-@contextlib.contextmanager
-def composed(cluster: Cluster) -> Iterator[FlaskClient]:
-    app, closing, _ = compose(from_environment(OrchestratorConfig, environment(cluster, port=1)), ShutdownDeadline())
-    with closing:
-        client = app.test_client()
-        eventually(lambda: client.get("/books").status_code == 200, "the catalogue is cached", START_S_MAX)
-        yield client
 
 
 def test_two_orchestrators_in_one_process_do_not_share_titles(cluster: Cluster) -> None:

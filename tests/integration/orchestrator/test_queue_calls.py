@@ -7,23 +7,24 @@ from functools import partial
 
 import pytest
 
-from bookstore.shop.rules.record.shop_record import ShopRecord
-from orchestrator.clients.order_queue import BlockingOrderQueue
+from bookstore.shop.extensions.orchestrator.queue_client import ShopQueue
+from orchestrator.checkout import CheckoutFlow
 from orchestrator.deadline import ShutdownDeadline
 from orchestrator.identity import Identities
 from orchestrator.model.problems import OrderUnconfirmed, QueueFull
-from orchestrator.sale import ShopCheckout
+from orchestrator.sale import Sales
 from orchestrator.status.order_lookup import CheckoutLimits
 from tests.integration.orchestrator.cluster import Cluster, Held, Hook, unavailable
 from tests.support.orchestrator.fakes import SEALER, FakePrices, FakeVerifier, body
 from tests.support.waiting import TIMEOUT_S
+from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderState
 from utils.pb.order_queue_pb2 import EnqueueRequest
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.errors import NotLeader, ResourceExhausted
 from utils.rpc.stream import LINGER_CALLS_MIN
 
-Order = Callable[..., ShopRecord]
+Order = Callable[..., OrderRecord]
 NEVER_S = 3_600
 
 
@@ -34,13 +35,14 @@ def order_and_wait(
     key: str | None = None,
     within_s: float = TIMEOUT_S,
     shutdown: ShutdownDeadline | None = None,
-    queue: BlockingOrderQueue | None = None,
-) -> ShopRecord:
-    checkout = ShopCheckout(
-        identities=Identities("a secret of some length"),
-        books=FakePrices(),
+    queue: ShopQueue | None = None,
+) -> OrderRecord:
+    identities = Identities("a secret of some length")
+    checkout = CheckoutFlow(
+        identities=identities,
+        sales=Sales(identities, FakePrices()),
         verifier=FakeVerifier(),
-        queue=queue or BlockingOrderQueue(runtime, [address], shutdown=shutdown),
+        queue=queue or ShopQueue(runtime, [address], shutdown=shutdown),
         sealer=SEALER,
         limits=CheckoutLimits(accept_s=within_s, wait_s=within_s),
         shutdown=shutdown,
@@ -148,7 +150,7 @@ def test_an_order_does_not_wait_for_the_batching_delay_of_polls(
     monkeypatch.setattr("utils.rpc.peer.IDLE_PING_INTERVAL_S", NEVER_S)
     cluster.hooks |= {"GetOrder": lambda _: asyncio.Event().wait(), "Enqueue": full}
     with closing(BlockingRuntime()) as runtime:
-        queue = BlockingOrderQueue(runtime, [cluster.address])
+        queue = ShopQueue(runtime, [cluster.address])
         for count in range(1, LINGER_CALLS_MIN + 1):
             queue.watch(f"{count:032x}", wait_s=NEVER_S)
             cluster.wait_for("GetOrder", count)

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from flask import Flask
 from flask.testing import FlaskClient
 
+from bookstore.shop.extensions.orchestrator.pages.site import ShopSite
 from orchestrator.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.catalogue.catalogue_follower import Loaded
 from orchestrator.catalogue.discovery import Discovery
@@ -15,7 +16,6 @@ from orchestrator.catalogue.index.catalogue import Catalogue
 from orchestrator.clients.suggestions import FoundBooks, RecommendedBooks
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.storefront.pages import catalogue_pages
-from orchestrator.storefront.site import Site
 from utils.catalogue import CatalogueBook, load_catalogue
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import price_key, stock_key
@@ -55,7 +55,7 @@ class FakeCatalogue:
     def pages_client(self, shop_url: str = "") -> FlaskClient:
         """Returns a client of the lists and the book pages. The home page is at /home."""
         app = Flask(__name__)
-        site = Site(lambda: self.settings, shop_url)
+        site = ShopSite(lambda: self.settings, shop_url)
         app.register_blueprint(catalogue_pages(site, self.cache, self.discovery))
         return app.test_client()
 

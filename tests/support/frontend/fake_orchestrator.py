@@ -14,6 +14,7 @@ from urllib.parse import parse_qs, urlsplit
 from flask import Flask, Response, request
 
 from bookstore.shop.extensions.orchestrator.order_links import OrderLinks
+from bookstore.shop.extensions.orchestrator.pages.site import ShopSite
 from orchestrator.api.checkout_check import check_checkout
 from orchestrator.api.responses import book_response, json_response, problem_response, shop_response
 from orchestrator.api.schemas import parse_quote
@@ -24,7 +25,6 @@ from orchestrator.storefront.brand import brand_files
 from orchestrator.storefront.covers import cover_images
 from orchestrator.storefront.info import info_pages
 from orchestrator.storefront.pages import catalogue_pages
-from orchestrator.storefront.site import Site
 from tests.support.frontend.fake_catalogue import FakeCatalogue
 from utils.domain.order import PaymentMethod, PricedItem
 from utils.rpc.errors import NotFound
@@ -111,7 +111,7 @@ class FakeOrchestrator(FakeCatalogue):
         pages.register_error_handler(404, lambda _: (refusal("not_found", "There is nothing here."), 404))
         pages.register_blueprint(cover_images(_no_image, self.cache.book))
         pages.post("/v2/checkout/check")(self.check)
-        site = Site(lambda: self.settings)
+        site = ShopSite(lambda: self.settings)
         # The real page needs the queue's record. This one has only its frame and scripts.
         pages.get(ORDER_PATH)(lambda: site.page("order_problem.html", heading="The order's page", text=""))
         for group in (

@@ -8,13 +8,13 @@ from werkzeug.test import TestResponse
 
 from bookstore.shop.extensions.orchestrator.order_links import OrderLinks
 from bookstore.shop.extensions.orchestrator.pages.customer_area import customer_area
+from bookstore.shop.extensions.orchestrator.pages.site import ShopSite
 from bookstore.shop.rules.billing.bill_events import BillEvent, Received, RefundReported
 from bookstore.shop.rules.changes.fulfilment import Ship
 from bookstore.shop.rules.record.bill import RefundState
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.rules.record.withdrawal import Statement
 from orchestrator.storefront.brand import brand_files
-from orchestrator.storefront.site import Site
 from tests.support.orchestrator.fakes import SEALER
 from tests.support.orchestrator.shop import SETTINGS, LiveShop
 from tests.support.order_queue import words
@@ -40,7 +40,7 @@ class Customer:
         # The order number and the statement of each acknowledgement that does not go through the queue.
         self.acknowledged: list[tuple[str, Statement]] = []
         self.sent_to_owner: list[tuple[str, Statement]] = []
-        site = Site(self.shop.catalogue.listed_settings)
+        site = ShopSite(self.shop.catalogue.listed_settings)
         area = customer_area(
             site,
             self.queue,

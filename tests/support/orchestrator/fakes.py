@@ -10,13 +10,13 @@ from functools import partial
 from typing import Any
 
 from bookstore.shop.extensions.orchestrator.provider import ProviderClient
+from bookstore.shop.extensions.orchestrator.queue_client import ShopQueue
 from bookstore.shop.extensions.order_queue import commands
 from bookstore.shop.rules.billing import bill_events
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.catalogue.index.catalogue import CatalogueEntry
 from orchestrator.clients.database import BlockingDatabase, Stock
 from orchestrator.clients.history import HistoryClient
-from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.clients.suggestions import FoundBooks, RecommendedBooks, SuggestionsClient
 from orchestrator.clients.verification import Finding, VerificationRun, VerificationService
 from orchestrator.clients.verification_client import VerificationClient
@@ -34,8 +34,6 @@ from utils.db_client.keys import DETAILS_CHANGED, details_key, price_key, stock_
 from utils.db_client.watch import Changes
 from utils.domain.order import Book, PaymentInstrument, PaymentMethod, QueuedOrder, Reason, UnpaidLimits
 from utils.domain.order_result import OrderState
-from utils.pb.change_pb2_grpc import ChangeServiceStub
-from utils.pb.customer_pb2_grpc import CustomerServiceStub
 from utils.rpc.errors import DeadlineExceeded, NotFound, ServiceError, Unavailable
 from utils.settings import stored
 from utils.settings.schema import ShopSettings
@@ -176,14 +174,13 @@ class FakeHistories(HistoryClient):
         return self.known[order_id]
 
 
-class FakeQueue(BlockingOrderQueue):
+class FakeQueue(ShopQueue):
     """Applies each call to the queue's real state machine. The hooks `before` and `after` inject failures."""
 
     def __init__(self) -> None:
         self.node = MemoryQueue()
         # The customer's requests go through the real client and the real servicer.
-        self._customers = CustomerServiceStub(self.node)
-        self._changes = ChangeServiceStub(self.node)
+        self._channel = self.node
         self._sealer = Sealer(())
         # Requests run in several threads, and the state machine expects one.
         self._lock = threading.Lock()

@@ -7,7 +7,10 @@ from flask.testing import FlaskClient
 from msgspec.structs import replace
 
 from bookstore.shop.extensions.orchestrator.billing import Billing
+from bookstore.shop.extensions.orchestrator.customers.cancellation import cancel_route
 from bookstore.shop.extensions.orchestrator.order_links import OrderLinks
+from bookstore.shop.extensions.orchestrator.responses import ShopResponses
+from bookstore.shop.extensions.orchestrator.sale import ShopSales
 from bookstore.shop.rules.billing import bill_events
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.app import create_app
@@ -15,11 +18,11 @@ from orchestrator.catalogue.book_finder import BookFinder
 from orchestrator.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.catalogue.catalogue_follower import CatalogueFollower
 from orchestrator.catalogue.discovery import Discovery
+from orchestrator.checkout import CheckoutFlow
 from orchestrator.clients.database import Stock
 from orchestrator.identity import Identities
 from orchestrator.model.readiness import Component
 from orchestrator.routes import Routes
-from orchestrator.sale import ShopCheckout
 from orchestrator.status.order_lookup import CheckoutLimits
 from orchestrator.verification import Verdict
 from tests.support.orchestrator.api import check_response
@@ -85,17 +88,21 @@ class AppOnFakes:
         self.guide = FakeGuide()
         self.provider = FakeProvider()
         identities = Identities("a secret of some length")
-        self.checkout = checkout = ShopCheckout(
+        sales = ShopSales(
+            identities,
+            self.finder,
+            self.catalogue.settings,
+            Billing(identities, self.provider, [PAGE]),
+            sends_email=sends_email,
+            awaits_mail_server=awaits_mail_server,
+        )
+        self.checkout = checkout = CheckoutFlow(
             identities=identities,
-            books=self.finder,
+            sales=sales,
             verifier=self.verifier,
             queue=self.queue,
             sealer=SEALER,
             limits=CheckoutLimits(**limits),
-            settings=self.catalogue.settings,
-            billing=(billing := Billing(identities, self.provider, [PAGE])),
-            sends_email=sends_email,
-            awaits_mail_server=awaits_mail_server,
         )
         discovery = Discovery(self.guide, self.finder)
         routes = Routes(
@@ -105,10 +112,11 @@ class AppOnFakes:
             self.histories,
             lambda: self.components,
             finder=self.finder,
-            billing=billing,
-            links=LINKS,
+            order_responses=ShopResponses(LINKS),
         )
-        self.app: Flask = create_app(routes, cors_origins=[PAGE], shop_url=self.catalogue.shop_url)
+        self.app: Flask = create_app(
+            routes, cancel_route(routes, self.queue), cors_origins=[PAGE], shop_url=self.catalogue.shop_url
+        )
         self.client: FlaskClient = self.app.test_client()
 
     def post(self, path: str = "/checkout", *, headers: dict[str, str] | None = None, **changes: Any) -> Response:

@@ -2,9 +2,9 @@
 
 from typing import Any
 
-from bookstore.shop.rules.record.shop_record import ShopRecord
+from orchestrator.checkout import CheckoutFlow
 from orchestrator.identity import Identities
-from orchestrator.sale import ShopCheckout
+from orchestrator.sale import Sales
 from orchestrator.status.order_lookup import CheckoutLimits
 from orchestrator.status.recent_orders import RecentOrders
 from orchestrator.verification import Verdict
@@ -16,6 +16,7 @@ from tests.support.orchestrator.fakes import (
     FakeVerifier,
     body,
 )
+from utils.domain.order_record import OrderRecord
 
 
 class CheckoutOnFakes:
@@ -25,9 +26,10 @@ class CheckoutOnFakes:
         self.queue = FakeQueue()
         self.verifier = FakeVerifier(verdict)
         self.pauses: list[float] = []
-        self.checkout = ShopCheckout(
-            identities=Identities("a secret of some length"),
-            books=FakePrices(),
+        identities = Identities("a secret of some length")
+        self.checkout = CheckoutFlow(
+            identities=identities,
+            sales=Sales(identities, FakePrices()),
             verifier=self.verifier,
             queue=self.queue,
             sealer=SEALER,
@@ -36,10 +38,10 @@ class CheckoutOnFakes:
         )
         self.checkout._recent = RecentOrders(clock=lambda: sum(self.pauses))
 
-    def order(self, key: str | None = None, **changes: Any) -> ShopRecord:
+    def order(self, key: str | None = None, **changes: Any) -> OrderRecord:
         return self.checkout.accept(self.checkout.begin(key), body(**changes))
 
-    def order_and_wait(self, key: str | None = None, *, completes_late: bool = False) -> ShopRecord:
+    def order_and_wait(self, key: str | None = None, *, completes_late: bool = False) -> OrderRecord:
         """With `completes_late`, the order is still pending when Enqueue returns."""
         ticket = self.checkout.begin(key, waits=not completes_late)
         return self.checkout.wait_for_completion(self.checkout.accept(ticket, body()), ticket.wait_until)

@@ -8,11 +8,11 @@ from flask import Flask
 from flask.testing import FlaskClient
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.orchestrator.pages.site import ShopSite
 from orchestrator.storefront.basket import basket_page
 from orchestrator.storefront.brand import brand_files
 from orchestrator.storefront.info import info_pages
 from orchestrator.storefront.pages import catalogue_pages
-from orchestrator.storefront.site import Site
 from tests.support.frontend.fake_catalogue import FakeCatalogue
 from tests.support.logos import logo
 from utils.catalogue import CatalogueBook
@@ -43,7 +43,7 @@ def words(markup: str) -> str:
 
 
 def client(settings: ShopSettings) -> FlaskClient:
-    app, site, books = Flask(__name__), Site(lambda: settings), FakeCatalogue(BOOKS, settings=settings)
+    app, site, books = Flask(__name__), ShopSite(lambda: settings), FakeCatalogue(BOOKS, settings=settings)
     for group in (
         catalogue_pages(site, books.cache, books.discovery),
         basket_page(site),

@@ -12,10 +12,10 @@ from flask import Flask
 from flask.testing import FlaskClient
 from PIL import Image, ImageColor
 
+from bookstore.shop.extensions.orchestrator.pages.site import ShopSite
 from orchestrator.storefront import theme
 from orchestrator.storefront.brand import brand_files
 from orchestrator.storefront.info import info_pages
-from orchestrator.storefront.site import Site
 from tests.support.logos import logo
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
 from utils.domain.money import SHIPPING_CENTS
@@ -28,7 +28,7 @@ TEXTS = Texts(*Texts.__struct_fields__)
 
 
 def client(**fields: Any) -> FlaskClient:
-    app, site = Flask(__name__), Site(lambda: ShopSettings(**{"texts": TEXTS, "stripe": Stripe()} | fields))
+    app, site = Flask(__name__), ShopSite(lambda: ShopSettings(**{"texts": TEXTS, "stripe": Stripe()} | fields))
     app.register_blueprint(brand_files(site))
     app.register_blueprint(info_pages(site))
     return app.test_client()

@@ -6,6 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 import msgspec
 import pytest
 
+from bookstore.shop.extensions.orchestrator.billing import Billing
+from bookstore.shop.extensions.orchestrator.sale import ShopSales
 from bookstore.shop.extensions.order_queue import commands
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.model.problems import (
@@ -29,6 +31,7 @@ from tests.support.orchestrator.fakes import (
     SEALER,
     UNAVAILABLE,
     FakePrices,
+    FakeProvider,
     fail_first,
 )
 from tests.support.order_queue import words
@@ -40,6 +43,7 @@ from utils.domain.delivery import Delivery
 from utils.domain.order import OrderItem, PricedItem, Reason
 from utils.domain.order_result import OrderState
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, NotLeader, ResourceExhausted
+from utils.settings.schema import ShopSettings
 
 REJECTED = Verdict((Reason("card_expired", "The card has expired."),), 9, VectorClock(), None, ())
 
@@ -71,7 +75,9 @@ def test_an_order_is_priced_verified_accepted_and_completed() -> None:
 @pytest.mark.parametrize(("title", "notify"), [("Lab Edition 0a1b", False), ("Lab Edition", True)])
 def test_the_labs_orders_send_no_email(title: str, notify: bool) -> None:
     shop = CheckoutOnFakes()
-    shop.checkout.sends_email, shop.checkout._books = True, FakePrices(**{title: 1500})
+    identities = shop.checkout.sales.identities
+    billing = Billing(identities, FakeProvider(), origins=())
+    shop.checkout.sales = ShopSales(identities, FakePrices(**{title: 1500}), ShopSettings, billing, sends_email=True)
     assert shop.order(items=[{"name": title, "quantity": 1}]).order.notify is notify
 
 
@@ -80,7 +86,7 @@ def test_the_labs_orders_send_no_email(title: str, notify: bool) -> None:
 )
 def test_only_the_labs_book_gets_an_order_marked(titles: list[str], from_lab: bool) -> None:
     shop = CheckoutOnFakes()
-    shop.checkout._books = FakePrices(**dict.fromkeys(titles, 700))
+    shop.checkout.sales.books = FakePrices(**dict.fromkeys(titles, 700))
     assert shop.order(items=[{"name": title, "quantity": 1} for title in titles]).order.from_lab is from_lab
 
 
@@ -109,7 +115,7 @@ def test_a_book_that_is_not_for_sale_is_left_to_verification() -> None:
 
 def test_an_order_above_the_payment_limit_is_refused() -> None:
     shop = CheckoutOnFakes()
-    shop.checkout._books = FakePrices(**{"Book A": 10**9, "Book B": 1})
+    shop.checkout.sales.books = FakePrices(**{"Book A": 10**9, "Book B": 1})
     with pytest.raises(RequestInvalid, match="limit for a single payment"):
         shop.order(items=[{"name": "Book A", "quantity": 10_000}])
     assert shop.verifier.orders == []
@@ -265,7 +271,7 @@ def test_a_retry_of_an_accepted_order_never_reports_that_nothing_was_ordered() -
     shop = CheckoutOnFakes()
     first = shop.order("key", shownTotalCents=1999)
     shop.queue.is_behind = True
-    shop.checkout._books = FakePrices(**{"Book A": 9000, "Book B": 9000})
+    shop.checkout.sales.books = FakePrices(**{"Book A": 9000, "Book B": 9000})
     assert shop.order("key", shownTotalCents=1999) == first
 
 

@@ -6,11 +6,13 @@ from typing import Any
 import pytest
 from jsonschema import Draft202012Validator
 
+from bookstore.shop.extensions.orchestrator.customers.cancellation import cancel_route
+from orchestrator.api.current_request import WAIT_S_MAX
 from orchestrator.api.schemas import parse_checkout
 from orchestrator.app import create_app
 from orchestrator.catalogue import discovery
 from orchestrator.model.problems import Problem, RequestInvalid
-from orchestrator.routes import WAIT_S_MAX, Routes
+from orchestrator.routes import Routes
 from orchestrator.storefront.covers import cover_images
 from orchestrator.web.edge import BODY_BYTES_MAX
 from orchestrator.web.json_body import decode_object
@@ -24,7 +26,8 @@ CHECKOUT = API["components"]["schemas"]["CheckoutRequest"]
 
 def test_the_application_has_the_described_operations_and_no_others() -> None:
     covers = cover_images(None, None)
-    app = create_app(Routes(None, None, None, None, None, finder=None), covers, cors_origins=())
+    routes = Routes(None, None, None, None, None, finder=None)
+    app = create_app(routes, covers, cancel_route(routes, None), cors_origins=())
     served = {
         (method.lower(), re.sub(r"<(?:\w+:)?(\w+)>", lambda name: f"{{{_camel(name[1])}}}", str(rule)))
         for rule in app.url_map.iter_rules()

@@ -4,11 +4,12 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from orchestrator.api.schemas import parse_checkout
+from orchestrator.checkout import CheckoutFlow
 from orchestrator.clients.verification import VerificationService
 from orchestrator.identity import Identities
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.model.stages import PricedCheckout
-from orchestrator.sale import ShopCheckout
+from orchestrator.sale import Sales
 from orchestrator.verification import COLLECT_S, SUGGESTIONS_S, Verdict, Verification
 from tests.support.orchestrator.fakes import (
     BOOK,
@@ -185,9 +186,10 @@ def test_orders_in_parallel_do_not_mix(closing: list[Verification]) -> None:
     services = FakeServices()
     verification = Verification(services, node_id="orchestrator", timeout_s=5.0)
     closing.append(verification)
-    checkout = ShopCheckout(
-        identities=Identities("s" * 16),
-        books=FakePrices(),
+    identities = Identities("s" * 16)
+    checkout = CheckoutFlow(
+        identities=identities,
+        sales=Sales(identities, FakePrices()),
         verifier=verification,
         queue=FakeQueue(),
         sealer=SEALER,

@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
+from bookstore.shop.extensions.orchestrator.queue_client import ShopQueue
 from bookstore.shop.rules.changes.customer import SendLink, Withdraw
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.rules.record.withdrawal import Statement, Withdrawal, statement_owner
-from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.identity import Identities
 from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
 from orchestrator.status.order_lookup import CALL_TIMEOUT_S, TRANSIENT
@@ -23,9 +23,7 @@ log = get_logger()
 class CustomerRequests:
     """Every call to the queue is idempotent, and raises ComponentUnavailable if its outcome is unknown."""
 
-    def __init__(
-        self, queue: BlockingOrderQueue, identities: Identities, sealer: Sealer, *, sends_email: bool = False
-    ) -> None:
+    def __init__(self, queue: ShopQueue, identities: Identities, sealer: Sealer, *, sends_email: bool = False) -> None:
         self._queue, self._identities, self._sealer = queue, identities, sealer
         self._sends_email = sends_email
 
@@ -66,7 +64,7 @@ class CustomerRequests:
             try:
                 record = self._queue.change(order_id, change, timeout_s=CALL_TIMEOUT_S)
             except FailedPrecondition:
-                record = self._queue.get_order(order_id, wait_s=0, timeout_s=CALL_TIMEOUT_S, with_delivery=True)
+                record = self._queue.get_with_delivery(order_id, timeout_s=CALL_TIMEOUT_S)
                 if record.state is not OrderState.APPROVED:
                     raise OrderNotFound("There is no such order.") from None
                 log.warning("a withdrawal was not recorded, because the order has too many", order_id=order_id)

@@ -15,6 +15,7 @@ from markupsafe import Markup
 from bookstore.shop.extensions.orchestrator.mail.moment import Moment, items_at, moment_of
 from bookstore.shop.extensions.orchestrator.order_links import OrderLinks
 from bookstore.shop.extensions.orchestrator.order_summary import OrderWords, zone_of
+from bookstore.shop.extensions.orchestrator.templating import add_order_helpers
 from bookstore.shop.rules.accounts.ledger import entries_of
 from bookstore.shop.rules.billing.bill_terms import payee_of
 from bookstore.shop.rules.invoices.document import title_of
@@ -166,6 +167,7 @@ def _one_line(text: str) -> str:
 @functools.cache
 def _environment(form: str) -> jinja2.Environment:
     environment = templates_of("bookstore.shop.extensions.orchestrator.mail", autoescape=form == "html")
+    add_order_helpers(environment)
     wrap = functools.partial(textwrap.fill, width=76, break_long_words=False, break_on_hyphens=False)
     environment.filters |= {"one_line": _one_line, "wrap": wrap}
     environment.globals |= {"items_at": items_at, "ui": environment.get_template(f"{form}.jinja").module}

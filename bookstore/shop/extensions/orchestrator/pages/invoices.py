@@ -5,13 +5,13 @@ from typing import Final
 from flask import Blueprint, Response
 
 from bookstore.shop.extensions.orchestrator.order_links import OrderLinks
+from bookstore.shop.extensions.orchestrator.pages.site import ShopSite
+from bookstore.shop.extensions.orchestrator.queue_client import ShopQueue
 from bookstore.shop.rules.invoices import rendering
 from bookstore.shop.rules.invoices.document import NoDocumentError, document_of
 from bookstore.shop.rules.invoices.logo import Logo
-from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.status.order_lookup import CALL_TIMEOUT_S
-from orchestrator.storefront.site import Site
 from utils.api.web_page import security_headers
 from utils.domain.delivery import Delivery
 from utils.i18n.translation import _
@@ -24,7 +24,7 @@ log = get_logger()
 _STYLESHEET: Final = "/invoices/style.css"
 
 
-def invoice_pages(site: Site, queue: BlockingOrderQueue, links: OrderLinks, sealer: Sealer) -> Blueprint:
+def invoice_pages(site: ShopSite, queue: ShopQueue, links: OrderLinks, sealer: Sealer) -> Blueprint:
     routes = site.private_blueprint("invoices")
     routes.get(_STYLESHEET, endpoint="stylesheet")(lambda: Response(rendering.stylesheet(), mimetype="text/css"))
 
@@ -35,7 +35,7 @@ def invoice_pages(site: Site, queue: BlockingOrderQueue, links: OrderLinks, seal
         if not links.is_valid(order_id, secret):
             return not_found()
         try:
-            record = queue.get_order(order_id, wait_s=0, timeout_s=CALL_TIMEOUT_S, with_delivery=True)
+            record = queue.get_with_delivery(order_id, timeout_s=CALL_TIMEOUT_S)
             delivery = Delivery.decoded(sealer.open(record.delivery, order_id)) if record.delivery else None
             document = document_of(record, number, delivery)
         except (NotFound, NoDocumentError):

@@ -16,11 +16,11 @@ from msgspec.structs import replace
 from bookstore.shop.extensions.orchestrator.customers.anonymous_requests import AnonymousRequests
 from bookstore.shop.extensions.orchestrator.customers.customer_requests import CustomerRequests
 from bookstore.shop.extensions.orchestrator.pages.order_pages import OrderPages, OwnOrder
+from bookstore.shop.extensions.orchestrator.pages.site import ShopSite
 from bookstore.shop.extensions.orchestrator.pages.typed_form import TypedForm
 from bookstore.shop.rules.mail.queued_mail import acknowledgement_of
 from bookstore.shop.rules.record.withdrawal import COMMENT_LENGTH_MAX, NAME_LENGTH_MAX
 from orchestrator.model.problems import ComponentUnavailable
-from orchestrator.storefront.site import Site
 from orchestrator.web.rate_limit import RateLimit
 from utils.domain.mailbox import mailbox
 from utils.domain.order_result import OrderState
@@ -33,7 +33,7 @@ _BOTH: Final = ("GET", "POST")
 
 @dataclass
 class OrderForms:
-    site: Site
+    site: ShopSite
     pages: OrderPages
     requests: CustomerRequests
     anonymous: AnonymousRequests

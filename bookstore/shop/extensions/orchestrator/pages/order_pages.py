@@ -5,11 +5,13 @@ from functools import partial
 
 from flask import Blueprint, Response, g, request
 
-from bookstore.shop.extensions.orchestrator.customers.cancellation import CancellingLookup
+from bookstore.shop.extensions.orchestrator.customers.cancellation import Cancellation
 from bookstore.shop.extensions.orchestrator.customers.customer_requests import CustomerRequests
 from bookstore.shop.extensions.orchestrator.mail.moment import Moment
 from bookstore.shop.extensions.orchestrator.order_links import OrderLinks
 from bookstore.shop.extensions.orchestrator.order_summary import Summary, is_for_collection, summary_of
+from bookstore.shop.extensions.orchestrator.pages.site import ShopSite
+from bookstore.shop.extensions.orchestrator.queue_client import as_shop_record
 from bookstore.shop.rules.accounts.ledger import entries_of
 from bookstore.shop.rules.invoices.document import title_of
 from bookstore.shop.rules.record.entries import EntryKind, standing
@@ -18,7 +20,7 @@ from bookstore.shop.rules.record.order_states import PaymentState
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.api.responses import book_response, public_suggestions
 from orchestrator.model.problems import ComponentUnavailable, NotCancellable, OrderNotFound
-from orchestrator.storefront.site import Site
+from orchestrator.status.order_lookup import OrderLookup
 from utils.domain.delivery import Delivery
 from utils.domain.order import PaymentMethod
 from utils.domain.order_result import OrderState
@@ -46,8 +48,19 @@ class OwnOrder:
 class OrderPages:
     """`lookup` must wait for less time than the web server does."""
 
-    def __init__(self, site: Site, lookup: CancellingLookup, requests: CustomerRequests, links: OrderLinks) -> None:
-        self._site, self._lookup, self._requests, self._links = site, lookup, requests, links
+    def __init__(
+        self,
+        site: ShopSite,
+        lookup: OrderLookup,
+        cancellation: Cancellation,
+        requests: CustomerRequests,
+        links: OrderLinks,
+    ) -> None:
+        self._site = site
+        self._lookup = lookup
+        self._cancellation = cancellation
+        self._requests = requests
+        self._links = links
 
     def blueprint(self) -> Blueprint:
         routes = self.blueprint_for("orders")
@@ -68,7 +81,7 @@ class OrderPages:
         if not self._links.opens_page(order_id, secret):
             raise OrderNotFound("The link is wrong.")
         g.order_id = order_id
-        record = self._lookup.order(order_id, wait_s=0, with_delivery=True)
+        record = as_shop_record(self._lookup.order(order_id, wait_s=0, with_delivery=True))
         return OwnOrder(record, self._requests.delivery_of(record), self._links.page_path(order_id))
 
     def get_order(self, order_id: str, secret: str) -> Response:
@@ -109,7 +122,7 @@ class OrderPages:
         if request.method != "POST":
             return page(problem="")
         try:
-            record = self._lookup.cancel(order_id, any_method=True)
+            record = self._cancellation.cancel(order_id, any_method=True)
         except NotCancellable:
             return page(409, problem="refused")
         except ComponentUnavailable:

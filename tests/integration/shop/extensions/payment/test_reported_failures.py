@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.orchestrator.responses import shop_order_response
 from bookstore.shop.extensions.order_executor.bills import Bills
 from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
@@ -20,7 +21,6 @@ from bookstore.shop.extensions.payment.provider_servicer import ProviderServicer
 from bookstore.shop.extensions.payment.stripe_provider import StripeProvider
 from bookstore.shop.rules.billing import bill_events as events
 from bookstore.shop.rules.record.bill import Bill, BillState, RefundState
-from orchestrator.api.responses import order_response
 from tests.integration.shop.extensions.payment.stripe_account import provider, stripe
 from tests.support.fake_stripe import FakeStripe, Fault
 from tests.support.order_queue import words
@@ -50,7 +50,7 @@ class StripeShop:
     @property
     def shown(self) -> dict[str, Any]:
         """The bill as the customer gets it."""
-        return order_response(self.queue.record, ShopSettings())["bill"]
+        return shop_order_response(self.queue.record, ShopSettings())["bill"]
 
     @property
     def restocks(self) -> int:

@@ -2,12 +2,13 @@
 
 import pytest
 
-from bookstore.shop.extensions.orchestrator.customers.cancellation import CancellingLookup
+from bookstore.shop.extensions.orchestrator.customers.cancellation import Cancellation
 from bookstore.shop.extensions.orchestrator.customers.customer_requests import CustomerRequests
 from bookstore.shop.rules.billing import bill_events
 from bookstore.shop.rules.record.withdrawal import COMMENT_LENGTH_MAX, NAME_LENGTH_MAX, Statement, statement_owner
 from orchestrator.identity import Identities
 from orchestrator.model.problems import ComponentUnavailable, NotCancellable
+from orchestrator.status.order_lookup import OrderLookup
 from tests.support.orchestrator.fakes import SEALER, FakeQueue, fail_first
 from tests.support.order_queue import words
 from utils.domain.order import PaymentMethod
@@ -45,8 +46,8 @@ def test_a_withdrawal_whose_response_is_lost_can_be_sent_again(queue: FakeQueue,
 
 
 def test_an_id_alone_does_not_cancel_a_transfer(queue: FakeQueue) -> None:
-    lookup = CancellingLookup(identities=IDENTITIES, queue=queue)
+    cancellation = Cancellation(OrderLookup(identities=IDENTITIES, queue=queue), queue)
     queue.on_wait = lambda _: queue.change_bill(ID, bill_events.Restocked())
     with pytest.raises(NotCancellable):
-        lookup.cancel(ID)
-    assert lookup.cancel(ID, any_method=True).bill.state == "lapsed"
+        cancellation.cancel(ID)
+    assert cancellation.cancel(ID, any_method=True).bill.state == "lapsed"

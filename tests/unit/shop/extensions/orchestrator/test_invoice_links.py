@@ -7,8 +7,8 @@ from structlog.testing import capture_logs
 
 from bookstore.shop.extensions.orchestrator.order_links import OrderLinks
 from bookstore.shop.extensions.orchestrator.pages.invoices import invoice_pages
+from bookstore.shop.extensions.orchestrator.pages.site import ShopSite
 from bookstore.shop.rules.billing.bill_events import Received
-from orchestrator.storefront.site import Site
 from tests.support.orchestrator.fakes import SEALER, body, fail_first
 from tests.support.orchestrator.shop import LiveShop
 from utils.observe import tracing
@@ -20,8 +20,7 @@ LINKS = OrderLinks("a secret of some length")
 
 def paid_order(sealer: Sealer = SEALER) -> tuple[LiveShop, str]:
     shop = LiveShop()
-    site = Site()
-    site.add_templates("bookstore.shop.extensions.orchestrator.pages")
+    site = ShopSite()
     shop.app.register_blueprint(invoice_pages(site, shop.queue, LINKS, sealer))
     order = shop.order("prepayment").get_json()
     shop.queue.change_bill(order["orderId"], Received(order["amountCents"]))

@@ -9,11 +9,11 @@ import pytest
 from msgspec.structs import replace
 from structlog.testing import capture_logs
 
+from bookstore.shop.extensions.orchestrator.responses import shop_order_response
 from bookstore.shop.rules.billing import bill_events
 from bookstore.shop.rules.changes.fulfilment import Pack, Ship
 from bookstore.shop.rules.changes.money import RefundAll
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from orchestrator.api.responses import order_response
 from orchestrator.identity import Identities
 from orchestrator.model.history import CollectedHistory
 from orchestrator.model.readiness import Component
@@ -218,7 +218,7 @@ def test_the_customer_sees_no_note_entry_or_author(shop: LiveShop) -> None:
     order_id = shop.order("prepayment").get_json()["orderId"]
     record = shop.queue.change_bill(order_id, bill_events.Received(100))
     assert record.entries
-    assert order_response(replace(record, note=b"private"), SETTINGS) == order_response(
+    assert shop_order_response(replace(record, note=b"private"), SETTINGS) == shop_order_response(
         replace(record, entries=()), SETTINGS
     )
 

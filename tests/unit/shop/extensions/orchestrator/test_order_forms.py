@@ -209,7 +209,7 @@ def test_a_shop_without_a_url_promises_no_link() -> None:
 @pytest.mark.parametrize("sends_email", [False, True])
 def test_an_order_from_a_time_without_email_gets_what_it_asks_for_once_email_is_on(sends_email: bool) -> None:
     customer = Customer(sends_email=sends_email)
-    with mock.patch.object(customer.shop.checkout, "sends_email", False):
+    with mock.patch.object(customer.shop.checkout.sales, "sends_email", False):
         customer.orders().pays()
     for path in FORMS:
         send(customer, path)

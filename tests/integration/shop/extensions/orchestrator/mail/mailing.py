@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager, closing
 
 from msgspec.structs import replace
 
-from bookstore.shop.extensions.orchestrator.mail import start_mailer
+from bookstore.shop.extensions.orchestrator.mail.tasks import start_mailer
 from bookstore.shop.rules.convert import order_record_from_proto
 from tests.support.mail.examples import DELIVERY, SEALER, SHOP, order_of
 from tests.support.order_queue.harness import approved
