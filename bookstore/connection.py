@@ -80,12 +80,12 @@ class ClusterConnection:
         self.database: DatabaseClient = self._open(DatabaseClient, database_nodes) or _missing("database_nodes")
 
         self._queue_channel = self._open(ClusterChannel, queue_nodes)
-        self.queue = self._queue_stub(order_queue_pb2_grpc.OrderQueueServiceStub)
-        self.pending = self._queue_stub(stuck_order_pb2_grpc.PendingOrderServiceStub)
-        self.archive = self._queue_stub(archive_pb2_grpc.ArchiveServiceStub)
-        self.backups = self._queue_stub(backup_pb2_grpc.BackupServiceStub)
-        self.upgrades = self._queue_stub(upgrade_pb2_grpc.UpgradeServiceStub)
-        self.cross_check = self._queue_stub(witness_pb2_grpc.CrossCheckServiceStub)
+        self.queue = self.queue_stub(order_queue_pb2_grpc.OrderQueueServiceStub)
+        self.pending = self.queue_stub(stuck_order_pb2_grpc.PendingOrderServiceStub)
+        self.archive = self.queue_stub(archive_pb2_grpc.ArchiveServiceStub)
+        self.backups = self.queue_stub(backup_pb2_grpc.BackupServiceStub)
+        self.upgrades = self.queue_stub(upgrade_pb2_grpc.UpgradeServiceStub)
+        self.cross_check = self.queue_stub(witness_pb2_grpc.CrossCheckServiceStub)
 
     def __enter__(self) -> Self:
         return self
@@ -128,7 +128,7 @@ class ClusterConnection:
             # Without a finding, the queue only waits for a witness, so a retry can succeed.
             raise (errors.RefusedError if verdict.findings else errors.UnavailableError)(problem)
 
-    def _queue_stub(self, kind: Callable[[StubChannel], _T]) -> _T:
+    def queue_stub(self, kind: Callable[[StubChannel], _T]) -> _T:
         return stub_of(kind, self._queue_channel, "queue_nodes")
 
     def _open(self, kind: Callable[..., _Opened], addresses: Sequence[str]) -> _Opened | None:

@@ -34,7 +34,7 @@ from bookstore.errors import InvalidInputError, ShopError, UnavailableError
 from bookstore.launcher import backups, data_files, gitignore, participants, postgres
 from bookstore.launcher.state import read_state
 from bookstore.launcher.system import POSTGRES
-from bookstore.shop import catching_up
+from bookstore.operation.witnesses import MUST_CATCH_UP
 from utils.cluster.topology import CLUSTER_NODES, CLUSTER_NODES_MAX, NODE_PREFIXES, PAYMENT
 from utils.config import ConfigError, from_environment, variable
 from utils.identity.permissions import ORDER_QUEUE
@@ -342,7 +342,7 @@ def _show_next_steps(data_directory: Path, *, is_live: bool) -> None:
         print(f"Stop the old shop if it still runs, and then start this one: {start}")
     if is_live:
         print(f"Customers may have paid since the backup. This command then lists those payments: {program} audit")
-        print(f"{catching_up.WAITING} The back office lists the steps, and so does: {program} settings reopen")
+        print(f"{MUST_CATCH_UP} The back office lists the steps, and so does: {program} settings reopen")
 
 
 def _database_url(data_directory: Path) -> str:

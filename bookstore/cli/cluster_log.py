@@ -13,11 +13,10 @@ import msgspec
 
 from bookstore.cli import order_argument
 from bookstore.cli.nodes import addressed_nodes, exit_on
+from bookstore.connection import ClusterConnection
 from bookstore.errors import ShopError
 from bookstore.operation import clusters
 from bookstore.operation.log_entries import DecodedEntry, decode_entry
-from bookstore.shop.connection import Shop
-from bookstore.shop.sales.orders import resolve_order_id
 from utils.observe.log_text import printable
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.core.messages import LogEntry, LogEntryKind
@@ -86,19 +85,15 @@ def run(data_directory: Path, arguments: argparse.Namespace, service: str) -> No
     else:
         addresses = addressed_nodes(data_directory, arguments, service)
         queue = addressed_nodes(data_directory, arguments, "order_queue") if is_number else []
-        with exit_on(ShopError), Shop(queue_nodes=queue) as shop:
-            order_id = _id_of_number(shop, arguments.order) if is_number else arguments.order or ""
+        with exit_on(ShopError), ClusterConnection(queue_nodes=queue) as connection:
+            with exit_on(ShopError, prefix="The number cannot be looked up in the queue, so give the order's id: "):
+                order_id = order_argument.id_of(connection, arguments.order or "")
             selection = _Selection(arguments.first, arguments.last, order_id)
-            excerpt = shop.run(_from_node, arguments.cluster, addresses, arguments.node, selection)
+            excerpt = connection.run(_from_node, arguments.cluster, addresses, arguments.node, selection)
     if arguments.json:
         print(json.dumps(msgspec.to_builtins(excerpt), indent=2))
     else:
         _show(excerpt)
-
-
-def _id_of_number(shop: Shop, number: str) -> str:
-    with exit_on(ShopError, prefix="The number cannot be looked up in the queue, so give the order's id: "):
-        return resolve_order_id(shop, number)
 
 
 def _from_folder(cluster: str, folder: Path, selection: _Selection) -> _Excerpt:

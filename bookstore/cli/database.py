@@ -16,11 +16,11 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
+from bookstore.cli import extension
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, exit_on
 from bookstore.cli.table import print_table, table_of
-from bookstore.connection import TIMEOUT_S
+from bookstore.connection import TIMEOUT_S, ClusterConnection
 from bookstore.errors import ShopError
-from bookstore.shop.connection import Shop
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import OFFICE_PREFIX, PRICE_PREFIX, STOCK_PREFIX
 from utils.rpc.errors import ServiceError
@@ -47,35 +47,38 @@ def add_parser(commands: Commands) -> None:
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
-    with exit_on(ShopError), Shop(database_nodes=addressed_nodes(data_directory, arguments, "db_node")) as shop:
-        _act(shop, arguments)
+    nodes = addressed_nodes(data_directory, arguments, "db_node")
+    with exit_on(ShopError):
+        if arguments.action == "take":
+            left = extension.installed().take_copies(nodes, arguments.title, arguments.copies)
+            print(f"{left} copies of {arguments.title} are left")
+            return
+        with ClusterConnection(database_nodes=nodes) as connection:
+            _act(connection, arguments)
 
 
-def _act(shop: Shop, arguments: argparse.Namespace) -> None:
-    database = shop.database
+def _act(connection: ClusterConnection, arguments: argparse.Namespace) -> None:
+    database = connection.database
     match arguments.action:
         case "get" if arguments.stale:
-            response = shop.run(database.read_stale, arguments.key, timeout_s=TIMEOUT_S)
+            response = connection.run(database.read_stale, arguments.key, timeout_s=TIMEOUT_S)
             _show(response.entries, response.stale_ms)
         case "get":
-            _show([shop.run(database.read, arguments.key, timeout_s=TIMEOUT_S)])
+            _show([connection.run(database.read, arguments.key, timeout_s=TIMEOUT_S)])
         case "list" if arguments.stale:
-            response = shop.run(database.read_all_stale, arguments.prefix, timeout_s=TIMEOUT_S)
+            response = connection.run(database.read_all_stale, arguments.prefix, timeout_s=TIMEOUT_S)
             _show(_listed(response.entries), response.stale_ms)
         case "list":
-            _show(_listed(shop.run(database.read_all, arguments.prefix, timeout_s=TIMEOUT_S)))
+            _show(_listed(connection.run(database.read_all, arguments.prefix, timeout_s=TIMEOUT_S)))
         case "set":
             key, value = arguments.key, arguments.value
             value = int(value) if re.fullmatch("-?[0-9]+", value) else value
-            version = shop.run(database.write, key, value, expected_version=arguments.if_version, timeout_s=TIMEOUT_S)
+            version = connection.run(
+                database.write, key, value, expected_version=arguments.if_version, timeout_s=TIMEOUT_S
+            )
             print(f"{key} = {value} (version {version})")
-        case "take":
-            from bookstore.shop.books import catalogue  # noqa: PLC0415 - slow, and only this action needs it
-
-            left = catalogue.take_copies(shop, arguments.title, arguments.copies)
-            print(f"{left} copies of {arguments.title} are left")
         case "status":
-            _show_status(shop)
+            _show_status(connection)
 
 
 def _listed(entries: Iterable[DatabaseEntry]) -> list[DatabaseEntry]:
@@ -92,10 +95,10 @@ def _show(entries: Iterable[DatabaseEntry], stale_ms: int | None = 0) -> None:
         print(f"At most {stale_ms} ms old." if stale_ms is not None else "The age of this data is unknown.")
 
 
-def _show_status(shop: Shop) -> None:
+def _show_status(connection: ClusterConnection) -> None:
     numbers = ("term", "applied", "keys", "reservations", "staleness")
     table = table_of("address", "node", "role", *numbers, numbers=numbers)
-    statuses = shop.run(shop.database.node_statuses, timeout_s=TIMEOUT_S)
+    statuses = connection.run(connection.database.node_statuses, timeout_s=TIMEOUT_S)
     for address, status in statuses.items():
         if isinstance(status, ServiceError):
             table.add_row(address, "-", "[red]does not answer[/]")

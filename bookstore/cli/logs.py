@@ -6,7 +6,7 @@ import time
 from pathlib import Path
 from typing import Final
 
-from bookstore.cli import hints, order_argument
+from bookstore.cli import extension, hints, order_argument
 from bookstore.cli.nodes import Commands, addressed_nodes, exit_on
 from bookstore.errors import ShopError
 from bookstore.launcher.merged_logs import MergedLogs, logged_order_id
@@ -37,13 +37,12 @@ def _order_id(data_directory: Path, order: str) -> str:
     # The queue's lines may have been rotated away, or be below LOG_LEVEL, while other lines remain.
     if read_state(data_directory) is None:
         sys.exit(f"These logs do not mention the number {order}. Give the order's id, or start the bookstore.")
-    # Reading the logs must not depend on all of the shop's code, because a developer may just have broken it.
-    from bookstore.shop.connection import Shop  # noqa: PLC0415
-    from bookstore.shop.sales.orders import resolve_order_id  # noqa: PLC0415
+    # Reading the logs must not depend on more code than it needs, because a developer may just have broken some.
+    from bookstore.connection import ClusterConnection  # noqa: PLC0415
 
     queue = addressed_nodes(data_directory, argparse.Namespace(), "order_queue")
-    with exit_on(ShopError, prefix="The order was not found: "), Shop(queue_nodes=queue) as shop:
-        return resolve_order_id(shop, order)
+    with exit_on(ShopError, prefix="The order was not found: "), ClusterConnection(queue_nodes=queue) as connection:
+        return extension.installed().order_id(connection, position)
 
 
 def _show(data_directory: Path, arguments: argparse.Namespace) -> None:

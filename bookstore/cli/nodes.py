@@ -15,11 +15,11 @@ from bookstore.errors import ShopError
 from bookstore.launcher import participants
 from bookstore.launcher.certificates import operator_credentials
 from bookstore.launcher.state import read_state
-from bookstore.shop.owner_money import with_amounts
 from utils.cluster.topology import PAYMENT
 from utils.config import ConfigError, from_environment, variable
 from utils.identity.config import TlsConfig
 from utils.rpc.transport import CLEAR_TEXT, credentials_from, own_credentials, use_credentials
+from utils.text.money_text import display_amount, rewrite_amounts
 
 Commands: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"  # noqa: SLF001
 Run = Callable[[Path, argparse.Namespace], None]
@@ -61,15 +61,6 @@ def add_command(commands: Commands, name: str, doc: str | None, run: Run, *, rea
         parser.add_argument("--database-nodes", type=parse_addresses, metavar="HOST:PORT", help=summary)
     parser.set_defaults(run=run, operator=None)
     return parser.add_subparsers(dest="action", required=True, metavar="action")
-
-
-def add_change(actions: Commands, name: str, summary: str, change: Callable[..., None]) -> argparse.ArgumentParser:
-    """Registers an action of `orders` that changes one order, and calls `change(shop, arguments, operator)`."""
-    parser = actions.add_parser(name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.")
-    parser.add_argument("order_id", metavar="ORDER", help="the order number or the order id")
-    parser.add_argument("--operator", help="who is making the change (default: your user name)")
-    parser.set_defaults(change=change)
-    return parser
 
 
 def operator_of(arguments: argparse.Namespace) -> str:
@@ -123,7 +114,7 @@ def error_text(error: Exception) -> str:
         return str(error)
     detail = f"--{error.argument.replace('_', '-')}" if error.argument else error.code
     # Only the queue writes plain amounts. Other messages may quote what the owner has typed.
-    text = with_amounts(str(error)) if error.code else str(error)
+    text = rewrite_amounts(str(error), display_amount) if error.code else str(error)
     if _TLS_SYMPTOM in text and own_credentials() is CLEAR_TEXT:
         detail = "if the shop uses mutual TLS, as every live shop does by default, set TLS_DIR"
     return f"{text} ({detail})" if detail else text

@@ -10,11 +10,10 @@ from typing import Final, NamedTuple
 from rich.markup import escape
 
 from bookstore.cli import grown_timeouts, warnings
+from bookstore.cli.checks import Warnings
 from bookstore.cli.table import print_table, table_of
 from bookstore.operation import servers
 from bookstore.operation.servers import State
-from bookstore.shop.checks import providers
-from bookstore.shop.checks.health import resolved_addresses
 from utils.api import plain_http
 from utils.cluster.node_status import ask_each
 from utils.cluster.topology import ORCHESTRATOR, VERIFICATION_SERVICES
@@ -45,7 +44,9 @@ class _Process(NamedTuple):
 
 async def show(data_directory: Path, clusters: dict[str, list[str]], participants: Mapping[str, str]) -> None:
     """`clusters` has the nodes of each cluster, and `participants` the address of each added one."""
-    others = {name: await resolved_addresses((os.environ.get(name.upper(), ""),)) for name in VERIFICATION_SERVICES}
+    others = {
+        name: await servers.resolved_addresses((os.environ.get(name.upper(), ""),)) for name in VERIFICATION_SERVICES
+    }
     others |= {name: [address] for name, address in participants.items()}
     probes = [_probe(service, address) for service, addresses in (clusters | others).items() for address in addresses]
     if orchestrator := os.environ.get("ORCHESTRATOR"):
@@ -56,10 +57,10 @@ async def show(data_directory: Path, clusters: dict[str, list[str]], participant
     for line in grown_timeouts.lines(growths, names={process.address: process.name for process in processes}):
         print(line)
     await warnings.print_advice(data_directory, clusters)
-    own_problems = await asyncio.gather(*(providers.own_problems(name, others[name]) for name in others))
-    warnings.print_warnings(warnings.Warnings([text for texts in own_problems for text in texts]))
+    own_problems = await asyncio.gather(*(servers.own_problems(name, others[name]) for name in others))
+    warnings.print_warnings(Warnings([text for texts in own_problems for text in texts]))
     by_service = {service: clusters[name] for name, service in warnings.SERVICES.items()}
-    warnings.print_warnings(await warnings.about_live_shop(by_service.__getitem__, fresh=True))
+    warnings.print_warnings(await warnings.CHECKS.about_live_shop(by_service.__getitem__, fresh=True))
 
 
 def _print_processes(processes: Sequence[_Process]) -> None:

@@ -32,6 +32,7 @@ from bookstore.launcher.system import POSTGRES, ProcessSpec, recording_file
 from lab.live_shop import CLOSED
 from lab.server import Lab
 from utils.config import ConfigError
+from utils.extensions import has_shop
 from utils.runtime import portability
 from utils.runtime.retries import keep_running
 from utils.runtime.tasks import Tasks, background
@@ -97,10 +98,10 @@ def _mention_earlier_backups(data_directory: Path) -> None:
 
 def _with_advice(error: CannotStart, data_directory: Path) -> str:
     command = functools.partial(hints.command, data_directory)
+    removal = f" and remove them with `{command('books', 'remove')}`" if has_shop() else ""
     advice: dict[Cause, str] = {
         "running": f": `{command('down')}` stops it, `{command('status')}` shows it",
-        "sample_books": f": start without --empty and remove them with `{command('books', 'remove')}`, "
-        "or use another --data-dir",
+        "sample_books": f": start without --empty{removal}, or use another --data-dir",
         "cluster_size": f": `{command('reset')}` deletes them, --data-dir starts others",
         "disk_space": ": make room, or choose another place with --data-dir",
         "file_modes": f". Choose another file system with --data-dir: `{hints.PROGRAM} --data-dir ~/bookstore-data up`",
@@ -282,8 +283,9 @@ class _StartupReport:
         took_s = asyncio.get_running_loop().time() - self._started_at
         _say(process_table(system))
         _say(f"[bold green]Ready in {took_s:.1f} s:[/] open [bold]{system.page}[/]  (Ctrl-C stops)")
-        link = escape(hints.command(self._data_directory, "back-office", "link"))
-        _say(f"Back office: [bold]{system.back_office}[/]  (`{link}` sets its password)")
+        if system.back_office:
+            link = escape(hints.command(self._data_directory, "back-office", "link"))
+            _say(f"Back office: [bold]{system.back_office}[/]  (`{link}` sets its password)")
 
 
 def _report_wait(process: Supervised, shown: Counter[str]) -> None:

@@ -1,4 +1,4 @@
-"""What the commands say about the clusters, the services, and a live shop's Stripe account, email and backups."""
+"""What the commands say about the problems of the clusters, of the services, and of the shop."""
 
 import argparse
 import asyncio
@@ -6,30 +6,22 @@ import contextlib
 import functools
 from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final
 
-from bookstore.cli import hints, internal_pages
+from bookstore.cli import extension, hints, internal_pages
+from bookstore.cli.checks import Warnings
 from bookstore.cli.nodes import addressed_nodes, is_remote
 from bookstore.launcher.state import SystemState
 from bookstore.launcher.system import PAGE, POSTGRES
+from bookstore.operation import servers
 from bookstore.operation.advice import Advice, advise
 from bookstore.operation.clusters import FormatCommand, plain_command
-from bookstore.shop.checks import closed_shop, providers
 from utils.api import problem_list
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT
-from utils.db_client.client import DatabaseClient
-from utils.etcd.config import OPEN_ETCD
-from utils.pb.archive_pb2 import CheckArchiveRequest
-from utils.pb.archive_pb2_grpc import ArchiveServiceStub
-from utils.pb.outbox_pb2_grpc import OutboxServiceStub
-from utils.rpc.cluster import ClusterChannel
-from utils.rpc.errors import ServiceError
-from utils.settings import stored
-from utils.storage.formats import FormatTooNewError
 from utils.storage.postgres_stand_in import StandIn
 
+CHECKS: Final = extension.installed().checks()
 INTERVAL_S: Final = 5.0
-_TIMEOUT_S: Final = 3.0
 # After a process has changed, the clusters are checked soon, and then less and less often.
 ADVICE_PAUSE_S_MIN: Final = 2.0
 _ADVICE_PAUSE_S_MAX: Final = 60.0
@@ -39,12 +31,6 @@ _HTTP_ONLY: Final = (ORCHESTRATOR, PAGE)
 _UNCLUSTERED: Final = (*_HTTP_ONLY, "transaction_verification", *_USERS_OF_AI)
 # The service of each cluster. Payment is a cluster only on Kubernetes.
 SERVICES: Final = {name: name for name in ("order_queue", "order_executor", "db_node")} | {"payment": PAYMENT}
-
-
-class Warnings(NamedTuple):
-    found: list[str]
-    # False if a service was unavailable, so that warnings may be missing.
-    is_complete: bool = True
 
 
 def command_for(data_directory: Path) -> FormatCommand:
@@ -65,7 +51,7 @@ def local_clusters(system: SystemState) -> dict[str, list[str]]:
 
 
 async def print_advice(data_directory: Path, clusters: dict[str, list[str]]) -> None:
-    for advice in await advise(clusters, command_for(data_directory)):
+    for advice in await advise(clusters, command_for(data_directory), about_queue=CHECKS.about_queue):
         print(f"Warning: {advice.text}")
 
 
@@ -90,7 +76,13 @@ async def lasting_advice(
                 pause_s = 0
         nodes = local_clusters(system)
         # While the shop starts, its nodes suspect the links to those that have started later.
-        advised = await advise(nodes, command_for(data_directory), checks_links=system.ready, pings_links=False)
+        advised = await advise(
+            nodes,
+            command_for(data_directory),
+            checks_links=system.ready,
+            pings_links=False,
+            about_queue=CHECKS.about_queue,
+        )
         found = [it for it in advised if system.ready or it.needs_owner]
         on_check(any(advice.needs_owner for advice in found))
         # A problem that has gone is reported again when it returns.
@@ -112,7 +104,7 @@ async def current_warnings(system: SystemState, *, fresh: bool) -> Warnings:
     """Only a `fresh` check may cost a request to Stripe, or asks the services that can report nothing but bugs."""
     asked = _UNCLUSTERED if fresh else _USERS_OF_AI
     lists = await asyncio.gather(*(_own_problems(system, it.name) for it in system.processes if it.name in asked))
-    found, is_complete = await about_live_shop(system.addresses, fresh=fresh, is_etcd_open=system.is_etcd_open)
+    found, is_complete = await CHECKS.about_live_shop(system.addresses, fresh=fresh, is_etcd_open=system.is_etcd_open)
     return Warnings([*(text for texts in lists for text in texts), *found], is_complete)
 
 
@@ -123,35 +115,9 @@ def print_warnings(warnings: Warnings) -> None:
         print(f"Warning: {text}")
 
 
-async def about_live_shop(
-    addresses_of: Callable[[str], list[str]], *, fresh: bool, is_etcd_open: bool = False
-) -> Warnings:
-    found: list[str] = []
-    try:
-        async with contextlib.aclosing(DatabaseClient(addresses_of("db_node"))) as database:
-            entries = await database.read_all(stored.PREFIX, timeout_s=_TIMEOUT_S)
-        settings = stored.decode({entry.key: entry.value for entry in entries})
-        if not settings.is_live:
-            return Warnings(found)
-        found += closed_shop.reasons(settings)
-        if is_etcd_open:
-            found.append(OPEN_ETCD)
-        request = providers.card_request(settings.currency, fresh=fresh)
-        found += await providers.card_problems(addresses_of(PAYMENT), request) if settings.stripe else []
-        queue = ClusterChannel(addresses_of("order_queue"))
-        async with contextlib.aclosing(queue):
-            found += await providers.mail_problems(OutboxServiceStub(queue), is_live=True)
-            archive = ArchiveServiceStub(queue)
-            if problem := (await archive.CheckArchive(CheckArchiveRequest(), timeout=_TIMEOUT_S)).backup_problem:
-                found.append(problem)
-    except (ServiceError, FormatTooNewError, ValueError):
-        return Warnings(found, is_complete=False)
-    return Warnings(found)
-
-
 async def _own_problems(system: SystemState, name: str) -> list[str]:
     if name not in _HTTP_ONLY:
-        return await providers.own_problems(name, system.addresses(name))
+        return await servers.own_problems(name, system.addresses(name))
     try:
         texts = await internal_pages.read(system, name, problem_list.PATH)
     except OSError as error:

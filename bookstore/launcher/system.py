@@ -25,6 +25,7 @@ from utils.cluster.topology import (
     nodes_of,
 )
 from utils.config import from_environment, variable
+from utils.extensions import has_shop
 from utils.storage.durable_files import sync_directory, write_durably
 from utils.storage.postgres_stand_in import StandIn
 
@@ -66,7 +67,7 @@ def usual_ports(cluster_nodes: int = CLUSTER_NODES) -> dict[str, int]:
     return {
         PAGE: 8080,
         ORCHESTRATOR: 8081,
-        BACK_OFFICE: 8083,
+        **({BACK_OFFICE: 8083} if has_shop() else {}),
         "fraud_detection": 15051,
         "transaction_verification": 15052,
         "suggestions": 15053,

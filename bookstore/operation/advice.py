@@ -4,14 +4,13 @@ import asyncio
 import contextlib
 import re
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from bookstore.operation import clusters, links, witnesses
 from bookstore.operation.clusters import FormatCommand, plain_command
 from bookstore.operation.dates import in_utc
 from bookstore.operation.probes import confirmed
-from bookstore.shop.checks import dates
 from utils.cluster.node_status import ask_each
 from utils.cluster.upgrades import active_level
 from utils.cluster.witnesses import POSTGRES
@@ -38,6 +37,9 @@ TIMEOUT_S: Final = 2.0
 _LISTED_MAX: Final = 128
 _ABOUT_AN_ORDER: Final = re.compile(r"Order (?P<id>[0-9a-f]{32})\b")
 
+# It gets a channel to the queue and a timeout in seconds, and returns warnings with their remedies.
+QueueCheck = Callable[[StubChannel, FormatCommand, float], Awaitable[list[str]]]
+
 
 class Advice(NamedTuple):
     text: str
@@ -45,7 +47,7 @@ class Advice(NamedTuple):
     cluster: str = ""
     # True if the shop takes or completes no order until the owner acts.
     needs_owner: bool = False
-    # See `health.HealthProblem`.
+    # A name for the problem, if more than the numbers in `text` can change while it lasts.
     topic: str = ""
 
 
@@ -56,8 +58,12 @@ async def advise(
     *,
     checks_links: bool = True,
     pings_links: bool = True,
+    about_queue: QueueCheck | None = None,
 ) -> list[Advice]:
-    """`addresses` has the nodes of each cluster, by its name in `bookstore cluster`. Returns within a few seconds."""
+    """`addresses` has the nodes of each cluster, by its name in `bookstore cluster`. Returns within a few seconds.
+
+    `about_queue` is one more check of the queue, such as the shop's check of its accounts.
+    """
     checks = [_about_cluster(name, nodes, command, credentials) for name, nodes in addresses.items() if nodes]
     if checks_links:
         checks.append(_about_links(addresses, credentials, pings=pings_links))
@@ -70,8 +76,9 @@ async def advise(
                 _about_upgrade(channel, command),
                 _about_capacity(channel),
                 _about_pending_orders(channel),
-                _about_dates(channel, command),
             ]
+            if about_queue:
+                checks.append(_from_check(about_queue, channel, command))
         checks.append(_about_failing_steps(addresses.get("order_executor", ()), channel, credentials))
         return [advice for found in await asyncio.gather(*checks) for advice in found]
 
@@ -209,5 +216,5 @@ async def _with_order_number(text: str, queue: StubChannel | None) -> str:
     return f"Order {number} ({about['id']}){text[about.end() :].replace(about['id'], number)}"
 
 
-async def _about_dates(channel: StubChannel, command: FormatCommand) -> list[Advice]:
-    return [Advice(text) for text in await dates.future_dates(channel, command, TIMEOUT_S)]
+async def _from_check(check: QueueCheck, channel: StubChannel, command: FormatCommand) -> list[Advice]:
+    return [Advice(text) for text in await check(channel, command, TIMEOUT_S)]

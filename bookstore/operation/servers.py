@@ -1,6 +1,7 @@
 """Finds out which servers of a service are down and which are only late, and says so in the owner's words."""
 
 import asyncio
+import contextlib
 from collections.abc import Mapping, Sequence
 from enum import Enum, auto
 from functools import partial
@@ -8,9 +9,15 @@ from typing import Final
 
 from bookstore.operation.probes import confirmed
 from utils.cluster.node_status import ask_each, is_serving
+from utils.cluster.topology import split_addresses
+from utils.pb.introspection_pb2 import GetCountersRequest
+from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
 from utils.rpc.errors import ServiceError
+from utils.rpc.names import resolve
 from utils.rpc.replicas import DNS_PREFIX
 from utils.rpc.transport import Credentials
+
+_RESPONSE_TIMEOUT_S: Final = 2.0
 
 
 class State(Enum):
@@ -72,3 +79,27 @@ def about_some(service: str, states: Mapping[str, State], *, is_cluster: bool) -
     else:
         sentences.append(f"The {service} still works, but another failure may stop it.")
     return " ".join(sentences)
+
+
+async def resolved_addresses(entries: tuple[str, ...]) -> list[str]:
+    resolved = await asyncio.gather(*map(_replicas, split_addresses(",".join(entries))))
+    return [address for replicas in resolved for address in replicas]
+
+
+async def _replicas(entry: str) -> list[str]:
+    """Returns the addresses of an entry, or the entry itself if it is a name without any."""
+    if entry.startswith(DNS_PREFIX):
+        with contextlib.suppress(OSError, ValueError):
+            async with asyncio.timeout(_RESPONSE_TIMEOUT_S):
+                return sorted(await resolve(entry.removeprefix(DNS_PREFIX)))
+    return [entry]
+
+
+async def own_problems(service: str, nodes: Sequence[str]) -> list[str]:
+    """Returns what a service reports about itself. A node that is down is left out."""
+    responses = await ask_each(
+        nodes,
+        lambda node: IntrospectionServiceStub(node).GetCounters(GetCountersRequest(), timeout=_RESPONSE_TIMEOUT_S),
+    )
+    found = (text for it in responses if not isinstance(it, ServiceError) for text in it.problems)
+    return [f"{service} {text}" for text in dict.fromkeys(found)]

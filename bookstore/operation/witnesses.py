@@ -6,7 +6,6 @@ from typing import Final
 from bookstore.connection import ClusterConnection
 from bookstore.errors import RefusedError, ShopError
 from bookstore.operation.clusters import FormatCommand
-from bookstore.shop import catching_up
 from utils.cluster.witnesses import ABSTAINS, KEY, POSTGRES, VERDICT_TIMEOUT_S, names
 from utils.identity.permissions import ORDER_QUEUE
 from utils.pb import witness_pb2 as pb
@@ -15,6 +14,7 @@ from utils.rpc.errors import ServiceError
 
 # The queue may have to read every order from PostgreSQL.
 ACCEPT_TIMEOUT_S: Final = 3_600.0
+MUST_CATCH_UP: Final = "The shop's latest changes are lost, so it sells and packs nothing until you have caught up."
 _REPAIRS: Final = {
     POSTGRES: "Start the shop with its own PostgreSQL, or with an empty one.",
     KEY: "Put the old key back and restart the shop: every backup has it (docs/operate/runbook.md).",
@@ -80,5 +80,5 @@ def accept_loss(shop: ClusterConnection, stores: Sequence[str]) -> pb.AcceptStor
 def next_steps(accepted: pb.AcceptStoreLossResponse, command: FormatCommand) -> str:
     if accepted.must_catch_up:
         reopen = command("settings", "reopen")
-        return f"{catching_up.WAITING} `{reopen}` lists the steps. Afterwards, run the audit, and make a backup."
+        return f"{MUST_CATCH_UP} `{reopen}` lists the steps. Afterwards, run the audit, and make a backup."
     return "The shop takes orders again. Run the audit, and then make a backup."

@@ -7,6 +7,7 @@ shipments, payments, refunds and stock counts, because that is how they catch up
 from typing import Final
 
 from bookstore.connection import TIMEOUT_S
+from bookstore.operation.witnesses import MUST_CATCH_UP
 from bookstore.shop.books.levels import DISPLAY_TIMEOUT_S
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError, NotFoundError, RefusedError, ShopError
@@ -14,7 +15,6 @@ from utils.pb.fulfilment_pb2 import CheckShipmentsRequest
 from utils.settings import stored
 from utils.settings.schema import ShopSettings
 
-WAITING: Final = "The shop's latest changes are lost, so it sells and packs nothing until you have caught up."
 STEPS: Final = (
     "Record again the parcels that you shipped, the payments that you received and the money that you returned.",
     "Look for lost orders among your emails about new orders, and contact those customers.",
@@ -28,7 +28,7 @@ HOW: Final = "Open the back office for the steps, or run `bookstore settings reo
 def require_caught_up(current: ShopSettings) -> None:
     """Raises RefusedError."""
     if current.is_catching_up:
-        raise RefusedError(f"{WAITING} {HOW}")
+        raise RefusedError(f"{MUST_CATCH_UP} {HOW}")
 
 
 def packing_obstacle(shop: Shop) -> str:

@@ -66,11 +66,11 @@ class Shop(ClusterConnection):
         super().__init__(database_nodes=database_nodes, queue_nodes=queue_nodes, credentials=credentials)
         self.customers = customers
 
-        self.changes = self._queue_stub(change_pb2_grpc.ChangeServiceStub)
-        self.fulfilment = self._queue_stub(fulfilment_pb2_grpc.FulfilmentServiceStub)
-        self.refunds = self._queue_stub(refund_pb2_grpc.RefundServiceStub)
-        self.bills = self._queue_stub(billing_pb2_grpc.BillServiceStub)
-        self.outbox = self._queue_stub(outbox_pb2_grpc.OutboxServiceStub)
+        self.changes = self.queue_stub(change_pb2_grpc.ChangeServiceStub)
+        self.fulfilment = self.queue_stub(fulfilment_pb2_grpc.FulfilmentServiceStub)
+        self.refunds = self.queue_stub(refund_pb2_grpc.RefundServiceStub)
+        self.bills = self.queue_stub(billing_pb2_grpc.BillServiceStub)
+        self.outbox = self.queue_stub(outbox_pb2_grpc.OutboxServiceStub)
 
         payment_nodes = split_addresses(payment_node)
         payment = self._open(ReplicaChannel, payment_nodes)

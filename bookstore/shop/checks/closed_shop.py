@@ -1,5 +1,6 @@
 """Says why a live shop takes no orders although its owner has not paused it."""
 
+from bookstore.operation.witnesses import MUST_CATCH_UP
 from bookstore.shop import catching_up
 from utils.settings.schema import ShopSettings
 
@@ -7,7 +8,7 @@ from utils.settings.schema import ShopSettings
 def reasons(settings: ShopSettings) -> list[str]:
     found = []
     if settings.is_catching_up:
-        found.append(f"{catching_up.WAITING} {catching_up.HOW}")
+        found.append(f"{MUST_CATCH_UP} {catching_up.HOW}")
     if not settings.payment_methods:
         found.append(
             "The shop is live, but has no payment method, so it takes no online orders. Choose one in the back office, "

@@ -1,7 +1,6 @@
 """What endangers the shop: services, Stripe or email that fail, an old backup or certificate, and lost orders."""
 
 import asyncio
-import contextlib
 import re
 import time
 from collections.abc import Awaitable
@@ -16,6 +15,7 @@ from bookstore.operation import servers
 from bookstore.operation.advice import Advice, advise
 from bookstore.operation.dates import is_future
 from bookstore.shop.checks import closed_shop, providers
+from bookstore.shop.checks.dates import future_dates
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from utils.catalogue.covers import ALL_COVERS
@@ -24,7 +24,6 @@ from utils.cluster.topology import split_addresses
 from utils.config import variable
 from utils.pb.archive_pb2 import CheckArchiveRequest, CheckArchiveResponse
 from utils.rpc.errors import ServiceError
-from utils.rpc.names import resolve
 from utils.rpc.replicas import DNS_PREFIX
 from utils.rpc.transport import own_credentials
 from utils.runtime.tasks import background
@@ -89,7 +88,8 @@ def problems(
 
     async def ask_all() -> list[HealthProblem]:
         clusters = {name: split_addresses(",".join(getattr(nodes, field))) for field, name in _CLUSTERS.items()}
-        async with background(advise(clusters, credentials=shop.credentials)) as (advised,):
+        advising = advise(clusters, credentials=shop.credentials, about_queue=future_dates)
+        async with background(advising) as (advised,):
             checks = [_service_problems(shop, nodes, field, advised) for field in _SERVICES]
             if settings:
                 checks += [_card_problems(shop, nodes, settings, fresh=fresh), _mail_problems(shop, nodes, settings)]
@@ -148,7 +148,9 @@ def _certificate_problems(shop: Shop) -> list[HealthProblem]:
 async def _card_problems(shop: Shop, nodes: Nodes, settings: ShopSettings, *, fresh: bool) -> list[HealthProblem]:
     if not settings.stripe:
         return []
-    payment = [address for address in await resolved_addresses(nodes.payment) if not address.startswith(DNS_PREFIX)]
+    payment = [
+        address for address in await servers.resolved_addresses(nodes.payment) if not address.startswith(DNS_PREFIX)
+    ]
     request = providers.card_request(settings.currency, fresh=fresh)
     found = await providers.card_problems(payment, request, shop.credentials)
     return [HealthProblem("cards", text, topic="Stripe") for text in found]
@@ -172,7 +174,7 @@ async def _archive_problems(shop: Shop) -> list[HealthProblem]:
 
 
 async def _cover_problems(shop: Shop, entries: tuple[str, ...]) -> list[HealthProblem]:
-    resolved = [address for address in await resolved_addresses(entries) if not address.startswith(DNS_PREFIX)]
+    resolved = [address for address in await servers.resolved_addresses(entries) if not address.startswith(DNS_PREFIX)]
     has_all_covers = partial(is_serving, part=ALL_COVERS, timeout_s=_PROBE_TIMEOUT_S)
     # A process that does not respond, or has not checked its covers yet, yields an error.
     if False not in await ask_each(resolved, has_all_covers, shop.credentials):
@@ -188,7 +190,7 @@ async def _service_problems(
     shop: Shop, nodes: Nodes, field: str, advised: Awaitable[list[Advice]]
 ) -> list[HealthProblem]:
     name, effect = _SERVICES[field]
-    addresses = await resolved_addresses(getattr(nodes, field))
+    addresses = await servers.resolved_addresses(getattr(nodes, field))
     states = await servers.states_of(addresses, shop.credentials, timeout_s=_PROBE_TIMEOUT_S)
     if all(state is servers.State.SERVING for state in states.values()):
         return []
@@ -201,17 +203,3 @@ async def _service_problems(
         return []
     text = servers.about_some(name, states, is_cluster=field in _CLUSTERS)
     return [HealthProblem("node", text, topic=f"servers for {name}")]
-
-
-async def resolved_addresses(entries: tuple[str, ...]) -> list[str]:
-    resolved = await asyncio.gather(*map(_replicas, split_addresses(",".join(entries))))
-    return [address for replicas in resolved for address in replicas]
-
-
-async def _replicas(entry: str) -> list[str]:
-    """Returns the addresses of an entry, or the entry itself if it is a name without any."""
-    if entry.startswith(DNS_PREFIX):
-        with contextlib.suppress(OSError, ValueError):
-            async with asyncio.timeout(_PROBE_TIMEOUT_S):
-                return sorted(await resolve(entry.removeprefix(DNS_PREFIX)))
-    return [entry]

@@ -10,8 +10,6 @@ from utils.cluster.node_status import ask_each
 from utils.domain.order import PaymentMethod
 from utils.pb.billing_pb2 import CheckProviderRequest
 from utils.pb.billing_pb2_grpc import ProviderServiceStub
-from utils.pb.introspection_pb2 import GetCountersRequest
-from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
 from utils.pb.outbox_pb2 import GetMailStatusRequest
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
 from utils.rpc.errors import DeadlineExceeded, ServiceError, Unreachable
@@ -21,7 +19,6 @@ from utils.wire.convert import payment_method_to_proto
 # The first request to Stripe ends within 5 s. A check of the mail server may outlast the wait, which is no problem.
 _MAIL_WAIT_MS: Final = 5_500
 _TIMEOUT_S: Final = 6.5
-_OWN_TIMEOUT_S: Final = 2.0
 
 
 def card_request(currency: str, *, fresh: bool = False, with_page: bool = False) -> CheckProviderRequest:
@@ -52,12 +49,3 @@ async def mail_problems(outbox: OutboxServiceStub, *, is_live: bool) -> list[str
     if is_live and not status.is_known and not status.problem:
         return ["The orchestrator, which takes orders and sends email, has not reported. Check that it is running."]
     return [status.problem] if status.problem else []
-
-
-async def own_problems(service: str, nodes: Sequence[str]) -> list[str]:
-    """Returns what a service reports about itself. A node that is down is left to `health`."""
-    responses = await ask_each(
-        nodes, lambda node: IntrospectionServiceStub(node).GetCounters(GetCountersRequest(), timeout=_OWN_TIMEOUT_S)
-    )
-    found = (text for it in responses if not isinstance(it, ServiceError) for text in it.problems)
-    return [f"{service} {text}" for text in dict.fromkeys(found)]

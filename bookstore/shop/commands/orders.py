@@ -52,7 +52,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, is_remote, operator_of
+from bookstore.cli.order_actions import add_in_doubt
 from bookstore.launcher.system import PORTS
+from bookstore.operation import stuck_orders
 from bookstore.shop.commands import orders_emails, orders_lists, orders_money, orders_shipping
 from bookstore.shop.commands.orders_output import (
     read_settings_or_warn,
@@ -98,8 +100,7 @@ def add_parser(commands: Commands) -> None:
     show = actions.add_parser("show", help="show an order, its entries, its address, its note and its history")
     show.add_argument("order_id", metavar="ORDER")
     orders_lists.add_parsers(actions)
-    in_doubt = actions.add_parser("in-doubt", help="list the orders for which a participant waits for a decision")
-    in_doubt.add_argument("--json", action="store_true", help="print JSON")
+    add_in_doubt(actions)
     pack = actions.add_parser("pack", help="write packing slips, and mark the orders as shipped or ready")
     pack.add_argument("order_id", nargs="*", metavar="ORDER", help="pack only these orders")
     pack.add_argument("--again", metavar="PACKING_LIST", help="only reprint the slips of this packing list")
@@ -220,7 +221,7 @@ def _show(shop: Shop, order_id: str) -> None:
     show_order(record, time_zone)
     for wait in pending.waits(shop, [record]).values():
         say(f"  {wait.text}")
-    for waiver in pending.waivers(record):
+    for waiver in stuck_orders.waivers(record):
         say(f"  {waiver}")
     show_withdrawals(record, shop.customers, time_zone)
     show_delivery(record, shop.customers)

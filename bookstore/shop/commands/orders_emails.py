@@ -3,7 +3,8 @@
 import argparse
 import contextlib
 
-from bookstore.cli.nodes import Commands, add_change
+from bookstore.cli.nodes import Commands
+from bookstore.cli.order_actions import add_change
 from bookstore.shop.commands.orders_output import say
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError

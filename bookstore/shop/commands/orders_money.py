@@ -1,14 +1,14 @@
 """The actions of `bookstore orders` that concern money. Each exits with an error if it did not achieve its purpose."""
 
 import argparse
-import math
 import sys
 from datetime import date
 from functools import partial
 from typing import Final
 
 from bookstore.cli import confirmation
-from bookstore.cli.nodes import Commands, add_change, error_text
+from bookstore.cli.nodes import Commands, error_text
+from bookstore.cli.order_actions import add_change, add_wait, add_waive
 from bookstore.shop.commands.orders_output import read_settings_or_warn, say, show_order
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError
@@ -27,19 +27,14 @@ from utils.domain.order import PaymentMethod, Tender
 from utils.domain.order_result import OrderState
 
 TENDERS: Final = {tender.name.lower(): tender for tender in Tender}
-_WAIT_S: Final = 30.0
-_WAIT_S_MAX: Final = 86_400
 
 
 def add_parsers(actions: Commands) -> None:
     _add_payment_parsers(actions)
     _add_refund_parsers(actions)
-    waive = add_change(actions, "waive", "complete a committed order without a participant that lost its vote", _waive)
-    waive.add_argument("participant", metavar="PARTICIPANT", help="its name in PARTICIPANTS")
-    confirmation.add_option(waive, "the order's number, to confirm without a prompt", metavar="NUMBER")
+    add_waive(actions, _waive)
     for name in ("payment", "reverse", "settle", "paid", "cancel", "refund", "waive"):
-        summary = "how long to wait (default: 30)"
-        actions.choices[name].add_argument("--wait", type=_seconds, default=_WAIT_S, metavar="SECONDS", help=summary)
+        add_wait(actions.choices[name])
 
 
 def _add_payment_parsers(actions: Commands) -> None:
@@ -84,13 +79,6 @@ def _add_refund_parsers(actions: Commands) -> None:
     add_change(
         actions, "release", "approve an order that a notice or a fraud review holds, so that it can be packed", _release
     )
-
-
-def _seconds(text: str) -> float:
-    seconds = float(text)
-    if math.isnan(seconds):
-        raise ValueError(text)
-    return min(max(seconds, 0), _WAIT_S_MAX)
 
 
 def _paid(shop: Shop, given: argparse.Namespace, operator: str) -> None:

@@ -6,7 +6,8 @@ import sys
 from msgspec.structs import replace
 
 from bookstore.cli import confirmation
-from bookstore.cli.nodes import Commands, add_change
+from bookstore.cli.nodes import Commands
+from bookstore.cli.order_actions import add_change
 from bookstore.shop.commands.orders_money import TENDERS
 from bookstore.shop.commands.orders_output import read_settings_or_warn, say, show_delivery, show_withdrawals
 from bookstore.shop.connection import Shop

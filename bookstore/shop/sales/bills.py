@@ -9,6 +9,7 @@ from datetime import date
 
 from msgspec import UNSET
 
+from bookstore.operation import stuck_orders
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.rules.accounts.ledger import entries_of
@@ -125,7 +126,7 @@ def cancel_order(shop: Shop, order_id: str, *, operator: str, wait_s: float = 0)
     An order that is still pending has no bill, and is rejected instead. See `pending.cancel`.
     """
     record = get_order(shop, order_id)
-    if record.state is OrderState.PENDING or pending.is_cancelled(record):
+    if record.state is OrderState.PENDING or stuck_orders.is_cancelled(record):
         return pending.cancel(shop, order_id, operator=operator, wait_s=wait_s)
     require_bill(record)
     return change_bill(shop, order_id, Cancel(), operator, wait_s)

@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from bookstore.operation.stuck_orders import waivers
 from bookstore.shop.owner_money import with_amounts
 from bookstore.shop.rules.accounts.ledger import entries_of
 from bookstore.shop.rules.billing.lost_sales import is_restock_skipped
@@ -16,7 +17,6 @@ from bookstore.shop.rules.record.mail import MailKind, MailState
 from bookstore.shop.rules.record.shop_record import ShopRecord, TimelineItem
 from bookstore.shop.sales.accounts import method_label
 from bookstore.shop.sales.order_facts import charge_name, is_counter_sale, money, sandbox_warning
-from bookstore.shop.sales.pending import waivers
 from utils.domain.order_result import OrderState
 
 CLOSINGS: Final = {

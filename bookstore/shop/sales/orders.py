@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from bookstore.connection import TIMEOUT_S
+from bookstore.connection import TIMEOUT_S, ClusterConnection
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, ShopError, UnavailableError
 from bookstore.shop.rules.orders.order_lists import LISTS
@@ -22,6 +22,7 @@ from utils.domain import spelling
 from utils.domain.order import LABEL_LENGTH_MAX, ORDER_ID
 from utils.domain.order_number import order_number, position_of
 from utils.pb.fulfilment_pb2 import CountOrdersRequest, GetOrdersRequest, ListOrdersRequest
+from utils.pb.fulfilment_pb2_grpc import FulfilmentServiceStub
 from utils.pb.order_queue_pb2 import GetOrderRequest
 
 FULFILMENT_TIMEOUT_S: Final = 15.0
@@ -103,8 +104,15 @@ def resolve_order_id(shop: Shop, reference: str) -> str:
         if re.fullmatch(r"[0-9]{3,18}", digits):
             raise InvalidInputError(f"{reference!r} is a mistyped order number: its check digit does not match")
         return reference
+    return id_at(shop, position)
+
+
+def id_at(connection: ClusterConnection, position: int) -> str:
+    """Returns the id of the order whose number has this position. Raises NotFoundError."""
     request = ListOrdersRequest(after=position - 1, count=1, sought_position=position)
-    page = shop.run(shop.fulfilment.ListOrders, request, timeout=FULFILMENT_TIMEOUT_S)
+    page = connection.run(
+        connection.queue_stub(FulfilmentServiceStub).ListOrders, request, timeout=FULFILMENT_TIMEOUT_S
+    )
     if not page.orders or page.orders[0].position != position:
         raise NotFoundError(f"no order has the number {order_number(position)}")
     return page.orders[0].order_id

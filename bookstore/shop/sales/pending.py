@@ -5,17 +5,13 @@ import itertools
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from bookstore.connection import TIMEOUT_S
-from bookstore.operation.confirmation import require_confirmation
+from bookstore.operation import stuck_orders
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, ShopError, is_unknown_method
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.orders import get_order
-from utils.clocks.history import WAIVED, unpack
 from utils.domain.order_result import OrderState
-from utils.domain.reasons import CANCELLED
 from utils.pb import stuck_order_pb2 as pb
-from utils.pb.order_queue_pb2 import GetOrderRequest
 
 # A rejected order keeps no address, and has never had an email.
 NO_EMAIL: Final = "The customer sees this on the order's page, and gets no email."
@@ -61,17 +57,8 @@ def cancel(shop: Shop, order_id: str, *, operator: str, wait_s: float = 0) -> Sh
 
     Idempotent. Raises RefusedError if the order's own decision came first.
     """
-    request = pb.CancelOrderRequest(order_id=order_id, operator=operator, wait_ms=int(wait_s * 1_000))
     with _needs_upgraded_queue():
-        record = shop.run_for_order(shop.pending.CancelOrder, request, timeout=wait_s + TIMEOUT_S)
-    if record.state is not OrderState.PENDING and not is_cancelled(record):
-        raise RefusedError(f"order {record.number} was not cancelled, because it has just been {record.state}")
-    return record
-
-
-def is_cancelled(record: ShopRecord) -> bool:
-    """Whether the owner ended the order before it was decided."""
-    return any(reason.code == CANCELLED.code for reason in record.reasons)
+        return stuck_orders.cancel(shop, order_id, shop.record_of, operator=operator, wait_s=wait_s)
 
 
 def waive(
@@ -83,32 +70,11 @@ def waive(
     `confirm` is the order's number.
     """
     record = get_order(shop, order_id)
-    request = pb.ListWaitsRequest(order_ids=[order_id])
     with _needs_upgraded_queue():
-        # A completed order waits too, if the executors' leader changed just after an earlier waiver.
-        found = shop.run(shop.pending.ListWaits, request, timeout=TIMEOUT_S).waits
-    if not any(participant in wait.waivable for wait in found):
-        if any(waiver.endswith(f"{WAIVED}{participant}") for waiver in waivers(record)):
-            return record
-        state = found[0].text if found else f"It is {record.state}."
-        raise RefusedError(
-            f"order {record.number} does not wait for a lost vote of {participant}. {state} "
-            "Only an added participant that has lost its vote, or that was removed, can be left out of a commit"
-        )
-    consequence = (
-        f"Order {record.number} will be approved, although {participant} has not committed its part. "
-        "You must make up for that part yourself. This cannot be undone."
-    )
-    require_confirmation(confirm, name=record.number, consequence=consequence)
-    waiver = pb.WaiveRequest(order_id=order_id, operator=operator, participant=participant)
-    shop.run(shop.pending.WaiveAcknowledgement, waiver, timeout=TIMEOUT_S)
-    result = GetOrderRequest(order_id=order_id, wait_ms=int(wait_s * 1_000), with_delivery=True)
-    return shop.run_for_order(shop.queue.GetOrder, result, timeout=wait_s + TIMEOUT_S)
-
-
-def waivers(record: ShopRecord) -> list[str]:
-    """Returns the order's events such as "ada waived the acknowledgement of loyalty"."""
-    return [event.name for event in map(unpack, record.history) if WAIVED in event.name]
+        found = stuck_orders.waits_of(shop, order_id)
+    if stuck_orders.confirm_waiver(record, found, participant, confirm):
+        return shop.record_of(stuck_orders.waive(shop, order_id, participant, operator=operator, wait_s=wait_s))
+    return record
 
 
 @contextlib.contextmanager

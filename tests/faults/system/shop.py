@@ -11,6 +11,7 @@ from typing import Any, Final
 from bookstore.cli import cluster as cluster_command
 from bookstore.launcher.health import PROBE_TIMEOUT_S
 from bookstore.operation.advice import advise
+from bookstore.shop.checks.dates import future_dates
 from tests.faults.system.customers import STOCK, Customers
 from tests.faults.system.world.patches import OUTPUT
 from tests.faults.system.world.postgres import POSTGRES
@@ -80,7 +81,7 @@ class SimulatedShop(System):
     async def status(self) -> str:
         """Returns the unhealthy processes and the warnings that `bookstore status` would show, one on each line."""
         addresses = {cluster: self.addresses(cluster) for cluster in self.clusters}
-        unhealthy, warnings = await asyncio.gather(self.unhealthy(), advise(addresses))
+        unhealthy, warnings = await asyncio.gather(self.unhealthy(), advise(addresses, about_queue=future_dates))
         lines = [f"{name} is not healthy." for name in unhealthy] + [warning.text for warning in warnings]
         self.events.add("owner", "RUNS status", output=lines)
         return "\n".join(lines)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.shop.checks.providers import own_problems
+from bookstore.operation.servers import own_problems
 from tests.support.etcd import WAIT_S_MAX, etcd_members, needs_etcd
 from tests.support.etcd_cluster import LEASE_S, etcd_cluster
 from tests.support.journal import Journal

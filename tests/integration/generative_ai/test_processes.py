@@ -14,7 +14,7 @@ import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from bookstore.launcher.system import free_ports
-from bookstore.shop.checks.providers import own_problems
+from bookstore.operation.servers import own_problems
 from tests.integration.generative_ai.real_client import KEY
 from tests.integration.verification.processes import is_serving, start_process
 from tests.integration.verification.services import Caller

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from bookstore.operation.advice import advise
-from bookstore.shop.checks.providers import own_problems
+from bookstore.operation.servers import own_problems
 from order_queue.texts import TextCipher
 from tests.support.journal import Journal
 from tests.support.raft_cluster import raft_cluster

@@ -64,8 +64,8 @@ def stripe(books: Books, monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeStripe
 @pytest.fixture
 def command(books: Books, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Callable[..., Any]:
     """Runs the command, and returns its exit status and the lines that it printed."""
-    monkeypatch.setattr(cli, "addressed_nodes", lambda *_: ["unused:1"])
-    monkeypatch.setattr(cli.warnings, "print_advice", AsyncMock())
+    monkeypatch.setattr(cli.cluster_audit, "addressed_nodes", lambda *_: ["unused:1"])
+    monkeypatch.setattr(cli.cluster_audit.warnings, "print_advice", AsyncMock())
     monkeypatch.setattr(cli, "Shop", lambda **_: contextlib.nullcontext(books.shop))
 
     books.shop.cross_check = AsyncMock(**{"CrossCheck.return_value": Verdict(is_open=True)})

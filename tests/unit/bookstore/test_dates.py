@@ -8,6 +8,7 @@ from unittest import mock
 
 import pytest
 
+from bookstore.cli.warnings import CHECKS
 from bookstore.operation import advice
 from bookstore.shop.checks import health
 from bookstore.shop.extensions.order_queue import commands
@@ -47,7 +48,8 @@ def warnings(queue: LocalQueue) -> list[str]:
         mock.patch.object(advice, "_about_links", return_value=[]),
         mock.patch.object(advice, "_about_witnesses", return_value=[]),
     ):
-        return [it.text for it in asyncio.run(advice.advise({"order_queue": ["127.0.0.1:1"]}))]
+        advising = advice.advise({"order_queue": ["127.0.0.1:1"]}, about_queue=CHECKS.about_queue)
+        return [it.text for it in asyncio.run(advising)]
 
 
 def test_a_small_skew_and_a_period_that_has_ended_are_left_alone(queue: LocalQueue) -> None:

@@ -116,7 +116,7 @@ def test_every_replica_of_a_list_or_a_name_is_checked(
         return [up, stopped]
 
     monkeypatch.setattr(health, "_PROBE_TIMEOUT_S", 60)
-    monkeypatch.setattr(health, "resolve", resolve)
+    monkeypatch.setattr("bookstore.operation.servers.resolve", resolve)
     nodes = health.Nodes(payment=(f"{up},{up}",), verification=("dns:///gone:1",), fraud_detection=("dns:///fraud:1",))
     assert [problem.text for problem in health.problems(shop, nodes)[:-1]] == [
         Containing("The order check is down"),

@@ -12,6 +12,7 @@ from bookstore.launcher import supervisor
 from bookstore.launcher.merged_logs import MergedLogs
 from bookstore.shop.sales import orders
 from tests.support.command import bookstore, output_of
+from utils.domain.order_number import position_of
 from utils.observe import log_text
 
 ORDER = "f1059860" + "a" * 24
@@ -79,9 +80,9 @@ def test_an_order_is_selected_by_its_number_while_the_shop_is_stopped(shop: Path
 
 
 def test_a_running_shop_is_asked_for_a_number_that_the_logs_lack(shop: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in ("cli.logs.read_state", "cli.logs.addressed_nodes", "shop.connection.Shop"):
+    for name in ("cli.logs.read_state", "cli.logs.addressed_nodes", "connection.ClusterConnection"):
         monkeypatch.setattr(f"bookstore.{name}", MagicMock())
-    monkeypatch.setattr(orders, "resolve_order_id", lambda _, number: {"000-037": ORDER}[number])
+    monkeypatch.setattr(orders, "id_at", lambda _, position: {position_of("000-037"): ORDER}[position])
     assert output_of(shop, "logs", "db_node", "--order", "000-037").endswith("f1059860 one\n")
 
 

@@ -13,6 +13,7 @@ from bookstore.launcher import environment, state
 from bookstore.launcher.ports import reserve_ports
 from bookstore.launcher.system import PAGE
 from bookstore.operation.advice import Advice
+from bookstore.shop.extensions.cli import checks as shop_checks
 from tests.support.frontend.serving import served
 from utils.cluster.topology import ORCHESTRATOR, ProcessState
 from utils.etcd.config import OPEN_ETCD
@@ -44,10 +45,10 @@ def test_status_prints_the_warnings_and_says_if_some_are_unknown(
 @pytest.mark.parametrize(("mail_problems", "is_etcd_open"), [(["SMTP_URL is not set."], True), ([], False)])
 async def test_an_outage_of_postgresql_hides_no_other_warning(monkeypatch, mail_problems, is_etcd_open):
     archive = mock.Mock(CheckArchive=mock.AsyncMock(side_effect=Unavailable("PostgreSQL is unavailable")))
-    monkeypatch.setattr(warnings, "DatabaseClient", lambda _: mock.AsyncMock())
-    monkeypatch.setattr(warnings.stored, "decode", lambda _: ShopSettings(on_collection=OnCollection()))
-    monkeypatch.setattr(warnings.providers, "mail_problems", mock.AsyncMock(return_value=mail_problems))
-    monkeypatch.setattr(warnings, "ArchiveServiceStub", lambda _: archive)
+    monkeypatch.setattr(shop_checks, "DatabaseClient", lambda _: mock.AsyncMock())
+    monkeypatch.setattr(shop_checks.stored, "decode", lambda _: ShopSettings(on_collection=OnCollection()))
+    monkeypatch.setattr(shop_checks.providers, "mail_problems", mock.AsyncMock(return_value=mail_problems))
+    monkeypatch.setattr(shop_checks, "ArchiveServiceStub", lambda _: archive)
     system = mock.Mock(addresses=lambda _: [f"127.0.0.1:{reserve_ports(1)[0]}"])
     system.processes, system.is_etcd_open = (), is_etcd_open
     expected = [OPEN_ETCD, *mail_problems] if is_etcd_open else mail_problems
@@ -83,7 +84,7 @@ async def test_status_names_the_bugs_of_services_that_serve_http_or_grpc(monkeyp
     token_file = tmp_path / "token"
     token_file.write_text("secret")
     monkeypatch.setattr(bugs, "problems", lambda: ["raised a KeyError."])
-    monkeypatch.setattr(warnings, "DatabaseClient", mock.Mock(side_effect=Unavailable("no leader")))
+    monkeypatch.setattr(shop_checks, "DatabaseClient", mock.Mock(side_effect=Unavailable("no leader")))
     (closed_port,) = reserve_ports(1)
     verifier = RpcServer("127.0.0.1:0", node_id="transaction_verification")
     await verifier.start()
@@ -107,7 +108,7 @@ async def test_status_in_the_operators_container_asks_each_process(tmp_path, mon
     monkeypatch.setenv("PARTICIPANTS", f"loyalty=127.0.0.1:{server.port}")
     monkeypatch.setenv("REMOTE_SHOP", "on")
     monkeypatch.setattr(environment, "prepare", lambda: None)
-    monkeypatch.setattr(warnings, "_TIMEOUT_S", 0.01)
+    monkeypatch.setattr(shop_checks, "_TIMEOUT_S", 0.01)
     monkeypatch.setattr(warnings, "advise", mock.AsyncMock(return_value=[Advice("An order is stuck.")]))
     try:
         await asyncio.to_thread(main.main, ["--data-dir", str(tmp_path), "status"])

@@ -1,10 +1,15 @@
-"""Adds the shop's commands to the command line."""
+"""Adds the shop's commands and checks to the command line, and finds its orders and books by their names."""
 
-from typing import Final
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
 
 from bookstore.cli.extension import Command, Extension
 
-# Each group follows one of the checkout's commands in --help.
+if TYPE_CHECKING:
+    from bookstore.cli.checks import Checks
+    from bookstore.connection import ClusterConnection
+
+# Each group follows one of the checkout's commands in --help. `orders` and `audit` replace the checkout's own.
 _COMMANDS_AFTER: Final = {
     "cluster": {
         "settings": Command("bookstore.shop.commands.settings", "import and export the shop's settings"),
@@ -31,3 +36,20 @@ class ShopExtension(Extension):
             commands.setdefault(name, command)
             commands |= _COMMANDS_AFTER.get(name, {})
         return commands
+
+    def checks(self) -> "Checks":
+        from bookstore.shop.extensions.cli.checks import ShopChecks  # noqa: PLC0415
+
+        return ShopChecks()
+
+    def order_id(self, connection: "ClusterConnection", position: int) -> str:
+        from bookstore.shop.sales import orders  # noqa: PLC0415
+
+        return orders.id_at(connection, position)
+
+    def take_copies(self, database_nodes: Sequence[str], name: str, copies: int) -> int:
+        from bookstore.shop.books import catalogue  # noqa: PLC0415
+        from bookstore.shop.connection import Shop  # noqa: PLC0415
+
+        with Shop(database_nodes=database_nodes) as shop:
+            return catalogue.take_copies(shop, name, copies)
