@@ -1,6 +1,6 @@
 """Today's code prints each edition exactly as the releases did that issued it.
 
-Both sides use the installed libraries, so only tests/unit/invoices/test_editions.py notices a change in their data.
+Both sides use the installed libraries, so only tests/unit/shop/rules/invoices notices a change in their data.
 
 | printing depends on | source |
 |---|---|

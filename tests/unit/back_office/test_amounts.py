@@ -10,7 +10,7 @@ from bookstore.shop.rules.billing import bill_events as events
 from bookstore.shop.rules.record.disputes import DisputeState
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.selling import LIVE
-from tests.unit.bookstore.example_settings import store
+from tests.unit.shop.example_settings import store
 
 
 def test_notices_problems_refusals_and_the_history_follow_the_locale(office: LocalOffice) -> None:

@@ -15,7 +15,7 @@ from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.selling import LIVE, copies, sell
 from tests.support.back_office.stocking import HOBBIT
 from tests.support.wording import Containing
-from tests.unit.bookstore.example_settings import store
+from tests.unit.shop.example_settings import store
 from utils.rpc.errors import Unavailable
 from utils.settings.schema import ShopSettings
 

@@ -22,7 +22,7 @@ from tests.support.back_office.stocking import HOBBIT, add
 from tests.support.bookstore.local_database import lose_response
 from tests.support.bookstore.local_executors import LocalExecutors
 from tests.support.wording import Containing
-from tests.unit.bookstore.example_settings import store
+from tests.unit.shop.example_settings import store
 from utils.catalogue.details import own_book_id
 from utils.domain.order import ITEMS_MAX, PricedItem, Tender
 from utils.domain.order_number import order_number

@@ -26,7 +26,7 @@ from tests.support.back_office.selling import LIVE
 from tests.support.back_office.stocking import add
 from tests.support.bookstore.local_database import import_text
 from tests.support.bookstore.local_executors import LocalExecutors
-from tests.unit.bookstore.example_settings import store
+from tests.unit.shop.example_settings import store
 from utils.db_client.client import Operation
 from utils.db_client.keys import stock_key
 from utils.domain.movements import MOVEMENTS_MAX, MovementKind

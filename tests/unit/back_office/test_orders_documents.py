@@ -16,7 +16,7 @@ from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.bookstore.local_queue import ADA, NOW_MS
 from tests.support.wording import Containing
 from tests.unit.back_office.order_pages import confirm, opened, press, withdraw
-from tests.unit.bookstore.order_output import exported
+from tests.unit.shop.order_output import exported
 from utils.domain.order import IN_SHOP, PricedItem, Tender
 from utils.settings.schema import Prepayment, ShopSettings, Tax
 

@@ -8,7 +8,7 @@ from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import ADA, LocalQueue
 from tests.support.order_queue import words
 from tests.support.wording import Containing
-from tests.unit.bookstore.order_output import listed
+from tests.unit.shop.order_output import listed
 from utils.domain.order import Customer
 
 TYPO = replace(ADA, customer=Customer("Ada", "ada@exmaple.com"))

@@ -10,7 +10,7 @@ from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import ADA
 from tests.support.wording import Containing
 from tests.unit.back_office.order_pages import opened, press, withdraw
-from tests.unit.bookstore.example_settings import store
+from tests.unit.shop.example_settings import store
 from utils.settings.schema import ShopSettings
 
 

@@ -15,7 +15,7 @@ from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.selling import LIVE
 from tests.support.back_office.stocking import add
 from tests.support.bookstore.local_executors import LocalExecutors
-from tests.unit.bookstore.example_settings import store
+from tests.unit.shop.example_settings import store
 from utils.domain.order import Tender
 from utils.pb.witness_pb2 import Finding, Verdict
 

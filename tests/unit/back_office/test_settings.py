@@ -18,7 +18,7 @@ from db_node.remembered_requests import RequestId
 from tests.support.back_office.local_office import LocalOffice, Page
 from tests.support.order_queue import words
 from tests.support.wording import Containing
-from tests.unit.bookstore.example_settings import SHOP, WORDMARK, file_of
+from tests.unit.shop.example_settings import SHOP, WORDMARK, file_of
 from utils.domain.delivery import DeliveryOption
 from utils.rpc.errors import Unavailable
 from utils.settings import stored

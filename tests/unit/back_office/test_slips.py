@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.back_office.stocking import HOBBIT, add
 from tests.support.bookstore.local_queue import ADA
-from tests.unit.bookstore.example_settings import store
+from tests.unit.shop.example_settings import store
 from utils.i18n.translation import _, use_locale
 from utils.settings.schema import ShopSettings
 

@@ -22,7 +22,7 @@ from tests.support.bookstore.local_database import lose_response
 from tests.support.order_queue import words
 from tests.support.wording import Containing
 from tests.unit.back_office.stocktake import KELP, count, order
-from tests.unit.bookstore.example_settings import store
+from tests.unit.shop.example_settings import store
 from utils.db_client.client import Operation
 from utils.domain.order import BillTerms
 from utils.rpc.errors import Unavailable

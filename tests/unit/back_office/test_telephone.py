@@ -13,7 +13,7 @@ from tests.support.back_office.selling import LIVE, website_sells_first
 from tests.support.back_office.stocking import HOBBIT, add
 from tests.support.bookstore.local_executors import LocalExecutors
 from tests.support.wording import Containing
-from tests.unit.bookstore.example_settings import store
+from tests.unit.shop.example_settings import store
 from utils.domain.delivery import DeliveryOption
 from utils.settings.schema import Pause
 

@@ -1,4 +1,4 @@
-"""The entries that the queue's state machine makes. tests/unit/bookstore/test_money_model.py tries random sequences."""
+"""The entries that the queue's machine makes. tests/unit/shop/sales/test_money_model.py tries random sequences."""
 
 import re
 from typing import Any

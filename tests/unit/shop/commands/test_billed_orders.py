@@ -15,7 +15,7 @@ from bookstore.shop.rules.record.mail import MailState
 from tests.support.bookstore.local_queue import ADA, LAB_BOOK, LocalQueue
 from tests.support.order_queue import words
 from tests.support.wording import Containing
-from tests.unit.bookstore.order_output import exported, listed
+from tests.unit.shop.order_output import exported, listed
 from utils.domain.order import Address, BillTerms, PricedItem
 from utils.settings.schema import ShopSettings
 

@@ -20,7 +20,7 @@ from order_queue import log_format
 from order_queue.backup.archive_servicer import ArchiveServicer
 from tests.support.bookstore.local_queue import LocalQueue
 from tests.support.order_queue import words
-from tests.unit.bookstore.order_output import DAY_MS, TERMS, ledger
+from tests.unit.shop.order_output import DAY_MS, TERMS, ledger
 from utils.pb.archive_pb2 import CheckArchiveResponse
 
 NOW_MS = int(datetime(2026, 3, 17, 12, tzinfo=UTC).timestamp() * 1_000)

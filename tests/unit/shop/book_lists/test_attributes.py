@@ -12,7 +12,7 @@ from bookstore.shop.book_lists.cells import BrokenCell, Cell, FileTable, FileTab
 from bookstore.shop.book_lists.rows import BookRow, BookRows, read_fields, read_rows
 from bookstore.shop.errors import InvalidInputError
 from tests.support.wording import Containing
-from tests.unit.book_lists.reading import read, values
+from tests.unit.shop.book_lists.reading import read, values
 from utils.catalogue.attributes import DETAIL_FIELDS
 from utils.catalogue.details import BookDetails, encode
 

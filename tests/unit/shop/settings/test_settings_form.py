@@ -9,7 +9,7 @@ from bookstore.shop.settings_file.form import SECTIONS, fields_of, read_form, se
 from bookstore.shop.settings_file.reading import InvalidSettingsError, read_file
 from bookstore.shop.settings_file.writing import differences, export_settings
 from tests.support.wording import Containing
-from tests.unit.bookstore.example_settings import SHOP
+from tests.unit.shop.example_settings import SHOP
 from utils.domain.delivery import DeliveryOption
 from utils.i18n.countries import CODES
 from utils.settings.charges import options_serving

@@ -9,7 +9,7 @@ from bookstore.shop.book_lists.rows import read_rows
 from bookstore.shop.book_lists.tables import read_tables
 from bookstore.shop.errors import InvalidInputError
 from tests.support.wording import Containing
-from tests.unit.book_lists.reading import read, values
+from tests.unit.shop.book_lists.reading import read, values
 
 
 @pytest.mark.parametrize(

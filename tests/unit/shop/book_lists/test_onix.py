@@ -15,7 +15,7 @@ from bookstore.shop.book_lists.tables import BrokenCell, Cell, FileTables, read_
 from bookstore.shop.books.imports import read_list
 from bookstore.shop.errors import InvalidInputError
 from tests.support.wording import Containing
-from tests.unit.book_lists import reading
+from tests.unit.shop.book_lists import reading
 
 NAMESPACE = "http://ns.editeur.org/onix/3.0/"
 

@@ -19,7 +19,7 @@ from bookstore.shop.settings_file.logo import (
 )
 from db_node.database_machine import DatabaseMachine, WriteAll, encode
 from db_node.remembered_requests import RequestId
-from tests.unit.bookstore.example_settings import CLEAR, GREEN, WORDMARK, file_of
+from tests.unit.shop.example_settings import CLEAR, GREEN, WORDMARK, file_of
 from utils.settings import stored
 from utils.settings.schema import TEXT_LENGTH_MAX, Notice, ShopSettings, Texts
 

@@ -10,7 +10,7 @@ import pytest
 from bookstore.shop.book_lists.columns import Column, suggestions
 from bookstore.shop.errors import InvalidInputError
 from tests.support.wording import Containing
-from tests.unit.book_lists.reading import asked, read, values
+from tests.unit.shop.book_lists.reading import asked, read, values
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ import pytest
 
 from bookstore.shop.errors import InvalidInputError
 from tests.support.wording import Containing
-from tests.unit.book_lists.reading import read, values
+from tests.unit.shop.book_lists.reading import read, values
 
 SHOPIFY_HEADERS = [
     (

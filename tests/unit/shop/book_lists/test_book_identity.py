@@ -11,7 +11,7 @@ from bookstore.shop.books.comparison import Comparison
 from bookstore.shop.books.imports import read_list
 from bookstore.shop.shop_book import ShopBook
 from tests.support.wording import Containing
-from tests.unit.book_lists.reading import values
+from tests.unit.shop.book_lists.reading import values
 
 KELP, KELP_10, KELP_EBOOK = "9780141441146", "0141441143", "9781999900113"
 SALT, SALT_EBOOK = "9780140444308", "9780060853983"

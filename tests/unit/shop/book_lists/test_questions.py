@@ -5,7 +5,7 @@ import pytest
 from bookstore.shop.book_lists.questions import still_open
 from bookstore.shop.book_lists.rows import UnclearListError
 from tests.support.wording import Containing
-from tests.unit.book_lists.reading import asked, read, values
+from tests.unit.shop.book_lists.reading import asked, read, values
 
 MARL, SEDGE = "9781999901011", "9781999901028"
 SHOPIFY = "Handle,Title,Variant Price,Variant Inventory Qty"

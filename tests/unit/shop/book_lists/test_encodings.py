@@ -10,7 +10,7 @@ from bookstore.shop.book_lists.rows import UnclearListError
 from bookstore.shop.book_lists.tables import read_tables
 from bookstore.shop.books.imports import read_list
 from tests.support.wording import Containing
-from tests.unit.book_lists.reading import read, values
+from tests.unit.shop.book_lists.reading import read, values
 
 # This is longer than the part of a file that chardet examines by default.
 ASCII_ROWS = "Kelp,Ann Reed\n" * 20_000

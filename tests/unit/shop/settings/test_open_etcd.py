@@ -10,7 +10,7 @@ from tests.support.back_office.local_office import local_office
 from tests.support.back_office.selling import LIVE
 from tests.support.bookstore.runners import unstarted
 from tests.support.order_queue.in_memory import Context, MemoryQueue
-from tests.unit.bookstore.example_settings import store
+from tests.unit.shop.example_settings import store
 from utils.cluster.topology import BACK_OFFICE
 from utils.pb.billing_pb2 import SetLiveRequest
 from utils.rpc.errors import FailedPrecondition

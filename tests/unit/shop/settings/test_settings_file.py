@@ -9,7 +9,7 @@ from bookstore.shop.settings_file.logo import to_data_url
 from bookstore.shop.settings_file.reading import InvalidSettingsError
 from tests.support.formats.samples import SHOP_SETTINGS_BY_VERSION
 from tests.support.wording import Containing
-from tests.unit.bookstore.example_settings import EXAMPLE, EXAMPLE_FILE, SAMPLE, read
+from tests.unit.shop.example_settings import EXAMPLE, EXAMPLE_FILE, SAMPLE, read
 from utils.domain.delivery import DeliveryOption
 from utils.domain.order import UnpaidLimits
 from utils.settings.schema import (

@@ -22,7 +22,7 @@ from tests.support.back_office.stocking import after
 from tests.support.bookstore.local_database import LocalDatabase, preview, run
 from tests.support.order_queue.in_memory import MemoryQueue
 from tests.support.wording import Containing
-from tests.unit.bookstore.example_settings import EXAMPLE, EXAMPLE_FILE, WORDMARK, read, store
+from tests.unit.shop.example_settings import EXAMPLE, EXAMPLE_FILE, WORDMARK, read, store
 from utils.api import plain_http
 from utils.domain.shop_identity import ShopIdentity
 from utils.pb.billing_pb2_grpc import BillServiceStub

@@ -15,7 +15,7 @@ from bookstore.shop.book_lists.rows import BookRows, UnclearListError
 from bookstore.shop.books.imports import read_list
 from bookstore.shop.errors import InvalidInputError
 from tests.support.wording import Containing
-from tests.unit.book_lists.reading import values
+from tests.unit.shop.book_lists.reading import values
 
 SHOWN = {"Vitrine": {"oui": FOR_SALE, "cave": NOT_FOR_SALE}}
 

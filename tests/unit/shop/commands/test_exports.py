@@ -20,7 +20,7 @@ from bookstore.shop.rules.record.bill import RefundState
 from bookstore.shop.sales import reports
 from tests.support.bookstore.local_queue import NOW_MS, LocalQueue
 from tests.support.order_queue import words
-from tests.unit.bookstore.order_output import DAY_MS, TERMS, exported, ledger
+from tests.unit.shop.order_output import DAY_MS, TERMS, exported, ledger
 from utils.domain.order import Tender
 from utils.settings.schema import ShopSettings
 

@@ -37,7 +37,7 @@ from tests.support.fake_stripe import FakeStripe
 from tests.support.order_queue import words
 from tests.support.payment.local_payment import Stub
 from tests.support.wording import Containing
-from tests.unit.bookstore.audited_books import Books, attempt
+from tests.unit.shop.checks.audited_books import Books, attempt
 from utils.domain.order import BillTerms, PaymentMethod, PricedItem, Seller, Tender
 from utils.pb.archive_pb2 import CheckArchiveResponse
 from utils.pb.witness_pb2 import AcceptStoreLossResponse, Finding, Verdict

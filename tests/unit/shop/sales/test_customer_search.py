@@ -9,7 +9,7 @@ from bookstore.shop.customer_matching import mentions
 from bookstore.shop.rules.phones import has_phone
 from tests.support.bookstore.local_queue import ADA, LocalQueue
 from tests.support.wording import Containing
-from tests.unit.bookstore.order_output import listed
+from tests.unit.shop.order_output import listed
 from utils.domain.delivery import Delivery
 from utils.domain.order import Customer
 
