@@ -18,10 +18,10 @@ from typing import Final, TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.order_queue import log_format
 from bookstore.shop.extensions.order_queue.ledger_state import LedgerState
 from bookstore.shop.rules.old_formats.versions import LAST_FORMAT
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from order_queue import log_format
 from order_queue.completed.record_pages import Page, compressed, decode_record, encoded_records
 from utils.storage.formats import Format, FormatTooNewError
 

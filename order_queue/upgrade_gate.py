@@ -33,8 +33,8 @@ import contextlib
 from collections.abc import Mapping
 from typing import Any, Final
 
+from bookstore.shop.extensions.order_queue import log_format
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
-from order_queue import log_format
 from order_queue.config import QueueConfig
 from utils.cluster import upgrades
 from utils.cluster.witnesses import HaltedError

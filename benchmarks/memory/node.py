@@ -13,8 +13,8 @@ from typing import Final
 
 from benchmarks.memory.orders import Orders
 from bookstore.shop.extensions.order_queue.commands import Bounds, Command, CompleteOrders, MarkRecorded
+from bookstore.shop.extensions.order_queue.log_format import encode
 from order_queue.config import QueueConfig
-from order_queue.log_format import encode
 from order_queue.node import QueueNode
 from order_queue.upgrade_gate import activate
 from utils.cluster.digest_service import digest_of

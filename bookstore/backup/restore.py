@@ -19,7 +19,7 @@ from bookstore.backup.ownership import ORDER_ID_KEY
 from bookstore.backup.target import Target
 from bookstore.errors import InvalidInputError, RefusedError
 from bookstore.launcher import participants
-from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue import commands, log_format
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.rules.billing.bill_rules import new_bill
 from bookstore.shop.rules.billing.bill_steps import BillStep, StepKind, next_step
@@ -27,7 +27,6 @@ from bookstore.shop.rules.changes.mail_changes import FinishMail
 from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.database_machine import DatabaseMachine
-from order_queue import log_format
 from order_queue.witnesses import marks_store
 from utils.cluster.topology import NODE_PREFIXES, PAYMENT
 from utils.db_client.keys import OFFICE_TOKENS_PREFIX

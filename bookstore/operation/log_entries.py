@@ -7,8 +7,8 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.order_queue import log_format
 from db_node import database_machine
-from order_queue import log_format
 from payment import payment_machine
 from utils.db_client.keys import IDENTITY_KEY, OFFICE_PREFIX, SETTINGS_PREFIX
 from utils.domain.redaction import HIDDEN, redacted

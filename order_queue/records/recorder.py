@@ -19,9 +19,9 @@ from typing import Final
 import psycopg
 
 from bookstore.shop.extensions.order_queue.commands import Evict, Evicted, MarkRecorded
+from bookstore.shop.extensions.order_queue.log_format import encode
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.extensions.order_queue.wakeups import UNRECORDED
-from order_queue.log_format import encode
 from order_queue.records.archive_keeper import ArchiveKeeper
 from order_queue.records.record_store import STORE_ERRORS, RecordStore
 from order_queue.wakeups import Wakeups, loop_time

@@ -7,10 +7,9 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue import commands, log_format
 from bookstore.shop.extensions.order_queue.open_work import OpenWork
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from order_queue import log_format
 from order_queue.completed.retention import is_captured
 from order_queue.records.record_store import STORE_ERRORS
 from order_queue.replica import RAFT_TIMEOUT_S, partly_done

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any
 
-from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue import commands, log_format
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.rules.changes.money import FinishRefund, RefundAll
 from bookstore.shop.rules.record.shop_record import ShopRecord
@@ -24,7 +24,6 @@ from db_node.database_machine import (
 )
 from lab.faults.in_process import Point
 from order_executor.ports import Claimed, ClaimedOrder, LeaderStatus, UnfinishedRefund
-from order_queue import log_format
 from payment.simulated_gateway import SimulatedGateway
 from tests.support.order_queue import words
 from tests.support.payment.resource_manager import PaymentCore

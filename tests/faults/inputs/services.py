@@ -8,6 +8,7 @@ from google.protobuf.message import Message
 
 from bookstore.shop.extensions.order_executor.bills import Bills
 from bookstore.shop.extensions.order_executor.refunds import Refunds
+from bookstore.shop.extensions.order_queue import log_format
 from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
 from bookstore.shop.extensions.order_queue.bills.refund_servicer import RefundServicer
 from bookstore.shop.extensions.order_queue.change_servicer import ChangeServicer
@@ -28,7 +29,6 @@ from order_executor.executor import Executor
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.queue_client import OrderQueueClient
 from order_executor.servicer import ExecutorServicer
-from order_queue import log_format
 from order_queue.backup.archive_servicer import ArchiveServicer
 from order_queue.claims import Claims
 from order_queue.history_servicer import HistoryServicer

@@ -16,7 +16,7 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue import commands, log_format
 from bookstore.shop.extensions.order_queue.ledger_state import LedgerState
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.rules.billing import bill_events as events
@@ -33,7 +33,6 @@ from bookstore.shop.rules.record.disputes import Case, Details, Disputed, Disput
 from bookstore.shop.rules.record.entries import EntryKind, standing
 from bookstore.shop.rules.record.order_states import ChangeRefusedError
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from order_queue import log_format
 from tests.support.order_queue.in_memory import NO_BOUNDS
 from utils.domain.order import (
     BillTerms,

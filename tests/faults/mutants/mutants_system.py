@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
+from bookstore.shop.extensions.order_queue import log_format
 from db_node.database_machine import DatabaseMachine
 from db_node.keyspace import Keyspace
-from order_queue import log_format
 from order_queue.claims import Claims
 from order_queue.queue_machine import QueueCore
 from order_queue.replica import QueueReplica

@@ -8,12 +8,11 @@ from typing import Any
 
 import msgspec
 
-from bookstore.shop.extensions.order_queue import commands as queue
+from bookstore.shop.extensions.order_queue import commands as queue, log_format
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from db_node import database_machine as database
 from db_node.database_machine import DatabaseMachine, encode as encode_for_database
 from db_node.remembered_requests import RequestId
-from order_queue import log_format
 from utils.db_client.keys import stock_key
 from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
 from utils.domain.order_result import OrderResult

@@ -9,10 +9,10 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.extensions.order_queue.commands import ChangeOrder
+from bookstore.shop.extensions.order_queue.log_format import LoggedCommand as QueueCommand
 from bookstore.shop.rules import changes
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.database_machine import Command as DatabaseCommand
-from order_queue.log_format import LoggedCommand as QueueCommand
 from order_queue.snapshot_format import SNAPSHOT as QUEUE_SNAPSHOT
 from payment.simulated_gateway import SimulatedGateway
 from tests.support.formats import samples

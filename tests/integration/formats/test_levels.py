@@ -22,10 +22,10 @@ import pytest
 
 from bookstore.back_office import store
 from bookstore.backup import archive
+from bookstore.shop.extensions.order_queue import log_format
 from bookstore.shop.rules import changes
 from bookstore.shop.rules.billing.bill_terms import EDITION
 from db_node import database_machine
-from order_queue import log_format
 from payment import journal_format, payment_machine
 from tests.support.formats.written import STEPS
 from utils.catalogue import details

@@ -4,10 +4,9 @@ import typing
 
 import pytest
 
-from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue import commands, log_format
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.rules import changes
-from order_queue import log_format
 from tests.support.formats.recorded_logs import RELEASES, log_of
 from tests.support.formats.written import applied
 

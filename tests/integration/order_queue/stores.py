@@ -6,12 +6,11 @@ from unittest import mock
 
 from msgspec.structs import replace
 
-from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue import commands, log_format
 from db_node.database_machine import DatabaseMachine, Decide, OrderedCopies, Prepare, encode
 from db_node.witness import DatabaseWitness
 from order_executor.consensus_election import ConsensusElection
 from order_executor.witness import ExecutorWitness
-from order_queue import log_format
 from order_queue.records.record_store import RecordStore
 from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.marks_store import MarksStore

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from bookstore.shop.extensions.order_queue.commands import SetLive
-from order_queue.log_format import encode
+from bookstore.shop.extensions.order_queue.log_format import encode
 from tests.support.order_queue.queue_cluster import TIMEOUT_S, local_queue
 from tests.support.waiting import eventually_async
 

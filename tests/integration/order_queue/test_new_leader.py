@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from bookstore.launcher.ports import reserve_ports
+from bookstore.shop.extensions.order_queue.log_format import encode
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from order_queue import node as queue_node
 from order_queue.config import QueueConfig
-from order_queue.log_format import encode
 from order_queue.servicer import QueueServicer
 from order_queue.wakeups import WORK
 from tests.support.fake_consensus import FakeConsensus

@@ -12,6 +12,7 @@ from psycopg.rows import dict_row
 from psycopg.types.range import Range
 
 from bookstore.shop.extensions.order_queue.commands import ChangeOrder, Command, Enqueue
+from bookstore.shop.extensions.order_queue.log_format import encode
 from bookstore.shop.rules.billing import bill_events
 from bookstore.shop.rules.changes.customer import CloseWithdrawals, Withdraw
 from bookstore.shop.rules.changes.fulfilment import Ship, Unship
@@ -19,7 +20,6 @@ from bookstore.shop.rules.changes.money import FinishRefund, RefundAll
 from bookstore.shop.rules.changes.personal_data import Erase, EraseAll
 from bookstore.shop.rules.orders.order_filter import RecordFilter
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from order_queue.log_format import encode
 from order_queue.records import record_store
 from order_queue.records.record_store import RecordStore
 from tests.support.order_queue import words

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 import pytest
 
 from bookstore.shop.extensions.order_queue.commands import Command
-from order_queue.log_format import encode
+from bookstore.shop.extensions.order_queue.log_format import encode
 from order_queue.records import totals
 from order_queue.records.record_store import RecordStore
 from order_queue.records.totals import CountingMachine, Outcome

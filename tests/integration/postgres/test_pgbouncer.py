@@ -10,7 +10,7 @@ import psycopg
 import pytest
 from structlog.testing import capture_logs
 
-from order_queue.log_format import encode
+from bookstore.shop.extensions.order_queue.log_format import encode
 from order_queue.records.record_store import RecordStore
 from order_queue.witnesses.marks_store import MarksStore
 from tests.support.needs import needs

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from structlog.testing import capture_logs
 
 from bookstore.backup import tables
+from bookstore.shop.extensions.order_queue.log_format import encode
 from bookstore.shop.rules.record.shop_record import SentMark, ShopRecord
-from order_queue.log_format import encode
 from order_queue.records.record_store import RecordStore
 from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer, running_postgres

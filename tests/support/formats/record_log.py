@@ -14,7 +14,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from bookstore.shop.extensions.order_queue import commands, old_formats as old
+from bookstore.shop.extensions.order_queue import commands, log_format, old_formats as old
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.rules.billing import bill_events as events, bookings
 from bookstore.shop.rules.changes.fulfilment import Pack, ReturnUnpaid, Ship
@@ -25,7 +25,6 @@ from bookstore.shop.rules.record.disputes import Case, Details, DisputeState
 from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.rules.record.shop_record import ReadyMark, SentMark, ShopRecord
 from bookstore.shop.rules.record.withdrawal import Withdrawal
-from order_queue import log_format
 from tests.support.formats.recorded_logs import RecordedLog, save
 from tests.support.order_queue import words
 from tests.support.released import released_code

@@ -10,6 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from bookstore.shop.extensions.order_queue import commands as queue, old_formats as old
+from bookstore.shop.extensions.order_queue.log_format import LoggedCommand
 from bookstore.shop.rules.billing import bill_events, bookings
 from bookstore.shop.rules.changes import customer, fulfilment, mail_changes as outbox, money, personal_data
 from bookstore.shop.rules.changes.change import Change
@@ -22,7 +23,6 @@ from bookstore.shop.rules.record.withdrawal import Withdrawal
 from db_node import database_machine as database
 from db_node.remembered_requests import RequestId
 from db_node.values import LoggedOperation
-from order_queue.log_format import LoggedCommand
 from payment import payment_machine as payment
 from payment.commits import Commit, Commits
 from payment.payments import CardPayment, CardPaymentState, Charge

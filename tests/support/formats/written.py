@@ -10,10 +10,10 @@ from typing import Any, Final, Protocol
 import msgspec
 import psycopg
 
+from bookstore.shop.extensions.order_queue.log_format import COMMAND as QUEUE_COMMAND
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.database_machine import COMMAND, SNAPSHOT as DATABASE_SNAPSHOT, DatabaseMachine
-from order_queue.log_format import COMMAND as QUEUE_COMMAND
 from order_queue.records import record_schema, record_store
 from order_queue.snapshot_format import SNAPSHOT as QUEUE_SNAPSHOT
 from payment import journal_format

@@ -3,7 +3,7 @@
 import asyncio
 from typing import Any
 
-from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue import commands, log_format
 from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
 from bookstore.shop.extensions.order_queue.mail.outbox_servicer import OutboxServicer
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
@@ -14,7 +14,6 @@ from bookstore.shop.rules.changes.personal_data import Erase
 from bookstore.shop.rules.convert import event_to_proto, order_record_from_proto
 from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from order_queue import log_format
 from order_queue.servicer import QueueServicer
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Context, Harness

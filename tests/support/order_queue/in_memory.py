@@ -5,7 +5,7 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
-from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue import commands, log_format
 from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
 from bookstore.shop.extensions.order_queue.bills.refund_servicer import RefundServicer
 from bookstore.shop.extensions.order_queue.change_servicer import ChangeServicer
@@ -16,7 +16,7 @@ from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.extensions.order_queue.wakeups import WakingMachine
 from bookstore.shop.rules.changes.change import Change
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from order_queue import log_format, validation
+from order_queue import validation
 from order_queue.backup.archive_servicer import ArchiveServicer
 from order_queue.claims import Claims
 from order_queue.pending_servicer import PendingOrderServicer

@@ -12,8 +12,8 @@ import pytest
 from bookstore.cli import hints
 from bookstore.cli.reset import _reset
 from bookstore.launcher import state
+from bookstore.shop.extensions.order_queue import log_format
 from bookstore.shop.extensions.order_queue.commands import SetLive
-from order_queue import log_format
 from tests.support.bookstore.stored_logs import LIVE, settings_command, write_command, write_log
 from tests.support.command import bookstore, output_of
 from utils.db_client.keys import IDENTITY_KEY

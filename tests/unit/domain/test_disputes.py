@@ -6,7 +6,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue import commands, log_format
 from bookstore.shop.extensions.order_queue.mail_rules import with_mails
 from bookstore.shop.rules.accounts.ledger import Posting, posted
 from bookstore.shop.rules.billing import bill_events as events, bill_rules
@@ -19,7 +19,6 @@ from bookstore.shop.rules.record.disputes import Case, Details, Disputed, Disput
 from bookstore.shop.rules.record.entries import EntryKind, balance_cents, standing
 from bookstore.shop.rules.record.order_states import ChangeRefusedError, Transition
 from bookstore.shop.rules.record.shop_record import ReadyMark, ShopRecord
-from order_queue import log_format
 from tests.support.order_queue import words
 from utils.domain.order_result import OrderState
 

@@ -1,6 +1,6 @@
 """How the leader writes a command. tests/integration/formats has the commands of earlier releases."""
 
-from order_queue.log_format import COMMAND, encode
+from bookstore.shop.extensions.order_queue.log_format import COMMAND, encode
 from tests.support.formats.samples import QUEUE_COMMANDS
 from tests.support.formats.written import GOLDEN, read
 from utils.storage.format_levels import FLOOR_LEVEL

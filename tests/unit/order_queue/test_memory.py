@@ -6,12 +6,13 @@ import tracemalloc
 import pytest
 
 from benchmarks.memory.orders import Orders
+from bookstore.shop.extensions.order_queue import log_format
 from bookstore.shop.extensions.order_queue.commands import Bounds, ClosePeriod
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.extensions.order_queue.wakeups import WakingMachine
 from bookstore.shop.rules.changes.money import RefundAll
 from deploy.compose_file import read_compose
-from order_queue import log_format, memory, snapshot_format
+from order_queue import memory, snapshot_format
 from order_queue.capacity import capacity_problem
 from order_queue.completed import record_pages
 from order_queue.config import QueueConfig

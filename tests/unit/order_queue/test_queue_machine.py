@@ -14,9 +14,9 @@ from bookstore.shop.extensions.order_queue.commands import (
     Registered,
     ResultAlarm,
 )
+from bookstore.shop.extensions.order_queue.log_format import encode
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from order_queue.log_format import encode
 from order_queue.snapshot_format import SNAPSHOT
 from tests.support.order_queue import words
 from tests.support.order_queue.words import approved, complete, enqueue, mark_recorded, order_id, rejected, rejection

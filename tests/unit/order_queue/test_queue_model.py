@@ -12,8 +12,8 @@ from bookstore.shop.extensions.order_queue.commands import (
     MarkRecorded,
     RecordRejection,
 )
+from bookstore.shop.extensions.order_queue.log_format import encode
 from bookstore.shop.rules.changes.money import FinishRefund, RefundAll
-from order_queue.log_format import encode
 from tests.support.order_queue import words
 from tests.support.order_queue.words import (
     approved,

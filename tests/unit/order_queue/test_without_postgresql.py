@@ -4,10 +4,10 @@ from unittest import mock
 
 import pytest
 
+from bookstore.shop.extensions.order_queue import log_format
 from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
 from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
-from order_queue import log_format
 from order_queue.records.record_store import RecordStore
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import Context, MemoryQueue

@@ -9,14 +9,14 @@ import contextlib
 from collections.abc import Iterator
 from typing import Final
 
-from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue import commands, log_format
 from bookstore.shop.extensions.order_queue.replica import RecordLost, ShopReplica
 from bookstore.shop.rules.billing.bill_steps import StepKind, next_step
 from bookstore.shop.rules.changes.change import CallerRole, Cause, Change, changed
 from bookstore.shop.rules.changes.personal_data import Erase, EraseAll
 from bookstore.shop.rules.record.order_states import ChangeRefusedError
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from order_queue import log_format, validation
+from order_queue import validation
 from order_queue.replica import known, now_ms, partly_done, poll_deadline, queue_full, remaining_s
 from order_queue.wakeups import completion_of
 from utils.clocks.history import last_clock

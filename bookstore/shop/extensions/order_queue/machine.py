@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue import commands, log_format
 from bookstore.shop.extensions.order_queue.ledger_state import LedgerState
 from bookstore.shop.extensions.order_queue.mail_rules import with_mails
 from bookstore.shop.rules.accounts.ledger import Posting
@@ -22,7 +22,7 @@ from bookstore.shop.rules.old_formats.versions import LAST_FORMAT
 from bookstore.shop.rules.orders.timeline import timeline_of, with_item
 from bookstore.shop.rules.record.order_states import ChangeRefusedError
 from bookstore.shop.rules.record.shop_record import SentMark, ShopRecord
-from order_queue import log_format, snapshot_format
+from order_queue import snapshot_format
 from order_queue.completed.retention import RetainedOrders
 from order_queue.memory import DEFAULT_MIB, MIB, MemoryUse
 from order_queue.queue_machine import QueueCore

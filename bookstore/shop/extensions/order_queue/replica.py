@@ -3,11 +3,10 @@
 import contextlib
 from collections.abc import Callable, Iterator
 
-from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue import commands, log_format
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.rules.convert import order_record_to_proto
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from order_queue import log_format
 from order_queue.claims import Claims
 from order_queue.records.archive_keeper import ArchiveKeeper, CatchingUpError
 from order_queue.records.record_store import STORE_ERRORS, RecordStore

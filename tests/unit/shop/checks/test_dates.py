@@ -11,12 +11,11 @@ import pytest
 from bookstore.cli.warnings import CHECKS
 from bookstore.operation import advice
 from bookstore.shop.checks import health
-from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue import commands, log_format
 from bookstore.shop.extensions.order_queue.fulfilment import fulfilment_servicer
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.rules.billing.bookings import Payment
 from bookstore.shop.rules.record.entries import Entry
-from order_queue import log_format
 from order_queue.backup.archive_servicer import ArchiveServicer
 from tests.support.bookstore.local_queue import LocalQueue
 from tests.support.order_queue import words

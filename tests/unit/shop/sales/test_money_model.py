@@ -8,10 +8,9 @@ from hypothesis import Phase, example, given, settings, strategies as st
 from hypothesis.stateful import invariant, precondition, rule
 from msgspec.structs import replace
 
-from bookstore.shop.extensions.order_queue import change_servicer, commands
+from bookstore.shop.extensions.order_queue import change_servicer, commands, log_format
 from bookstore.shop.rules.billing import bill_events as events
 from bookstore.shop.rules.record.order_states import FulfilmentState
-from order_queue import log_format
 from tests.support.bookstore.money_model import START_MS, Accountant, deeds
 from tests.support.bookstore.order_lives import OPENED, billed, follow_an_order, lives, methods, upgrades
 from tests.support.bookstore.shelf_model import Bookshop, Order, Return, Stage, Trouble, baskets, picks

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue import commands, log_format
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.rules.billing import bill_events as events, bookings
 from bookstore.shop.rules.changes import customer, fulfilment, mail_changes as outbox, money, personal_data
@@ -13,7 +13,6 @@ from bookstore.shop.rules.orders.timeline import ITEMS_MAX, with_item
 from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.order_timeline import TimelineEvent, timeline
-from order_queue import log_format
 from tests.support.formats.recorded_logs import log_of
 from tests.support.order_queue import words
 from tests.support.wording import Containing

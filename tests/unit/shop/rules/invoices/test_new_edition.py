@@ -2,7 +2,7 @@
 
 import pytest
 
-from order_queue import log_format
+from bookstore.shop.extensions.order_queue import log_format
 from tests.support.bookstore.order_lives import billed
 from tests.support.order_queue.in_memory import MemoryQueue
 from utils.domain.order import PaymentMethod
