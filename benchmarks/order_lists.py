@@ -37,13 +37,13 @@ from benchmarks.processes import running, running_postgres, wait_until
 from bookstore.launcher.system import free_ports
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
+from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
 from bookstore.shop.rules.accounts.ledger import entries_of
 from bookstore.shop.rules.record.bill import REVIEW, Bill, BillNotice, Closing
 from bookstore.shop.rules.record.mail import Mail, MailKind
 from bookstore.shop.rules.record.shop_record import SentMark, ShopRecord
 from bookstore.shop.sales import accounts, ledger_export
 from bookstore.shop.sales.orders import OrderFilter, find_orders, list_orders
-from order_queue.records.record_store import RecordStore
 from tests.support.environment import isolate
 from utils.cluster.topology import HOST
 from utils.domain.delivery import Delivery
@@ -187,7 +187,7 @@ async def fill(url: str, orders: int, only: Days | None = None) -> None:
         first_kept = (only[0] - FIRST_DAY).days * ORDERS_PER_DAY + 1
         last_kept = min(orders, ((only[1] - FIRST_DAY).days + 1) * ORDERS_PER_DAY)
     first_copy = max(SMALL + 1, first_kept)
-    store = RecordStore(url)
+    store = ShopRecordStore(url)
     for first in range(1, SMALL, 500):
         records = map(sample, range(first, first + 500))
         await store.write([replace(record, entries=entries_of(record)) for record in records])

@@ -2,13 +2,13 @@
 
 from typing import Final
 
-from order_queue.node_state import QueueNodeState
+from order_queue.machine import QueueMachine
 from order_queue.queue_commands import Bounds
 
 _NEARLY_FULL: Final = 0.8
 
 
-def capacity_problem(machine: QueueNodeState, bounds: Bounds) -> str:
+def capacity_problem(machine: QueueMachine, bounds: Bounds) -> str:
     """Returns full sentences about the limit that is closest, or "" if there is ample room."""
     memory = machine.memory
     shares = {
@@ -24,7 +24,7 @@ def capacity_problem(machine: QueueNodeState, bounds: Bounds) -> str:
     return f"The order queue {state} new orders ({limit}). Its orders: {_contents(machine)}. {remedy}"
 
 
-def _contents(machine: QueueNodeState) -> str:
+def _contents(machine: QueueMachine) -> str:
     counts = {
         "waiting for the executors": machine.queue.pending_count,
         **machine.backlogs(),

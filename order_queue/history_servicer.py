@@ -1,14 +1,13 @@
 """The queue's StoryService: returns an order's event history, and the executor that has claimed the order."""
 
-from bookstore.shop.extensions.order_queue.replica import ShopReplica
-from order_queue.replica import known
+from order_queue.replica import QueueReplica, known
 from utils.pb import story_pb2 as pb, story_pb2_grpc
 from utils.rpc.dispatch import CallContext
 from utils.wire.convert import history_to_proto, order_id_from_proto
 
 
 class HistoryServicer(story_pb2_grpc.StoryServiceServicer):
-    def __init__(self, replica: ShopReplica) -> None:
+    def __init__(self, replica: QueueReplica) -> None:
         self._replica = replica
 
     async def GetStory(self, request: pb.GetStoryRequest, context: CallContext) -> pb.GetStoryResponse:

@@ -2,14 +2,14 @@
 
 from collections.abc import Iterable
 
-from bookstore.shop.rules.record.shop_record import ShopRecord
-from order_queue.node_state import QueueNodeState
+from order_queue.machine import QueueMachine
+from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderResult, OrderState
 from utils.observe import recording
 from utils.pb import order_queue_pb2 as pb
 
 
-def record_for_lab(record: ShopRecord) -> None:
+def record_for_lab(record: OrderRecord) -> None:
     """A retry is recorded too, because the first leader may have died right after the commit. The lab drops repeats."""
     if not recording.is_on():
         return
@@ -20,7 +20,7 @@ def record_for_lab(record: ShopRecord) -> None:
         recording.happened("completed", **names, approved=record.state is OrderState.APPROVED)
 
 
-def record_results_for_lab(machine: QueueNodeState, results: Iterable[OrderResult]) -> None:
+def record_results_for_lab(machine: QueueMachine, results: Iterable[OrderResult]) -> None:
     if not recording.is_on():
         return
     for result in results:
@@ -28,7 +28,7 @@ def record_results_for_lab(machine: QueueNodeState, results: Iterable[OrderResul
             record_for_lab(record)
 
 
-def completed_for_lab(machine: QueueNodeState, orders_max: int) -> list[pb.CompletedOrder]:
+def completed_for_lab(machine: QueueMachine, orders_max: int) -> list[pb.CompletedOrder]:
     # An id gives access to its order, so the lab gets none once the shop has gone live.
     if machine.is_live:
         return []

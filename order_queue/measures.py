@@ -2,16 +2,16 @@
 
 import time
 
-from bookstore.shop.extensions.order_queue.machine import ShopMachine
-from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.machine import QueueMachine
 from order_queue.records.totals import CountingMachine, Outcome, outcome_of
+from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderState
 from utils.observe import metrics
 from utils.observe.metrics import Figure
 from utils.raft.consensus import Consensus
 
 
-def watch(node: Consensus, machine: ShopMachine, counting: CountingMachine) -> None:
+def watch(node: Consensus, machine: QueueMachine, counting: CountingMachine) -> None:
     def totals() -> dict[Outcome, int] | None:
         # Only a ready leader is sure to have applied the whole log, so its totals are never below an earlier report.
         return counting.totals() if node.status.ready else None
@@ -37,11 +37,9 @@ def watch(node: Consensus, machine: ShopMachine, counting: CountingMachine) -> N
     metrics.record("bookstore.orders.ended", 0, {"state": OrderState.APPROVED.value, "reason": ""})
     metrics.watch("bookstore.orders.pending", lambda: machine.queue.pending_count)
     metrics.watch("bookstore.orders.unrecorded", lambda: machine.unrecorded_count)
-    metrics.watch("bookstore.orders.unpaid", lambda: len(machine.work.unpaid))
-    metrics.watch("bookstore.orders.unmailed", lambda: len(machine.work.next_mails))
 
 
-def measure(record: ShopRecord) -> None:
+def measure(record: OrderRecord) -> None:
     """Records the metrics of an order that has just been accepted or completed."""
     if record.state is OrderState.PENDING:
         metrics.record("bookstore.orders.accepted")

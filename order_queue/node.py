@@ -2,45 +2,32 @@
 
 A servicer's command passes these parts in turn:
 
-    ShopReplica      encodes it, and turns Raft's errors into RPC errors
+    QueueReplica     proposes it, and turns Raft's errors into RPC errors
     UpgradeGate      raises an old shop to the floor level, and refuses a command whose format is not active yet
     GatedNode        refuses everything while a store is known to have lost data
     consensus        replicates it, and then applies it on every node:
     ObservedMachine  copies the state at an exact log index, so that an audit can compare the replicas
     CountingMachine  counts completed orders for the metrics, and its base WakingMachine wakes the waiting calls
-    ShopMachine      changes the state, with queue_machine.py for the pending orders
+    QueueMachine     changes the state, with queue_machine.py for the pending orders
 """
 
-import asyncio
 import contextlib
 from collections.abc import Coroutine, Iterator
 from pathlib import Path
 
-from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
-from bookstore.shop.extensions.order_queue.bills.refund_servicer import RefundServicer
-from bookstore.shop.extensions.order_queue.change_servicer import ChangeServicer
-from bookstore.shop.extensions.order_queue.commands import Bounds
-from bookstore.shop.extensions.order_queue.fulfilment.customer_servicer import CustomerServicer
-from bookstore.shop.extensions.order_queue.fulfilment.eraser import Eraser
-from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
-from bookstore.shop.extensions.order_queue.machine import ShopMachine
-from bookstore.shop.extensions.order_queue.mail.outbox_servicer import OutboxServicer
-from bookstore.shop.extensions.order_queue.replica import ShopReplica
-from bookstore.shop.extensions.order_queue.stay_live import stay_live
-from bookstore.shop.extensions.order_queue.wakeups import LIVE
 from order_queue import measures
-from order_queue.backup.archive_servicer import ArchiveServicer
 from order_queue.backup.backup_servicer import QueueBackupServicer
 from order_queue.claims import Claims
 from order_queue.config import QueueConfig
+from order_queue.extension import Extension
 from order_queue.history_servicer import HistoryServicer
 from order_queue.pending_servicer import PendingOrderServicer
+from order_queue.queue_commands import Bounds
 from order_queue.records.archive_keeper import ArchiveKeeper
 from order_queue.records.archive_store import ArchiveStore
 from order_queue.records.record_store import RecordStore
 from order_queue.records.recorder import OrderRecorder
 from order_queue.records.totals import CountingMachine
-from order_queue.servicer import QueueServicer
 from order_queue.snapshot_format import SNAPSHOT
 from order_queue.texts import TextCipher
 from order_queue.upgrade_gate import UpgradeGate, activate
@@ -53,7 +40,7 @@ from utils.cluster.digest_service import DigestServicer, ObservedMachine
 from utils.cluster.engines import claim, consensus_node
 from utils.cluster.upgrades import MemberServicer
 from utils.cluster.witnesses import GatedNode
-from utils.identity.live_marker import live_marker
+from utils.extensions import load_extension
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR
 from utils.observe import metrics
 from utils.observe.logging import get_logger
@@ -63,7 +50,6 @@ from utils.raft.consensus import ConsensusNode
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
-from utils.runtime.retries import keep_running
 from utils.runtime.tasks import Service, background
 from utils.storage.postgres_stand_in import StandIn
 
@@ -79,12 +65,15 @@ _ENGINE_CHANGE_ADVICE = (
 class QueueNode(Service):
     """One process of the queue's cluster. Every node runs the same tasks, and most of them act only on the leader."""
 
-    def __init__(self, config: QueueConfig) -> None:
-        self.machine = ShopMachine(ageing=config.ageing, memory_mib=config.memory_mib)
+    def __init__(self, config: QueueConfig, extension: Extension | None = None) -> None:
+        self._extension = extension or load_extension("order_queue", Extension)()
+        self._rows = self._extension.rows
+        self.machine = self._extension.new_machine(ageing=config.ageing, memory_mib=config.memory_mib)
         self.claims = Claims()
         self.wakeups = Wakeups()
         claim(Path(config.data_dir), "engine", "QUEUE", config.engine, _ENGINE_CHANGE_ADVICE)
-        self.counting = CountingMachine(self.machine, self.wakeups, lambda: self.consensus.status.ready)
+        topics = self._extension.topics(self.machine)
+        self.counting = CountingMachine(self.machine, self.wakeups, topics, lambda: self.consensus.status.ready)
         observed = ObservedMachine(self.counting, self.machine)
         self.consensus: ConsensusNode = consensus_node(config.engine, config, observed)
         measures.watch(self.consensus, self.machine, self.counting)
@@ -109,10 +98,10 @@ class QueueNode(Service):
         self._before_write = self._check.before_recording if self._check else None
         # This PostgreSQL connection is for reads. The recorder has a separate connection, so long writes do not delay
         # reads.
-        self._archive = RecordStore(config.database_url) if config.database_url else None
+        self._archive = self._extension.new_archive(config.database_url) if config.database_url else None
         self._keeper: ArchiveKeeper | None = None
         if config.database_url:
-            store = ArchiveStore(config.database_url, self._before_write)
+            store = ArchiveStore(config.database_url, self._rows, self._before_write)
             self._keeper = ArchiveKeeper(self._node, self.machine, self.wakeups, store)
         texts = TextCipher(config.text_key, config.order_id_key, config.delivery_key)
         if not texts.has_key:
@@ -120,7 +109,7 @@ class QueueNode(Service):
         self._server.report_problem(texts.problem)
         self._server.report_keys(texts.fingerprints)
         add_servicers(self._server, self._node, MemberServicer(self.consensus, texts.fingerprints))
-        replica = self._replica = ShopReplica(
+        replica = self._extension.replica_type(
             self._node,
             self.machine,
             self.claims,
@@ -131,24 +120,8 @@ class QueueNode(Service):
             awaits_postgres=self._stand_in.is_active,
             texts=texts,
         )
-        self._eraser = Eraser(replica)
-        self._outbox = OutboxServicer(replica)
-        bills = BillServicer(
-            replica, read_interval_s=config.bill_read_interval_s, is_etcd_open=config.open_etcd == "on"
-        )
-        add_servicers(
-            self._server,
-            QueueServicer(replica, check_bill=bills.check_soon),
-            HistoryServicer(replica),
-            PendingOrderServicer(replica, config.order_executor),
-            ChangeServicer(replica),
-            ArchiveServicer(replica),
-            FulfilmentServicer(replica),
-            CustomerServicer(replica),
-            RefundServicer(replica),
-            bills,
-            self._outbox,
-        )
+        add_servicers(self._server, *self._extension.servicers(replica, config))
+        add_servicers(self._server, HistoryServicer(replica), PendingOrderServicer(replica, config.order_executor))
         QueueBackupServicer(self._node, self.machine, self.wakeups).add_to(self._server)
 
     async def _start_parts(self, stack: contextlib.AsyncExitStack) -> None:
@@ -172,14 +145,11 @@ class QueueNode(Service):
     def _background_work(self) -> Iterator[Coroutine[None, None, None]]:
         config = self._config
         yield self._follow_leadership()
-        yield keep_running(stay_live, self._replica)
-        if marker := live_marker():
-            yield keep_running(self._mark_when_live, marker)
         if self._check is not None:
             yield self._check.run()
-        yield self._outbox.keep_expiring()
+        yield from self._extension.background_work(config)
         if metrics.is_on():
-            store = RecordStore(config.database_url) if config.database_url else None
+            store = RecordStore(config.database_url, self._rows) if config.database_url else None
             yield self.counting.keep_complete(self.consensus, store)
         if self._keeper is None:
             log.warning("DATABASE_URL is not set: order records are not written to PostgreSQL")
@@ -189,7 +159,7 @@ class QueueNode(Service):
             self._node,
             self.machine,
             self.wakeups,
-            RecordStore(config.database_url, self._before_write),
+            RecordStore(config.database_url, self._rows, self._before_write),
             interval_s=config.record_interval_ms / 1_000,
             backoff_s_max=config.record_backoff_ms_max / 1_000,
             keys_remembered_s=config.keys_remembered_s,
@@ -198,15 +168,6 @@ class QueueNode(Service):
         )
         self._server.report_problem(recorder.problem)
         yield recorder.run()
-        if config.personal_data_days:
-            yield self._eraser.run(config.personal_data_days)
-
-    async def _mark_when_live(self, marker: Path) -> None:
-        """Creates the marker once the queue has applied SetLive. The settings go live only after that command."""
-        while not self.machine.is_live:
-            await self.wakeups.wait(LIVE)
-        # Each start creates it again, so it need not be synced.
-        await asyncio.to_thread(marker.touch)
 
     def _redirect_long_polls(self) -> None:
         """Sends waiting callers to another node, so that the stopping server does not have to wait for them."""
@@ -230,7 +191,7 @@ class QueueNode(Service):
         url = self._config.database_url
         if not url:
             return None
-        return StandInMarks(url, self._stand_in) if self._stand_in.folder else MarksStore(url)
+        return StandInMarks(url, self._rows, self._stand_in) if self._stand_in.folder else MarksStore(url, self._rows)
 
     async def _follow_leadership(self) -> None:
         """Reports the node as healthy while it knows a leader, and releases all claims when it is not the leader."""

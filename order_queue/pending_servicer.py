@@ -9,7 +9,6 @@ from collections.abc import AsyncIterator, Sequence
 from typing import Final
 
 from order_queue import validation
-from order_queue.queue_commands import QueueCommand
 from order_queue.replica import QueueReplica, known, partly_done, poll_deadline
 from utils.domain.order_result import OrderState
 from utils.pb import stuck_order_pb2 as pb, stuck_order_pb2_grpc
@@ -26,7 +25,7 @@ _OPERATOR_LENGTH_MAX: Final = 100
 
 
 class PendingOrderServicer(stuck_order_pb2_grpc.PendingOrderServiceServicer):
-    def __init__(self, replica: QueueReplica[QueueCommand], executors: Sequence[str]) -> None:
+    def __init__(self, replica: QueueReplica, executors: Sequence[str]) -> None:
         self._replica = replica
         self._queue = replica.machine.queue
         self._addresses = executors

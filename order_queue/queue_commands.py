@@ -1,13 +1,13 @@
-"""The three commands of the queue's state machine, and their results. shop/commands.py adds the shop's commands.
+"""The commands in the queue's Raft log, and their results. The first three are an order's way through the queue.
 
 Each command's tag and field names are part of the on-disk format (docs/reference/formats.md).
 """
 
 import msgspec
 
-from bookstore.shop.rules.record.shop_record import ShopRecord
 from utils.clocks.history import EventHistory
 from utils.domain.order import QueuedOrder, Reason, UnpaidLimits
+from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderResult
 
 
@@ -24,9 +24,9 @@ class Enqueue(msgspec.Struct, frozen=True, tag="Enqueue"):
     bounds: Bounds
     # The order's event history from verification.
     history: EventHistory = msgspec.field(default=(), name="story")
-    # The encrypted delivery details. See `ShopRecord.delivery`.
+    # The encrypted delivery details. See `OrderRecord.delivery`.
     delivery: bytes = b""
-    # Set for an order with a real payment method.
+    # Only the shop uses this, for an order with a real payment method.
     unpaid_limits: UnpaidLimits | None = None
 
 
@@ -49,10 +49,51 @@ class CompleteOrders(msgspec.Struct, frozen=True, tag="Complete", omit_defaults=
     at_ms: int = 0
 
 
+class MarkRecorded(msgspec.Struct, frozen=True, tag="MarkRecorded"):
+    """Records that PostgreSQL has stored every change made to completed orders up to the given log index."""
+
+    up_to_index: int
+
+
+# The stored tag predates the name of the class, and must not change.
+class Evict(msgspec.Struct, frozen=True, tag="Forget"):
+    """Evicts the orders that completed at or before log index `up_to_index` and are already in PostgreSQL.
+
+    The queue remembers the ids of evicted orders. One command evicts at most `orders_max` orders, oldest first.
+    """
+
+    up_to_index: int
+    orders_max: int
+
+
+class Resume(msgspec.Struct, frozen=True, tag="Resume"):
+    """Continues after the queue has lost data: at the log index `index`, so that no order number is used twice."""
+
+    index: int
+    # The shop continues with this new series of invoice numbers, and this `QueueMachine.test_below`.
+    series: str
+    test_below: int
+
+
+class Adopt(msgspec.Struct, frozen=True, tag="Adopt"):
+    """Replaces the queue's copies of orders with PostgreSQL's. `evicted_ids` are the orders without open work."""
+
+    records: tuple[OrderRecord, ...]
+    evicted_ids: tuple[str, ...]
+
+
+class Activate(msgspec.Struct, frozen=True, tag="Activate"):
+    """Activates the format level in the command's version byte (upgrade_gate.py).
+
+    The shop logs another command for this. Every log begins with one of the two, so a queue with the shop and a queue
+    without it cannot mistake each other's logs or peers for their own.
+    """
+
+
 class Registered(msgspec.Struct, frozen=True):
     """The order's record. `is_new` is False if an earlier command created it."""
 
-    record: ShopRecord
+    record: OrderRecord
     is_new: bool
 
 
@@ -60,17 +101,15 @@ class InArchive(msgspec.Struct, frozen=True):
     """The order was evicted from the queue, so only PostgreSQL has its record."""
 
 
-class Full(msgspec.Struct, frozen=True):
+class Refused(msgspec.Struct, frozen=True):
+    """The base class of the reasons for which the queue does not take an order."""
+
+
+class Full(Refused, frozen=True):
     """The command was refused because the queue is full. `what` names the limit, and `bound` is its value."""
 
     what: str
     bound: int
-
-
-class UnpaidLimitExceeded(msgspec.Struct, frozen=True):
-    """The order was refused. `limit` names the field of UnpaidLimits that it would exceed."""
-
-    limit: str
 
 
 class ResultAlarm(msgspec.Struct, frozen=True):
@@ -80,13 +119,19 @@ class ResultAlarm(msgspec.Struct, frozen=True):
     """
 
     result: OrderResult
-    kept: ShopRecord | None
+    kept: OrderRecord | None
 
 
 class Completed(msgspec.Struct, frozen=True):
-    records: tuple[ShopRecord, ...]
+    records: tuple[OrderRecord, ...]
     alarms: tuple[ResultAlarm, ...]
 
 
-QueueCommand = Enqueue | RecordRejection | CompleteOrders
-Registration = Registered | InArchive | Full | UnpaidLimitExceeded
+class Evicted(msgspec.Struct, frozen=True):
+    orders: int
+
+
+NewOrder = Enqueue | RecordRejection
+OrderCommand = NewOrder | CompleteOrders
+QueueCommand = OrderCommand | MarkRecorded | Evict | Resume | Adopt | Activate
+Registration = Registered | InArchive | Refused

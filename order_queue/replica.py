@@ -2,16 +2,18 @@
 
 import contextlib
 import time
-from abc import ABC, abstractmethod
-from collections.abc import Iterator
-from typing import Any, Generic, TypeVar
+from collections.abc import Callable, Iterator
+from typing import Any
 
-from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_queue.claims import Claims
-from order_queue.node_state import QueueNodeState
+from order_queue.machine import QueueMachine
 from order_queue.queue_commands import Bounds, Full
+from order_queue.records.archive_keeper import ArchiveKeeper, CatchingUpError
+from order_queue.records.record_store import STORE_ERRORS, RecordStore
+from order_queue.texts import TextCipher
 from order_queue.wakeups import Wakeups, completion_of, loop_time
-from utils.domain.order import QueuedOrder
+from utils.domain.order_record import AnyRecord, OrderRecord
+from utils.observe.logging import get_logger
 from utils.pb import order_queue_pb2
 from utils.raft.consensus import Consensus
 from utils.raft.errors import NotLeaderError
@@ -19,8 +21,10 @@ from utils.raft.io.service_errors import raft_errors
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotFound, ResourceExhausted, ServiceError, Unavailable
 from utils.runtime.delays import grown_s
+from utils.storage.postgres import Outage
+from utils.wire.order_records import record_to_proto
 
-_Command_contra = TypeVar("_Command_contra", contravariant=True)
+log = get_logger()
 
 # The timeout for one proposal or one confirmation of leadership.
 RAFT_TIMEOUT_S = 5.0
@@ -28,31 +32,59 @@ RAFT_TIMEOUT_S = 5.0
 RESPONSE_RESERVE_S = 1.0
 
 
-class QueueReplica(ABC, Generic[_Command_contra]):
-    """One node's access to the orders: it proposes commands, confirms its leadership, and reads records.
+class RecordLost(Unavailable):
+    """PostgreSQL responds, but lacks an evicted order or its latest change. Only a backup can bring that back."""
 
-    Methods raise NotLeader on a follower, and Unavailable if a command's outcome is unknown. The shop decides how
-    orders are stored, so it implements the abstract methods.
+
+class QueueReplica:
+    """One node's access to the orders, which all its servicers share.
+
+    It proposes commands, confirms its leadership, and reads records from memory or PostgreSQL. Methods raise NotLeader
+    on a follower, and Unavailable if a command's outcome is unknown.
     """
 
     def __init__(
-        self, node: Consensus, machine: QueueNodeState, claims: Claims, wakeups: Wakeups, bounds: Bounds
+        self,
+        node: Consensus,
+        machine: QueueMachine,
+        claims: Claims,
+        wakeups: Wakeups,
+        bounds: Bounds,
+        *,
+        archive: RecordStore | None,
+        keeper: ArchiveKeeper | None = None,
+        awaits_postgres: Callable[[], bool] = lambda: False,
+        texts: TextCipher | None = None,
     ) -> None:
+        """`archive` and `keeper` are None if there is no PostgreSQL. The queue then never evicts an order.
+
+        The same holds while a new demonstration `awaits_postgres`.
+        """
         self.node = node
         self.machine = machine
         self.claims = claims
         self.wakeups = wakeups
         self.bounds = bounds
+        self.configured_archive = archive
+        self._configured_keeper = keeper
+        self.awaits_postgres = awaits_postgres
+        self.texts = texts or TextCipher()
+        self._outage = Outage()
+
+    @property
+    def archive(self) -> RecordStore | None:
+        return None if self.awaits_postgres() else self.configured_archive
+
+    @property
+    def keeper(self) -> ArchiveKeeper | None:
+        return None if self.awaits_postgres() else self._configured_keeper
 
     @property
     def last_applied(self) -> int:
         return self.node.status.last_applied + self.machine.skipped
 
-    async def propose(self, command: _Command_contra, context: CallContext | None) -> Any:
-        return await self.replicate(self.encode(command), context)
-
     async def replicate(self, entry: bytes, context: CallContext | None) -> Any:
-        """Proposes the result of `encode`."""
+        """Proposes an encoded command, and returns its result."""
         with raft_errors():
             return await self.node.propose(entry, timeout_s=_raft_timeout_s(context))
 
@@ -73,13 +105,13 @@ class QueueReplica(ABC, Generic[_Command_contra]):
                 raise NotLeaderError(status.leader_id, status.leader_address)
         return status.term
 
-    async def read(self, order_id: str) -> ShopRecord | None:
+    async def read(self, order_id: str) -> OrderRecord | None:
         """Returns the record from memory or PostgreSQL, or None for an unknown order. Raises Unavailable."""
         if self.machine.is_evicted(order_id):
             return await self.read_archived(order_id)
         return self.machine.record(order_id)
 
-    async def until_completed(self, order_id: str, deadline: float) -> ShopRecord | None:
+    async def until_completed(self, order_id: str, deadline: float) -> OrderRecord | None:
         """Returns the record once the order is no longer in progress, or the deadline has passed. Raises NotLeader."""
         record = self.machine.record(order_id)
         while record is not None and record.is_in_progress and (remaining := remaining_s(deadline)) > 0:
@@ -88,25 +120,35 @@ class QueueReplica(ABC, Generic[_Command_contra]):
             record = self.machine.record(order_id)
         return record
 
-    @abstractmethod
-    async def read_archived(self, order_id: str) -> ShopRecord:
-        """Reads an evicted order's record from PostgreSQL. Raises Unavailable."""
-
-    @abstractmethod
-    def encode(self, command: _Command_contra) -> bytes:
-        """Returns the command's entry in the log."""
-
-    @abstractmethod
-    def order_for_log(self, order: QueuedOrder) -> QueuedOrder:
-        """Returns a new order as the active format level stores it, for example with encrypted texts."""
-
-    @abstractmethod
-    def open_record(self, record: ShopRecord) -> ShopRecord:
-        """Decrypts the record's texts."""
-
-    @abstractmethod
-    def message_of(self, record: ShopRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
+    def message_of(self, record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
         """Returns the record as callers get it, with its texts decrypted."""
+        return record_to_proto(self.texts.open_record(record), with_delivery=with_delivery)
+
+    async def read_archived(self, order_id: str) -> OrderRecord:
+        """Reads an evicted order's record from PostgreSQL. Raises Unavailable."""
+        assert self.archive is not None, "only recorded orders are evicted"
+        message = f"order {order_id} was evicted from the queue, and PostgreSQL cannot return it now"
+        with self.postgres_errors("cannot read an old order from PostgreSQL", message):
+            record = await self.archive.read(order_id)
+        if record is None:
+            raise RecordLost(message)
+        return record
+
+    def keeper_errors(self) -> contextlib.AbstractContextManager[None]:
+        return self.postgres_errors("cannot check the order records", "PostgreSQL is unavailable: try again later")
+
+    @contextlib.contextmanager
+    def postgres_errors(self, event: str, message: str) -> Iterator[None]:
+        """Logs `event`, and raises Unavailable with `message`. Callers retry, so not every failure is logged."""
+        try:
+            yield
+        except CatchingUpError as error:
+            raise Unavailable(f"{error}: try again later") from None
+        except STORE_ERRORS as error:
+            if self._outage.should_log():
+                log.warning(event, error=str(error))
+            raise Unavailable(message) from None
+        self._outage.end()
 
 
 @contextlib.contextmanager
@@ -121,7 +163,7 @@ def partly_done() -> Iterator[None]:
         raise Unavailable(f"the call was interrupted, and may have taken effect: {error.message}") from error
 
 
-def known(order_id: str, record: ShopRecord | None) -> ShopRecord:
+def known(order_id: str, record: AnyRecord | None) -> AnyRecord:
     """Returns the record, or raises NotFound if there is none."""
     if record is None:
         raise NotFound(f"order {order_id} is not known")

@@ -6,13 +6,9 @@ fails only its own call. In the log, it would crash every node, and again at eac
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Sequence
-from typing import Final
+from collections.abc import Sequence
 
-from msgspec.structs import replace
-
-from bookstore.shop.rules.record.shop_record import ShopRecord
-from order_queue import queue_commands as commands, validation
+from order_queue import log_format, queue_commands as commands, validation
 from order_queue.lab_reports import record_for_lab, record_results_for_lab
 from order_queue.measures import measure
 from order_queue.replica import QueueReplica, known, now_ms, poll_deadline, queue_full, remaining_s
@@ -20,55 +16,37 @@ from order_queue.starvation import starvation
 from order_queue.status_servicer import StatusServicer
 from order_queue.wakeups import WORK
 from utils.clocks.history import last_clock
+from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderResult, OrderState
+from utils.extensions import SHOP_IS_MISSING
 from utils.identity.permissions import ORDER_QUEUE
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import order_queue_pb2 as pb
 from utils.rpc.containment import contained, report_bug
 from utils.rpc.dispatch import CallContext
-from utils.rpc.errors import Internal, NotLeader, ResourceExhausted
+from utils.rpc.errors import FailedPrecondition, Internal, NotLeader, ResourceExhausted
 from utils.wire.convert import onward_clock_to_proto, packed_history_from_proto, queued_order_to_proto
 
 log = get_logger()
-
-_UNLIMITED: Final = 2**32 - 1
 
 
 class QueueServicer(StatusServicer):
     """Serves the orchestrators and the executors. Every method is idempotent, because ClusterChannel may retry."""
 
-    def __init__(
-        self, replica: QueueReplica[commands.QueueCommand], check_bill: Callable[[str], None] = lambda _: None
-    ) -> None:
-        """`check_bill` brings forward the next read of an order's payment page."""
+    def __init__(self, replica: QueueReplica) -> None:
         super().__init__(replica)
         self._node = replica.node
         self._wakeups = replica.wakeups
-        self._check_bill = check_bill
 
     async def Enqueue(self, request: pb.EnqueueRequest, context: CallContext) -> pb.EnqueueResponse:
-        return await self._enqueue(request, context, is_owner=False)
+        command = self._enqueue_command(request)
+        if command.order.terms is not None:
+            raise FailedPrecondition(f"nobody would collect a real payment, because {SHOP_IS_MISSING}")
+        return await self._enqueue(command, request.wait_ms, context)
 
     async def EnterOrder(self, request: pb.EnqueueRequest, context: CallContext) -> pb.EnqueueResponse:
-        return await self._enqueue(request, context, is_owner=True)
-
-    async def _enqueue(self, request: pb.EnqueueRequest, context: CallContext, *, is_owner: bool) -> pb.EnqueueResponse:
-        order = validation.queued_order(request.order)
-        validation.order_source(order, is_owner=is_owner)
-        fingerprint = validation.fingerprint(request.fingerprint)
-        history = packed_history_from_proto(request.story)
-        delivery = validation.delivery(request.delivery)
-        limits = None if is_owner else validation.unpaid_limits(request)
-        order = self._replica.order_for_log(order)
-        command = commands.Enqueue(order, fingerprint, self._bounds, history, delivery, limits)
-        deadline = poll_deadline(request.wait_ms, context)
-        record = await self._register(order.order_id, command, context)
-        if request.wait_ms and record.is_in_progress:
-            # The order is already committed, so the call succeeds even if this node loses leadership while it waits.
-            with contextlib.suppress(NotLeader):
-                record = await self._replica.until_completed(order.order_id, deadline) or record
-        return pb.EnqueueResponse(record=self._replica.message_of(record))
+        raise FailedPrecondition(f"the owner cannot enter an order, because {SHOP_IS_MISSING}")
 
     async def RecordRejection(
         self, request: pb.RecordRejectionRequest, context: CallContext
@@ -85,10 +63,9 @@ class QueueServicer(StatusServicer):
         return pb.RecordRejectionResponse(record=self._replica.message_of(record))
 
     async def GetOrder(self, request: pb.GetOrderRequest, context: CallContext) -> pb.GetOrderResponse:
-        """Any node can return the outcome of a completed order without a bill, because the outcome is final.
+        """Any node can return an outcome that is final. Any other order is read from the leader.
 
-        The order itself can still be refunded, shipped or erased. Callers that show it or act on it set
-        `from_leader`. Any other order is always read from the leader.
+        The shop can still refund, ship or erase such an order. Callers that show it or act on it set `from_leader`.
         """
         order_id = validation.order_id(request.order_id)
         deadline = poll_deadline(request.wait_ms, context)
@@ -97,13 +74,11 @@ class QueueServicer(StatusServicer):
             self._replica.leading_term()
         elif not is_known:
             await self._replica.confirm_leadership(context)
-        if request.check_bill:
-            self._check_bill(order_id)
         # The second lookup finds an evicted order. A restarted leader may also have replayed an Evict meanwhile.
         record = await self._replica.until_completed(order_id, deadline) or await self._replica.read(order_id)
         # A follower could return an address that has been corrected or erased.
         wants_leader = request.from_leader or request.with_delivery
-        can_change = record is not None and (wants_leader or record.bill or not record.ended_index)
+        can_change = record is not None and (wants_leader or not record.is_outcome_final)
         if can_change and not request.may_be_stale:
             await self._replica.confirm_leadership(context)
             record = await self._replica.read(order_id)
@@ -162,27 +137,44 @@ class QueueServicer(StatusServicer):
             )
         return pb.CompleteResponse()
 
+    def _enqueue_command(self, request: pb.EnqueueRequest) -> commands.Enqueue:
+        return commands.Enqueue(
+            self._replica.texts.seal_order(validation.queued_order(request.order)),
+            validation.fingerprint(request.fingerprint),
+            self._bounds,
+            packed_history_from_proto(request.story),
+            validation.delivery(request.delivery),
+        )
+
+    async def _enqueue(self, command: commands.Enqueue, wait_ms: int, context: CallContext) -> pb.EnqueueResponse:
+        order_id = command.order.order_id
+        deadline = poll_deadline(wait_ms, context)
+        record = await self._register(order_id, command, context)
+        if wait_ms and record.is_in_progress:
+            # The order is already committed, so the call succeeds even if this node loses leadership while it waits.
+            with contextlib.suppress(NotLeader):
+                record = await self._replica.until_completed(order_id, deadline) or record
+        return pb.EnqueueResponse(record=self._replica.message_of(record))
+
     async def _tried_results(self, results: tuple[OrderResult, ...], context: CallContext) -> bytes:
         """Returns the log entry that completes the orders. Raises Internal if it meets a bug."""
         await self._replica.until_ready(context)
         order_ids = dict.fromkeys(result.order_id for result in results)
         pending = [record for order_id in order_ids if (record := self._queue.pending_record(order_id))]
         with contained(ORDER_QUEUE):
-            entry = self._replica.encode(commands.CompleteOrders(results, now_ms()))
+            entry = log_format.encode(commands.CompleteOrders(results, now_ms()))
             self._machine.dry_run(entry, pending)
         return entry
 
-    def _tried_order(self, order_id: str, command: commands.Enqueue | commands.RecordRejection) -> bytes:
+    def _tried_order(self, order_id: str, command: commands.NewOrder) -> bytes:
         """Returns the log entry that registers the order. Raises Internal if it meets a bug."""
         self._replica.leading_term()
         with contained(ORDER_QUEUE, order_id):
-            entry = self._replica.encode(command)
+            entry = log_format.encode(command)
             self._machine.dry_run(entry)
         return entry
 
-    async def _register(
-        self, order_id: str, command: commands.Enqueue | commands.RecordRejection, context: CallContext
-    ) -> ShopRecord:
+    async def _register(self, order_id: str, command: commands.NewOrder, context: CallContext) -> OrderRecord:
         """Raises ResourceExhausted or Internal only if the order has no record."""
         try:
             return await self._propose_order(order_id, command, context)
@@ -194,17 +186,14 @@ class QueueServicer(StatusServicer):
                 raise
             return record
 
-    async def _propose_order(
-        self, order_id: str, command: commands.Enqueue | commands.RecordRejection, context: CallContext
-    ) -> ShopRecord:
+    async def _propose_order(self, order_id: str, command: commands.NewOrder, context: CallContext) -> OrderRecord:
         # If the queue is full, refuse the order before it reaches the log. Only the leader makes this check, because
         # a follower's count of orders may be stale.
         if self._node.status.ready:
             full = self._machine.full(self._bounds) or self._machine.out_of_memory() or starvation(self._replica)
             if full is not None:
                 raise queue_full(full)
-        if isinstance(command, commands.Enqueue):
-            command = self._within_own_limit(command)
+        command = self._admitted(command)
         poll = self._claims.latest_poll
         result: commands.Registration = await self._replica.replicate(self._tried_order(order_id, command), context)
         # A majority stored this entry after the poll had arrived, which is all that a read barrier would prove.
@@ -219,23 +208,17 @@ class QueueServicer(StatusServicer):
                 return record
             case commands.InArchive():
                 return await self._replica.read_archived(order_id)
-            case commands.UnpaidLimitExceeded(limit):
-                raise _too_many_unpaid(limit)
-        raise queue_full(result)
+        raise self._refusal(result)
 
-    def _within_own_limit(self, command: commands.Enqueue) -> commands.Enqueue:
-        """Applies the limit for one customer, and returns the command without it. Raises ResourceExhausted.
+    def _admitted(self, command: commands.NewOrder) -> commands.NewOrder:
+        """Returns the command to propose. The shop checks its own limits here, and raises ResourceExhausted."""
+        return command
 
-        The log's rule for that limit would count other people's orders, and cannot change. Concurrent orders may pass
-        this check together, but the log still applies the limit for their client address.
-        """
-        if (limits := command.unpaid_limits) is None:
-            return command
-        if self._machine.work.exceeds_own_limit(command.order, limits):
-            raise _too_many_unpaid("per_contact")
-        return replace(command, unpaid_limits=replace(limits, per_contact=_UNLIMITED))
+    def _refusal(self, result: commands.Refused) -> ResourceExhausted:
+        assert isinstance(result, commands.Full)
+        return queue_full(result)
 
-    def _poll_response(self, records: Sequence[ShopRecord]) -> pb.DequeueResponse:
+    def _poll_response(self, records: Sequence[OrderRecord]) -> pb.DequeueResponse:
         """Builds the response to a poll. Its `ended_below` field says that all orders at lower positions are completed.
 
         `ended_below` is correct even on a deposed leader: completion is final, and new orders get higher positions.
@@ -248,7 +231,7 @@ class QueueServicer(StatusServicer):
         response = pb.DequeueResponse(ended_below=ended_below)
         for record in records:
             try:
-                response.orders.append(_claimed_order(self._replica.open_record(record)))
+                response.orders.append(_claimed_order(self._replica.texts.open_record(record)))
             except Exception as bug:  # noqa: BLE001 - the executor sets this order aside, and takes the others
                 response.failed[record.order_id] = report_bug(bug, ORDER_QUEUE, record.order_id).message
         return response
@@ -256,10 +239,10 @@ class QueueServicer(StatusServicer):
     def _is_current(self, poll: int, term: int) -> bool:
         return self._claims.is_latest(poll) and self._node.status.term == term
 
-    def _next_orders(self, orders_max: int) -> list[ShopRecord]:
+    def _next_orders(self, orders_max: int) -> list[OrderRecord]:
         return [] if self._wakeups.is_paused else self._queue.first_pending(orders_max, excluding=self._claims.held)
 
-    def _hand_out(self, poll: int, orders_max: int) -> list[ShopRecord]:
+    def _hand_out(self, poll: int, orders_max: int) -> list[OrderRecord]:
         """Claims and returns the next orders, or none if they were all completed in the meantime.
 
         There is no await between choosing and claiming the orders, so no other poll can get the same orders.
@@ -273,7 +256,7 @@ class QueueServicer(StatusServicer):
         return records
 
 
-def _log_fields(record: ShopRecord) -> dict[str, object]:
+def _log_fields(record: OrderRecord) -> dict[str, object]:
     """`bookstore logs --order` finds the id for an order number in these fields."""
     return {
         "order_id": record.order_id,
@@ -284,14 +267,10 @@ def _log_fields(record: ShopRecord) -> dict[str, object]:
     }
 
 
-def _claimed_order(record: ShopRecord) -> pb.ClaimedOrder:
+def _claimed_order(record: OrderRecord) -> pb.ClaimedOrder:
     assert record.order is not None, "a pending order has its content"
     return pb.ClaimedOrder(
         order=queued_order_to_proto(record.order),
         position=record.position,
         clock=onward_clock_to_proto(record.history),
     )
-
-
-def _too_many_unpaid(limit: str) -> ResourceExhausted:
-    return ResourceExhausted(f"too many copies are unpaid ({limit})", unpaid=limit)

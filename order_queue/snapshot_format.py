@@ -11,43 +11,40 @@ import itertools
 import struct
 import zlib
 from array import array
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
 import msgspec
 from msgspec.structs import replace
 
-from bookstore.shop.extensions.order_queue import log_format
-from bookstore.shop.extensions.order_queue.ledger_state import LedgerState
-from bookstore.shop.rules.old_formats.versions import LAST_FORMAT
-from bookstore.shop.rules.record.shop_record import ShopRecord
-from order_queue.completed.record_pages import Page, compressed, decode_record, encoded_records
+from order_queue.completed.record_pages import Page, compressed, encoded_records
+from utils.domain.order_record import OrderRecord
+from utils.storage.format_levels import NEWEST_LEVEL
 from utils.storage.formats import Format, FormatTooNewError
 
 _T = TypeVar("_T")
+_State = TypeVar("_State", bound="QueueState")
 
 
-class QueueState(msgspec.Struct, frozen=True):
+# A shop's snapshot has more fields, such as its last invoice number, which this class must not drop.
+class QueueState(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The replicated state, as a flat snapshot stores it."""
 
     # The records of the pending orders, sorted by position.
-    pending: list[ShopRecord]
+    pending: Sequence[OrderRecord]
     # The encoded records of completed orders, in the sequence in which they completed or were reloaded from PostgreSQL.
     ended: list[bytes]
     # A (log index, order id) pair for each change that may not have been written to PostgreSQL yet.
     unrecorded: list[tuple[int, str]]
     # The ids of evicted orders, from OrderIds.dump.
-    forgotten: bytes = b""
-    # See `ShopMachine.test_below`.
-    test_below: int = 0
-    events_read_to_ms: int = 0
-    ledger: LedgerState = msgspec.field(default_factory=LedgerState)
-    format: int = LAST_FORMAT
-    skipped: int = 0
+    forgotten: bytes
+    # See the attributes of QueueMachine.
+    format: int
+    skipped: int
 
 
-SNAPSHOT: Format[QueueState] = Format("a snapshot of the order queue", QueueState, version=log_format.VERSION)
+SNAPSHOT: Format[QueueState] = Format("a snapshot of the order queue", QueueState, version=NEWEST_LEVEL)
 
 # Nodes of these versions can read a layout until the log has a newer command. Only such a command sets `skipped`.
 _FLAT_SINCE: Final = 14
@@ -95,7 +92,7 @@ class CapturedState:
             output.write(data)
         return output.getvalue()
 
-    def contents(self) -> Iterator[object]:
+    def contents(self, decode_record: Callable[[bytes], OrderRecord]) -> Iterator[object]:
         """Yields the state for a digest. Records are decoded, because a page keeps the bytes of its own release."""
         yield replace(self.state, pending=[])
         yield from self.state.pending
@@ -125,21 +122,22 @@ def is_paged(snapshot: bytes) -> bool:
     return snapshot[1:2] == _PAGED_MARK
 
 
-def decode(snapshot: bytes) -> tuple[QueueState, Iterable[bytes]]:
+def decode(snapshot: bytes, state_type: type[_State], record_type: type[OrderRecord]) -> tuple[_State, Iterable[bytes]]:
     """Returns the state, and the compressed pages whose records it lacks. Raises FormatTooNewError."""
     if not is_paged(snapshot):
-        return SNAPSHOT.decode(snapshot), ()
+        return Format[_State](SNAPSHOT.what, state_type, version=SNAPSHOT.version).decode(snapshot), ()
     if snapshot[0] > SNAPSHOT.version:
         raise FormatTooNewError(SNAPSHOT.what, snapshot[0], SNAPSHOT.version)
     parts = _split(memoryview(snapshot)[2:])
-    state = _unpack(parts[_Part.STATE][0], QueueState)
+    state = _unpack(parts[_Part.STATE][0], state_type)
+    pending: list[OrderRecord] = []
     for part in parts[_Part.PENDING]:
-        state.pending.extend(_unpack(part, list[ShopRecord]))
+        pending += _unpack(part, list[record_type])  # type: ignore[valid-type]
     for part in parts[_Part.UNRECORDED]:
         state.unrecorded.extend(_unpack(part, list[tuple[int, str]]))
     # The pages are copied lazily, so that the caller can first free its old ones.
     pages = map(bytes, parts[_Part.PAGE])
-    return replace(state, forgotten=b"".join(parts[_Part.EVICTED])), pages
+    return replace(state, pending=pending, forgotten=b"".join(parts[_Part.EVICTED])), pages
 
 
 def _split(data: memoryview) -> dict[_Part, list[memoryview]]:

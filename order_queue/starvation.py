@@ -14,7 +14,7 @@ STARVING: Final = (
 )
 
 
-def starvation(replica: QueueReplica[commands.QueueCommand]) -> commands.Full | None:
+def starvation(replica: QueueReplica) -> commands.Full | None:
     """Returns a refusal while larger orders have overtaken the oldest one for too long, so that the queue drains.
 
     The executors and the participants keep their records of all orders after the oldest pending one, so this also

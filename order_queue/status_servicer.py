@@ -1,6 +1,6 @@
 """The methods of OrderQueueService that show the queue's state to operators and the lab."""
 
-from order_queue import queue_commands as commands, validation
+from order_queue import validation
 from order_queue.capacity import capacity_problem
 from order_queue.lab_reports import completed_for_lab
 from order_queue.replica import QueueReplica
@@ -12,7 +12,7 @@ from utils.rpc.dispatch import CallContext
 class StatusServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
     """The base class of QueueServicer, because one object must serve all methods of a gRPC service."""
 
-    def __init__(self, replica: QueueReplica[commands.QueueCommand]) -> None:
+    def __init__(self, replica: QueueReplica) -> None:
         self._replica = replica
         self._machine = replica.machine
         self._queue = replica.machine.queue

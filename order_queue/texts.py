@@ -15,9 +15,9 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
-from bookstore.shop.rules.record.shop_record import ShopRecord
 from utils.cluster.witnesses import fingerprint
 from utils.domain.order import QueuedOrder
+from utils.domain.order_record import AnyRecord
 from utils.domain.personal import SEALED_PREFIX, is_sealed, with_personal_texts
 from utils.observe.logging import get_logger
 from utils.storage.sealed_texts import UNREADABLE, may_have_sealed_texts, open_text, seal_text, with_discount_code
@@ -76,7 +76,7 @@ class TextCipher:
             return order
         return replace(order, discount_code=self._open(order.discount_code, order.order_id))
 
-    def open_record(self, record: ShopRecord) -> ShopRecord:
+    def open_record(self, record: AnyRecord) -> AnyRecord:
         if record.order is not None and record.order.discount_code:
             record = replace(record, order=self.open_order(record.order))
         return with_discount_code(self.open_texts(record, record.order_id), self._addresses)

@@ -33,9 +33,8 @@ import contextlib
 from collections.abc import Mapping
 from typing import Any, Final
 
-from bookstore.shop.extensions.order_queue import log_format
-from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from order_queue.config import QueueConfig
+from order_queue.machine import QueueMachine
 from utils.cluster import upgrades
 from utils.cluster.witnesses import HaltedError
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE
@@ -53,17 +52,17 @@ log = get_logger()
 _TIMEOUT_S: Final = 5.0
 
 
-async def activate(node: Consensus, machine: ShopMachine, level: int = NEWEST_LEVEL) -> None:
+async def activate(node: Consensus, machine: QueueMachine, level: int = NEWEST_LEVEL) -> None:
     """The caller knows that every member reads `level`. Raises RaftError."""
     if machine.active_level < level:
-        await node.propose(log_format.activation(level), timeout_s=_TIMEOUT_S)
+        await node.propose(machine.activation(level), timeout_s=_TIMEOUT_S)
         log.info("format level activated", format_level=level)
 
 
 class UpgradeGate(upgrade_pb2_grpc.UpgradeServiceServicer):
     """A Consensus that proposes only commands of the active level, and the services that read and raise that level."""
 
-    def __init__(self, node: Consensus, machine: ShopMachine, config: QueueConfig, *, has_witnesses: bool) -> None:
+    def __init__(self, node: Consensus, machine: QueueMachine, config: QueueConfig, *, has_witnesses: bool) -> None:
         """If the queue `has_witnesses`, their cross-check recognises a new shop. Otherwise a new log counts as one."""
         self._node = node
         self._machine = machine

@@ -4,8 +4,13 @@ import asyncio
 from collections.abc import Callable
 from typing import Final
 
+from order_queue.machine import QueueMachine
+from order_queue.queue_commands import Completed, Registered
+
 # Wakes a waiting Dequeue call when an order arrives or a newer poll begins.
 WORK: Final = "work"
+# Wakes the recorder when an order is completed or a completed order changes.
+UNRECORDED: Final = "unrecorded"
 
 
 def loop_time() -> float:
@@ -16,6 +21,16 @@ def loop_time() -> float:
 def completion_of(order_id: str) -> str:
     """This topic is also woken when the completed order changes."""
     return f"completion of {order_id}"
+
+
+def topics_of(result: object) -> list[str]:
+    """Returns the topics that the result of a command wakes."""
+    match result:
+        case Registered(record, is_new=True):
+            return [UNRECORDED if record.ended_index else WORK]
+        case Completed(records):
+            return [*(completion_of(record.order_id) for record in records), UNRECORDED]
+    return []
 
 
 class Wakeups:
@@ -54,6 +69,32 @@ class Wakeups:
     def wake_all(self) -> None:
         for topic in list(self._waiting):
             self.wake(topic)
+
+
+class WakingMachine:
+    """Wraps the queue's state machine. After applying a command, it wakes any calls waiting for that change."""
+
+    def __init__(self, machine: QueueMachine, wakeups: Wakeups, topics: Callable[[object], list[str]]) -> None:
+        """`topics` is `topics_of`, or the shop's extension of it."""
+        self._machine = machine
+        self._wakeups = wakeups
+        self._topics = topics
+
+    def apply(self, index: int, command: bytes) -> object:
+        result = self._machine.apply(index, command)
+        for topic in self._topics(result):
+            self._wakeups.wake(topic)
+        return result
+
+    def snapshot(self) -> bytes:
+        return self._machine.snapshot()
+
+    def capture(self) -> Callable[[], bytes]:
+        return self._machine.capture()
+
+    def restore(self, snapshot: bytes) -> None:
+        self._machine.restore(snapshot)
+        self._wakeups.wake_all()
 
 
 def _resume(woken: asyncio.Future[None]) -> None:

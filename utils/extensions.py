@@ -14,6 +14,9 @@ _SHOP: Final = "bookstore.shop"
 
 # The cause in every error with which a checkout alone refuses what it would damage or serve wrongly.
 SHOP_IS_MISSING: Final = "this program lacks the folder bookstore/shop"
+# The causes of a ForeignFormatError.
+WRITTEN_WITH_SHOP: Final = f"it was written with the shop, and {SHOP_IS_MISSING}. Restore that folder, or use new data"
+WRITTEN_WITHOUT_SHOP: Final = "a program without the shop wrote it. Start that program again, or use new data"
 
 
 def has_shop() -> bool:

@@ -12,10 +12,11 @@ from pathlib import Path
 from typing import Final
 
 from benchmarks.memory.orders import Orders
-from bookstore.shop.extensions.order_queue.commands import Bounds, Command, CompleteOrders, MarkRecorded
+from bookstore.shop.extensions.order_queue.commands import Command
 from bookstore.shop.extensions.order_queue.log_format import encode
 from order_queue.config import QueueConfig
 from order_queue.node import QueueNode
+from order_queue.queue_commands import Bounds, CompleteOrders, MarkRecorded
 from order_queue.upgrade_gate import activate
 from utils.cluster.digest_service import digest_of
 from utils.config import from_environment

@@ -7,7 +7,7 @@ import random
 import string
 from typing import Final
 
-from bookstore.shop.extensions.order_queue.commands import Bounds, Enqueue
+from order_queue.queue_commands import Bounds, Enqueue
 from utils.clocks.history import EventHistory, append_event, last_clock, pack_clock
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import Book, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder

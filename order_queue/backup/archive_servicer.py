@@ -2,14 +2,16 @@
 
 from typing import Final
 
-from bookstore.shop.extensions.order_queue.change_servicer import ShopServicer
-from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import list_orders
+from order_queue.replica import QueueReplica
+from utils.domain.order_record import OrderRecord
 from utils.pb import archive_pb2 as pb, archive_pb2_grpc, fulfilment_pb2
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import InvalidArgument
 
 # A text has room for the longest path, twice.
 _TEXT_CHARS_MAX: Final = 10_000
+# This keeps a response below the message size limit. See validation.ORDER_BYTES_MAX.
+_PAGE: Final = 100
 
 
 def _check_text(name: str, text: str) -> None:
@@ -17,15 +19,18 @@ def _check_text(name: str, text: str) -> None:
         raise InvalidArgument(f"{name} must have at most {_TEXT_CHARS_MAX} characters, and no NUL")
 
 
-class ArchiveServicer(ShopServicer, archive_pb2_grpc.ArchiveServiceServicer):
+class ArchiveServicer(archive_pb2_grpc.ArchiveServiceServicer):
     """Without PostgreSQL there is no keeper. Nothing is evicted then, so nothing can be missing."""
+
+    def __init__(self, replica: QueueReplica) -> None:
+        self._replica = replica
+        self._machine = replica.machine
 
     async def CheckArchive(self, request: pb.CheckArchiveRequest, context: CallContext) -> pb.CheckArchiveResponse:
         await self._replica.confirm_leadership(context)
         response = pb.CheckArchiveResponse(
             is_live=self._machine.is_live, evicted_ids=filter(self._machine.is_evicted, request.order_ids)
         )
-        response.closed_before_ms = self._machine.ledger.closed_before_ms
         if self._replica.keeper is not None:
             unrecorded = self._machine.first_unrecorded_index
             response.recorded_up_to = unrecorded - 1 if unrecorded else self._replica.last_applied
@@ -76,7 +81,20 @@ class ArchiveServicer(ShopServicer, archive_pb2_grpc.ArchiveServiceServicer):
             with self._replica.keeper_errors():
                 await self._replica.keeper.check()
             is_partial = self._replica.keeper.missing > 0
-        page = await list_orders(self._replica, fulfilment_pb2.ListOrdersRequest(after=request.after), context)
-        for record in page.orders:
-            record.ClearField("delivery")
-        return pb.ListOutcomesResponse(orders=page.orders, next=page.next, is_partial=is_partial)
+        records, next_after = await self._page(request.after)
+        orders = [self._replica.message_of(record) for record in records]
+        return pb.ListOutcomesResponse(orders=orders, next=next_after, is_partial=is_partial)
+
+    async def _page(self, after: int) -> tuple[list[OrderRecord], int]:
+        """Returns the next orders by position, and the position after which the next page begins, or 0."""
+        # The queue is read first, so an order that is written to PostgreSQL in between is not missed.
+        found = {record.order_id: record for record in self._machine.unarchived_after(after, _PAGE)}
+        if (archive := self._replica.archive) is not None:
+            message = "PostgreSQL cannot list the orders now: try again later"
+            with self._replica.postgres_errors("cannot list orders from PostgreSQL", message):
+                found = {record.order_id: record for record in await archive.page(after, _PAGE)} | found
+        records = sorted(found.values(), key=lambda record: record.position)
+        if len(records) < _PAGE:
+            return records, 0
+        last = records[_PAGE - 1].position
+        return [record for record in records if record.position <= last], last

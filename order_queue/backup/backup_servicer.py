@@ -11,7 +11,7 @@ import asyncio
 from functools import partial
 from typing import Final
 
-from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from order_queue.machine import QueueMachine
 from order_queue.wakeups import Wakeups
 from utils.cluster.backup_service import BARRIER_TIMEOUT_S, BackupServicer, capture_machine
 from utils.observe.logging import get_logger
@@ -27,7 +27,7 @@ PAUSE_S_MAX: Final = 5.0
 
 
 class QueueBackupServicer(BackupServicer):
-    def __init__(self, node: Consensus, machine: ShopMachine, wakeups: Wakeups) -> None:
+    def __init__(self, node: Consensus, machine: QueueMachine, wakeups: Wakeups) -> None:
         super().__init__(partial(capture_machine, node, machine))
         self._node = node
         self._wakeups = wakeups

@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from bookstore.shop.rules.record.shop_record import ShopRecord
+from utils.domain.order_record import OrderRecord
 
 # A page takes new records until it has this size, which is about 20 orders.
 PAGE_BYTES: Final = 32 * 1024
@@ -24,7 +24,6 @@ Page = OpenPage | bytes
 
 _encode: Final = msgspec.msgpack.Encoder().encode
 _decode_page: Final = msgspec.msgpack.Decoder(OpenPage).decode
-decode_record: Final = msgspec.msgpack.Decoder(ShopRecord).decode
 
 
 class RecordHead(msgspec.Struct, frozen=True, gc=False):
@@ -39,7 +38,8 @@ class RecordHead(msgspec.Struct, frozen=True, gc=False):
 class RecordPages:
     """Order records by id, in the order of their insertion. Not thread-safe, because even a read changes the cache."""
 
-    def __init__(self) -> None:
+    def __init__(self, record_type: type[OrderRecord]) -> None:
+        self.decode_record = msgspec.msgpack.Decoder(record_type).decode
         self.heads: dict[str, RecordHead] = {}
         self.compressed_bytes = 0
         # All pages by number, oldest first. A changed page is open until it leaves the cache.
@@ -49,12 +49,12 @@ class RecordPages:
         self._last_page = 0
         self._last_page_bytes = 0
 
-    def get(self, order_id: str) -> ShopRecord:
+    def get(self, order_id: str) -> OrderRecord:
         """Raises KeyError."""
         page = self._read(self.heads[order_id].page)
-        return decode_record(page[order_id])
+        return self.decode_record(page[order_id])
 
-    def put(self, record: ShopRecord) -> None:
+    def put(self, record: OrderRecord) -> None:
         """Adds a record at the end, or replaces the order's earlier record in its place."""
         encoded = _encode(record)
         head = self.heads.get(record.order_id)
@@ -76,18 +76,18 @@ class RecordPages:
         """Returns a copy of the pages, which later changes do not affect."""
         return [page if isinstance(page, bytes) else page.copy() for page in self._pages.values()]
 
-    def append_page(self, data: bytes) -> list[ShopRecord]:
+    def append_page(self, data: bytes) -> list[OrderRecord]:
         """Adds a compressed page from a snapshot, and returns its records."""
         self._last_page += 1
         self._last_page_bytes = PAGE_BYTES
         self._pages[self._last_page] = data
         self.compressed_bytes += len(data)
-        records = [decode_record(encoded) for encoded in opened(data).values()]
+        records = [self.decode_record(encoded) for encoded in opened(data).values()]
         for record in records:
             self._set_head(record, self._last_page)
         return records
 
-    def _set_head(self, record: ShopRecord, page: int) -> None:
+    def _set_head(self, record: OrderRecord, page: int) -> None:
         self.heads[record.order_id] = RecordHead(page, record.position, record.ended_index, record.changed_index)
 
     def _allocate(self, size_bytes: int) -> int:

@@ -15,12 +15,11 @@ import asyncio
 from collections.abc import Sequence
 from typing import Final
 
-from bookstore.shop.extensions.order_queue.machine import ShopMachine
-from bookstore.shop.extensions.order_queue.wakeups import UNRECORDED
-from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.machine import QueueMachine
 from order_queue.records.archive_store import ArchiveStore, LastBackup
 from order_queue.records.record_store import STORE_ERRORS
-from order_queue.wakeups import Wakeups
+from order_queue.wakeups import UNRECORDED, Wakeups
+from utils.domain.order_record import OrderRecord
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
 from utils.rpc.errors import FailedPrecondition
@@ -42,7 +41,7 @@ class CatchingUpError(TimeoutError):
 class ArchiveKeeper:
     """Compares PostgreSQL with the queue, and repairs it. Every method except `run` may raise one of STORE_ERRORS."""
 
-    def __init__(self, node: Consensus, machine: ShopMachine, wakeups: Wakeups, store: ArchiveStore) -> None:
+    def __init__(self, node: Consensus, machine: QueueMachine, wakeups: Wakeups, store: ArchiveStore) -> None:
         self._node = node
         self._machine = machine
         self._wakeups = wakeups
@@ -194,7 +193,7 @@ class ArchiveKeeper:
             index = max([index, *(record.ended_index for record in records)])
         self._expected, self._expected_at = expected, index
 
-    async def _repair(self, order_ids: Sequence[str]) -> list[ShopRecord]:
+    async def _repair(self, order_ids: Sequence[str]) -> list[OrderRecord]:
         """Writes those of the orders whose latest change PostgreSQL lacks. Returns the records of all of them."""
         # A backup needs PostgreSQL to hold nothing that is newer than its capture of the queue.
         while self._wakeups.is_paused:

@@ -18,13 +18,12 @@ from typing import Final
 
 import psycopg
 
-from bookstore.shop.extensions.order_queue.commands import Evict, Evicted, MarkRecorded
-from bookstore.shop.extensions.order_queue.log_format import encode
-from bookstore.shop.extensions.order_queue.machine import ShopMachine
-from bookstore.shop.extensions.order_queue.wakeups import UNRECORDED
+from order_queue.log_format import encode
+from order_queue.machine import QueueMachine
+from order_queue.queue_commands import Evict, Evicted, MarkRecorded
 from order_queue.records.archive_keeper import ArchiveKeeper
 from order_queue.records.record_store import STORE_ERRORS, RecordStore
-from order_queue.wakeups import Wakeups, loop_time
+from order_queue.wakeups import UNRECORDED, Wakeups, loop_time
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError
@@ -49,7 +48,7 @@ class OrderRecorder:
     """
 
     node: Consensus
-    machine: ShopMachine
+    machine: QueueMachine
     wakeups: Wakeups
     store: RecordStore
     interval_s: float

@@ -1,4 +1,4 @@
-"""Counts all of the shop's completed orders, for metrics that survive a change of leader.
+"""Counts all completed orders, for metrics that survive a change of leader.
 
 A count that only the leader keeps is lost with the leader, back to its last report. So every node counts the commands
 that it applies, and all nodes arrive at the same totals. Snapshots do not contain the totals: a node that has restored
@@ -11,12 +11,11 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from bookstore.shop.extensions.order_queue.commands import CommandResult, Completed, Registered
-from bookstore.shop.extensions.order_queue.machine import ShopMachine
-from bookstore.shop.extensions.order_queue.wakeups import WakingMachine
-from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.machine import QueueMachine
+from order_queue.queue_commands import Completed, Registered
 from order_queue.records.record_store import STORE_ERRORS, RecordStore
-from order_queue.wakeups import Wakeups
+from order_queue.wakeups import Wakeups, WakingMachine
+from utils.domain.order_record import OrderRecord
 from utils.raft.consensus import Consensus
 from utils.runtime.retries import Backoff, repeat
 
@@ -29,15 +28,21 @@ _RETRY_S_FIRST: Final = 1.0
 _RETRY_S_MAX: Final = 60.0
 
 
-def outcome_of(record: ShopRecord) -> Outcome:
+def outcome_of(record: OrderRecord) -> Outcome:
     return record.state.value, record.reasons[0].code if record.reasons else ""
 
 
 class CountingMachine(WakingMachine):
     """Also counts the orders that the commands complete."""
 
-    def __init__(self, machine: ShopMachine, wakeups: Wakeups, is_leading: Callable[[], bool]) -> None:
-        super().__init__(machine, wakeups)
+    def __init__(
+        self,
+        machine: QueueMachine,
+        wakeups: Wakeups,
+        topics: Callable[[object], list[str]],
+        is_leading: Callable[[], bool],
+    ) -> None:
+        super().__init__(machine, wakeups, topics)
         self._is_leading = is_leading
         self._counts: Counter[Outcome] = Counter()
         self._is_partial = False
@@ -45,7 +50,7 @@ class CountingMachine(WakingMachine):
         # because any other node may be replaying an old log.
         self.first_at: float | None = None
 
-    def apply(self, index: int, command: bytes) -> CommandResult:
+    def apply(self, index: int, command: bytes) -> object:
         result = super().apply(index, command)
         match result:
             case Registered(record, is_new=True) if record.ended_index:
@@ -89,7 +94,7 @@ class CountingMachine(WakingMachine):
         # A snapshot that arrived during the query has replaced the counts.
         self._is_partial = counts is not self._counts
 
-    def _count(self, records: Sequence[ShopRecord]) -> None:
+    def _count(self, records: Sequence[OrderRecord]) -> None:
         if not self._counts and not self._is_partial and self._is_leading():
             self.first_at = time.time()
         self._counts.update(map(outcome_of, records))

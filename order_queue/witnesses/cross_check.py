@@ -21,8 +21,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from order_queue.claims import Claims
+from order_queue.machine import QueueMachine
 from order_queue.records.record_store import STORE_ERRORS
 from order_queue.upgrade_gate import activate
 from order_queue.wakeups import Wakeups
@@ -59,7 +59,7 @@ class CrossCheck:
     def __init__(
         self,
         node: Consensus,
-        machine: ShopMachine,
+        machine: QueueMachine,
         claims: Claims,
         wakeups: Wakeups,
         *,

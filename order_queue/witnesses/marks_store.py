@@ -4,6 +4,7 @@ import asyncio
 from typing import Final
 
 from order_queue.records.archive_store import ArchiveStore
+from order_queue.records.rows import RowFormat
 from utils.pb.witness_pb2 import KnownOrder, Marks
 
 # The table is no step of the schema, so an earlier version keeps working. It is in no backup: the queue fills it again.
@@ -31,8 +32,8 @@ _SCAN_TIMEOUT_S: Final = 120.0
 
 
 class MarksStore(ArchiveStore):
-    def __init__(self, dsn: str) -> None:
-        super().__init__(dsn)
+    def __init__(self, dsn: str, rows: RowFormat) -> None:
+        super().__init__(dsn, rows)
         self._scanned_in: tuple[int, str] | None = None
         self._last_changed: list[KnownOrder] = []
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 import msgspec
 from msgspec.structs import asdict, replace
 
-from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from order_queue.machine import QueueMachine
 from utils.cluster.witnesses import KEY, NAMES, POSTGRES
 from utils.domain.order_number import order_number
 from utils.domain.shop_identity import ShopIdentity
@@ -64,7 +64,7 @@ def is_same_version(one: ShopIdentity, other: ShopIdentity) -> bool:
     return replace(one, format_level=other.format_level) == other
 
 
-def lacks(queue: ShopMachine, order: KnownOrder) -> bool:
+def lacks(queue: QueueMachine, order: KnownOrder) -> bool:
     """Whether the queue lacks the order, or has it in an older state."""
     if not order.changed_index:
         # Any state will do, so the record need not be decoded.
@@ -73,8 +73,8 @@ def lacks(queue: ShopMachine, order: KnownOrder) -> bool:
     return not queue.is_evicted(order.order_id) if record is None else record.changed_index < order.changed_index
 
 
-def find(heard: Heard, queue: ShopMachine, last_applied: int) -> list[Finding]:
-    """Returns at most one finding for each store. `last_applied` includes `ShopMachine.skipped`."""
+def find(heard: Heard, queue: QueueMachine, last_applied: int) -> list[Finding]:
+    """Returns at most one finding for each store. `last_applied` includes `QueueMachine.skipped`."""
     if _are_of_two_shops(heard):
         if not heard[DB_NODE].is_behind and all(lacks(queue, order) for order in heard[POSTGRES].orders):
             return [Finding(store=POSTGRES, witness=DB_NODE, cause="PostgreSQL has the data of another shop.")]
@@ -107,7 +107,7 @@ def about_database(heard: Heard) -> Iterator[Finding]:
         yield Finding(store=DB_NODE, witness=POSTGRES, cause=f"{lost}, but PostgreSQL knows that it had more.")
 
 
-def is_first_start(heard: Heard, queue: ShopMachine) -> bool:
+def is_first_start(heard: Heard, queue: QueueMachine) -> bool:
     """Whether an empty store may be new. That is certain only when every witness has been heard."""
     is_empty = queue.last_command == 0 or (DB_NODE in heard and heard[DB_NODE].is_empty)
     return is_empty and not identity_of(heard).version
@@ -117,7 +117,7 @@ def _are_of_two_shops(heard: Heard) -> bool:
     return len({identity_in(heard, store).shop_id for store in (DB_NODE, POSTGRES)} - {""}) > 1
 
 
-def _about_queue(heard: Heard, queue: ShopMachine, last_applied: int) -> Iterator[Finding]:
+def _about_queue(heard: Heard, queue: QueueMachine, last_applied: int) -> Iterator[Finding]:
     identity = identity_of(heard)
     accepted = identity.accepted.get(ORDER_QUEUE, 0)
     # Each election adds an entry to the log, so a stopped queue's `last_applied` may pass a mark.

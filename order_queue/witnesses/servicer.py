@@ -7,9 +7,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from bookstore.shop.extensions.order_queue import commands, log_format
-from bookstore.shop.extensions.order_queue.open_work import OpenWork
-from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue import log_format, queue_commands as commands
 from order_queue.completed.retention import is_captured
 from order_queue.records.record_store import STORE_ERRORS
 from order_queue.replica import RAFT_TIMEOUT_S, partly_done
@@ -18,6 +16,7 @@ from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.rules import Heard
 from utils.cluster.witnesses import ACCEPTABLE, KEY, POSTGRES, names
 from utils.domain.order_number import order_number
+from utils.domain.order_record import OrderRecord
 from utils.identity import spiffe
 from utils.identity.permissions import DB_NODE, ORCHESTRATOR, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.observe.logging import get_logger
@@ -25,6 +24,7 @@ from utils.pb import witness_pb2 as pb, witness_pb2_grpc
 from utils.raft.io.service_errors import raft_errors
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, PermissionDenied, Unavailable
+from utils.storage.formats import ForeignFormatError
 from utils.two_phase_commit.convert import attempt_from_proto
 
 log = get_logger()
@@ -169,7 +169,9 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
         series = f"{datetime.now(UTC):%y%m%d%H%M%S}"
         identity = self._check.identity
         test_below = identity.test_below if identity.version else self._machine.test_below
-        await self._propose(commands.Resume(first, series, test_below))
+        resume = commands.Resume(first, series, test_below)
+        await self._require_own_data(resume)
+        await self._propose(resume)
         # The orders may have the formats of that level.
         await self._check.restore_level()
         restored = await self._restore_orders(heard)
@@ -180,6 +182,15 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
             "An order or a change that had not reached PostgreSQL may be lost without a trace.",
             f"New orders have numbers above {order_number(first)}. New invoices and credit notes have series {series}.",
         ]
+
+    async def _require_own_data(self, resume: commands.Resume) -> None:
+        """Raises FailedPrecondition if a checkout alone is about to continue with the stores of a shop."""
+        try:
+            self._machine.dry_run(log_format.encode(resume))
+            if self._check.postgres is not None:
+                await self._check.postgres.page(0, 1)
+        except ForeignFormatError as error:
+            raise FailedPrecondition(str(error)) from None
 
     def _highest_index(self, heard: Heard) -> int:
         """Returns the highest index of the queue's log that any store has seen."""
@@ -197,7 +208,7 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
             return 0
         # The orders in PostgreSQL's marks come last, so that the finding stays if this is interrupted.
         last_ids = {order.order_id for order in heard[POSTGRES].orders}
-        last: list[ShopRecord] = []
+        last: list[OrderRecord] = []
         restored = 0
         after = 0
         while records := await postgres.page(after, _PAGE):
@@ -206,20 +217,17 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
             after = records[-1].position
         return restored + await self._adopt(last)
 
-    async def _adopt(self, records: list[ShopRecord]) -> int:
+    async def _adopt(self, records: list[OrderRecord]) -> int:
         """An order with open work goes back into memory, even if it was evicted. Of any other, the id suffices."""
-        work = OpenWork()
         active = []
         ids = []
         for record in records:
-            work.track(record)
             known = pb.KnownOrder(order_id=record.order_id, changed_index=record.changed_index)
             is_lacking = rules.lacks(self._machine, known)
             if is_lacking and is_captured(record):
                 # Payment may have lost the same orders.
                 self._check.captured_ids = [record.order_id]
-            is_open = record.order_id in work or (record.refund is not None and not record.refund.done_index)
-            if is_open and (is_lacking or self._machine.is_evicted(record.order_id)):
+            if self._machine.has_open_work(record) and (is_lacking or self._machine.is_evicted(record.order_id)):
                 active.append(record)
             elif is_lacking:
                 ids.append(record.order_id)

@@ -6,8 +6,9 @@ from pathlib import Path
 
 import msgspec
 
-from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.records.rows import RowFormat
 from order_queue.witnesses.marks_store import MarksStore
+from utils.domain.order_record import OrderRecord
 from utils.observe.logging import get_logger
 from utils.pb.witness_pb2 import Marks
 from utils.storage.durable_files import write_durably
@@ -28,8 +29,8 @@ class _Row(msgspec.Struct, frozen=True):
 class StandInMarks(MarksStore):
     """A MarksStore for queue nodes on one machine, which share the file."""
 
-    def __init__(self, dsn: str, stand_in: StandIn) -> None:
-        super().__init__(dsn)
+    def __init__(self, dsn: str, rows: RowFormat, stand_in: StandIn) -> None:
+        super().__init__(dsn, rows)
         self._stand_in = stand_in
         self._file = Path(stand_in.folder, "marks.json")
 
@@ -50,7 +51,7 @@ class StandInMarks(MarksStore):
             await super().write_marks(identity, version, queue_index, database_index)
             self._file.unlink(missing_ok=True)
 
-    async def page(self, after_position: int, count: int) -> list[ShopRecord]:
+    async def page(self, after_position: int, count: int) -> list[OrderRecord]:
         return [] if self._stand_in.is_active() else await super().page(after_position, count)
 
     def _read_file(self) -> _Row:

@@ -67,6 +67,11 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
         return self.ended_index
 
     @property
+    def is_outcome_final(self) -> bool:
+        """Whether even a node that lags behind the leader reports the right outcome from this record."""
+        return self.ended_index > 0
+
+    @property
     def is_in_progress(self) -> bool:
         """Whether a waiting customer should keep waiting."""
         return self.state is OrderState.PENDING

@@ -32,6 +32,21 @@ class FormatTooNewError(Exception):
         return FormatTooNewError(self.what, self.version, self.known, where)
 
 
+class ForeignFormatError(FormatTooNewError):
+    """The data was written with the shop and this program has none, or the reverse. It has been left unchanged.
+
+    This program would lose a part of that data, so it treats it as it treats a later version's.
+    """
+
+    def __init__(self, what: str, cause: str, where: str = "") -> None:
+        Exception.__init__(self, f"{where or what}: {what} cannot be read, because {cause}")
+        self.what = what
+        self.cause = cause
+
+    def at(self, where: str) -> "ForeignFormatError":
+        return ForeignFormatError(self.what, self.cause, where)
+
+
 class _Version(msgspec.Struct):
     version: int
 

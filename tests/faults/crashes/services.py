@@ -24,6 +24,7 @@ from db_node.database_machine import (
 )
 from lab.faults.in_process import Point
 from order_executor.ports import Claimed, ClaimedOrder, LeaderStatus, UnfinishedRefund
+from order_queue import queue_commands
 from payment.simulated_gateway import SimulatedGateway
 from tests.support.order_queue import words
 from tests.support.payment.resource_manager import PaymentCore
@@ -38,7 +39,7 @@ from utils.two_phase_commit.messages import Acknowledgement, Compensated, Compen
 
 # This gateway authorises every card payment and declines every bank transfer.
 GATEWAY = SimulatedGateway("sweep", 1.0, 0.0)
-_BOUNDS = commands.Bounds(pending_max=100, unrecorded_max=100)
+_BOUNDS = queue_commands.Bounds(pending_max=100, unrecorded_max=100)
 _LINK_S = 0.001
 
 
@@ -112,7 +113,7 @@ class Queue(Service):
         self.machine = machine
 
     def put(self, order: QueuedOrder) -> None:
-        self._apply(commands.Enqueue(order, b"\0" * 32, _BOUNDS))
+        self._apply(queue_commands.Enqueue(order, b"\0" * 32, _BOUNDS))
         self._arrived.set()
 
     async def dequeue(self, epoch: int, held_order_ids: Sequence[str], max_orders: int, wait_s: float) -> Claimed:
@@ -136,7 +137,7 @@ class Queue(Service):
 
     async def complete(self, results: Sequence[OrderResult]) -> Sequence[None]:
         def end() -> list[None]:
-            self.conflicts += len(self._apply(commands.CompleteOrders(tuple(results))).alarms)
+            self.conflicts += len(self._apply(queue_commands.CompleteOrders(tuple(results))).alarms)
             return [None] * len(results)
 
         done: list[None] = await self.call("complete", end)

@@ -9,6 +9,7 @@ from google.protobuf.message import Message
 from bookstore.shop.extensions.order_executor.bills import Bills
 from bookstore.shop.extensions.order_executor.refunds import Refunds
 from bookstore.shop.extensions.order_queue import log_format
+from bookstore.shop.extensions.order_queue.archive_servicer import ShopArchiveServicer
 from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
 from bookstore.shop.extensions.order_queue.bills.refund_servicer import RefundServicer
 from bookstore.shop.extensions.order_queue.change_servicer import ChangeServicer
@@ -16,7 +17,8 @@ from bookstore.shop.extensions.order_queue.fulfilment.customer_servicer import C
 from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
-from bookstore.shop.extensions.order_queue.wakeups import WakingMachine
+from bookstore.shop.extensions.order_queue.servicer import ShopQueueServicer
+from bookstore.shop.extensions.order_queue.wakeups import shop_topics_of
 from bookstore.shop.extensions.payment.provider_servicer import ProviderServicer
 from db_node.database_machine import DatabaseMachine
 from db_node.decision_servicer import DecisionLogServicer
@@ -29,11 +31,9 @@ from order_executor.executor import Executor
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.queue_client import OrderQueueClient
 from order_executor.servicer import ExecutorServicer
-from order_queue.backup.archive_servicer import ArchiveServicer
 from order_queue.claims import Claims
 from order_queue.history_servicer import HistoryServicer
-from order_queue.servicer import QueueServicer
-from order_queue.wakeups import Wakeups
+from order_queue.wakeups import Wakeups, WakingMachine
 from payment.payment_machine import PaymentMachine
 from payment.replicated_payments import ReplicatedPayments
 from payment.servicer import PaymentServicer
@@ -137,16 +137,16 @@ class Services:
 
 def _queue() -> Node:
     wakeups = Wakeups()
-    node = Node(ShopMachine(), lambda machine: WakingMachine(machine, wakeups))
+    node = Node(ShopMachine(), lambda machine: WakingMachine(machine, wakeups, partial(shop_topics_of, machine)))
     replica = ShopReplica(node.log, node.machine, Claims(), wakeups, NO_BOUNDS, archive=None, texts=TEXTS)
     activation = log_format.activation(log_format.VERSION)
     node.log.commands.append(activation)
     node.log.apply(activation)
     node.servicers = (
-        QueueServicer(replica),
+        ShopQueueServicer(replica),
         HistoryServicer(replica),
         ChangeServicer(replica),
-        ArchiveServicer(replica),
+        ShopArchiveServicer(replica),
         BillServicer(replica, read_interval_s=1),
         CustomerServicer(replica),
         FulfilmentServicer(replica),

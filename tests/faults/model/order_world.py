@@ -33,6 +33,7 @@ from bookstore.shop.rules.record.disputes import Case, Details, Disputed, Disput
 from bookstore.shop.rules.record.entries import EntryKind, standing
 from bookstore.shop.rules.record.order_states import ChangeRefusedError
 from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue import queue_commands
 from tests.support.order_queue.in_memory import NO_BOUNDS
 from utils.domain.order import (
     BillTerms,
@@ -197,7 +198,7 @@ class OrderWorld:
     def _queued(self, *then: commands.Command) -> ShopRecord:
         machine, delivery = ShopMachine(), b"" if self._scenario.tender else b"an address"
         machine.ledger.is_open = True
-        enqueue = commands.Enqueue(self._order, bytes(32), NO_BOUNDS, delivery=delivery)
+        enqueue = queue_commands.Enqueue(self._order, bytes(32), NO_BOUNDS, delivery=delivery)
         for index, command in enumerate((enqueue, *then), 1):
             machine.apply(index, log_format.encode(command))
         record = machine.record(self._order.order_id)
@@ -206,7 +207,8 @@ class OrderWorld:
 
     def _outcomes(self) -> Iterator[Move]:
         approval, rejection = (
-            commands.CompleteOrders((OrderResult(self._order.order_id, 1, approved),)) for approved in (True, False)
+            queue_commands.CompleteOrders((OrderResult(self._order.order_id, 1, approved),))
+            for approved in (True, False)
         )
         yield Move("the order is rejected", (self._queued(rejection),), Truth(restocked=COPIES), is_remedy=False)
         truth, approved = Truth(paid=TOTAL * self._is_simulated), (self._queued(approval),)

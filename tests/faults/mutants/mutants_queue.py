@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
-from bookstore.shop.extensions.order_queue.commands import MarkRecorded
 from bookstore.shop.extensions.order_queue.log_format import encode
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_queue.claims import Claims
 from order_queue.order_heap import OrderHeap
+from order_queue.queue_commands import MarkRecorded
 from order_queue.queue_machine import QueueCore
 from order_queue.records.recorder import BATCH_MAX, OrderRecorder
 from order_queue.servicer import QueueServicer

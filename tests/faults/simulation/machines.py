@@ -13,6 +13,7 @@ from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from db_node import database_machine as database
 from db_node.database_machine import DatabaseMachine, encode as encode_for_database
 from db_node.remembered_requests import RequestId
+from order_queue import queue_commands
 from utils.db_client.keys import stock_key
 from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
 from utils.domain.order_result import OrderResult
@@ -23,7 +24,7 @@ from utils.two_phase_commit.messages import Attempt, Decide, Decision
 _FILLER_BYTES_MAX = 600
 _ORDERS = 40
 _TITLES = ("Learning Python", "Clean Code")
-_BOUNDS = queue.Bounds(pending_max=20, unrecorded_max=20)
+_BOUNDS = queue_commands.Bounds(pending_max=20, unrecorded_max=20)
 _encoder = msgspec.msgpack.Encoder()
 
 
@@ -172,16 +173,16 @@ class Commands:
                 amount_cents=500 + 1_000 * item.quantity,
                 instrument=PaymentInstrument(PaymentMethod.CARD, brand="Visa", last_four="4242"),
             )
-            return queue.Enqueue(order, b"fingerprint", _BOUNDS)
+            return queue_commands.Enqueue(order, b"fingerprint", _BOUNDS)
         if kind < 0.6:
-            return queue.RecordRejection(
+            return queue_commands.RecordRejection(
                 order_id, b"fingerprint", (Reason("no_items", "There is nothing."),), 0, _BOUNDS
             )
         if kind < 0.9:
-            return queue.CompleteOrders(
+            return queue_commands.CompleteOrders(
                 (OrderResult(order_id, self._rng.randint(1, 5), approved=True, confirmation_code="C"),)
             )
-        return queue.MarkRecorded(self.count)
+        return queue_commands.MarkRecorded(self.count)
 
     def _for_decisions(self) -> list[decisions.Command]:
         """Returns a random command for the decision log. An order's queue position equals its id."""

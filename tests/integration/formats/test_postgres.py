@@ -7,8 +7,9 @@ from typing import Any
 import psycopg
 import pytest
 
+from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
+from bookstore.shop.extensions.order_queue.rows import SHOP_ROWS
 from order_queue.records import record_schema
-from order_queue.records.record_store import RecordStore
 from order_queue.witnesses.marks_store import MarksStore
 from suggestions import book_writer
 from suggestions.book_writer import BookWriter
@@ -46,7 +47,7 @@ async def test_rows_of_every_version_are_read(
         insert = "INSERT INTO order_records SELECT * FROM jsonb_populate_record(NULL::order_records, %s)"
         await connection.execute(insert, (json.dumps({**row, "recorded_at": "2026-01-01T00:00:00Z"}),))
     await connection.close()
-    store = RecordStore(postgres.dsn)
+    store = ShopRecordStore(postgres.dsn)
     records = completed_orders()
     assert [await store.read(record.order_id) for record in records] == records
     await store.close()
@@ -68,7 +69,7 @@ async def test_concurrent_connections_run_each_migration_step_once(postgres: Pos
 async def test_nodes_that_start_together_cause_no_error_in_the_servers_log(postgres: PostgresServer) -> None:
     log = postgres.directory / "postgres.log"
     earlier = log.read_text()
-    stores = [MarksStore(postgres.dsn) for _ in range(8)]
+    stores = [MarksStore(postgres.dsn, SHOP_ROWS) for _ in range(8)]
     try:
         # Connect first, so that the stores then create the table of the marks at the same time.
         await asyncio.gather(*(store.incarnation() for store in stores))
@@ -105,7 +106,7 @@ async def test_tables_of_a_later_version_are_left_alone(postgres: PostgresServer
         for name, steps in STEPS.items():
             connection.execute("CREATE TABLE IF NOT EXISTS schema_versions (component text, version int)")
             connection.execute("INSERT INTO schema_versions VALUES (%s, %s)", (name, len(steps) + 1))
-    records = RecordStore(postgres.dsn)
+    records = ShopRecordStore(postgres.dsn)
     later = len(record_schema.STEPS) + 1
     with pytest.raises(psycopg.NotSupportedError, match=f"schema_versions .* order_records of format {later} cannot"):
         await records.write(completed_orders())

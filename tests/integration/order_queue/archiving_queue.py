@@ -2,8 +2,9 @@
 
 from typing import Any
 
+from bookstore.shop.extensions.order_queue.archive_servicer import ShopArchiveServicer
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
-from order_queue.backup.archive_servicer import ArchiveServicer
+from bookstore.shop.extensions.order_queue.rows import SHOP_ROWS
 from order_queue.records.archive_keeper import ArchiveKeeper
 from order_queue.records.archive_store import ArchiveStore
 from tests.support.order_queue import words
@@ -21,9 +22,9 @@ from utils.pb.archive_pb2 import (
 class Queue(Harness):
     def __init__(self, postgres: PostgresServer, database_url: str = "") -> None:
         super().__init__()
-        self.postgres, self.store = postgres, ArchiveStore(database_url or postgres.dsn)
+        self.postgres, self.store = postgres, ArchiveStore(database_url or postgres.dsn, SHOP_ROWS)
         self.keeper = ArchiveKeeper(self.consensus, self.machine, self.wakeups, self.store)
-        self.service = ArchiveServicer(ShopReplica(*self.shared, archive=self.store, keeper=self.keeper))
+        self.service = ShopArchiveServicer(ShopReplica(*self.shared, archive=self.store, keeper=self.keeper))
 
     async def sell(self, *numbers: int) -> None:
         for number in numbers:

@@ -7,11 +7,12 @@ from unittest import mock
 from msgspec.structs import replace
 
 from bookstore.shop.extensions.order_queue import commands, log_format
+from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
+from bookstore.shop.extensions.order_queue.rows import SHOP_ROWS
 from db_node.database_machine import DatabaseMachine, Decide, OrderedCopies, Prepare, encode
 from db_node.witness import DatabaseWitness
 from order_executor.consensus_election import ConsensusElection
 from order_executor.witness import ExecutorWitness
-from order_queue.records.record_store import RecordStore
 from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.servicer import CrossCheckServicer
@@ -33,8 +34,8 @@ BOOKS = {"stock:Book A": 100}
 
 class Stores:
     def __init__(self, dsn: str, marks: MarksStore | None = None) -> None:
-        self.records = RecordStore(dsn)
-        self.marks = marks or MarksStore(dsn)
+        self.records = ShopRecordStore(dsn)
+        self.marks = marks or MarksStore(dsn, SHOP_ROWS)
         self.failing: dict[str, ServiceError] = {}
         self.witnesses: dict[str, Any] = {}
         for store in (QUEUE, DATABASE, EXECUTORS):

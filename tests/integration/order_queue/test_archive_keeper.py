@@ -8,9 +8,10 @@ from unittest import mock
 import pytest
 from structlog.testing import capture_logs
 
+from bookstore.shop.extensions.order_queue.archive_servicer import ShopArchiveServicer
 from bookstore.shop.extensions.order_queue.commands import SetLive
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
-from order_queue.backup.archive_servicer import ArchiveServicer
+from bookstore.shop.extensions.order_queue.rows import SHOP_ROWS
 from order_queue.records.archive_keeper import ArchiveKeeper
 from order_queue.records.archive_store import ArchiveStore
 from order_queue.records.recorder import OrderRecorder
@@ -117,7 +118,7 @@ async def test_the_recorder_evicts_no_order_that_postgresql_lacks(queue: Queue) 
     await queue.status()
     queue.sql("DELETE FROM order_records")
     options = {"interval_s": 0.001, "backoff_s_max": 0.01, "keys_remembered_s": 3_600, "remembered_max": 1}
-    store = ArchiveStore(queue.postgres.dsn)
+    store = ArchiveStore(queue.postgres.dsn, SHOP_ROWS)
     recorder = OrderRecorder(queue.consensus, queue.machine, queue.wakeups, store, **options, keeper=queue.keeper)
     queue.commit(words.rejection(3))
     recording = asyncio.create_task(recorder.run())
@@ -171,7 +172,7 @@ async def test_a_failed_backup_is_no_backup_and_the_next_leader_reports_it_until
     with pytest.raises(InvalidArgument, match="no NUL"):
         await queue.fail_backup("\0")
     keeper = ArchiveKeeper(queue.consensus, queue.machine, queue.wakeups, queue.store)
-    queue.service = ArchiveServicer(ShopReplica(*queue.shared, archive=queue.store, keeper=keeper))
+    queue.service = ShopArchiveServicer(ShopReplica(*queue.shared, archive=queue.store, keeper=keeper))
     status = await queue.status()
     assert (status.backup_location, status.backup_problem) == ("/mnt/shop.backup", "The folder is missing.")
 

@@ -12,13 +12,14 @@ from bookstore.backup.archive import ArchivedTable
 from bookstore.shop.extensions.order_queue import record_search
 from bookstore.shop.extensions.order_queue.fulfilment import fulfilment_servicer
 from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
+from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.extensions.order_queue.rows import SHOP_ROWS
 from bookstore.shop.rules.billing import bill_events as events
 from bookstore.shop.rules.changes.fulfilment import Ship
 from bookstore.shop.rules.orders.order_filter import RecordFilter
 from order_queue.records.archive_keeper import ArchiveKeeper
 from order_queue.records.archive_store import ArchiveStore
-from order_queue.records.record_store import RecordStore
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import Context, MemoryQueue
 from tests.support.postgres import PostgresServer
@@ -37,7 +38,7 @@ NEW_COLUMNS = (
 class Queue(MemoryQueue):
     def __init__(self, postgres: PostgresServer) -> None:
         super().__init__()
-        self.store, self.keepers_store = RecordStore(postgres.dsn), ArchiveStore(postgres.dsn)
+        self.store, self.keepers_store = ShopRecordStore(postgres.dsn), ArchiveStore(postgres.dsn, SHOP_ROWS)
         self.keeper = ArchiveKeeper(self.consensus, self.machine, self.wakeups, self.keepers_store)
         self.service = FulfilmentServicer(ShopReplica(*self.shared, archive=self.store, keeper=self.keeper))
 

@@ -4,6 +4,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
+from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
 from order_queue.records.record_store import RecordStore
 from tests.support.postgres import PostgresServer
 
@@ -21,7 +22,7 @@ ROWS_READ = "SELECT seq_tup_read + idx_tup_fetch AS rows FROM pg_stat_user_table
 
 @pytest.fixture
 async def store(postgres: PostgresServer) -> AsyncIterator[RecordStore]:
-    opened = RecordStore(postgres.dsn)
+    opened = ShopRecordStore(postgres.dsn)
     yield opened
     await opened.close()
 

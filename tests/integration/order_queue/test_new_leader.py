@@ -10,9 +10,9 @@ import pytest
 from bookstore.launcher.ports import reserve_ports
 from bookstore.shop.extensions.order_queue.log_format import encode
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.extensions.order_queue.servicer import ShopQueueServicer
 from order_queue import node as queue_node
 from order_queue.config import QueueConfig
-from order_queue.servicer import QueueServicer
 from order_queue.wakeups import WORK
 from tests.support.fake_consensus import FakeConsensus
 from tests.support.order_queue import words
@@ -54,7 +54,7 @@ async def test_a_poll_that_arrives_before_a_new_leader_is_ready_still_gets_order
     consensus.lose_leadership()
     await node.start()
     await _all_have_run()
-    servicer = QueueServicer(
+    servicer = ShopQueueServicer(
         ShopReplica(consensus, node.machine, node.claims, node.wakeups, words.BOUNDS, archive=None)
     )
     # The poll arrives before the node's background task learns that the node has become the leader.

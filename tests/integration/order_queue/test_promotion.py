@@ -8,15 +8,17 @@ import pytest
 from structlog.testing import capture_logs
 
 from bookstore.shop.extensions.order_queue.change_servicer import OrderChanger
-from bookstore.shop.extensions.order_queue.commands import ChangeOrder, Enqueue
+from bookstore.shop.extensions.order_queue.commands import ChangeOrder
 from bookstore.shop.extensions.order_queue.fulfilment.eraser import Eraser
-from bookstore.shop.extensions.order_queue.replica import RecordLost, ShopReplica
+from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.rules.changes.fulfilment import Ship
 from bookstore.shop.rules.changes.money import FinishRefund
 from bookstore.shop.rules.changes.personal_data import Erase
+from order_queue.queue_commands import Enqueue
 from order_queue.records.archive_keeper import ArchiveKeeper
-from order_queue.records.record_store import RecordStore
 from order_queue.records.recorder import OrderRecorder
+from order_queue.replica import RecordLost
 from tests.integration.order_queue.archiving_queue import Queue
 from tests.support.order_queue import words
 from tests.support.order_queue.words import BOUNDS, order_id
@@ -115,7 +117,7 @@ async def test_a_write_that_still_reaches_the_old_primary_is_repeated(replicated
     keeper = ArchiveKeeper(queue.consensus, queue.machine, queue.wakeups, on_new_primary)
     await keeper.check()
     options = {"interval_s": 0.001, "backoff_s_max": 0.01, "keys_remembered_s": 3_600, "remembered_max": 100}
-    on_old_primary = RecordStore(queue.postgres.dsn)
+    on_old_primary = ShopRecordStore(queue.postgres.dsn)
     recorder = OrderRecorder(queue.consensus, queue.machine, queue.wakeups, on_old_primary, **options, keeper=keeper)
     queue.commit(words.rejection(2))
     recording = asyncio.create_task(recorder.run())

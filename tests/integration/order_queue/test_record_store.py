@@ -11,8 +11,9 @@ from msgspec.structs import replace
 from psycopg.rows import dict_row
 from psycopg.types.range import Range
 
-from bookstore.shop.extensions.order_queue.commands import ChangeOrder, Command, Enqueue
+from bookstore.shop.extensions.order_queue.commands import ChangeOrder, Command
 from bookstore.shop.extensions.order_queue.log_format import encode
+from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
 from bookstore.shop.rules.billing import bill_events
 from bookstore.shop.rules.changes.customer import CloseWithdrawals, Withdraw
 from bookstore.shop.rules.changes.fulfilment import Ship, Unship
@@ -20,6 +21,7 @@ from bookstore.shop.rules.changes.money import FinishRefund, RefundAll
 from bookstore.shop.rules.changes.personal_data import Erase, EraseAll
 from bookstore.shop.rules.orders.order_filter import RecordFilter
 from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.queue_commands import Enqueue
 from order_queue.records import record_store
 from order_queue.records.record_store import RecordStore
 from tests.support.order_queue import words
@@ -30,7 +32,7 @@ from utils.domain.order import PaymentMethod
 
 @pytest.fixture
 async def store(postgres: PostgresServer) -> AsyncIterator[RecordStore]:
-    opened = RecordStore(postgres.dsn)
+    opened = ShopRecordStore(postgres.dsn)
     yield opened
     await opened.close()
 
@@ -216,7 +218,7 @@ async def test_writes_are_idempotent_even_with_concurrent_writers(postgres: Post
     """Two writers can briefly overlap when the queue's leader changes."""
     await store.write(completed(1))
     first = rows(postgres)
-    records, other = completed(*range(1, 100)), RecordStore(postgres.dsn)
+    records, other = completed(*range(1, 100)), ShopRecordStore(postgres.dsn)
     await asyncio.gather(store.write(records), other.write(records))
     await other.close()
     assert rows(postgres)[0] == first[0]
@@ -263,7 +265,7 @@ async def test_a_call_times_out_when_postgresql_hangs(
 async def test_the_lists_and_sums_of_a_page_take_few_round_trips(postgres: PostgresServer) -> None:
     records = completed(1, 2)
     with distant(postgres, 0) as relay:
-        store = RecordStore(relay.url)
+        store = ShopRecordStore(relay.url)
         await store.write(records)
         relay.round_trip_s = 0.08
         relay.round_trips = 0

@@ -20,7 +20,9 @@ from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, UnavailableError
 from bookstore.shop.extensions.order_queue import commands, record_search
 from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
+from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.extensions.order_queue.rows import SHOP_ROWS
 from bookstore.shop.rules.accounts.sales import Sales
 from bookstore.shop.rules.billing import bill_events as events, bookings
 from bookstore.shop.rules.changes.customer import Withdraw
@@ -173,7 +175,7 @@ def history(
 ) -> Iterator[History]:
     # Most searches for a title then need the index.
     monkeypatch.setattr(record_search, "_NEARBY", 4)
-    queue, store = LocalQueue(tmp_path), RecordStore(postgres.dsn)
+    queue, store = LocalQueue(tmp_path), ShopRecordStore(postgres.dsn)
     queue.is_upgraded = getattr(request, "param", "") != "released"
     with (
         mock.patch("bookstore.connection.ClusterChannel", return_value=queue),
@@ -408,7 +410,7 @@ def test_the_queue_postgres_and_rows_of_an_earlier_version_give_the_same_ledger_
 
 
 def test_lost_records_refuse_a_report(history: History, postgres: PostgresServer) -> None:
-    harness, store = history.queue.harness, ArchiveStore(postgres.dsn)
+    harness, store = history.queue.harness, ArchiveStore(postgres.dsn, SHOP_ROWS)
     keeper = ArchiveKeeper(harness.consensus, harness.machine, harness.wakeups, store)
     history.servicer = FulfilmentServicer(ShopReplica(*harness.shared, archive=history.store, keeper=keeper))
     history.record()

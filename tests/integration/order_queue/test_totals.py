@@ -2,11 +2,13 @@
 
 import asyncio
 from collections.abc import Sequence
+from functools import partial
 
 import pytest
 
 from bookstore.shop.extensions.order_queue.commands import Command
 from bookstore.shop.extensions.order_queue.log_format import encode
+from bookstore.shop.extensions.order_queue.wakeups import shop_topics_of
 from order_queue.records import totals
 from order_queue.records.record_store import RecordStore
 from order_queue.records.totals import CountingMachine, Outcome
@@ -22,7 +24,7 @@ async def test_each_order_counts_once_wherever_it_is_stored(
 ) -> None:
     monkeypatch.setattr(totals, "_RETRY_S_FIRST", 0.0)
     queue = words.machine()
-    counting = CountingMachine(queue, Wakeups(), lambda: node.status.ready)
+    counting = CountingMachine(queue, Wakeups(), partial(shop_topics_of, queue), lambda: node.status.ready)
     node: FakeConsensus = FakeConsensus(counting)
 
     def commit(*commands: Command) -> None:

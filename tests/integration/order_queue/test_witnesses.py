@@ -12,7 +12,9 @@ from msgspec.structs import replace
 from bookstore.operation import advice, witnesses
 from bookstore.shop.extensions.order_queue import commands
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.extensions.order_queue.rows import SHOP_ROWS
 from db_node.database_machine import Decide, OrderedCopies, Prepare, RaiseEpoch, Seed
+from order_queue import queue_commands
 from order_queue.upgrade_gate import activate
 from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.servicer import SKIPPED_INDEXES
@@ -100,7 +102,7 @@ async def test_the_queue_restores_its_orders_and_uses_no_number_again(stores: St
     missing = await stores.accept(QUEUE)
     assert "from PostgreSQL: 2. These orders are lost: 000-06" in missing
     assert stores.check.captured_ids == [words.order_id(1)]
-    assert await stores.propose(words.enqueue(1)) == commands.InArchive()
+    assert await stores.propose(words.enqueue(1)) == queue_commands.InArchive()
     stores.queue.machine.restore(stores.queue.machine.snapshot())
     machine = stores.queue.machine
     assert (machine.is_live, words.order_id(2) in machine.work, len(machine.ledger.series)) == (True, True, 12)
@@ -281,7 +283,7 @@ async def demonstration(postgres: PostgresServer, tmp_path: Path) -> AsyncIterat
     """A shop that has never had PostgreSQL, and has lost every other store after a sale."""
     stand_in = StandIn.of(tmp_path)
     stand_in.announce("It is not installed.")
-    made = Stores(postgres.dsn, StandInMarks(postgres.dsn, stand_in))
+    made = Stores(postgres.dsn, StandInMarks(postgres.dsn, SHOP_ROWS, stand_in))
     with postgresql_down():
         await made.sell(1, steps=3)
         assert (await made.verdict()).is_open

@@ -12,6 +12,7 @@ import pytest
 
 from bookstore.backup import tables
 from bookstore.launcher.ports import reserve_ports
+from bookstore.shop.extensions.order_queue.rows import SHOP_ROWS
 from order_queue.records.archive_store import ArchiveStore
 from suggestions.book_store import BookStore
 from suggestions.book_writer import BookWriter
@@ -136,7 +137,7 @@ async def test_a_server_with_a_certificate_of_another_authority_is_refused(url: 
 async def test_the_owner_of_a_database_needs_an_administrator_only_for_pgvector(
     managed: PostgresServer, url: str
 ) -> None:
-    writer, store, archive, book = BookWriter(url), BookStore(url), ArchiveStore(url), load_catalogue()[0]
+    writer, store, archive, book = BookWriter(url), BookStore(url), ArchiveStore(url, SHOP_ROWS), load_catalogue()[0]
     async with contextlib.AsyncExitStack() as stack:
         for client in (writer, store, archive):
             stack.push_async_callback(client.close)

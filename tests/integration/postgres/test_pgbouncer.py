@@ -11,7 +11,8 @@ import pytest
 from structlog.testing import capture_logs
 
 from bookstore.shop.extensions.order_queue.log_format import encode
-from order_queue.records.record_store import RecordStore
+from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
+from bookstore.shop.extensions.order_queue.rows import SHOP_ROWS
 from order_queue.witnesses.marks_store import MarksStore
 from tests.support.needs import needs
 from tests.support.order_queue import words
@@ -63,7 +64,7 @@ async def test_a_pooler_that_refuses_the_options_is_named() -> None:
 
 async def test_clients_that_share_a_session_work_and_are_warned() -> None:
     with pgbouncer(ignored="options") as dsn, capture_logs() as lines:
-        writer, reader = MarksStore(dsn), MarksStore(dsn)
+        writer, reader = MarksStore(dsn, SHOP_ROWS), MarksStore(dsn, SHOP_ROWS)
         async with contextlib.AsyncExitStack() as stack:
             for store in (writer, reader):
                 stack.push_async_callback(store.close)
@@ -80,7 +81,7 @@ async def test_orders_are_committed_durably_in_a_session_that_another_client_has
     machine.apply(2, encode(words.complete(words.approved(1))))
     with pgbouncer(ignored="options") as dsn, psycopg.connect(dsn, autocommit=True) as other:
         async with contextlib.AsyncExitStack() as stack:
-            store = RecordStore(dsn)
+            store = ShopRecordStore(dsn)
             stack.push_async_callback(store.close)
             await store.read(words.order_id(1))
             other.execute("ALTER TABLE order_records ADD durability text DEFAULT current_setting('synchronous_commit')")

@@ -10,8 +10,8 @@ from structlog.testing import capture_logs
 
 from bookstore.backup import tables
 from bookstore.shop.extensions.order_queue.log_format import encode
+from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
 from bookstore.shop.rules.record.shop_record import SentMark, ShopRecord
-from order_queue.records.record_store import RecordStore
 from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer, running_postgres
 from tests.support.waiting import eventually
@@ -54,7 +54,7 @@ def shipped_by(operator: str) -> ShopRecord:
 
 async def stored(dsn: str, record: ShopRecord) -> ShopRecord | None:
     async with contextlib.AsyncExitStack() as stack:
-        store = RecordStore(dsn)
+        store = ShopRecordStore(dsn)
         stack.push_async_callback(store.close)
         await store.write([record])
         return await store.read(record.order_id)
@@ -105,7 +105,7 @@ async def test_a_write_of_orders_follows_a_reload_only_to_stronger_durability() 
     record = shipped_by("anna")
     with running_postgres() as server:
         async with contextlib.AsyncExitStack() as stack:
-            store = RecordStore(server.dsn)
+            store = ShopRecordStore(server.dsn)
             stack.push_async_callback(store.close)
             await store.read(record.order_id)
             server.sql("ALTER TABLE order_records ADD durability text DEFAULT current_setting('synchronous_commit')")

@@ -13,6 +13,7 @@ from bookstore.shop.rules.orders.copies import ordered_copies
 from bookstore.shop.rules.record.bill import RefundState
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.database_machine import Decide, OrderedCopies, Prepare, Restock
+from order_queue import queue_commands
 from order_queue.replica import now_ms
 from tests.support.bookstore.local_database import LocalDatabase
 from tests.support.bookstore.local_queue import ADA, KEY, LocalQueue
@@ -71,7 +72,7 @@ class LocalExecutors:
             approved = vote.kind is VoteKind.COMMIT
             self._database.apply(Decide((Decision(order, commit=approved, position=0),)))
             result = OrderResult(record.order_id, 1, approved, "CODE" * approved, vote.reasons)
-            self._queue.harness.commit(commands.CompleteOrders((result,), now_ms()))
+            self._queue.harness.commit(queue_commands.CompleteOrders((result,), now_ms()))
             return True
         if record.refund and not record.refund.refund_code:
             if record.refund.restock:

@@ -25,12 +25,13 @@ from bookstore.shop.rules.record.disputes import Case, Details, DisputeState
 from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.rules.record.shop_record import ReadyMark, SentMark, ShopRecord
 from bookstore.shop.rules.record.withdrawal import Withdrawal
+from order_queue import queue_commands
 from tests.support.formats.recorded_logs import RecordedLog, save
 from tests.support.order_queue import words
 from tests.support.released import released_code
 from utils.domain.order import PaymentMethod, QueuedOrder, Reason, Seller, Tender
 
-_BOUNDS = commands.Bounds(10**6, 10**6)
+_BOUNDS = queue_commands.Bounds(10**6, 10**6)
 _METHODS = (PaymentMethod.STRIPE, PaymentMethod.STRIPE, PaymentMethod.PREPAYMENT, PaymentMethod.ON_COLLECTION)
 # The last version without a ledger.
 _BEFORE_LEDGER = 11
@@ -69,7 +70,7 @@ class _Shop:
     def _add_order(self, number: int) -> None:
         order = self._order(number)
         order_id, is_hosted = order.order_id, order.instrument.method.is_hosted
-        self._add(commands.Enqueue(order, bytes(32), _BOUNDS, delivery=b"sealed"))
+        self._add(queue_commands.Enqueue(order, bytes(32), _BOUNDS, delivery=b"sealed"))
         self._add(words.complete(words.approved(number) if number % 31 else words.rejected(number)))
         if is_hosted:
             self._add(old.ChangeBill(order_id, events.Opened("cs_1", "https://pay.example", 1), self._at_ms))
@@ -126,7 +127,7 @@ class _Shop:
         self._add(words.enqueue(2 * orders + number, bounds=_BOUNDS))
         if self._version >= 15:
             self._add(commands.ReopenPeriod(self._at_ms))
-            self._add(commands.Resume(self._machine.last_command + 1_000, f"S{number}", self._machine.test_below))
+            self._add(queue_commands.Resume(self._machine.last_command + 1_000, f"S{number}", self._machine.test_below))
             evicted = [record for record in self._archive.values() if self._machine.is_evicted(record.order_id)]
             self._add(commands.Adopt(tuple(evicted[-2:]), (words.order_id(3 * orders + number),)))
 
@@ -153,9 +154,9 @@ class _Shop:
 
     def _evict(self) -> None:
         self._archive |= {record.order_id: record for record in self._machine.first_unrecorded(10**6)}
-        self._add(commands.MarkRecorded(self._machine.last_command))
+        self._add(queue_commands.MarkRecorded(self._machine.last_command))
         # The snapshot has only the ids of evicted orders, so most orders stay.
-        self._add(commands.Evict(self._machine.last_command, 1))
+        self._add(queue_commands.Evict(self._machine.last_command, 1))
 
     def _changes_since_15(self, record: ShopRecord) -> Iterator[commands.ChangeOrder]:
         choose = self._random.choice

@@ -23,6 +23,7 @@ from bookstore.shop.rules.record.withdrawal import Withdrawal
 from db_node import database_machine as database
 from db_node.remembered_requests import RequestId
 from db_node.values import LoggedOperation
+from order_queue import queue_commands
 from payment import payment_machine as payment
 from payment.commits import Commit, Commits
 from payment.payments import CardPayment, CardPaymentState, Charge
@@ -73,7 +74,7 @@ _CLOCK = VectorClock({"orchestrator": 1, "transaction_verification": 3, "fraud_d
 _VERIFIED = pack(HistoryEvent("suggestions", "F books", _CLOCK))
 _REASON = Reason("card_expired", "The card has expired.", "/creditCard/expirationDate")
 _CARD = PaymentInstrument(PaymentMethod.CARD, "visa", "1111")
-_BOUNDS = queue.Bounds(1_000, 2_000)
+_BOUNDS = queue_commands.Bounds(1_000, 2_000)
 _ORDER = QueuedOrder(
     order_id=_FIRST,
     items=(PricedItem("Book A", 2, 1_250), PricedItem("Les Misérables", 1, 1_999)),
@@ -208,39 +209,41 @@ _CHANGES: Final[dict[str, tuple[QueuedOrder, Change]]] = {
 _CHANGED = {order.order_id: order for order, _ in _CHANGES.values()}
 
 QUEUE_COMMANDS: Final[dict[str, LoggedCommand]] = {
-    "Enqueue": queue.Enqueue(_ORDER, b"\x01fingerprint", _BOUNDS, (_VERIFIED,)),
-    "Enqueue of another order": queue.Enqueue(
+    "Enqueue": queue_commands.Enqueue(_ORDER, b"\x01fingerprint", _BOUNDS, (_VERIFIED,)),
+    "Enqueue of another order": queue_commands.Enqueue(
         QueuedOrder(_SECOND, (PricedItem("Book B", 3, 800),), 0, 2_400, _CARD), b"\x02fingerprint", _BOUNDS
     ),
-    "RecordRejection": queue.RecordRejection(_THIRD, b"\x03fingerprint", (_REASON,), 88, _BOUNDS, (_VERIFIED,)),
-    "Complete": queue.CompleteOrders(
+    "RecordRejection": queue_commands.RecordRejection(
+        _THIRD, b"\x03fingerprint", (_REASON,), 88, _BOUNDS, (_VERIFIED,)
+    ),
+    "Complete": queue_commands.CompleteOrders(
         (OrderResult(_FIRST, 3, approved=True, confirmation_code="PAY-1", history=(_DECIDED,), clock=_DECIDED_CLOCK),)
     ),
-    "MarkRecorded": queue.MarkRecorded(3),
-    "Forget": queue.Evict(3, 100),
+    "MarkRecorded": queue_commands.MarkRecorded(3),
+    "Forget": queue_commands.Evict(3, 100),
     "RequestRefund": old.RequestRefund(_FIRST, "ada", "The parcel was lost.", True, 1_767_225_700_000, _BOUNDS),
     "CompleteRefund": old.CompleteRefund(_FIRST, "REF-1", _HISTORY),
-    "Enqueue with delivery": queue.Enqueue(_DELIVERED, b"\x04fingerprint", _BOUNDS, delivery=b"\x01sealed"),
-    "Complete of it": queue.CompleteOrders(
+    "Enqueue with delivery": queue_commands.Enqueue(_DELIVERED, b"\x04fingerprint", _BOUNDS, delivery=b"\x01sealed"),
+    "Complete of it": queue_commands.CompleteOrders(
         (OrderResult(_DELIVERED.order_id, 3, approved=True, confirmation_code="P"),)
     ),
     "MarkSent": old.MarkSent(_DELIVERED.order_id, SentMark("ada", "2026-01-01-abcd", 1_767_225_800_000), _BOUNDS),
     "ErasePersonalData": old.ErasePersonalData(_FIRST, _BOUNDS),
     "TakeBackSent": old.TakeBackSent(_DELIVERED.order_id, _BOUNDS, packing_list="2026-01-01-abcd"),
-    "Enqueue with a label": queue.Enqueue(_LABELLED, b"\x05fingerprint", _BOUNDS),
+    "Enqueue with a label": queue_commands.Enqueue(_LABELLED, b"\x05fingerprint", _BOUNDS),
     "SetLive": queue.SetLive(live=True),
-    "Enqueue with a bill": queue.Enqueue(
+    "Enqueue with a bill": queue_commands.Enqueue(
         _BILLED, b"\x06fingerprint", _BOUNDS, (), b"\x01sealed", UnpaidLimits(5, 6, 7)
     ),
-    "Complete with a bill": queue.CompleteOrders((OrderResult(_BILLED.order_id, 3, True, "B"),)),
+    "Complete with a bill": queue_commands.CompleteOrders((OrderResult(_BILLED.order_id, 3, True, "B"),)),
     **{
         f"ChangeBill: {event.__struct_config__.tag}": old.ChangeBill(_BILLED.order_id, event, 1_767_225_900_000)
         for event in _BILL_EVENTS
     },
     "FinishMail": old.FinishMail(_BILLED.order_id, 0, MailState.SENT),
     "MarkEventsRead": queue.MarkEventsRead(1_767_226_000_000),
-    "Enqueue for review": queue.Enqueue(_SUSPECT, b"\x07fingerprint", _BOUNDS, delivery=b"\x01sealed"),
-    "Complete for review": queue.CompleteOrders((OrderResult(_SUSPECT.order_id, 3, True, "S"),)),
+    "Enqueue for review": queue_commands.Enqueue(_SUSPECT, b"\x07fingerprint", _BOUNDS, delivery=b"\x01sealed"),
+    "Complete for review": queue_commands.CompleteOrders((OrderResult(_SUSPECT.order_id, 3, True, "S"),)),
     "CorrectDelivery": old.CorrectDelivery(
         _SUSPECT.order_id, hashlib.sha256(b"\x01sealed").digest(), b"\x01corrected", _BOUNDS
     ),
@@ -263,11 +266,11 @@ QUEUE_COMMANDS: Final[dict[str, LoggedCommand]] = {
             "disputed": bill_events.Disputed("dp_1", DisputeState.WON, 1_800),
         }.items()
     },
-    "Enqueue with an adjustment": queue.Enqueue(_ADJUSTED, b"\x08fingerprint", _BOUNDS),
-    "Enqueue from the lab": queue.Enqueue(_MARKED, b"\x09fingerprint", _BOUNDS),
+    "Enqueue with an adjustment": queue_commands.Enqueue(_ADJUSTED, b"\x08fingerprint", _BOUNDS),
+    "Enqueue from the lab": queue_commands.Enqueue(_MARKED, b"\x09fingerprint", _BOUNDS),
     "ClosePeriod": queue.ClosePeriod(1_767_226_400_000),
-    "Enqueue at the counter": queue.Enqueue(_COUNTER_SALE, b"\x0afingerprint", _BOUNDS),
-    "Complete with a time": queue.CompleteOrders(
+    "Enqueue at the counter": queue_commands.Enqueue(_COUNTER_SALE, b"\x0afingerprint", _BOUNDS),
+    "Complete with a time": queue_commands.CompleteOrders(
         tuple(OrderResult(order.order_id, 3, True, "C") for order in (_COUNTER_SALE, _ADJUSTED)), 1_767_226_300_000
     ),
     **{
@@ -289,30 +292,34 @@ QUEUE_COMMANDS: Final[dict[str, LoggedCommand]] = {
     "TakeBackSent for collection": old.TakeBackSent(_SUSPECT.order_id, _BOUNDS),
     "MarkReady": old.MarkReady(_SUSPECT.order_id, ReadyMark("ada", "2026-01-03-abcd", 1_767_226_800_000), _BOUNDS),
     "SetNote": old.SetNote(_SUSPECT.order_id, hashlib.sha256(b"").digest(), b"\x01note", _BOUNDS),
-    "Enqueue with a payee": queue.Enqueue(_TRANSFER, b"\x0bfingerprint", _BOUNDS, delivery=b"\x01sealed"),
-    "Complete with a payee": queue.CompleteOrders((OrderResult(_TRANSFER.order_id, 3, True, "T"),), 1_767_226_900_000),
+    "Enqueue with a payee": queue_commands.Enqueue(_TRANSFER, b"\x0bfingerprint", _BOUNDS, delivery=b"\x01sealed"),
+    "Complete with a payee": queue_commands.CompleteOrders(
+        (OrderResult(_TRANSFER.order_id, 3, True, "T"),), 1_767_226_900_000
+    ),
     "SendLink": old.SendLink(_TRANSFER.order_id, 1_767_227_000_000),
     "ChangeBill: customer_cancel": old.ChangeBill(_TRANSFER.order_id, bill_events.CustomerCancel(), 1_767_227_100_000),
     "AddWithdrawal": old.AddWithdrawal(_SUSPECT.order_id, Withdrawal(1_767_227_200_000, True, "0a1b", b"\x01words")),
     "CloseWithdrawals": old.CloseWithdrawals(_SUSPECT.order_id, 1, 1_767_227_300_000, "ada", _BOUNDS),
     **{
-        f"Enqueue {order_id[0]}, to change": queue.Enqueue(order, b"\x0cfingerprint", _BOUNDS, delivery=b"\x01sealed")
+        f"Enqueue {order_id[0]}, to change": queue_commands.Enqueue(
+            order, b"\x0cfingerprint", _BOUNDS, delivery=b"\x01sealed"
+        )
         for order_id, order in _CHANGED.items()
     },
-    "Complete, to change": queue.CompleteOrders(
+    "Complete, to change": queue_commands.CompleteOrders(
         tuple(OrderResult(order_id, 3, True, "C") for order_id in _CHANGED), 1_767_227_400_000
     ),
     **{
         f"ChangeOrder: {name}": queue.ChangeOrder(order.order_id, change, 1_767_227_500_000, "ada", _BOUNDS)
         for name, (order, change) in _CHANGES.items()
     },
-    "Enqueue with a note for invoices": queue.Enqueue(
+    "Enqueue with a note for invoices": queue_commands.Enqueue(
         replace(_COLLECTED, order_id="0" * 32, terms=BillTerms(seller=replace(_SELLER, note="No VAT."), edition=2)),
         b"\x0dfingerprint",
         _BOUNDS,
     ),
     "ReopenPeriod": queue.ReopenPeriod(1_767_226_350_000),
-    "Resume": queue.Resume(100_000, "301231120000", 7),
+    "Resume": queue_commands.Resume(100_000, "301231120000", 7),
     "Adopt": queue.Adopt((ShopRecord("ad" * 16, OrderState.REJECTED, 900, b"f", ended_index=900),), ("ae" * 16,)),
     "ChangeOrder: an appeal": queue.ChangeOrder(
         _DISPUTED.order_id,

@@ -12,9 +12,10 @@ import psycopg
 
 from bookstore.shop.extensions.order_queue.log_format import COMMAND as QUEUE_COMMAND
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.database_machine import COMMAND, SNAPSHOT as DATABASE_SNAPSHOT, DatabaseMachine
-from order_queue.records import record_schema, record_store
+from order_queue.records import record_schema
 from order_queue.snapshot_format import SNAPSHOT as QUEUE_SNAPSHOT
 from payment import journal_format
 from payment.payment_machine import COMMAND as PAYMENT_COMMAND, SNAPSHOT as PAYMENT_SNAPSHOT, PaymentMachine
@@ -174,7 +175,7 @@ def completed_orders() -> list[ShopRecord]:
 
 async def written_rows(dsn: str) -> dict[str, bytes]:
     """Writes the sample orders to an empty PostgreSQL database, and returns the resulting rows as a golden file."""
-    store = record_store.RecordStore(dsn)
+    store = ShopRecordStore(dsn)
     await store.write(completed_orders())
     await store.close()
     connection = await psycopg.AsyncConnection.connect(dsn, options="-c timezone=UTC")

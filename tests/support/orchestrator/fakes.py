@@ -24,6 +24,7 @@ from orchestrator.model.history import CollectedHistory
 from orchestrator.model.problems import OrderNotFound
 from orchestrator.model.stages import PricedCheckout, RequestedItem
 from orchestrator.verification import Verdict
+from order_queue import queue_commands
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import MemoryQueue
 from utils.catalogue.details import BookDetails, encode
@@ -211,7 +212,7 @@ class FakeQueue(ShopQueue):
         unpaid_limits: UnpaidLimits | None = None,
     ) -> ShopRecord:
         self.unpaid_limits = unpaid_limits
-        command = commands.Enqueue(order, fingerprint, self.node.bounds, history, delivery, unpaid_limits)
+        command = queue_commands.Enqueue(order, fingerprint, self.node.bounds, history, delivery, unpaid_limits)
         return self._call("enqueue", lambda: self._after_waiting(self.commit(command), wait_s))
 
     def record_rejection(
@@ -224,7 +225,7 @@ class FakeQueue(ShopQueue):
         *,
         timeout_s: float,
     ) -> ShopRecord:
-        command = commands.RecordRejection(order_id, fingerprint, reasons, risk_score, self.node.bounds, history)
+        command = queue_commands.RecordRejection(order_id, fingerprint, reasons, risk_score, self.node.bounds, history)
         return self._call("record_rejection", lambda: self.commit(command))
 
     def get_order(
@@ -273,7 +274,7 @@ class FakeQueue(ShopQueue):
         """Applies a command that the queue must accept, and returns the order's record."""
         with self._lock:
             result = self.node.commit(command)
-        assert isinstance(result, commands.Registered | commands.Changed), result
+        assert isinstance(result, queue_commands.Registered | commands.Changed), result
         return result.record
 
     def _after_waiting(self, record: ShopRecord, wait_s: float) -> ShopRecord:

@@ -7,6 +7,7 @@ from bookstore.shop.extensions.order_queue import commands, log_format
 from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
 from bookstore.shop.extensions.order_queue.mail.outbox_servicer import OutboxServicer
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
+from bookstore.shop.extensions.order_queue.servicer import ShopQueueServicer
 from bookstore.shop.rules.billing import bill_events as events
 from bookstore.shop.rules.changes.fulfilment import Ship
 from bookstore.shop.rules.changes.money import EditBill
@@ -14,7 +15,7 @@ from bookstore.shop.rules.changes.personal_data import Erase
 from bookstore.shop.rules.convert import event_to_proto, order_record_from_proto
 from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from order_queue.servicer import QueueServicer
+from order_queue import queue_commands
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Context, Harness
 from utils.clocks.history import DATABASE, append_event
@@ -35,13 +36,15 @@ class Queue(Harness):
     def __init__(self, *orders: QueuedOrder) -> None:
         super().__init__()
         self.bills = BillServicer(ShopReplica(*self.shared, archive=self.archive), read_interval_s=30)
-        self.servicer = QueueServicer(ShopReplica(*self.shared, archive=self.archive), check_bill=self.bills.check_soon)
+        self.servicer = ShopQueueServicer(
+            ShopReplica(*self.shared, archive=self.archive), check_bill=self.bills.check_soon
+        )
         self.outbox = OutboxServicer(ShopReplica(*self.shared, archive=self.archive))
         for order in orders:
             self.approve(order)
 
     def approve(self, order: QueuedOrder) -> None:
-        enqueue = commands.Enqueue(order, words.fingerprint(1), words.BOUNDS, delivery=b"sealed")
+        enqueue = queue_commands.Enqueue(order, words.fingerprint(1), words.BOUNDS, delivery=b"sealed")
         self.commit(enqueue, words.complete(words.approved(words.number_of(order.order_id))))
 
     def happen(self, *happened: events.BillEvent) -> None:

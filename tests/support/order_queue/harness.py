@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import Coroutine
 from typing import Any
 
-from bookstore.shop.extensions.order_queue.commands import Bounds
 from bookstore.shop.rules.orders.order_filter import RecordFilter
 from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.queue_commands import Bounds
 from order_queue.records.record_store import RecordStore
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import Context, MemoryQueue

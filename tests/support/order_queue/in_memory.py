@@ -5,7 +5,8 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
-from bookstore.shop.extensions.order_queue import commands, log_format
+from bookstore.shop.extensions.order_queue import commands, log_format, shop_validation
+from bookstore.shop.extensions.order_queue.archive_servicer import ShopArchiveServicer
 from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
 from bookstore.shop.extensions.order_queue.bills.refund_servicer import RefundServicer
 from bookstore.shop.extensions.order_queue.change_servicer import ChangeServicer
@@ -13,17 +14,16 @@ from bookstore.shop.extensions.order_queue.fulfilment.customer_servicer import C
 from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
-from bookstore.shop.extensions.order_queue.wakeups import WakingMachine
+from bookstore.shop.extensions.order_queue.servicer import ShopQueueServicer
+from bookstore.shop.extensions.order_queue.wakeups import shop_topics_of
 from bookstore.shop.rules.changes.change import Change
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from order_queue import validation
-from order_queue.backup.archive_servicer import ArchiveServicer
+from order_queue import queue_commands
 from order_queue.claims import Claims
 from order_queue.pending_servicer import PendingOrderServicer
 from order_queue.records.record_store import RecordStore
-from order_queue.servicer import QueueServicer
 from order_queue.texts import TextCipher
-from order_queue.wakeups import Wakeups
+from order_queue.wakeups import Wakeups, WakingMachine
 from tests.support.fake_consensus import FakeConsensus
 from tests.support.order_queue.words import change_request
 from utils.domain.order import QueuedOrder, Reason
@@ -34,7 +34,7 @@ from utils.pb.upgrade_pb2 import GetActiveLevelResponse
 from utils.rpc.server import RpcServer
 from utils.storage.format_levels import FLOOR_LEVEL
 
-NO_BOUNDS = commands.Bounds(pending_max=10**9, unrecorded_max=10**9)
+NO_BOUNDS = queue_commands.Bounds(pending_max=10**9, unrecorded_max=10**9)
 TEXTS = TextCipher("the key of this queue")
 
 
@@ -59,7 +59,7 @@ def stub_of(servicer: Any, *names: str) -> SimpleNamespace:
 
 def name_of(method: str, request: Any) -> str:
     """Returns the method's name or, for ChangeOrder, the name of the change's class."""
-    return type(validation.change(request.change)).__name__ if method == "ChangeOrder" else method
+    return type(shop_validation.change(request.change)).__name__ if method == "ChangeOrder" else method
 
 
 class _FinishedUpgrade:
@@ -90,18 +90,18 @@ class MemoryQueue:
     """
 
     def __init__(
-        self, bounds: commands.Bounds = NO_BOUNDS, archive: RecordStore | None = None, texts: TextCipher = TEXTS
+        self, bounds: queue_commands.Bounds = NO_BOUNDS, archive: RecordStore | None = None, texts: TextCipher = TEXTS
     ) -> None:
         self.bounds = bounds
         self.machine, self.claims, self.wakeups = ShopMachine(), Claims(), Wakeups()
-        self.consensus = FakeConsensus(WakingMachine(self.machine, self.wakeups))
+        self.consensus = FakeConsensus(WakingMachine(self.machine, self.wakeups, partial(shop_topics_of, self.machine)))
         self.shared = (_Gate(self.consensus, self.machine), self.machine, self.claims, self.wakeups, bounds)
         self.replica = ShopReplica(*self.shared, archive=archive, texts=texts)
-        self.servicer = QueueServicer(self.replica)
+        self.servicer = ShopQueueServicer(self.replica)
         self.pending_servicer = PendingOrderServicer(self.replica, executors=())
         self._other_servicers = (
             ChangeServicer(self.replica),
-            ArchiveServicer(self.replica),
+            ShopArchiveServicer(self.replica),
             BillServicer(self.replica, read_interval_s=30),
             CustomerServicer(self.replica),
             FulfilmentServicer(self.replica),
@@ -146,12 +146,12 @@ class MemoryQueue:
         return result
 
     def put(self, *orders: QueuedOrder, delivery: bytes = b"") -> None:
-        self.commit(*(commands.Enqueue(order, bytes(32), self.bounds, delivery=delivery) for order in orders))
+        self.commit(*(queue_commands.Enqueue(order, bytes(32), self.bounds, delivery=delivery) for order in orders))
 
     def execute(self, order_id: str, *reasons: Reason) -> None:
         """Completes a pending order as the executors do. The order is approved, unless there are reasons."""
         result = OrderResult(order_id, 1, not reasons, confirmation_code="" if reasons else "OK-1", reasons=reasons)
-        assert not self.commit(commands.CompleteOrders((result,))).alarms
+        assert not self.commit(queue_commands.CompleteOrders((result,))).alarms
 
     @property
     def records(self) -> dict[str, ShopRecord]:

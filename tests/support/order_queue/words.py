@@ -4,15 +4,7 @@ import msgspec
 from msgspec.structs import replace
 
 from bookstore.shop.extensions.order_queue import old_formats as old
-from bookstore.shop.extensions.order_queue.commands import (
-    Bounds,
-    ChangeOrder,
-    CompleteOrders,
-    Enqueue,
-    Evict,
-    MarkRecorded,
-    RecordRejection,
-)
+from bookstore.shop.extensions.order_queue.commands import ChangeOrder
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.rules.billing import bill_events as events
 from bookstore.shop.rules.billing.bookings import Booking
@@ -23,6 +15,7 @@ from bookstore.shop.rules.changes.fulfilment import Ship
 from bookstore.shop.rules.changes.mail_changes import FinishMail
 from bookstore.shop.rules.changes.personal_data import Erase
 from bookstore.shop.rules.record.shop_record import SentMark, ShopRecord
+from order_queue.queue_commands import Bounds, CompleteOrders, Enqueue, Evict, MarkRecorded, RecordRejection
 from utils.domain.order import BillTerms, Book, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
 from utils.domain.order_result import OrderResult, OrderState
 from utils.pb.change_pb2 import ChangeOrderRequest

@@ -2,8 +2,8 @@
 
 import msgspec
 
+from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from order_queue.records.record_store import RecordStore
 from suggestions.book_rows import text_of
 from suggestions.book_store import BookStore
 from suggestions.book_writer import BookWriter
@@ -49,6 +49,6 @@ def completed(number: int, customer_hash: str, *titles: str, approved: bool = Tr
 
 
 async def write(postgres: PostgresServer, *records: ShopRecord) -> None:
-    store = RecordStore(postgres.dsn)
+    store = ShopRecordStore(postgres.dsn)
     await store.write(records)
     await store.close()

@@ -22,6 +22,7 @@ from orchestrator.model.problems import (
 from orchestrator.status.order_lookup import CheckoutLimits
 from orchestrator.status.recent_orders import AVAILABLE_S, REMEMBERED_MAX, RecentOrders
 from orchestrator.verification import Verdict
+from order_queue import queue_commands
 from tests.support.orchestrator.fakes import (
     BOOK,
     CARD_NUMBER,
@@ -316,7 +317,7 @@ def test_the_first_recorded_verdict_for_a_key_wins_across_orchestrators(theirs: 
 def test_a_request_is_refused_if_another_body_took_its_key_meanwhile() -> None:
     shop = CheckoutOnFakes()
     ticket = shop.checkout.begin("key")
-    theirs = commands.Enqueue(
+    theirs = queue_commands.Enqueue(
         msgspec.structs.replace(words.order(1), order_id=ticket.order_id), b"theirs", words.BOUNDS
     )
     shop.verifier.meanwhile = lambda: shop.queue.commit(theirs)

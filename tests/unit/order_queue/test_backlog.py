@@ -7,9 +7,10 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from bookstore.shop.extensions.order_queue.commands import Bounds, SetLive
+from bookstore.shop.extensions.order_queue.commands import SetLive
 from bookstore.shop.rules.orders.order_filter import RecordFilter
 from bookstore.shop.rules.orders.order_lists import LISTS
+from order_queue.queue_commands import Bounds
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Harness
 from tests.support.order_queue.in_memory import NO_BOUNDS

@@ -7,9 +7,9 @@ import pytest
 from bookstore.backup.cut import download
 from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
 from bookstore.shop.extensions.order_queue.bills.refund_servicer import RefundServicer
-from bookstore.shop.extensions.order_queue.commands import Enqueue
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from order_queue.backup.backup_servicer import PAUSE_S_MAX, QueueBackupServicer
+from order_queue.queue_commands import Enqueue
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import WAIT_MS, Context, Harness, approved, started
 from utils.pb import backup_pb2 as pb, billing_pb2, order_queue_pb2, refund_pb2

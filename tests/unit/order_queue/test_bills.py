@@ -13,6 +13,7 @@ from bookstore.shop.rules.changes.money import FinishRefund
 from bookstore.shop.rules.convert import event_to_proto
 from bookstore.shop.rules.record.bill import BillState, RefundState
 from bookstore.shop.rules.record.mail import MailKind, MailState
+from order_queue import queue_commands
 from tests.support.order_queue import words
 from tests.support.order_queue.billing import ERASE, FIRST, LONG, OPENED, PAID, SHIP, Queue
 from tests.support.order_queue.harness import started
@@ -119,7 +120,7 @@ async def test_unpaid_copies_are_limited_until_they_are_paid(
     contact: int, client: int, quantity: int, limit: str
 ) -> None:
     queue = Queue(words.billed(1, contact=1, client=1))
-    queue.commit(commands.Enqueue(words.billed(2, contact=2, client=2), words.fingerprint(1), words.BOUNDS))
+    queue.commit(queue_commands.Enqueue(words.billed(2, contact=2, client=2), words.fingerprint(1), words.BOUNDS))
     request = order_queue_pb2.EnqueueRequest(
         order=queued_order_to_proto(words.billed(3, quantity=quantity, contact=contact, client=client)),
         fingerprint=words.fingerprint(1),
@@ -178,7 +179,9 @@ async def test_an_order_is_evicted_only_without_open_work_and_can_still_be_refun
 
 async def test_open_work_survives_a_snapshot() -> None:
     queue = Queue(words.billed(1), words.billed(2, PaymentMethod.PREPAYMENT))
-    queue.commit(commands.SetLive(live=True), commands.Enqueue(words.billed(3), words.fingerprint(1), words.BOUNDS))
+    queue.commit(
+        commands.SetLive(live=True), queue_commands.Enqueue(words.billed(3), words.fingerprint(1), words.BOUNDS)
+    )
     restored = ShopMachine()
     restored.restore(queue.machine.snapshot())
     assert vars(restored.work) == vars(queue.machine.work)

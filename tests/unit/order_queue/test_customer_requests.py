@@ -27,6 +27,7 @@ from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.rules.record.order_states import Transition
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.rules.record.withdrawal import Withdrawal
+from order_queue import queue_commands
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Harness
 from utils.domain.order import PaymentMethod
@@ -240,7 +241,7 @@ async def test_requests_without_effect_stay_out_of_the_log() -> None:
 def test_a_full_queue_still_takes_a_withdrawal() -> None:
     queue = Queue()
     queue.put(*map(words.order, range(2, 2 + words.BOUNDS.pending_max)))
-    assert isinstance(queue.commit(SHIP), commands.Full)
+    assert isinstance(queue.commit(SHIP), queue_commands.Full)
     assert queue.commit(withdraw()).record.is_withdrawn
 
 

@@ -9,7 +9,6 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.extensions.order_queue import log_format
-from bookstore.shop.extensions.order_queue.commands import Bounds, Enqueue
 from bookstore.shop.extensions.order_queue.fulfilment import fulfilment_servicer
 from bookstore.shop.extensions.order_queue.fulfilment.eraser import Eraser
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
@@ -18,6 +17,7 @@ from bookstore.shop.rules.changes.personal_data import Erase, EraseAll
 from bookstore.shop.rules.orders.order_filter import RecordFilter
 from bookstore.shop.rules.record.order_states import Transition
 from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.queue_commands import Bounds, Enqueue
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import FakeArchive, Harness
 from utils.identity.permissions import BACK_OFFICE, OPERATOR, ORCHESTRATOR, ORDER_QUEUE, SERVICES, may_call

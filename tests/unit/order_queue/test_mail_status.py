@@ -18,12 +18,12 @@ from bookstore.shop.extensions.orchestrator.mail import mailer, no_server
 from bookstore.shop.extensions.orchestrator.mail.message import Composer, OutgoingMail
 from bookstore.shop.extensions.orchestrator.mail.outbox import OutboxClient
 from bookstore.shop.extensions.orchestrator.mail.smtp import COMMAND_TIMEOUT_S
-from bookstore.shop.extensions.order_queue import commands
 from bookstore.shop.extensions.order_queue.mail.outbox_servicer import OutboxServicer
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.rules.record.withdrawal import Statement
+from order_queue import queue_commands
 from tests.support.mail.examples import SEALER, SHOP
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Context, Harness
@@ -125,7 +125,7 @@ class Queue(Harness):
     def sell(self, *numbers: int) -> None:
         for number in numbers:
             order = replace(words.order(number), notify=True, customer_hash=str(number))
-            enqueue = commands.Enqueue(order, words.fingerprint(1), words.BOUNDS, delivery=b"sealed")
+            enqueue = queue_commands.Enqueue(order, words.fingerprint(1), words.BOUNDS, delivery=b"sealed")
             self.commit(enqueue, words.complete(words.approved(number)))
 
     def record(self, number: int) -> ShopRecord:

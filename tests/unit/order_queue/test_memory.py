@@ -2,20 +2,23 @@
 
 import dataclasses
 import tracemalloc
+from functools import partial
 
 import pytest
 
 from benchmarks.memory.orders import Orders
 from bookstore.shop.extensions.order_queue import log_format
-from bookstore.shop.extensions.order_queue.commands import Bounds, ClosePeriod
+from bookstore.shop.extensions.order_queue.commands import ClosePeriod
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
-from bookstore.shop.extensions.order_queue.wakeups import WakingMachine
+from bookstore.shop.extensions.order_queue.wakeups import shop_topics_of
 from bookstore.shop.rules.changes.money import RefundAll
 from deploy.compose_file import read_compose
 from order_queue import memory, snapshot_format
 from order_queue.capacity import capacity_problem
 from order_queue.completed import record_pages
 from order_queue.config import QueueConfig
+from order_queue.queue_commands import Bounds
+from order_queue.wakeups import WakingMachine
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Harness
 from tests.support.order_queue.in_memory import NO_BOUNDS, MemoryQueue
@@ -84,7 +87,7 @@ def test_the_estimate_covers_the_state_and_two_snapshots(large_snapshot: bytes) 
 def test_a_large_state_is_captured_whole_and_unaffected_by_later_commands(large_snapshot: bytes) -> None:
     queue = MemoryQueue()
     queue.machine.restore(large_snapshot)
-    encode = capture(WakingMachine(queue.machine, queue.wakeups))
+    encode = capture(WakingMachine(queue.machine, queue.wakeups, partial(shop_topics_of, queue.machine)))
     queue.execute(queue.machine.queue.first_pending(1)[0].order_id)
     queue.commit(
         words.rejection(2, bounds=NO_BOUNDS),

@@ -2,18 +2,10 @@
 
 from hypothesis import given, settings, strategies as st
 
-from bookstore.shop.extensions.order_queue.commands import (
-    Bounds,
-    ChangeOrder,
-    Command,
-    CompleteOrders,
-    Enqueue,
-    Evict,
-    MarkRecorded,
-    RecordRejection,
-)
+from bookstore.shop.extensions.order_queue.commands import ChangeOrder, Command
 from bookstore.shop.extensions.order_queue.log_format import encode
 from bookstore.shop.rules.changes.money import FinishRefund, RefundAll
+from order_queue.queue_commands import Bounds, CompleteOrders, Enqueue, Evict, MarkRecorded, RecordRejection
 from tests.support.order_queue import words
 from tests.support.order_queue.words import (
     approved,

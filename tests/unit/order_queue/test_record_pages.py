@@ -6,7 +6,7 @@ import pytest
 
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_queue.completed import record_pages
-from order_queue.completed.record_pages import RecordPages, compressed, decode_record, encoded_records
+from order_queue.completed.record_pages import RecordPages, compressed, encoded_records
 from tests.support.order_queue.words import order_id
 from utils.domain.order_result import OrderState
 
@@ -15,7 +15,7 @@ def test_pages_and_their_earlier_captures_match_a_dictionary(monkeypatch: pytest
     monkeypatch.setattr(record_pages, "PAGE_BYTES", 250)
     monkeypatch.setattr(record_pages, "CACHED_PAGES_MAX", 2)
     chance = random.Random(1)
-    pages = RecordPages()
+    pages = RecordPages(ShopRecord)
     expected: dict[str, ShopRecord] = {}
     for step in range(1_000):
         captured = pages.capture()
@@ -24,7 +24,7 @@ def test_pages_and_their_earlier_captures_match_a_dictionary(monkeypatch: pytest
         assert sum(isinstance(page, dict) for page in captured) <= 2
         assert len(captured) <= len(expected)
         if step % 100 == 0:
-            pages = RecordPages()
+            pages = RecordPages(ShopRecord)
             for page in captured:
                 pages.append_page(compressed(page))
 
@@ -39,4 +39,4 @@ def test_pages_and_their_earlier_captures_match_a_dictionary(monkeypatch: pytest
             assert pages.remove(chosen).position == expected.pop(chosen).position
 
         assert list(pages.heads) == list(expected)
-        assert list(map(decode_record, encoded_records(captured))) == before
+        assert list(map(pages.decode_record, encoded_records(captured))) == before

@@ -10,8 +10,8 @@ import psycopg
 import pytest
 import structlog
 
-from bookstore.shop.extensions.order_queue.commands import Bounds
 from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.queue_commands import Bounds
 from order_queue.records.recorder import BATCH_MAX, EVICT_BATCH_MAX
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Harness

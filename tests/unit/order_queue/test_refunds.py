@@ -7,11 +7,12 @@ import pytest
 import structlog
 
 from bookstore.shop.extensions.order_queue.bills.refund_servicer import RefundServicer
-from bookstore.shop.extensions.order_queue.commands import Bounds, Changed, ChangeOrder, ChangeRefused, Full, InArchive
+from bookstore.shop.extensions.order_queue.commands import Changed, ChangeOrder, ChangeRefused
 from bookstore.shop.extensions.order_queue.log_format import encode
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.rules.changes.money import FinishRefund, RefundAll
+from order_queue.queue_commands import Bounds, Full, InArchive
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import WAIT_MS, Context, Harness, started
 from tests.support.order_queue.words import request_refund

@@ -7,7 +7,7 @@ import psycopg
 import pytest
 import structlog
 
-from bookstore.shop.extensions.order_queue.commands import Bounds
+from order_queue.queue_commands import Bounds
 from order_queue.wakeups import completion_of
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import (

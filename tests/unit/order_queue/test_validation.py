@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.order_queue import shop_validation
 from order_queue import validation
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Context, Harness, approved, enqueue_request, rejected, rejection_request
@@ -216,4 +217,4 @@ def test_a_poll_gets_no_more_orders_than_fit_into_one_response() -> None:
 @pytest.mark.parametrize("notice", [{"key": "dispute"}, {"text": "Look at this."}])
 def test_a_notice_that_no_client_could_read_back_is_refused(notice: dict[str, str]) -> None:
     with pytest.raises(InvalidArgument, match="a notice needs a key and a text"):
-        validation.report(bill_pb2.BillEvent(noticed=notice))
+        shop_validation.report(bill_pb2.BillEvent(noticed=notice))

@@ -7,8 +7,8 @@ import pytest
 from bookstore.shop.extensions.order_queue import log_format
 from bookstore.shop.extensions.order_queue.bills.bill_servicer import BillServicer
 from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
+from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
-from order_queue.records.record_store import RecordStore
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import Context, MemoryQueue
 from utils.pb.billing_pb2 import SetLiveRequest
@@ -17,7 +17,7 @@ from utils.rpc.errors import FailedPrecondition
 
 
 def replica_of(queue: MemoryQueue) -> ShopReplica:
-    archive = RecordStore("")
+    archive = ShopRecordStore("")
     archive._query = archive._read = mock.AsyncMock(side_effect=ConnectionRefusedError)
     return ShopReplica(*queue.shared, archive=archive, awaits_postgres=lambda: True)
 

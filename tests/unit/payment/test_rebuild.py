@@ -13,12 +13,12 @@ import pytest
 from msgspec.structs import replace
 from structlog.testing import capture_logs
 
-from bookstore.shop.extensions.order_queue.commands import Bounds
+from bookstore.shop.extensions.order_queue.archive_servicer import ShopArchiveServicer
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.rules.billing.bill_events import Received
 from bookstore.shop.rules.changes.money import FinishRefund
 from order_executor.commits import list_commits
-from order_queue.backup.archive_servicer import ArchiveServicer
+from order_queue.queue_commands import Bounds
 from payment import rebuild
 from payment.journal_format import open_journal
 from payment.rebuild import Rebuild, mark_if_new
@@ -45,7 +45,7 @@ class World:
     def __init__(self) -> None:
         self.queue, self.decisions, self.payment = Harness(), DecisionLog(), LocalPayment()
         self.status = SimpleNamespace(epoch=3)
-        self.archive = Stub(ArchiveServicer(ShopReplica(*self.queue.shared, archive=None)))
+        self.archive = Stub(ShopArchiveServicer(ShopReplica(*self.queue.shared, archive=None)))
         self.failures = self.listings = 0
         self._transactions: dict[int, Transaction] = {}
 
@@ -224,7 +224,7 @@ async def test_the_rebuild_waits_for_lost_order_records_but_restores_the_others(
     await world.sell(2)
     await world.lose_disk()
     postgres, keeper = AsyncMock(**{"find.return_value": []}), AsyncMock(missing=1)
-    world.archive = Stub(ArchiveServicer(ShopReplica(*world.queue.shared, archive=postgres, keeper=keeper)))
+    world.archive = Stub(ShopArchiveServicer(ShopReplica(*world.queue.shared, archive=postgres, keeper=keeper)))
     rebuilding = asyncio.create_task(world.rebuild())
     await eventually_async(lambda: rebuilding.done() or world.listings > 2, "the orders have been read")
     assert not rebuilding.done()

@@ -1,1 +1,1 @@
-"""The shop's part of the queue: all that happens to an order after it has completed. Start with machine.py."""
+"""What the shop adds to the order queue. extension.py assembles it, and machine.py has the replicated state."""

@@ -9,15 +9,15 @@ import contextlib
 from collections.abc import Iterator
 from typing import Final
 
-from bookstore.shop.extensions.order_queue import commands, log_format
-from bookstore.shop.extensions.order_queue.replica import RecordLost, ShopReplica
+from bookstore.shop.extensions.order_queue import commands, log_format, shop_validation
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.rules.billing.bill_steps import StepKind, next_step
 from bookstore.shop.rules.changes.change import CallerRole, Cause, Change, changed
 from bookstore.shop.rules.changes.personal_data import Erase, EraseAll
 from bookstore.shop.rules.record.order_states import ChangeRefusedError
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from order_queue import validation
-from order_queue.replica import known, now_ms, partly_done, poll_deadline, queue_full, remaining_s
+from order_queue import queue_commands, validation
+from order_queue.replica import RecordLost, known, now_ms, partly_done, poll_deadline, queue_full, remaining_s
 from order_queue.wakeups import completion_of
 from utils.clocks.history import last_clock
 from utils.identity.permissions import BACK_OFFICE, OPERATOR, ORCHESTRATOR
@@ -73,7 +73,7 @@ class OrderChanger:
                 command = commands.ChangeOrder(order_id, change, at_ms, operator, bounds, archived)
                 self._machine.dry_run(log_format.encode(command), [archived or record])
             match await self._replica.propose(command, context):
-                case commands.Full() as full:
+                case queue_commands.Full() as full:
                     raise queue_full(full)
                 case commands.ChangeRefused(refused, why):
                     raise _refusal(known(order_id, refused), why)
@@ -136,7 +136,7 @@ class ChangeServicer(ShopServicer, change_pb2_grpc.ChangeServiceServicer):
     async def ChangeOrder(self, request: pb.ChangeOrderRequest, context: CallContext) -> pb.ChangeOrderResponse:
         deadline = poll_deadline(request.wait_ms, context)
         order_id = validation.order_id(request.order_id)
-        change = validation.change(request.change)
+        change = shop_validation.change(request.change)
         # Without TLS, callers have no identity.
         callers = _CALLERS.get(change.by, ())
         if not callers or (context.caller is not None and context.caller.service not in callers):

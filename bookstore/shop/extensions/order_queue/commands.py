@@ -1,30 +1,15 @@
-"""The shop's commands in the queue's Raft log, and their results. log_format.py encodes them.
+"""The commands that the shop adds to the queue's Raft log, and their results. log_format.py encodes them.
 
 Each command's tag and field names are part of the on-disk format (docs/reference/formats.md).
 """
-
-# This module also offers the names of queue_commands.py, so that it has every command of the log.
-# ruff: noqa: PLC0414
 
 from typing import TYPE_CHECKING
 
 import msgspec
 
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from order_queue.queue_commands import (
-    Bounds as Bounds,
-    Completed as Completed,
-    CompleteOrders as CompleteOrders,
-    Enqueue as Enqueue,
-    Full as Full,
-    InArchive as InArchive,
-    QueueCommand,
-    RecordRejection as RecordRejection,
-    Registered as Registered,
-    Registration as Registration,
-    ResultAlarm as ResultAlarm,
-    UnpaidLimitExceeded as UnpaidLimitExceeded,
-)
+from order_queue import queue_commands
+from order_queue.queue_commands import Bounds, Evict, Full, InArchive, MarkRecorded, OrderCommand, Refused, Resume
 
 if TYPE_CHECKING:
     from bookstore.shop.rules.changes.change import Change as AnyChange
@@ -45,23 +30,6 @@ class ChangeOrder(msgspec.Struct, frozen=True, tag="ChangeOrder", omit_defaults=
     archived: ShopRecord | None = None
     # Only logs below level 17 have it. From this command on, every change is added to its order's timeline.
     starts_timelines: bool = False
-
-
-class MarkRecorded(msgspec.Struct, frozen=True, tag="MarkRecorded"):
-    """Records that PostgreSQL has stored every change made to completed orders up to the given log index."""
-
-    up_to_index: int
-
-
-# The stored tag predates the name of the class, and must not change.
-class Evict(msgspec.Struct, frozen=True, tag="Forget"):
-    """Evicts the orders that completed at or before log index `up_to_index` and are already in PostgreSQL.
-
-    The queue remembers the ids of evicted orders. One command evicts at most `orders_max` orders, oldest first.
-    """
-
-    up_to_index: int
-    orders_max: int
 
 
 class ClosePeriod(msgspec.Struct, frozen=True, tag="ClosePeriod"):
@@ -89,24 +57,14 @@ class MarkEventsRead(msgspec.Struct, frozen=True, tag="MarkEventsRead"):
     read_to_ms: int
 
 
-class Resume(msgspec.Struct, frozen=True, tag="Resume"):
-    """Continues after the queue has lost data: at the log index `index`, and with a new series of documents."""
-
-    index: int
-    series: str
-    # See `ShopMachine.test_below`.
-    test_below: int
-
-
-class Adopt(msgspec.Struct, frozen=True, tag="Adopt"):
-    """Replaces the queue's copies of orders with PostgreSQL's. `evicted_ids` are the orders without open work."""
+class Adopt(queue_commands.Adopt, frozen=True, tag="Adopt"):
+    """The checkout's command, as the log's decoder reads it with the shop's records."""
 
     records: tuple[ShopRecord, ...]
-    evicted_ids: tuple[str, ...]
 
 
 Command = (
-    QueueCommand
+    OrderCommand
     | ChangeOrder
     | MarkRecorded
     | Evict
@@ -119,8 +77,10 @@ Command = (
 )
 
 
-class Evicted(msgspec.Struct, frozen=True):
-    orders: int
+class UnpaidLimitExceeded(Refused, frozen=True):
+    """The order was refused. `limit` names the field of UnpaidLimits that it would exceed."""
+
+    limit: str
 
 
 class Changed(msgspec.Struct, frozen=True):
@@ -138,4 +98,3 @@ class ChangeRefused(msgspec.Struct, frozen=True):
 
 
 ChangeResult = Changed | ChangeRefused | InArchive | Full
-CommandResult = Registration | ChangeResult | Completed | Evicted | None

@@ -1,28 +1,21 @@
-"""Encodes and decodes the commands of the queue's log (docs/reference/formats.md).
+"""Extends order_queue/log_format.py with the shop's commands, and with the commands of earlier releases."""
 
-A command is written at the floor level, unless it uses a later feature. order_queue/upgrade_gate.py refuses that until
-the upgrade is finished. New rules begin with the first command of their version. No older node gets past that entry, so
-all nodes that continue apply the same rules.
-"""
+from typing import Final
 
-from typing import Any, Final
-
-from msgspec.structs import astuple, replace
+from msgspec.structs import replace
 
 from bookstore.shop.extensions.order_queue import old_formats
-from bookstore.shop.extensions.order_queue.commands import Adopt, ChangeOrder, Command, Enqueue, ReopenPeriod, Resume
+from bookstore.shop.extensions.order_queue.commands import ChangeOrder, Command, ReopenPeriod
 from bookstore.shop.rules.changes.personal_data import EraseAll
 from bookstore.shop.rules.old_formats.versions import LAST_FORMAT
 from bookstore.shop.rules.record.disputes import Disputed
+from order_queue import log_format as checkout_format
+from order_queue.queue_commands import Activate, QueueCommand
 from utils.domain.order import QueuedOrder
+from utils.extensions import WRITTEN_WITHOUT_SHOP
 from utils.storage.format_levels import FLOOR_LEVEL, NEWEST_LEVEL, Stored, version_at
-from utils.storage.formats import Format
+from utils.storage.formats import ForeignFormatError, Format
 
-# The version that introduced each field of a new order after version 13. An order needs it if the field is set.
-_ORDER_FIELDS_SINCE: Final[dict[str, int]] = {
-    "terms.edition": 14,
-    "terms.seller.note": 15,
-}
 _REPAIRS: Final = 15
 _DISPUTE_DETAILS: Final = 15
 TIMELINES: Final = 15
@@ -31,16 +24,10 @@ VERSION: Final = NEWEST_LEVEL
 ACTIVATION: Final = ChangeOrder("0", EraseAll())
 
 LoggedCommand = Command | old_formats.Change
-COMMAND: Format[LoggedCommand] = Format("a command of the order queue", LoggedCommand, version=VERSION)
-
-
-# These two leave out the fields that have their defaults, which keeps the log's most frequent entry small.
-class _ShortEnqueue(Enqueue, frozen=True, tag="Enqueue", omit_defaults=True):
-    pass
-
-
-class _ShortOrder(QueuedOrder, frozen=True, omit_defaults=True):
-    pass
+# The decoder knows `Activate` only to refuse it with the right cause.
+COMMAND: Format[LoggedCommand | Activate] = Format(
+    checkout_format.COMMAND.what, LoggedCommand | Activate, version=VERSION
+)
 
 
 def with_edition_of(level: int, order: QueuedOrder) -> QueuedOrder:
@@ -56,12 +43,10 @@ def with_edition_of(level: int, order: QueuedOrder) -> QueuedOrder:
     return replace(order, terms=replace(order.terms, edition=edition))
 
 
-def encode(command: Command) -> bytes:
-    version = max(format_of(command), FLOOR_LEVEL)
-    if isinstance(command, Enqueue):
-        order, *other_fields = astuple(command)
-        command = _ShortEnqueue(_ShortOrder(*astuple(order)), *other_fields)
-    return COMMAND.encode(command, version=version)
+def encode(command: Command | QueueCommand) -> bytes:
+    if isinstance(command, QueueCommand):
+        return checkout_format.encode(command)
+    return COMMAND.encode(command, version=max(format_of(command), FLOOR_LEVEL))
 
 
 def activation(level: int) -> bytes:
@@ -71,6 +56,8 @@ def activation(level: int) -> bytes:
 def decode(data: bytes) -> tuple[Command, int, bool]:
     """Returns the command, its `format_of`, and whether it opens the ledger. Raises FormatTooNewError."""
     logged = COMMAND.decode(data)
+    if isinstance(logged, Activate):
+        raise ForeignFormatError(COMMAND.what, WRITTEN_WITHOUT_SHOP)
     version = data[0] if logged == ACTIVATION else format_of(logged)
     command = old_formats.upgraded(logged) if isinstance(logged, old_formats.Change) else logged
     return command, version, version > LAST_FORMAT or old_formats.opens_ledger(logged)
@@ -81,18 +68,10 @@ def format_of(command: LoggedCommand) -> int:
 
     Old logs depend on this result, and not on their version bytes, so it must never change for a released command.
     """
+    if isinstance(command, QueueCommand):
+        return max(checkout_format.format_of(command), LAST_FORMAT)
     if isinstance(command, ChangeOrder):
         event = getattr(command.change, "event", None)
         since = _DISPUTE_DETAILS if isinstance(event, Disputed) and event.details else command.change.since
         return max(since, TIMELINES) if command.starts_timelines else since
-    if isinstance(command, ReopenPeriod | Resume | Adopt):
-        return _REPAIRS
-    fields = _ORDER_FIELDS_SINCE.items() if isinstance(command, Enqueue) else ()
-    return max((since for path, since in fields if _is_set(command, path)), default=LAST_FORMAT)
-
-
-def _is_set(command: Any, path: str) -> bool:
-    value = command.order
-    for name in path.split("."):
-        value = value and getattr(value, name)
-    return bool(value)
+    return _REPAIRS if isinstance(command, ReopenPeriod) else LAST_FORMAT

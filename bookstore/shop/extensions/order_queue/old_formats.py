@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from bookstore.shop.extensions.order_queue.commands import Bounds, ChangeOrder, ClosePeriod, Enqueue
+from bookstore.shop.extensions.order_queue.commands import ChangeOrder, ClosePeriod
 from bookstore.shop.rules.billing import bill_events
 from bookstore.shop.rules.billing.bill_events import BillEvent
 from bookstore.shop.rules.billing.bookings import Booking
@@ -17,6 +17,7 @@ from bookstore.shop.rules.changes.change import Cause, Change as TypedChange
 from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.rules.record.shop_record import ReadyMark, SentMark, ShopRecord
 from bookstore.shop.rules.record.withdrawal import Withdrawal
+from order_queue.queue_commands import Bounds, Enqueue
 from utils.clocks.history import EventHistory
 
 

@@ -4,7 +4,7 @@ Each filter has an index that is sorted by position, so a search reads only the 
 range of days, a part of a title, a book, a tag and a period of entries, which are explained below. Rules that SQL
 cannot easily express are evaluated when a row is written, and stored in `COLUMNS`.
 
-A new derived column needs a new marker in record_store.py, because the previous release sets the existing markers
+A new derived column needs a new marker in rows.py, because the previous release sets the existing markers
 without filling that column. A new list of orders needs no column, because lists are stored in `tags`.
 """
 

@@ -137,6 +137,10 @@ class ShopRecord(_WithRefund, frozen=True, kw_only=True):
         return max(self.ended_index, self.erased_index, self.revised_index, sent_index, *refunded)
 
     @property
+    def is_outcome_final(self) -> bool:
+        return self.ended_index > 0 and self.bill is None
+
+    @property
     def is_in_progress(self) -> bool:
         """Whether a waiting customer should keep waiting: for the outcome, the payment page, or a cancellation."""
         bill = self.bill
@@ -283,3 +287,9 @@ class ShopRecord(_WithRefund, frozen=True, kw_only=True):
         payment, fulfilment, _ = self.states
         is_to_leave = payment is PaymentState.PAID and fulfilment in UNSENT and self.delivery != b""
         return payment is PaymentState.PENDING or is_to_leave
+
+
+def as_shop_record(record: OrderRecord) -> ShopRecord:
+    """Narrows the type of a record that the checkout's code has passed on. With the shop, it makes only these."""
+    assert isinstance(record, ShopRecord)
+    return record

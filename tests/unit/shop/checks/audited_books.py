@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from bookstore.shop.checks.audit import audit
 from bookstore.shop.connection import Shop
+from bookstore.shop.extensions.order_queue.archive_servicer import ShopArchiveServicer
 from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.extensions.payment.provider import BilledOrder
@@ -14,7 +15,6 @@ from bookstore.shop.extensions.payment.stripe_provider import StripeProvider
 from bookstore.shop.rules.accounts.audit import Rule
 from bookstore.shop.rules.billing.bill_events import BillEvent
 from bookstore.shop.rules.billing.bill_rules import new_bill
-from order_queue.backup.archive_servicer import ArchiveServicer
 from payment.payments import CardPayment, CardPaymentState, Charge
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Harness
@@ -32,7 +32,7 @@ class Books:
 
         self.shop, self.queue, self.payment = shop, Harness(), shop.run(create)
         replica = ShopReplica(*self.queue.shared, archive=None)
-        shop.archive = shop.fulfilment = Stub(ArchiveServicer(replica), FulfilmentServicer(replica))
+        shop.archive = shop.fulfilment = Stub(ShopArchiveServicer(replica), FulfilmentServicer(replica))
         shop.payments, shop.provider = Stub(self.payment.servicer), Stub(ProviderServicer(None))
         self.stripe: StripeProvider | None = None
 

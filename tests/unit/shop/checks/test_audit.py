@@ -16,6 +16,7 @@ from bookstore.shop.checks import audit as audit_module, audit_sources
 from bookstore.shop.checks.audit import audit
 from bookstore.shop.commands import audit as cli
 from bookstore.shop.connection import Shop
+from bookstore.shop.extensions.order_queue.archive_servicer import ShopArchiveServicer
 from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from bookstore.shop.extensions.order_queue.ledger_state import LedgerState
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
@@ -29,7 +30,6 @@ from bookstore.shop.rules.changes.money import FinishRefund
 from bookstore.shop.rules.record.bill import RefundState
 from bookstore.shop.shop_book import ShopBook
 from db_node.database_machine import Decide, OrderedCopies, Prepare, Restock
-from order_queue.backup.archive_servicer import ArchiveServicer
 from order_queue.records.archive_store import LastBackup
 from payment.config import StripeConfig
 from tests.support.bookstore.local_database import LocalDatabase
@@ -222,7 +222,7 @@ def test_after_a_loss_is_accepted_only_the_payments_of_the_lost_orders_are_excus
     keeper.accept_loss.side_effect = lambda orders: setattr(keeper, "missing", keeper.missing - orders)
     postgres = AsyncMock(**{"find.return_value": []})
     replica = ShopReplica(*books.queue.shared, archive=postgres, keeper=keeper)
-    books.shop.archive = books.shop.fulfilment = Stub(ArchiveServicer(replica), FulfilmentServicer(replica))
+    books.shop.archive = books.shop.fulfilment = Stub(ShopArchiveServicer(replica), FulfilmentServicer(replica))
     assert command()[0] == 1
     assert command(accept_lost_orders=1) == (0, [Containing("No lost order", "backup")])
     assert command() == (0, [Containing("Not checked", "lost orders", "(1)"), "Orders: 0. Payments: 1. Mismatches: 0."])

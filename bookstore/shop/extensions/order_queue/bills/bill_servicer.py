@@ -4,17 +4,17 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
-from bookstore.shop.extensions.order_queue import commands
+from bookstore.shop.extensions.order_queue import commands, shop_validation
 from bookstore.shop.extensions.order_queue.bills.read_pace import ReadPace
 from bookstore.shop.extensions.order_queue.change_servicer import RuleFailed, ShopServicer
-from bookstore.shop.extensions.order_queue.replica import RecordLost, ShopReplica
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.extensions.order_queue.schedule import JobSchedule
 from bookstore.shop.extensions.order_queue.wakeups import BILLS
 from bookstore.shop.rules.billing import bill_events
 from bookstore.shop.rules.billing.bill_steps import BillStep, StepKind
 from bookstore.shop.rules.changes.money import ReportOnBill
 from order_queue import validation
-from order_queue.replica import poll_deadline
+from order_queue.replica import RecordLost, poll_deadline
 from order_queue.wakeups import loop_time
 from utils.etcd.config import OPEN_ETCD
 from utils.observe.counters import count
@@ -88,7 +88,7 @@ class BillServicer(ShopServicer, billing_pb2_grpc.BillServiceServicer):
 
     async def ReportBill(self, request: pb.ReportBillRequest, context: CallContext) -> pb.ReportBillResponse:
         order_id = validation.order_id(request.order_id)
-        event = validation.report(request.event)
+        event = shop_validation.report(request.event)
         self._replica.leading_term()
         if isinstance(event, bill_events.NotOpened) and event.reason:
             event = bill_events.NotOpened(event.reason, self._is_repeat(order_id, event.reason))

@@ -7,9 +7,10 @@ import contextlib
 from typing import Final
 
 from bookstore.shop.extensions.order_queue.change_servicer import OrderChanger, RuleFailed
-from bookstore.shop.extensions.order_queue.replica import RecordLost, ShopReplica
+from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.rules.changes.personal_data import EraseAll
 from order_queue.records.record_store import STORE_ERRORS
+from order_queue.replica import RecordLost
 from utils.rpc.errors import FailedPrecondition, ServiceError
 from utils.runtime.retries import repeat
 

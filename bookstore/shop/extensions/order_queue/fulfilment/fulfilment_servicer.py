@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from bookstore.shop.extensions.order_queue import commands
 from bookstore.shop.extensions.order_queue.change_servicer import ShopServicer
 from bookstore.shop.extensions.order_queue.fulfilment.unarchived import UnarchivedOrders
+from bookstore.shop.extensions.order_queue.record_store import CommittedSums, EntrySums, ShopRecordStore
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.rules.accounts.ledger import entries_of, sum_of
 from bookstore.shop.rules.accounts.sales import sales_from
@@ -25,7 +26,6 @@ from bookstore.shop.rules.orders.order_lists import LISTS
 from bookstore.shop.rules.record.entries import EntrySum, merged
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_queue import validation
-from order_queue.records.record_store import CommittedSums, EntrySums, RecordStore
 from order_queue.replica import now_ms
 from utils.domain import spelling
 from utils.domain.order import TEXT_LENGTH_MAX
@@ -48,7 +48,7 @@ _Sums = TypeVar("_Sums", CommittedSums, EntrySums)
 
 class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServicer):
     async def ListOrders(self, request: pb.ListOrdersRequest, context: CallContext) -> pb.ListOrdersResponse:
-        return await list_orders(self._replica, request, context)
+        return await _list_orders(self._replica, request, context)
 
     async def GetOrders(self, request: pb.GetOrdersRequest, context: CallContext) -> pb.GetOrdersResponse:
         if len(request.order_ids) > _LISTED_MAX:
@@ -154,7 +154,7 @@ class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
             sums += archived.sums
         return merged(sums)
 
-    async def _complete_sums(self, read: Callable[[RecordStore], Awaitable[_Sums | None]]) -> _Sums | None:
+    async def _complete_sums(self, read: Callable[[ShopRecordStore], Awaitable[_Sums | None]]) -> _Sums | None:
         """Returns PostgreSQL's sums, or None without PostgreSQL. Raises Unavailable if they might lack an order."""
         if self._replica.archive is None:
             if self._machine.completed_count > self._machine.unrecorded_count:
@@ -173,7 +173,7 @@ class FulfilmentServicer(ShopServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         return sums
 
 
-async def list_orders(
+async def _list_orders(
     replica: ShopReplica, request: pb.ListOrdersRequest, context: CallContext
 ) -> pb.ListOrdersResponse:
     """Returns one page. Raises InvalidArgument, NotLeader or Unavailable."""

@@ -13,6 +13,7 @@ from typing import Final
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.rules.orders.order_filter import RecordFilter
 from bookstore.shop.rules.record.shop_record import ShopRecord
+from utils.domain.order_record import OrderRecord
 from utils.rpc.errors import Unavailable
 
 # Every call decodes all unrecorded orders. With more than this, lists would slow down the recorder's catching up.
@@ -82,7 +83,7 @@ class UnarchivedOrders:
                 await asyncio.sleep(0)
         return found
 
-    def _pending_in_range(self, wanted: RecordFilter) -> list[ShopRecord]:
+    def _pending_in_range(self, wanted: RecordFilter) -> list[OrderRecord]:
         """Returns the pending orders between the filter's two positions, in the sequence of its list."""
         position = attrgetter("position")
         start = bisect.bisect_right(self._pending, wanted.after, key=position)
