@@ -89,7 +89,7 @@ class QueueMachine(RetainedOrders):
     def restore(self, snapshot: bytes) -> None:
         """Raises FormatTooNewError, without changing the state, if a later version or the shop wrote the snapshot."""
         try:
-            state, pages = snapshot_format.decode(snapshot, QueueState, self.record_type)
+            state, pages = snapshot_format.decode(snapshot, SNAPSHOT, self.record_type)
         except msgspec.ValidationError as error:
             raise ForeignFormatError(SNAPSHOT.what, WRITTEN_WITH_SHOP) from error
         self._restore(state, pages)

@@ -122,14 +122,16 @@ def is_paged(snapshot: bytes) -> bool:
     return snapshot[1:2] == _PAGED_MARK
 
 
-def decode(snapshot: bytes, state_type: type[_State], record_type: type[OrderRecord]) -> tuple[_State, Iterable[bytes]]:
+def decode(
+    snapshot: bytes, state_format: Format[_State], record_type: type[OrderRecord]
+) -> tuple[_State, Iterable[bytes]]:
     """Returns the state, and the compressed pages whose records it lacks. Raises FormatTooNewError."""
     if not is_paged(snapshot):
-        return Format[_State](SNAPSHOT.what, state_type, version=SNAPSHOT.version).decode(snapshot), ()
+        return state_format.decode(snapshot), ()
     if snapshot[0] > SNAPSHOT.version:
         raise FormatTooNewError(SNAPSHOT.what, snapshot[0], SNAPSHOT.version)
     parts = _split(memoryview(snapshot)[2:])
-    state = _unpack(parts[_Part.STATE][0], state_type)
+    state: _State = _unpack(parts[_Part.STATE][0], state_format.kind)
     pending: list[OrderRecord] = []
     for part in parts[_Part.PENDING]:
         pending += _unpack(part, list[record_type])  # type: ignore[valid-type]

@@ -67,6 +67,7 @@ class Format(Generic[T]):
         """
         assert VERSION_WITHOUT_BYTE < version < _WITHOUT_VERSION_MIN
         self.what = what
+        self.kind = kind
         self.version = version
         self._encoder = msgspec.msgpack.Encoder()
         self._decoder: msgspec.msgpack.Decoder[T] = msgspec.msgpack.Decoder(kind)

@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
+from tests.faults.system.world.releases import NAMES_IN_2_0
 from tests.faults.system.world.system import Setup
 
 _SHRUNK_SHARE: Final = 0.6
@@ -30,7 +31,7 @@ CONSTANTS: Final = {
     "order_executor.steps._COMMANDS_PER_ENTRY": (1, 3),
     "order_queue.completed.record_pages.CACHED_PAGES_MAX": (1, 2),
     "order_queue.completed.record_pages.PAGE_BYTES": (1, 2_000),
-    "bookstore.shop.extensions.order_queue.machine._FLAT_PAGES_MAX": (0, 0, 2),
+    "order_queue.machine._FLAT_PAGES_MAX": (0, 0, 2),
     "order_queue.records.recorder.BATCH_MAX": (1, 3),
     "order_queue.records.recorder.EVICT_BATCH_MAX": (1, 3),
     "order_queue.snapshot_format._PENDING_PER_PART": (1, 2),
@@ -88,8 +89,9 @@ def make_uneven(setup: Setup) -> Setup:
 def _choose(thresholds: Mapping[str, Sequence[float]], seed: int) -> dict[str, float]:
     chosen = {}
     for name, values in thresholds.items():
-        # A new threshold does not change what a seed chooses for the others.
-        rng = random.Random(f"{name} {seed}")
+        # Neither a new threshold nor a moved one changes what a kept seed chooses.
+        module, dot, constant = name.rpartition(".")
+        rng = random.Random(f"{NAMES_IN_2_0.get(module, module)}{dot}{constant} {seed}")
         if rng.random() < _SHRUNK_SHARE:
             chosen[name] = rng.choice(values)
     return chosen

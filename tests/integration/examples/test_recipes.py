@@ -46,7 +46,7 @@ print(verdict.reasons, [x.name + y.name for x in events for y in events if x.clo
 
 CARRY_THE_NEW_FIELD = """
 from bookstore.shop.extensions.order_queue import log_format
-from bookstore.shop.extensions.order_queue.commands import Bounds, Enqueue
+from order_queue.queue_commands import Bounds, Enqueue
 from orchestrator.model.stages import PricedCheckout
 from orchestrator.api.schemas import parse_checkout
 from utils.clocks.vector_clock import VectorClock

@@ -10,10 +10,10 @@ from msgspec.structs import replace
 
 from bookstore.shop.extensions.order_queue.commands import ChangeOrder
 from bookstore.shop.extensions.order_queue.log_format import LoggedCommand as QueueCommand
+from bookstore.shop.extensions.order_queue.shop_state import SNAPSHOT as QUEUE_SNAPSHOT
 from bookstore.shop.rules import changes
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.database_machine import Command as DatabaseCommand
-from order_queue.snapshot_format import SNAPSHOT as QUEUE_SNAPSHOT
 from payment.simulated_gateway import SimulatedGateway
 from tests.support.formats import samples
 from tests.support.formats.written import CLUSTER_ID, COMMANDS, GOLDEN, MACHINES, NODE_ID, applied, read, written

@@ -22,10 +22,10 @@ import pytest
 
 from bookstore.back_office import store
 from bookstore.backup import archive
-from bookstore.shop.extensions.order_queue import log_format
 from bookstore.shop.rules import changes
 from bookstore.shop.rules.billing.bill_terms import EDITION
 from db_node import database_machine
+from order_queue.log_format import _ORDER_FIELDS_SINCE
 from payment import journal_format, payment_machine
 from tests.support.formats.written import STEPS
 from utils.catalogue import details
@@ -59,7 +59,7 @@ def test_the_newest_level_has_the_version_of_every_format() -> None:
         Stored.BACK_OFFICE: store.FORMAT_VERSION,
         Stored.INVOICE_EDITION: EDITION,
     }
-    assert max(*log_format._ORDER_FIELDS_SINCE.values(), *(kind.since for kind in changes.KINDS)) <= NEWEST_LEVEL
+    assert max(*_ORDER_FIELDS_SINCE.values(), *(kind.since for kind in changes.KINDS)) <= NEWEST_LEVEL
 
 
 def test_a_later_level_raises_only_formats_whose_writers_wait_for_it() -> None:

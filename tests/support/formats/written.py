@@ -13,10 +13,10 @@ import psycopg
 from bookstore.shop.extensions.order_queue.log_format import COMMAND as QUEUE_COMMAND
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
+from bookstore.shop.extensions.order_queue.shop_state import SNAPSHOT as QUEUE_SNAPSHOT
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.database_machine import COMMAND, SNAPSHOT as DATABASE_SNAPSHOT, DatabaseMachine
 from order_queue.records import record_schema
-from order_queue.snapshot_format import SNAPSHOT as QUEUE_SNAPSHOT
 from payment import journal_format
 from payment.payment_machine import COMMAND as PAYMENT_COMMAND, SNAPSHOT as PAYMENT_SNAPSHOT, PaymentMachine
 from payment.simulated_gateway import SimulatedGateway

@@ -13,11 +13,17 @@ try:
     from utils.invoices.document import document_of
     from utils.invoices.rendering import render_documents
 
-    from utils.domain.order_record import ShopRecord
+    from utils.domain.order_record import OrderRecord as ShopRecord
 except ModuleNotFoundError:
-    from bookstore.shop.rules.invoices.document import document_of
-    from bookstore.shop.rules.invoices.rendering import render_documents
-    from bookstore.shop.rules.record.shop_record import ShopRecord
+    try:
+        # Release 2.0.
+        from shop_rules.invoices.document import document_of
+        from shop_rules.invoices.rendering import render_documents
+        from shop_rules.record.order_record import OrderRecord as ShopRecord
+    except ModuleNotFoundError:
+        from bookstore.shop.rules.invoices.document import document_of
+        from bookstore.shop.rules.invoices.rendering import render_documents
+        from bookstore.shop.rules.record.shop_record import ShopRecord
 
 
 class Specimen(msgspec.Struct):

@@ -8,7 +8,6 @@ import pytest
 
 from bookstore.shop.extensions.orchestrator.billing import Billing
 from bookstore.shop.extensions.orchestrator.sale import ShopSales
-from bookstore.shop.extensions.order_queue import commands
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from orchestrator.model.problems import (
     ComponentUnavailable,

@@ -3,12 +3,14 @@
 from order_queue.queue_commands import Completed, Registered
 from order_queue.queue_machine import QueueCore
 from tests.support.order_queue.words import approved, complete, enqueue, order_id, rejection
+from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderState
 
 
 class Dictionary(dict):
     """The smallest `CompletedOrders`."""
 
+    record_type = OrderRecord
     completed_record = dict.get
 
     def is_evicted(self, order_id):

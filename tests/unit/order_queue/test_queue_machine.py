@@ -7,9 +7,9 @@ import pytest
 from bookstore.shop.extensions.order_queue.commands import Command
 from bookstore.shop.extensions.order_queue.log_format import encode
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.extensions.order_queue.shop_state import SNAPSHOT
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_queue.queue_commands import Bounds, Completed, Evicted, Full, InArchive, Registered, ResultAlarm
-from order_queue.snapshot_format import SNAPSHOT
 from tests.support.order_queue import words
 from tests.support.order_queue.words import approved, complete, enqueue, mark_recorded, order_id, rejected, rejection
 from utils.clocks.history import append_event

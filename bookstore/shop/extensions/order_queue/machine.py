@@ -16,7 +16,7 @@ from bookstore.shop.extensions.order_queue import commands, log_format
 from bookstore.shop.extensions.order_queue.ledger_state import LedgerState
 from bookstore.shop.extensions.order_queue.mail_rules import with_mails
 from bookstore.shop.extensions.order_queue.open_work import OpenWork
-from bookstore.shop.extensions.order_queue.shop_state import ShopState
+from bookstore.shop.extensions.order_queue.shop_state import SNAPSHOT, ShopState
 from bookstore.shop.rules.accounts.ledger import Posting
 from bookstore.shop.rules.billing.bill_rules import new_bill
 from bookstore.shop.rules.changes.change import Cause, changed, timeline_item
@@ -27,7 +27,6 @@ from bookstore.shop.rules.record.shop_record import SentMark, ShopRecord, as_sho
 from order_queue import queue_commands, snapshot_format
 from order_queue.machine import QueueMachine
 from order_queue.memory import DEFAULT_MIB
-from order_queue.snapshot_format import SNAPSHOT
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderState
 from utils.domain.shop_identity import ALL_POSITIONS
@@ -56,7 +55,7 @@ class ShopMachine(QueueMachine):
 
     def restore(self, snapshot: bytes) -> None:
         """Raises FormatTooNewError, without changing the state, if a later version wrote the snapshot."""
-        state, pages = snapshot_format.decode(snapshot, ShopState, ShopRecord)
+        state, pages = snapshot_format.decode(snapshot, SNAPSHOT, ShopRecord)
         if state.is_without_shop:
             raise ForeignFormatError(SNAPSHOT.what, WRITTEN_WITHOUT_SHOP)
         self.test_below = state.test_below

@@ -207,10 +207,10 @@ def _observe_unlogged_states(system: System, patch: pytest.MonkeyPatch) -> None:
         system.events.add(current_process().name, "WRITES A PAGED SNAPSHOT")
         return encode_paged(state)
 
-    def observed_decode(snapshot: bytes) -> object:
+    def observed_decode(snapshot: bytes, *types: Any) -> object:
         if snapshot_format.is_paged(snapshot):
             system.events.add(current_process().name, "READS A PAGED SNAPSHOT")
-        return decode(snapshot)
+        return decode(snapshot, *types)
 
     patch.setattr(DecisionLog, "record", observed_record)
     # Only a process that has configured its log says that its timeouts grow.

@@ -9,6 +9,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
 from bookstore.shop.rules.orders.order_filter import RecordFilter
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_queue.records.archive_store import ArchiveStore, LastBackup, LostChange
@@ -24,7 +25,7 @@ _RETRANSMISSION_S: Final = 0.5
 
 
 class Tables:
-    """Each public method stands for the method of the same name in RecordStore, ArchiveStore or MarksStore."""
+    """Each public method stands for the method of the same name in RecordStore, or in one of its subclasses."""
 
     def __init__(self, incarnation: int) -> None:
         self.records: dict[str, ShopRecord] = {}
@@ -113,7 +114,9 @@ class Postgres:
     def install(self, patch: pytest.MonkeyPatch, release: Release) -> None:
         queries = [name for name in vars(Tables) if not name.startswith("_")]
         for name in queries:
-            store = next(store for store in (RecordStore, ArchiveStore, MarksStore) if hasattr(store, name))
+            store = next(
+                store for store in (RecordStore, ShopRecordStore, ArchiveStore, MarksStore) if hasattr(store, name)
+            )
             # An earlier release lacks the newer queries.
             patch.setattr(release.own(store), name, self._query(name, release), raising=False)
         for name in ("_query", "_read", "_cursor"):
@@ -150,7 +153,7 @@ def _converted(value: Any, release: Release) -> Any:
     if type(value) in (list, tuple):
         return [_converted(each, release) for each in value]
     match type(value).__name__:
-        case "ShopRecord" if not isinstance(value, release.own(ShopRecord)):
+        case "ShopRecord" | "OrderRecord" if not isinstance(value, release.own(ShopRecord)):
             return msgspec.msgpack.decode(msgspec.msgpack.encode(value), type=release.own(ShopRecord))
         case "Marks":
             return release.own(Marks).FromString(value.SerializeToString())

@@ -23,11 +23,28 @@ from utils.storage.format_levels import NEWEST_LEVEL
 PACKAGES: Final = ("utils", "order_queue", "order_executor", "db_node", "payment", "shop_rules")
 _PREFIX: Final = "release_"
 _RELEASE_1_5: Final = "214041dd"
-# The modules of this checkout that have another name in a release, by its commit.
-_OTHER_NAMES: Final = {
-    PREVIOUS_RELEASE: {},
-    _RELEASE_1_5: {"utils.runtime.portability": "utils.portability", "utils.runtime.delays": "utils.stretch"},
+# The modules of this checkout that had another name in release 2.0.
+NAMES_IN_2_0: Final = {
+    "bookstore.shop.extensions.order_queue.record_store": "order_queue.shop.records.record_store",
+    "bookstore.shop.rules.record.shop_record": "shop_rules.record.order_record",
+    "order_queue.completed.record_pages": "order_queue.shop.completed.record_pages",
+    "order_queue.machine": "order_queue.shop.machine",
+    "order_queue.records.archive_store": "order_queue.shop.records.archive_store",
+    "order_queue.records.record_store": "order_queue.shop.records.record_store",
+    "order_queue.records.recorder": "order_queue.shop.records.recorder",
+    "order_queue.snapshot_format": "order_queue.shop.snapshot_format",
 }
+# The same for each release, by its commit.
+_OTHER_NAMES: Final = {
+    PREVIOUS_RELEASE: NAMES_IN_2_0,
+    _RELEASE_1_5: {
+        **NAMES_IN_2_0,
+        "utils.runtime.portability": "utils.portability",
+        "utils.runtime.delays": "utils.stretch",
+    },
+}
+# The shop's subclasses, and the classes that did their work in those releases.
+_OTHER_CLASSES: Final = {"ShopRecord": "OrderRecord", "ShopRecordStore": "RecordStore"}
 
 
 @dataclass(frozen=True, eq=False)
@@ -47,7 +64,8 @@ class Release:
         """Returns the release's counterpart of a module or class of this checkout."""
         if isinstance(current, ModuleType):
             return self.module(current.__name__)
-        return getattr(self.module(current.__module__), current.__name__)
+        name = _OTHER_CLASSES.get(current.__name__, current.__name__) if self.commit else current.__name__
+        return getattr(self.module(current.__module__), name)
 
 
 CURRENT: Final = Release("current", level=NEWEST_LEVEL)
