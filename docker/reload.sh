@@ -9,7 +9,14 @@ fi
 package=${3%%.*}
 case $package in
 bookstore) watched="bookstore orchestrator payment utils" ;;
-*) watched="$package bookstore/shop utils" ;;
+orchestrator | order_executor | order_queue | payment)
+    # These services load the shop's extensions, unless its folder was deleted (utils/extensions.py).
+    watched="$package utils"
+    if [ -d bookstore/shop ]; then
+        watched="$watched bookstore/shop"
+    fi
+    ;;
+*) watched="$package utils" ;;
 esac
 
 # A mounted folder keeps the host's owner and modes.

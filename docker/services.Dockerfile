@@ -44,8 +44,9 @@ RUN chmod -R a+rX /app && python3 -m compileall -q /app
 FROM base AS common
 RUN useradd --system --uid 10001 bookstore && install --directory --owner=bookstore /data /run/live /run/recording /run/supervisor
 WORKDIR /app
+# gRPC gets the settings that it has under `make up`. Loading the shop, which sets them too, then changes nothing.
 ENV PATH=/opt/venv/bin:$PATH PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 OPENBLAS_NUM_THREADS=1 \
-    GRPC_VERBOSITY=ERROR BIND_HOST=0.0.0.0
+    GRPC_ENABLE_FORK_SUPPORT=0 GRPC_VERBOSITY=ERROR BIND_HOST=0.0.0.0
 COPY --from=packages /opt/venv /opt/venv
 
 FROM common AS services

@@ -16,6 +16,7 @@ import yaml
 from deploy.compose_file import ROOT, read_compose, with_defaults
 from utils.config import from_environment
 from utils.generative_ai.config import GenerativeAiConfig
+from utils.source import PACKAGES
 
 
 def read(file: str) -> dict[str, Any]:
@@ -127,18 +128,39 @@ def test_every_http_server_gets_the_trusted_proxies() -> None:
         assert SERVICES[name]["environment"].get("TRUSTED_PROXIES") == "${TRUSTED_PROXIES:-}", name
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="the script needs the container's GNU find")
+needs_gnu_find = pytest.mark.skipif(sys.platform != "linux", reason="the script needs the container's GNU find")
+
+
+def watched_by(package: str, source: Path) -> list[str]:
+    """Returns the arguments that follow the command when docker/reload.sh starts the reloader."""
+    (source / "python").write_text('#!/bin/sh\nshift 3\necho "$@"\n')
+    (source / "python").chmod(0o755)
+    command = [ROOT / "docker/reload.sh", "python", "-m", package]
+    environment = {"PATH": f"{source}:{os.environ['PATH']}"}
+    return subprocess.check_output(command, cwd=source, env=environment, text=True).split()
+
+
+@needs_gnu_find
 def test_the_reloader_leaves_out_the_private_bytecode_of_make_up(tmp_path: Path) -> None:
-    folders = ["payment", "bookstore/shop/extensions/payment", "bookstore/shop", "utils"]
+    folders = ["payment", "utils", "bookstore/shop", "bookstore/shop/extensions"]
     for folder in folders:
-        (tmp_path / folder).mkdir()
+        (tmp_path / folder).mkdir(parents=True)
     (tmp_path / "payment/__pycache__").mkdir(mode=0o700)
-    (tmp_path / "python").write_text('#!/bin/sh\necho "$@"\n')
-    (tmp_path / "python").chmod(0o755)
-    command = [ROOT / "docker/reload.sh", "python", "-m", "payment"]
-    environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
-    arguments = subprocess.check_output(command, cwd=tmp_path, env=environment, text=True).split()
-    assert arguments[-5:] == [*folders, "--non-recursive"]
+    assert watched_by("payment", tmp_path) == [*folders, "--non-recursive"]
+
+
+@needs_gnu_find
+@pytest.mark.parametrize("package", sorted(set(PACKAGES) - {"bookstore", "utils"}))
+def test_a_service_reloads_with_the_shop_only_if_it_has_an_extension_and_the_shop_exists(
+    package: str, tmp_path: Path
+) -> None:
+    for folder in (package, "utils"):
+        (tmp_path / folder).mkdir()
+        (tmp_path / folder).chmod(0o755)
+    assert watched_by(package, tmp_path) == [package, "utils"]
+    (tmp_path / "bookstore/shop").mkdir(parents=True)
+    has_extension = (ROOT / "bookstore/shop/extensions" / package).is_dir()
+    assert ("bookstore/shop" in watched_by(package, tmp_path)) == has_extension
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="the script needs the container's flock")

@@ -26,7 +26,7 @@ if not is_first:
 @pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="the script needs the container's GNU find")
 def test_a_service_restarts_after_a_save_and_drains_at_a_stop(tmp_path: Path) -> None:
-    for folder in ("service", "bookstore/shop", "utils"):
+    for folder in ("service", "utils"):
         (tmp_path / folder).mkdir()
     source = tmp_path / "service/__main__.py"
     source.write_text(SERVICE)
