@@ -7,7 +7,6 @@ from typing import Final
 
 from utils.config import ConfigError
 from utils.etcd.config import EtcdConfig
-from utils.etcd.node import EtcdNode
 from utils.observe import metrics
 from utils.observe.metrics import Figure
 from utils.raft.consensus import ConsensusNode
@@ -22,7 +21,7 @@ UNFINISHED_RESTORE: Final = "unfinished-restore"
 
 
 def consensus_node(engine: str, config: EtcdConfig, machine: StateMachine) -> ConsensusNode:
-    node = EtcdNode(config, machine) if engine == ETCD else RaftNode(config, machine)
+    node = _etcd_node(config, machine) if engine == ETCD else RaftNode(config, machine)
     metrics.watch("bookstore.cluster.leading", lambda: int(node.status.ready))
     metrics.watch("bookstore.cluster.term", lambda: node.status.term)
     metrics.watch("bookstore.cluster.applied", lambda: node.status.last_applied)
@@ -32,6 +31,12 @@ def consensus_node(engine: str, config: EtcdConfig, machine: StateMachine) -> Co
         metrics.watch("bookstore.cluster.doubt", lambda: int(bool(node.status.doubt)))
         metrics.watch("bookstore.cluster.disk_fault", lambda: int(bool(node.disk_fault)))
     return node
+
+
+def _etcd_node(config: EtcdConfig, machine: StateMachine) -> ConsensusNode:
+    from utils.etcd.node import EtcdNode  # noqa: PLC0415 - a service that uses our Raft starts faster without it
+
+    return EtcdNode(config, machine)
 
 
 def _lag(node: RaftNode) -> list[Figure]:
