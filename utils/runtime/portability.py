@@ -125,18 +125,6 @@ def _listening(port: int) -> socket.socket | None:
     return None
 
 
-def why_no_packet_loss() -> str:
-    """Returns the reason why `drop_incoming` cannot work on this system, or "" if it can."""
-    if not is_linux():
-        return "only Linux can drop the packets of a process"
-    try:
-        with socket.socket() as probe:
-            drop_incoming(probe)
-    except OSError as error:
-        return f"the kernel refuses packet filters ({error.strerror}); newer kernels require CAP_NET_ADMIN"
-    return ""
-
-
 def drop_incoming(end: socket.socket) -> None:
     """Drops the socket's incoming packets before TCP acknowledges them, for tests. Linux only. Raises OSError."""
     program = ctypes.create_string_buffer(_DROP_EVERY_PACKET)

@@ -14,6 +14,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from tests.support import packet_loss
 from tests.support.chaos.containers import Containers
 from tests.support.chaos.live import run as live
 from tests.support.chaos.machines import Machines
@@ -23,7 +24,6 @@ from tests.support.chaos.schedule import DEPENDENCIES, PROVIDERS
 from tests.support.compose import Compose
 from tests.support.environment import isolate
 from tests.support.shop import FIXED_PAYMENT_OUTCOMES
-from utils.runtime import portability
 
 OUTAGE_S = 300.0
 
@@ -59,7 +59,7 @@ def parse(options: Sequence[str] | None = None) -> tuple[Plan, argparse.Namespac
         names = tuple(arguments.outages) or possible
         if arguments.containers:
             parser.error("--outages needs local processes on Linux")
-        if reason := portability.why_no_packet_loss():
+        if reason := packet_loss.why_no_packet_loss():
             parser.error(f"--outages is unavailable: {reason}")
         if not set(names) <= set(possible):
             parser.error(f"an outage of {' or '.join(PROVIDERS)} needs --live")

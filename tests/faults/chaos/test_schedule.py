@@ -10,6 +10,7 @@ from bookstore.launcher.system import PORTS, POSTGRES
 from bookstore.testing.shop_client import CLUSTERS
 from lab.faults.in_process import POINTS
 from tests.faults.chaos.__main__ import parse
+from tests.support import packet_loss
 from tests.support.chaos.cuts import CUTS, EVERYBODY, blocked_links
 from tests.support.chaos.schedule import (
     DEPENDENCIES,
@@ -24,12 +25,11 @@ from tests.support.chaos.schedule import (
     schedule,
 )
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT, VERIFICATION_SERVICES
-from utils.runtime import portability
 
 # The faults that local processes support.
 LOCALLY = (Kind.KILL, Kind.CRASH, Kind.PAUSE, Kind.KEEP_DOWN, Kind.KILL_ALL, Kind.RESTART, *CUTS)
 LOCALLY += (Kind.SILENT_DEATH, Kind.OUTAGE)
-needs_linux = pytest.mark.skipif(bool(portability.why_no_packet_loss()), reason="outages need packet filters")
+needs_linux = pytest.mark.skipif(bool(packet_loss.why_no_packet_loss()), reason="outages need packet filters")
 
 
 def first(count: int, seed: int = 7, possible: tuple[Kind, ...] = tuple(Kind)) -> list[Fault]:

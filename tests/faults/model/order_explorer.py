@@ -12,13 +12,14 @@ from bookstore.shop.rules.orders.order_lists import LISTS
 from bookstore.shop.rules.orders.order_status import status_of
 from bookstore.shop.rules.record import order_states
 from bookstore.shop.rules.record.disputes import DisputeState
-from bookstore.shop.rules.record.entries import EntryKind, balance_cents
+from bookstore.shop.rules.record.entries import EntryKind
 from bookstore.shop.rules.record.order_states import TRANSITIONS, UNSENT, FulfilmentState, PaymentState
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from tests.faults.model import order_world as world
 from tests.faults.model.explorer import CounterExample, Explored
 from tests.faults.model.invariants import Fault
 from tests.faults.model.order_world import COPIES, Move, OrderRules, OrderScenario, OrderWorld, State
+from tests.support.bookstore.balances import balance_cents
 from utils.domain.order import PaymentMethod, Tender
 
 IN_THE_TABLE = "every step is a transition of the table"

@@ -24,10 +24,11 @@ from bookstore.shop.rules.changes.money import EditBill, RecordBooking, ReportOn
 from bookstore.shop.rules.invoices.document import Document, document_of
 from bookstore.shop.rules.record.bill import OWED, RETURNED, BillState, RefundState
 from bookstore.shop.rules.record.disputes import Case, Details, DisputeState
-from bookstore.shop.rules.record.entries import Entry, EntryKind, balance_cents, standing
+from bookstore.shop.rules.record.entries import Entry, EntryKind, standing
 from bookstore.shop.rules.record.order_states import Transition
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import accounts, counter, exports, ledger_export, reports
+from tests.support.bookstore.balances import balance_cents
 from tests.support.bookstore.local_queue import ADA
 from tests.support.order_queue.in_memory import MemoryQueue
 from utils.domain.order import Tender

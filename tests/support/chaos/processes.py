@@ -20,13 +20,13 @@ from bookstore.launcher.system import PAGE, PORTS, POSTGRES, ProcessSpec
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import runtime
 from lab.faults import in_process
+from tests.support import packet_loss
 from tests.support.chaos.cuts import CLIENTS, CUTS, EVERYBODY, blocked_links
 from tests.support.chaos.machines import Harm
 from tests.support.chaos.schedule import Kind
 from tests.support.network import NetworkThread
 from tests.support.waiting import eventually
 from utils.cluster.topology import BACK_OFFICE, HOST, ORCHESTRATOR
-from utils.runtime import portability
 
 _END_TIMEOUT_S = 60.0
 # It can take a long time to reach a crash point, because orders may have to wait for a cluster to elect a leader.
@@ -61,7 +61,7 @@ class Processes(RunningSystem):
             Kind.KILL_ALL: self._kill_and_start_everything,
             Kind.RESTART: self._restart,
             **{kind: partial(self._cut, kind) for kind in CUTS},
-            **({} if portability.why_no_packet_loss() else silent),
+            **({} if packet_loss.why_no_packet_loss() else silent),
         }
 
     @property

@@ -16,9 +16,10 @@ from bookstore.shop.rules.changes.money import ReportOnBill
 from bookstore.shop.rules.convert import event_from_proto, event_to_proto
 from bookstore.shop.rules.record.bill import Bill, RefundState
 from bookstore.shop.rules.record.disputes import Case, Details, Disputed, DisputeState, DisputeStatus
-from bookstore.shop.rules.record.entries import EntryKind, balance_cents, standing
+from bookstore.shop.rules.record.entries import EntryKind, standing
 from bookstore.shop.rules.record.order_states import ChangeRefusedError, Transition
 from bookstore.shop.rules.record.shop_record import ReadyMark, ShopRecord
+from tests.support.bookstore.balances import balance_cents
 from tests.support.order_queue import words
 from utils.domain.order_result import OrderState
 

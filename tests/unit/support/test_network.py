@@ -8,13 +8,13 @@ from dataclasses import dataclass
 
 import pytest
 
+from tests.support import packet_loss
 from tests.support.network import Network
-from utils.runtime import portability
 
 # A test waits this long to confirm that nothing arrives. Normal delivery is much faster.
 SILENCE_S = 0.5
 ARRIVAL_S_MAX = 30.0
-needs_linux = pytest.mark.skipif(bool(portability.why_no_packet_loss()), reason="severing needs packet filters")
+needs_linux = pytest.mark.skipif(bool(packet_loss.why_no_packet_loss()), reason="severing needs packet filters")
 
 
 @dataclass

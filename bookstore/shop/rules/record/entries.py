@@ -149,8 +149,3 @@ def total_cents(entries: Iterable[Entry], *kinds: EntryKind) -> int:
 def lost_cents(entries: Iterable[Entry]) -> int:
     """The sales that lost disputes have written off."""
     return -total_cents((entry for entry in entries if entry.reference == LOST_DISPUTE), EntryKind.WRITE_OFF)
-
-
-def balance_cents(entries: Iterable[Entry]) -> int:
-    """The money received less the sales, which is what the shop holds for the customer. It is 0 once it is settled."""
-    return sum(entry.amount_cents if entry.kind.is_money else -entry.amount_cents for entry in entries)
