@@ -6,13 +6,13 @@ from typing import Final
 
 import msgspec
 
-from bookstore.shop.rules.accounts.audit import AuditedSale, check_captures
 from lab.board import Board
 from lab.customers import Customers, Purchase
 from lab.timeline import LAB
 from lab.timing import now_ms
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import STOCK_PREFIX, stock_key
+from utils.domain.charge_audit import AuditedSale, check_captures
 from utils.pb import payment_pb2, payment_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.errors import NotFound, ServiceError

@@ -9,7 +9,7 @@ from typing import Any
 from assignments.marking.tasks import ASSIGNMENT_NAMES
 from assignments.marking.verdict import Verdict
 from assignments.marking.watchdog import mark_in_child
-from bookstore.shop.table_files import Verbatim, delimited
+from utils.text.table_files import Verbatim, delimited
 
 PASSED, FAILED, NOT_MARKED = "passed", "failed", "not marked"
 # A student's exception can have any length, but a spreadsheet's cell cannot.

@@ -15,7 +15,7 @@ from typing import Final
 from bookstore.backup import keys
 from bookstore.backup.restore import read_keys
 from bookstore.cli.nodes import error_text
-from bookstore.shop.errors import RefusedError, ShopError
+from bookstore.errors import RefusedError, ShopError
 from deploy.kubernetes import secrets
 from deploy.kubernetes.kubectl import Kubectl, KubectlError, Object, name_of
 from deploy.kubernetes.staging import NODES, RESTORE, is_idle, staged

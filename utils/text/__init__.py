@@ -1,1 +1,1 @@
-"""Addresses, amounts, dates and names, as people read and type them."""
+"""Addresses, amounts, dates, names and tables, as people read and type them."""

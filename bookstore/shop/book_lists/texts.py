@@ -31,7 +31,7 @@ _INVERTED_NAMES: Final = re.compile(r"[^,&]+, [^,&]+(?: & [^,&]+, [^,&]+)+")
 _BETWEEN_SUBJECTS: Final = re.compile(r"[;|,\n>]")
 # Matches a year that a spreadsheet formatted with a thousands separator, such as 1,862.
 _GROUPED_YEAR: Final = re.compile(r"([12])[.,' ](\d{3})")
-# CSV exports put an apostrophe before text that looks like a formula. See bookstore.shop.table_files.
+# CSV exports put an apostrophe before text that looks like a formula. See utils.text.table_files.
 _ESCAPED_FORMULA: Final = re.compile(r"'+[=+\-@]")
 _BLOCKS: Final = "p|br|div|li|ul|ol|dl|dt|dd|h[1-6]|hr|blockquote|pre|table|tr|td|th|section|article"
 _BLOCK: Final = re.compile(rf"(?=</?({_BLOCKS})[\s/>])", re.IGNORECASE)

@@ -9,9 +9,9 @@ from stdnum import isbn as isbn_numbers
 
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.shop_book import ShopBook
-from bookstore.shop.table_files import Value, Verbatim, delimited, json_objects, workbook
 from utils.catalogue.attributes import ATTRIBUTES
 from utils.domain.money import CURRENCY_CODE, decimals
+from utils.text.table_files import Value, Verbatim, delimited, json_objects, workbook
 
 # Other programs may read the columns by position, so the column of any other attribute goes at the end.
 COLUMNS: Final = (

@@ -26,11 +26,12 @@ from bookstore.shop.checks.audit_stock import StockAudit
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import UnavailableError
 from bookstore.shop.rules.accounts import audit as rules
-from bookstore.shop.rules.accounts.audit import AuditedSale, Broken, Rule
+from bookstore.shop.rules.accounts.audit import Broken, Rule
 from bookstore.shop.rules.billing import bill_events, bill_rules
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.orders import iter_orders
 from bookstore.shop.storage import read_settings
+from utils.domain.charge_audit import AuditedSale, ChargeRule, check_captures
 from utils.domain.order_result import OrderState
 from utils.pb.archive_pb2 import CheckArchiveResponse
 from utils.text.money_text import display_amount
@@ -39,7 +40,7 @@ _IDS_PER_CALL: Final = 1_000
 
 
 class Mismatch(msgspec.Struct, frozen=True):
-    rule: Rule
+    rule: Rule | ChargeRule
     # The order's id and number are empty if they are unknown, or if the mismatch is about no single order.
     order_id: str
     number: str
@@ -216,7 +217,7 @@ def _check(order_id: str, order: _Facts, sources: _Sources) -> Iterator[Broken]:
     yield from order.broken
     capture = sources.journal.captures.get(order_id)
     if not _is_evicted(order_id, order, sources.journal):
-        yield from rules.check_captures(order.sale, [] if capture is None else [capture])
+        yield from check_captures(order.sale, [] if capture is None else [capture])
     # A requested refund may or may not have reached the payment service.
     if capture is not None and order.refund_code != "":
         yield from rules.check_refund([order.refund_code] if order.refund_code else None, capture.refund_code)

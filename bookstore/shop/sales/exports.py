@@ -15,9 +15,9 @@ from bookstore.shop.rules.record.bill import RETURNED
 from bookstore.shop.rules.record.entries import Entry, EntryKind, standing
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.order_facts import local_time, sandbox_warning
-from bookstore.shop.table_files import Value, write_delimited, write_workbook
 from utils.domain.money import format_cents
 from utils.domain.order_result import OrderState
+from utils.text.table_files import Value, write_delimited, write_workbook
 
 _NUMBERS: Final = (
     *("copies", "shipping", "total"),

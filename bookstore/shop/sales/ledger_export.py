@@ -13,10 +13,10 @@ from bookstore.shop.rules.accounts.ledger import entries_of, sum_of
 from bookstore.shop.rules.record.entries import Entry, EntrySum, merged
 from bookstore.shop.sales import accounts, reports
 from bookstore.shop.sales.order_facts import day_start_ms, local_datetime, local_time
-from bookstore.shop.table_files import Value, delimited, workbook
 from utils.domain.money import format_cents
 from utils.domain.order_number import order_number
 from utils.settings.schema import ShopSettings
+from utils.text.table_files import Value, delimited, workbook
 
 _COLUMNS: Final = (
     "date", "time", "kind", "account", "order", "number", "entry", "amount", "currency", "tax", "tax percent",

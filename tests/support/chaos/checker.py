@@ -14,6 +14,7 @@ import msgspec
 from bookstore.shop.rules.accounts import audit
 from tests.support.chaos.evidence import Capture, Evidence
 from tests.support.chaos.history import APPROVED, PENDING, REJECTED, Exchange, History, PaymentMethod, Route
+from utils.domain.charge_audit import AuditedSale, ChargeRule, check_captures
 
 END_S_MAX = 30.0
 
@@ -36,10 +37,10 @@ class Rule(enum.StrEnum):
     STOCK = "the stock is not the initial stock minus sales plus restocked copies"
     RESERVED = audit.Rule.RESERVED
     HELD = audit.Rule.HELD
-    NOT_CHARGED = audit.Rule.NOT_CHARGED
-    CHARGED_TWICE = audit.Rule.CHARGED_TWICE
-    CHARGED_WRONGLY = audit.Rule.CHARGED_WRONGLY
-    CHARGED_FOR_NOTHING = audit.Rule.CHARGED_FOR_NOTHING
+    NOT_CHARGED = ChargeRule.NOT_CHARGED
+    CHARGED_TWICE = ChargeRule.CHARGED_TWICE
+    CHARGED_WRONGLY = ChargeRule.CHARGED_WRONGLY
+    CHARGED_FOR_NOTHING = ChargeRule.CHARGED_FOR_NOTHING
     NOT_REFUNDED = audit.Rule.NOT_REFUNDED
     REFUNDED_FOR_NOTHING = audit.Rule.REFUNDED_FOR_NOTHING
     REFUND_CONTRADICTED = audit.Rule.REFUND_CONTRADICTED
@@ -282,14 +283,14 @@ def _nothing_is_left_undecided(case: _Case) -> Iterator[Violation]:
 
 def _each_approved_order_is_charged_once(case: _Case) -> Iterator[Violation]:
     sales = {
-        end.order_id: audit.AuditedSale(case.history.purchases[key].amount_cents, end.confirmation_code)
+        end.order_id: AuditedSale(case.history.purchases[key].amount_cents, end.confirmation_code)
         for key, end in case.approved()
     }
     captures: dict[str, list[Capture]] = defaultdict(list)
     for capture in case.evidence.captures:
         captures[capture.order_id].append(capture)
     for order_id in sorted(sales.keys() | captures.keys()):
-        for rule, detail in audit.check_captures(sales.get(order_id), captures[order_id]):
+        for rule, detail in check_captures(sales.get(order_id), captures[order_id]):
             yield Violation(Rule(rule), order_id, detail)
 
 

@@ -1,29 +1,24 @@
-"""The rules by which orders, money and stock must agree. `bookstore audit`, the lab and the chaos run share them.
+"""The rules by which orders, money and stock must agree. `bookstore audit` and the chaos run share them.
 
 Each function compares settled data, and yields the rules that it breaks. The caller leaves out what is in flight.
+utils/domain/charge_audit.py has the rules for simulated payments.
 """
 
 import enum
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Protocol
-
-import msgspec
 
 from bookstore.shop.rules.accounts.ledger import entries_of
 from bookstore.shop.rules.record.bill import RefundState
 from bookstore.shop.rules.record.entries import EntryKind, document_number, lost_cents, total_cents
 from bookstore.shop.rules.record.shop_record import ShopRecord
+from utils.domain.charge_audit import ChargeRule
 from utils.domain.movements import StockHistory
 
 
 class Rule(enum.StrEnum):
     """Each value is the message that reports a violation."""
 
-    NOT_CHARGED = "an approved order has no capture"
-    CHARGED_TWICE = "an order was captured more than once"
-    CHARGED_WRONGLY = "a capture differs from its order"
-    CHARGED_FOR_NOTHING = "a capture has no approved order"
     NOT_REFUNDED = "a refund was requested but not completed"
     REFUNDED_FOR_NOTHING = "an order was refunded without a request"
     REFUND_CONTRADICTED = "a refund was reported with two codes"
@@ -41,38 +36,7 @@ class Rule(enum.StrEnum):
 
 
 # A broken rule, and the values that show it.
-Broken = tuple[Rule, str]
-
-
-class AuditedSale(msgspec.Struct, frozen=True):
-    """An approved order with a simulated payment."""
-
-    amount_cents: int
-    confirmation_code: str
-
-
-class AuditedCapture(Protocol):
-    @property
-    def amount_cents(self) -> int: ...
-
-    @property
-    def confirmation_code(self) -> str: ...
-
-
-def check_captures(sale: AuditedSale | None, captures: Sequence[AuditedCapture]) -> Iterator[Broken]:
-    """A sale is captured exactly once, for its amount. Any other order has no `sale`, and is not captured."""
-    if sale is not None and not captures:
-        yield Rule.NOT_CHARGED, f"{sale.amount_cents} cents"
-    if len(captures) > 1:
-        yield Rule.CHARGED_TWICE, f"{len(captures)} captures"
-    for capture in captures:
-        if sale is None:
-            yield Rule.CHARGED_FOR_NOTHING, f"{capture.amount_cents} cents"
-            continue
-        if capture.amount_cents != sale.amount_cents:
-            yield Rule.CHARGED_WRONGLY, f"{capture.amount_cents} cents instead of {sale.amount_cents}"
-        if capture.confirmation_code != sale.confirmation_code:
-            yield Rule.CHARGED_WRONGLY, f"{capture.confirmation_code} instead of {sale.confirmation_code}"
+Broken = tuple[Rule | ChargeRule, str]
 
 
 def check_refund(reported: Sequence[str] | None, made: str) -> Iterator[Broken]:
@@ -101,7 +65,7 @@ def through_provider(record: ShopRecord) -> tuple[int, int]:
 def check_ledger(ours: tuple[int, int], payments: Sequence[int], refunded_cents: int) -> Iterator[Broken]:
     """Compares the result of `through_provider` with the amounts that the provider has for the order."""
     if len(payments) > 1:
-        yield Rule.CHARGED_TWICE, f"{len(payments)} payments at the provider"
+        yield ChargeRule.CHARGED_TWICE, f"{len(payments)} payments at the provider"
     for what, in_shop, theirs in zip(("paid", "refunded"), ours, (sum(payments), refunded_cents), strict=True):
         if in_shop != theirs:
             yield Rule.LEDGER, f"{theirs} cents {what} at the provider, and {in_shop} in the shop"

@@ -9,8 +9,8 @@ import pytest
 from bookstore.shop.book_lists.tables import read_tables
 from bookstore.shop.books.exports import COLUMNS, export_books
 from bookstore.shop.shop_book import ShopBook
-from bookstore.shop.table_files import workbook
 from utils.catalogue.details import BookDetails
+from utils.text.table_files import workbook
 
 SUFFIXES = (".csv", ".tsv", ".xlsx", ".json")
 

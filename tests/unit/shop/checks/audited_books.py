@@ -19,6 +19,7 @@ from payment.payments import CardPayment, CardPaymentState, Charge
 from tests.support.order_queue import words
 from tests.support.order_queue.harness import Harness
 from tests.support.payment.local_payment import LocalPayment, Stub
+from utils.domain.charge_audit import ChargeRule
 from utils.domain.order import QueuedOrder
 from utils.two_phase_commit.messages import Attempt, Transaction
 
@@ -62,7 +63,7 @@ class Books:
     def happens(self, number: int, event: BillEvent) -> None:
         self.queue.commit(words.on_bill(words.order_id(number), event, 1))
 
-    def found(self) -> list[tuple[int, Rule]]:
+    def found(self) -> list[tuple[int, Rule | ChargeRule]]:
         return [(words.number_of(it.order_id), it.rule) for it in audit(self.shop).mismatches]
 
 
