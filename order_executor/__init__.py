@@ -13,5 +13,5 @@ Read in this order:
 
 set_aside.py keeps a failing order from delaying the others. waits.py says what an order waits for, and stuck_orders.py
 lets the owner end that wait.
-shop/ has the leader's background work: refunds and bills.
+Through extension.py, the shop adds the leader's background work: refunds and bills.
 """

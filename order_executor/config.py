@@ -29,10 +29,6 @@ class ExecutorConfig(EtcdConfig):
     election: str = variable("EXECUTOR_ELECTION", default=RAFT, choices=(RAFT, ETCD, "bully"), alias="ELECTION")
     # The value is `never`, or `every:<n>` to transfer the leadership after every n orders. Bully cannot rotate.
     leadership_rotation: str = variable("LEADERSHIP_ROTATION", default="never")
-    # How often the leader asks the payment provider for failed refunds, disputes and other events.
-    provider_events_interval_s: float = variable(
-        "PROVIDER_EVENTS_INTERVAL_S", default=3_600.0, minimum=0.05, maximum=86_400
-    )
 
     @property
     def payment_nodes(self) -> tuple[str, ...]:

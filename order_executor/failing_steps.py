@@ -23,8 +23,8 @@ class _Failure(NamedTuple):
 class FailingSteps:
     def __init__(self) -> None:
         self._by_order: dict[str, dict[str, _Failure]] = {}
-        # The warning about the payment provider's events, which belong to no single order, or "".
-        self.unread_events = ""
+        # A warning from the background work that concerns no single order, or "".
+        self.background_warning = ""
 
     def __contains__(self, order_id: str) -> bool:
         return order_id in self._by_order
@@ -56,7 +56,7 @@ class FailingSteps:
         return [f'The step "{failure.step}" fails: {failure.message}.' for failure in by_cause.values()]
 
     def report(self, remedy: Callable[[str], str] = lambda _: "") -> list[str]:
-        """Returns a text for each cause, with the order that has waited longest, and `unread_events`.
+        """Returns a text for each cause, with the order that has waited longest, and `background_warning`.
 
         `remedy` returns a sentence that says how the owner can end the wait of the order with this id, or "".
         """
@@ -67,7 +67,7 @@ class FailingSteps:
                 if failure.since <= latest:
                     by_cause[failure.cause].append(failure)
         texts = [_text(failures, remedy) for failures in by_cause.values()]
-        return [*texts, self.unread_events] if self.unread_events else texts
+        return [*texts, self.background_warning] if self.background_warning else texts
 
 
 def _text(failures: list[_Failure], remedy: Callable[[str], str]) -> str:

@@ -168,7 +168,7 @@ class LeaderEpoch:
             claimed = await until_answered("poll the queue", self._dequeue)
             for one in claimed.orders:
                 self.take(one.order.order_id, one.position, one.order, one.clock)
-            for order_id, error in claimed.unreadable.items():
+            for order_id, error in claimed.unusable.items():
                 # Once its claim is released, the queue hands the order out again.
                 self._postpone(order_id, error, then=lambda: None)
             self._rotation.took(len(claimed.orders))

@@ -5,13 +5,12 @@ from collections.abc import AsyncIterator
 from functools import partial
 from pathlib import Path
 
-from bookstore.shop.extensions.order_executor.bills import Bills
-from bookstore.shop.extensions.order_executor.refunds import Refunds
 from order_executor.bully.election import BullyElection
 from order_executor.bully.fenced_log_client import FencedLogClient
 from order_executor.config import ExecutorConfig
 from order_executor.consensus_election import ConsensusElection
 from order_executor.executor import Executor
+from order_executor.extension import Extension, Neighbours
 from order_executor.failing_steps import FailingSteps
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.level_relay import LevelRelay
@@ -28,19 +27,20 @@ from utils.cluster.digest_service import DigestServicer, ObservedMachine
 from utils.cluster.engines import claim, consensus_node
 from utils.cluster.upgrades import MemberServicer
 from utils.cluster.witnesses import gate_of_store
+from utils.extensions import load_extension
 from utils.identity.permissions import ORDER_EXECUTOR
 from utils.observe import metrics
 from utils.pb.archive_pb2_grpc import ArchiveServiceStub
-from utils.pb.billing_pb2_grpc import BillServiceStub, ProviderServiceStub
 from utils.pb.servicers import add_servicers
 from utils.raft.consensus import ConsensusNode
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.links import Links
-from utils.rpc.replicas import ReplicaChannel
 from utils.rpc.server import RpcServer
 from utils.runtime.tasks import Service, background
 from utils.two_phase_commit.decision_log import COMMANDS, DecisionLog
 from utils.two_phase_commit.io.participant_service import ParticipantClient
+
+_Extension = load_extension("order_executor", Extension)
 
 # Each election method has its own decision log, so switching methods with orders in flight would decide them twice.
 _HOW_TO_SWITCH = "let the executors finish every order first, stop them all and the queue"
@@ -63,6 +63,7 @@ class ExecutorNode(Service):
     """Assembles one executor: its election, its clients of the queue and the participants, and its gRPC server."""
 
     def __init__(self, config: ExecutorConfig) -> None:
+        self._extension = _Extension()
         claim(Path(config.data_dir), "election", "EXECUTOR_ELECTION", config.election, _HOW_TO_SWITCH)
         self._server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
         others = config.participants or {}
@@ -82,20 +83,18 @@ class ExecutorNode(Service):
             PAYMENT: connect(config.payment_nodes),
             **{name: connect([address]) for name, address in others.items()},
         }
-        # This channel only fails over. The queue repeats a failed step with a backoff, which spares the provider.
-        to_provider = ReplicaChannel(config.payment_nodes, leaves_on_error=True, origin=self._links.origin)
-        self._channels: tuple[ReplicaChannel | ClusterChannel, ...] = (queue, to_provider, *participants.values())
+        self._channels = (queue, *participants.values())
         self.election, self._member = _elect(config, participants[DATABASE], self._server)
         clients = {
             name: ParticipantClient(channel, timeout_s=OPERATION_TIMEOUT_S, name=name)
             for name, channel in participants.items()
         }
-        provider = ProviderServiceStub(to_provider)
+        neighbours = Neighbours(
+            queue=queue, participants=clients, payment_nodes=config.payment_nodes, origin=self._links.origin
+        )
         failing = FailingSteps()
-        billing = BillServiceStub(queue)
-        bills = Bills(billing, provider, clients, events_interval_s=config.provider_events_interval_s, failing=failing)
         self._gate = gate_of_store(queue, ORDER_EXECUTOR) if config.recovery == "on" else None
-        queue_client = OrderQueueClient(queue, config.node_id, self._gate)
+        queue_client = OrderQueueClient(queue, config.node_id, self._gate, why_refused=self._extension.why_refused)
         new_epoch = partial(
             LeaderEpoch,
             election=self.election,
@@ -103,7 +102,7 @@ class ExecutorNode(Service):
             participants=clients,
             in_flight_max=config.in_flight_max,
             rotate_after=rotate_after(config.leadership_rotation),
-            background=(Refunds(queue_client, clients, failing), bills),
+            background=self._extension.background_work(neighbours, failing),
             failing=failing,
         )
         self.executor = Executor(self.election, new_epoch)
@@ -120,6 +119,7 @@ class ExecutorNode(Service):
         stack.push_async_callback(self._links.close)
         for channel in self._channels:
             stack.push_async_callback(channel.close)
+        stack.push_async_callback(self._extension.close)
         if self._gate is not None:
             stack.push_async_callback(self._gate.close)
         await self._server.start()

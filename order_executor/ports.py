@@ -6,13 +6,12 @@ from typing import Any, Protocol
 
 import msgspec
 
-from utils.clocks.history import EventHistory, PackedClock
+from utils.clocks.history import PackedClock
 from utils.domain.order import QueuedOrder
 from utils.domain.order_result import OrderResult
-from utils.rpc.errors import Internal, NotLeader
+from utils.rpc.errors import NotLeader, ServiceError
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command, DecisionLog
-from utils.two_phase_commit.messages import Compensation
 
 
 class ClaimedOrder(msgspec.Struct, frozen=True):
@@ -27,15 +26,8 @@ class Claimed(msgspec.Struct, frozen=True):
 
     orders: Sequence[ClaimedOrder] = ()
     ended_below: int = 0
-    # The claimed orders that met a bug on their way from the queue, by id.
-    unreadable: Mapping[str, Internal] = {}
-
-
-class UnfinishedRefund(msgspec.Struct, frozen=True):
-    """A requested refund that is not yet complete. `restock` says whether the copies return to the inventory."""
-
-    compensation: Compensation
-    restock: bool
+    # The claimed orders that met a bug on their way from the queue, or that this program cannot execute, by id.
+    unusable: Mapping[str, ServiceError] = {}
 
 
 class OrderQueue(Protocol):
@@ -50,17 +42,9 @@ class OrderQueue(Protocol):
     async def complete(self, results: Sequence[OrderResult]) -> Sequence[None]:
         """Stores the results. The queue keeps only the first result for each order."""
 
-    async def poll_refunds(
-        self, held_order_ids: Sequence[str], max_refunds: int, wait_s: float
-    ) -> Sequence[UnfinishedRefund]:
-        """Returns pending refunds other than `held_order_ids`. Waits up to `wait_s` if there are none."""
-
-    async def complete_refund(self, order_id: str, refund_code: str, history: EventHistory) -> None:
-        """Marks the refund as complete. The call is idempotent."""
-
 
 class BackgroundWork(Protocol):
-    """The shop's work that only the executors' leader may do."""
+    """An extension's work that only the executors' leader may do."""
 
     async def run(self, epoch: int) -> None:
         """Runs until it is cancelled, which happens when the epoch ends."""

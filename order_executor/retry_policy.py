@@ -18,9 +18,8 @@ from utils.runtime.retries import Backoff, is_worth_logging, retry
 log = get_logger()
 
 OPERATION_TIMEOUT_S = 5.0
-# How long a long poll waits at the queue when there is no work. Refunds are rare, so the refund poll waits longer.
+# How long a long poll waits at the queue when there is no work.
 POLL_WAIT_S = 1.0
-REFUND_POLL_WAIT_S = 5.0
 # How long a leader waits for its orders in flight before a handover. A healthy order takes less time. The wait delays
 # both new orders and shutdown.
 DRAIN_TIMEOUT_S = 2.0

@@ -6,5 +6,5 @@ Read in this order:
 2. journal_format.py has the journal's tables, and rebuild.py fills a lost journal from the orders.
 3. payment_machine.py and replicated_payments.py replicate the journal, and retention.py bounds it.
 
-The subpackage `shop` collects real money through Stripe, after the commit.
+Through extension.py, the shop adds the providers that collect real money after the commit.
 """

@@ -1,4 +1,4 @@
-"""`python -m payment`: the simulated bank, and the providers that collect real payments.
+"""`python -m payment`: the simulated bank.
 
 With RAFT_PEERS, the process is one node of a cluster. Otherwise it runs alone, with a journal on its disk.
 """
@@ -12,8 +12,8 @@ from pathlib import Path
 from utils.imports import no_garbage_collection
 
 with no_garbage_collection():
-    from bookstore.shop.extensions.payment.provider_servicer import ProviderServicer
-    from payment.config import PaymentConfig, PaymentNodeConfig, StripeConfig, read_config
+    from payment.config import PaymentConfig, PaymentNodeConfig, read_config
+    from payment.extension import Extension
     from payment.journal_format import JOURNAL_FILE, open_journal
     from payment.level_follower import LevelFollower
     from payment.node import start_node
@@ -22,7 +22,7 @@ with no_garbage_collection():
     from payment.servicer import PaymentServicer
     from utils.clocks.history import PAYMENT
     from utils.cluster.upgrades import MemberServicer
-    from utils.config import from_environment
+    from utils.extensions import load_extension
     from utils.observe.logging import configure_logging
     from utils.pb.servicers import add_servicers
     from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
@@ -36,25 +36,20 @@ with no_garbage_collection():
     from utils.two_phase_commit.io.process import start_participant
     from utils.two_phase_commit.participant import Record
 
+    _Extension = load_extension("payment", Extension)
+
 
 class PaymentServer(Service):
-    """The providers, and either a node of a cluster or a single participant."""
+    """Either a node of a cluster or a single participant, and the extension's servicers."""
 
     def __init__(self, config: PaymentConfig | PaymentNodeConfig) -> None:
         self._config = config
 
     async def _start_parts(self, stack: contextlib.AsyncExitStack) -> None:
         config = self._config
-        stripe = None
-        if (stripe_config := from_environment(StripeConfig)).key:
-            # The SDK is large, and most shops lack a key.
-            from bookstore.shop.extensions.payment.stripe_provider import StripeProvider  # noqa: PLC0415
-
-            stripe = StripeProvider(stripe_config)
-            stack.push_async_callback(stripe.disconnect)
+        further_servicers = _Extension().servicers(stack)
         server = config.server()
-        # The providers keep no state, so every node of a cluster serves them, with or without a leader.
-        add_servicers(server, ProviderServicer(stripe))
+        add_servicers(server, *further_servicers)
         if isinstance(config, PaymentNodeConfig):
             await start_node(config, server, stack)
         else:

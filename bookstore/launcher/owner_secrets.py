@@ -123,7 +123,7 @@ def _unquoted(text: str) -> str:
 
 
 def _stripe_key(value: str) -> str:
-    from payment.config import StripeConfig  # noqa: PLC0415 - the launcher's other users need no service's code
+    from bookstore.shop.extensions.payment.config import StripeConfig  # noqa: PLC0415 - the launcher's other users need no service's code
 
     return "a live key" if StripeConfig(secret_key=value).is_live else "a sandbox key"
 

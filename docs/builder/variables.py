@@ -19,6 +19,7 @@ from typing import Any, Final, NamedTuple
 from docs.builder.pages import PROJECT, REFERENCE, ROOT, read
 
 _SHARED: Final = "Several services"
+_EXTENSIONS: Final = "bookstore/shop/extensions/"
 
 
 class _Declaration(NamedTuple):
@@ -36,7 +37,8 @@ def page() -> str:
                 by_name[declaration.field.metadata["variable"]].append(declaration)
     sections: dict[str, list[str]] = {_SHARED: []}
     for name, declarations in sorted(by_name.items()):
-        folders = {one.path.rpartition("/")[0] for one in declarations}
+        # The process that reads an extension's variables is the service that loads it.
+        folders = {one.path.removeprefix(_EXTENSIONS).rpartition("/")[0] for one in declarations}
         sections.setdefault(folders.pop() if len(folders) == 1 else _SHARED, []).extend(_entry(name, declarations))
     parts = [
         "# Environment variables",
@@ -92,7 +94,8 @@ def _description(declarations: list[_Declaration]) -> Iterator[str]:
     readers = defaultdict(list)
     for one, own_facts in zip(declarations, facts, strict=True):
         difference = " ".join(text for text in (one.comment, *own_facts) if text and text not in common)
-        readers[difference].append(f"[{one.path.removesuffix('/config.py')}](../../{one.path}#L{one.line})")
+        reader = one.path.removeprefix(_EXTENSIONS).removesuffix("/config.py")
+        readers[difference].append(f"[{reader}](../../{one.path}#L{one.line})")
     if len(readers) == 1:
         yield f"{' '.join(common)} Read by {', '.join(readers[''])}."
         return

@@ -21,6 +21,7 @@ import payment.config
 import suggestions.config
 import transaction_verification.config
 from bookstore.backup.create import KEYS
+from bookstore.shop.extensions.order_executor.config import BillsConfig
 from deploy.compose_file import ROOT, processes, with_defaults
 from deploy.kubernetes.certificates import TLS_SECRETS
 from deploy.kubernetes.secrets import secrets
@@ -28,9 +29,15 @@ from deploy.secret_files import SecretFiles
 from tests.deploy.manifests import BASE, CLUSTERS, OVERLAYS, VERIFICATION_SERVICES, Pod, of_kind, pods
 from utils.config import from_environment
 
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class ShopExecutorConfig(order_executor.config.ExecutorConfig, BillsConfig):
+    """All settings that an executor reads."""
+
+
 CONFIGURATIONS: Mapping[str, type[Any]] = {
     "order-queue": order_queue.config.QueueConfig,
-    "order-executor": order_executor.config.ExecutorConfig,
+    "order-executor": ShopExecutorConfig,
     "db-node": db_node.config.DatabaseConfig,
     "payment": payment.config.PaymentNodeConfig,
     "orchestrator": orchestrator.config.OrchestratorConfig,

@@ -18,7 +18,7 @@ from babel.numbers import is_currency
 from bookstore.cli import hints
 from bookstore.cli.nodes import Commands, add_described, exit_on
 from bookstore.launcher.owner_secrets import STRIPE_SECRET_KEY
-from payment.config import StripeConfig
+from bookstore.shop.extensions.payment.config import StripeConfig
 from utils.config import ConfigError, from_environment
 from utils.rpc.errors import ServiceError
 

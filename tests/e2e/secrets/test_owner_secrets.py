@@ -20,7 +20,7 @@ from bookstore.launcher import environment, state
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.supervisor import Supervisor
 from bookstore.launcher.system import PORTS, ProcessSpec, environment_now, processes
-from payment.config import StripeConfig
+from bookstore.shop.extensions.payment.config import StripeConfig
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT, ProcessState
 from utils.config import from_environment
 

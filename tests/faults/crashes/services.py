@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any
 
+from bookstore.shop.extensions.order_executor.refund_queue import UnfinishedRefund
 from bookstore.shop.extensions.order_queue import commands, log_format
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
 from bookstore.shop.rules.changes.money import FinishRefund, RefundAll
@@ -23,7 +24,7 @@ from db_node.database_machine import (
     encode as encode_database,
 )
 from lab.faults.in_process import Point
-from order_executor.ports import Claimed, ClaimedOrder, LeaderStatus, UnfinishedRefund
+from order_executor.ports import Claimed, ClaimedOrder, LeaderStatus
 from order_queue import queue_commands
 from payment.simulated_gateway import SimulatedGateway
 from tests.support.order_queue import words

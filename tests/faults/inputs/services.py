@@ -7,6 +7,7 @@ from typing import Any
 from google.protobuf.message import Message
 
 from bookstore.shop.extensions.order_executor.bills import Bills
+from bookstore.shop.extensions.order_executor.refund_queue import RefundQueueClient
 from bookstore.shop.extensions.order_executor.refunds import Refunds
 from bookstore.shop.extensions.order_queue import log_format
 from bookstore.shop.extensions.order_queue.archive_servicer import ShopArchiveServicer
@@ -124,7 +125,7 @@ class Services:
         }
         provider = ProviderServiceStub(self.payment)
         bills = Bills(BillServiceStub(self.queue), provider, participants, events_interval_s=3_600)
-        background = (Refunds(queue, participants), bills)
+        background = (Refunds(RefundQueueClient(self.queue), participants), bills)
         return partial(
             LeaderEpoch,
             election=election,

@@ -5,6 +5,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from bookstore.shop.extensions.order_executor.refund_queue import UnfinishedRefund
 from bookstore.shop.extensions.order_executor.refunds import Refunds
 from bookstore.shop.extensions.order_queue.change_servicer import OrderChanger
 from bookstore.shop.extensions.order_queue.commands import Changed
@@ -13,7 +14,6 @@ from bookstore.shop.rules.changes.change import Cause
 from bookstore.shop.rules.changes.money import RefundAll
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.database_machine import DatabaseMachine, Restock
-from order_executor.ports import UnfinishedRefund
 from order_queue.queue_commands import Evicted
 from order_queue.records import record_store
 from payment.payments import CardPayment, CardPaymentState, Payments

@@ -51,7 +51,7 @@ from orchestrator.model.stages import PricedCheckout
 from orchestrator.api.schemas import parse_checkout
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem
-from utils.rpc import convert
+from utils.wire import convert
 
 priced = PricedCheckout("a" * 32, parse_checkout({"plasticFree": True}), (), (PricedItem("Emma", 1, 9),), (), 0, 9, "")
 accepted = priced.accepted(PaymentInstrument(PaymentMethod.CARD, "visa", "1111"), (), 0, VectorClock())

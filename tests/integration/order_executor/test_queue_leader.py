@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from order_executor.queue_client import OrderQueueClient
 from tests.support.order_executor.setup import Setup
 from tests.support.order_executor.world import World
 from tests.support.order_queue.queue_cluster import TIMEOUT_S, QueueProcesses, queue_processes
@@ -27,7 +26,7 @@ pytestmark = pytest.mark.slow
 async def executor_at(queue: QueueProcesses, world: World) -> AsyncIterator[Setup]:
     """Runs an executor whose proposals stay unresolved until the test commits them."""
     channel = ClusterChannel(tuple(queue.addresses.values()))
-    setup = Setup(world, queue=OrderQueueClient(channel, "order_executor_1"))
+    setup = Setup(world, channel=channel)
     setup.node.fates.extend(["late"] * 1_000)
     async with setup.running():
         yield setup

@@ -11,8 +11,8 @@ from typing import Any, cast
 from order_executor.consensus_election import ConsensusElection
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.node import ExecutorNode
-from order_executor.ports import Claimed, Election, OrderQueue, UnfinishedRefund
-from utils.clocks.history import DATABASE, PAYMENT, EventHistory
+from order_executor.ports import Claimed, Election, OrderQueue
+from utils.clocks.history import DATABASE, PAYMENT
 from utils.domain.order_result import OrderResult
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command
@@ -133,14 +133,6 @@ class _CrashingQueue:
         done = await self._inner.complete(results)
         await self._trap.spring(CrashPoint.COMPLETED)
         return done
-
-    async def poll_refunds(
-        self, held_order_ids: Sequence[str], max_refunds: int, wait_s: float
-    ) -> Sequence[UnfinishedRefund]:
-        return await self._inner.poll_refunds(held_order_ids, max_refunds, wait_s)
-
-    async def complete_refund(self, order_id: str, refund_code: str, history: EventHistory) -> None:
-        await self._inner.complete_refund(order_id, refund_code, history)
 
 
 def install(node: ExecutorNode, trap: Trap) -> None:

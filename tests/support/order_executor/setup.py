@@ -8,16 +8,19 @@ from functools import partial
 from types import MappingProxyType
 from typing import Any, Literal
 
+from bookstore.shop.extensions.order_executor.extension import ShopExtension
+from bookstore.shop.extensions.order_executor.refund_queue import RefundQueueClient
 from bookstore.shop.extensions.order_executor.refunds import Refunds
 from order_executor.consensus_election import ConsensusElection
 from order_executor.executor import Executor
+from order_executor.extension import Extension
 from order_executor.leader_epoch import LeaderEpoch
-from order_executor.ports import OrderQueue
 from order_executor.queue_client import OrderQueueClient
 from tests.support.fake_consensus import FakeConsensus, FakeStatus
 from tests.support.order_executor.world import ParticipantDouble, World
 from tests.support.waiting import eventually_async
 from utils.raft.errors import NotLeaderError, OutcomeUnknownError, ProposalRefusedError, TransferFailedError
+from utils.rpc.cluster import ClusterChannel
 from utils.two_phase_commit.decision_log import DecisionLog
 
 NODE_ID = "executor_1"
@@ -100,27 +103,30 @@ class Setup:
         rotate_after: int | None = None,
         decisions: DecisionLog | None = None,
         joined: Mapping[str, ParticipantDouble] = MappingProxyType({}),
-        queue: OrderQueue | None = None,
+        channel: ClusterChannel | None = None,
+        extension: Extension | None = None,
     ) -> None:
-        """Pass `decisions` to share another executor's log, `joined` to add participants, or `queue` to replace the
-        world's queue.
+        """Pass `decisions` to share another executor's log, `joined` to add participants, or `channel` to reach the
+        queue differently. An `extension` replaces the shop's.
         """
         self.world = world
         self.decisions = decisions or DecisionLog()
         self.node = ExecutorsNode(self.decisions, term)
-        election = ConsensusElection(self.node, self.decisions)
-        queue = queue or OrderQueueClient(world.queue, "order_executor_1")
+        self.election = ConsensusElection(self.node, self.decisions)
+        channel = channel or world.queue
+        extension = extension or ShopExtension()
+        queue = OrderQueueClient(channel, "order_executor_1", why_refused=extension.why_refused)
         participants = {"database": world.database, "payment": world.payment, **joined}
         new_epoch = partial(
             LeaderEpoch,
-            election=election,
+            election=self.election,
             queue=queue,
             participants=participants,
-            background=[Refunds(queue, participants)],
+            background=[Refunds(RefundQueueClient(channel), participants)],
             in_flight_max=in_flight_max,
             rotate_after=rotate_after,
         )
-        self.executor = Executor(election, new_epoch)
+        self.executor = Executor(self.election, new_epoch)
 
     @contextlib.asynccontextmanager
     async def running(self) -> AsyncIterator[None]:

@@ -8,12 +8,12 @@ from dataclasses import dataclass
 import pytest
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.payment.config import StripeConfig
 from bookstore.shop.extensions.payment.provider import BilledOrder
 from bookstore.shop.extensions.payment.provider_servicer import ProviderServicer
 from bookstore.shop.extensions.payment.stripe_provider import StripeProvider
 from bookstore.shop.fulfilment import packing, payment_check
 from bookstore.shop.settings import apply_settings, preview_settings
-from payment.config import StripeConfig
 from tests.support.back_office.local_office import LocalOffice
 from tests.support.bookstore.local_queue import ADA
 from tests.support.fake_stripe import FakeStripe, Fault

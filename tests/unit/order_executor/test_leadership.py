@@ -9,7 +9,6 @@ import pytest
 import structlog
 
 from order_executor import leader_epoch
-from order_executor.queue_client import OrderQueueClient
 from tests.support.order_executor.setup import Setup
 from tests.support.order_executor.world import Message, World, order_id, queued_order
 from tests.support.waiting import eventually_async
@@ -23,7 +22,7 @@ async def test_only_the_leader_dequeues() -> None:
     world.queue.put(queued_order(1))
     # The follower has a queue of its own, so that any poll there is the follower's.
     watched = World().queue
-    leader, follower = Setup(world), Setup(world, queue=OrderQueueClient(watched, "order_executor_2"))
+    leader, follower = Setup(world), Setup(world, channel=watched)
     follower.node.become(term=1, ready=False)
     async with follower.running(), leader.running():
         await leader.all_complete()

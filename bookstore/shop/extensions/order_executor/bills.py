@@ -22,6 +22,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.order_executor.config import REFUND_POLL_WAIT_S
 from bookstore.shop.extensions.order_executor.unread_events import UnreadEvents
 from bookstore.shop.rules.billing.bill_events import PROVIDER_EVENTS_KEPT_MS, BillEvent, NotOpened, Restocked
 from bookstore.shop.rules.billing.bill_steps import BillStep, StepKind
@@ -30,7 +31,7 @@ from bookstore.shop.rules.convert import event_from_proto, event_to_proto, order
 from bookstore.shop.rules.record.order_states import PaymentState
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_executor.failing_steps import FailingSteps
-from order_executor.retry_policy import REFUND_POLL_WAIT_S, step_timeout_s, until_answered
+from order_executor.retry_policy import step_timeout_s, until_answered
 from utils.clocks.history import DATABASE, ORDER_EXECUTOR, PAYMENT
 from utils.observe.counters import count
 from utils.observe.logging import get_logger

@@ -12,9 +12,10 @@ from functools import partial
 
 import msgspec
 
+from bookstore.shop.extensions.order_executor.config import REFUND_POLL_WAIT_S
+from bookstore.shop.extensions.order_executor.refund_queue import RefundQueue, UnfinishedRefund
 from order_executor.failing_steps import FailingSteps
-from order_executor.ports import OrderQueue, UnfinishedRefund
-from order_executor.retry_policy import REFUND_POLL_WAIT_S, until_answered
+from order_executor.retry_policy import until_answered
 from utils.clocks.history import DATABASE, ORDER_EXECUTOR, PAYMENT, last_clock, pack_clock, unpack_clock
 from utils.observe import tracing
 from utils.observe.logging import get_logger
@@ -31,7 +32,7 @@ class Refunds:
     """The `BackgroundWork` that polls the queue for refunds, and runs their sagas concurrently."""
 
     def __init__(
-        self, queue: OrderQueue, participants: Mapping[str, Participant], failing: FailingSteps | None = None
+        self, queue: RefundQueue, participants: Mapping[str, Participant], failing: FailingSteps | None = None
     ) -> None:
         self._queue = queue
         self._participants = participants

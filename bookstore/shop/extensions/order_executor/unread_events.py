@@ -42,7 +42,7 @@ class UnreadEvents:
         finally:
             timer.cancel()
             self._is_overdue = False
-            self._failing.unread_events = ""
+            self._failing.background_warning = ""
 
     def page_arrived(self, *, has_events: bool) -> None:
         self._uses_stripe |= has_events
@@ -63,7 +63,7 @@ class UnreadEvents:
     def _update_warning(self) -> None:
         if not (self._is_overdue and self._uses_stripe):
             return
-        if not self._failing.unread_events:
+        if not self._failing.background_warning:
             count("executor.alarms")
             log.error("alarm: Stripe's events stay unread", cause=self._cause)
-        self._failing.unread_events = f"{_WARNING} {self._cause}"
+        self._failing.background_warning = f"{_WARNING} {self._cause}"

@@ -8,12 +8,12 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.payment.config import StripeConfig
 from bookstore.shop.extensions.payment.provider import BilledOrder
 from bookstore.shop.extensions.payment.stripe_provider import StripeProvider
 from bookstore.shop.rules.billing import bill_events, bill_rules
 from bookstore.shop.rules.billing.bill_events import BillEvent, Received, Refund, RefundReported, Report
 from bookstore.shop.rules.record.bill import BillRefund, BillState, RefundState
-from payment.config import StripeConfig
 from utils.domain.money import decimals
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
 from utils.text.money_text import display_amount, parse_amount

@@ -12,9 +12,9 @@ import httpx2
 import msgspec
 import stripe
 
+from bookstore.shop.extensions.payment.config import StripeConfig
 from bookstore.shop.extensions.payment.provider import SET_KEY, FailureCause, Unusable, unreachable
 from bookstore.shop.extensions.payment.stripe_health import Forbidden, StripeHealth
-from payment.config import StripeConfig
 from utils.config import ConfigError
 from utils.observe.logging import get_logger
 from utils.rpc.errors import Unavailable

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from stripe import StripeObject
 from stripe.params import EventListParams, RefundCreateParams, RefundListParams
 
+from bookstore.shop.extensions.payment.config import StripeConfig
 from bookstore.shop.extensions.payment.provider import (
     BilledOrder,
     EventPage,
@@ -37,7 +38,6 @@ from bookstore.shop.extensions.payment.stripe_objects import (
 from bookstore.shop.extensions.payment.stripe_pages import is_about_the_amount, open_page, pages_refused, try_page
 from bookstore.shop.rules.billing.bill_events import Expired, NotOpened, Obstacle, Opened, RefundReported, Report
 from bookstore.shop.rules.record.bill import BillRefund, RefundState
-from payment.config import StripeConfig
 from utils.domain.money import CURRENCY_CODE
 from utils.observe.logging import get_logger
 from utils.rpc.errors import FailedPrecondition, NotFound, Unavailable

@@ -21,6 +21,7 @@ from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import
 from bookstore.shop.extensions.order_queue.ledger_state import LedgerState
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.extensions.payment import stripe_provider
+from bookstore.shop.extensions.payment.config import StripeConfig
 from bookstore.shop.extensions.payment.provider_servicer import ProviderServicer
 from bookstore.shop.extensions.payment.stripe_provider import StripeProvider
 from bookstore.shop.rules.accounts.audit import Rule
@@ -31,13 +32,13 @@ from bookstore.shop.rules.record.bill import RefundState
 from bookstore.shop.shop_book import ShopBook
 from db_node.database_machine import Decide, OrderedCopies, Prepare, Restock
 from order_queue.records.archive_store import LastBackup
-from payment.config import StripeConfig
 from tests.support.bookstore.local_database import LocalDatabase
 from tests.support.fake_stripe import FakeStripe
 from tests.support.order_queue import words
 from tests.support.payment.local_payment import Stub
 from tests.support.wording import Containing
 from tests.unit.shop.checks.audited_books import Books, attempt
+from utils.domain.charge_audit import ChargeRule
 from utils.domain.order import BillTerms, PaymentMethod, PricedItem, Seller, Tender
 from utils.pb.archive_pb2 import CheckArchiveResponse
 from utils.pb.witness_pb2 import AcceptStoreLossResponse, Finding, Verdict
@@ -100,7 +101,7 @@ def test_an_evicted_payment_is_noted_and_a_later_missing_one_is_a_mismatch(books
     retention = books.payment.payments.retention
     retention.limit(1)
     retention.evict(finished_below=books.queue.machine.record(words.order_id(3)).position, added=0)
-    assert books.found() == [(2, Rule.CHARGED_WRONGLY), (3, Rule.NOT_CHARGED)]
+    assert books.found() == [(2, ChargeRule.CHARGED_WRONGLY), (3, ChargeRule.NOT_CHARGED)]
     assert audit(books.shop).notes == [Containing("Not checked", "old simulated payments", "(1)")]
 
 
@@ -148,14 +149,14 @@ def test_each_disagreement_is_found(books: Books, database: LocalDatabase) -> No
     books.hold(7)
     books.capture(8)
     assert books.found() == [
-        (1, Rule.NOT_CHARGED),
+        (1, ChargeRule.NOT_CHARGED),
         (2, Rule.REFUNDED_FOR_NOTHING),
         (3, Rule.NOT_REFUNDED),
         (4, Rule.REFUND_CONTRADICTED),
         (5, Rule.RESERVED),
-        (6, Rule.CHARGED_FOR_NOTHING),
+        (6, ChargeRule.CHARGED_FOR_NOTHING),
         (7, Rule.HELD),
-        (8, Rule.CHARGED_FOR_NOTHING),
+        (8, ChargeRule.CHARGED_FOR_NOTHING),
     ]
 
 
@@ -227,7 +228,7 @@ def test_after_a_loss_is_accepted_only_the_payments_of_the_lost_orders_are_excus
     assert command(accept_lost_orders=1) == (0, [Containing("No lost order", "backup")])
     assert command() == (0, [Containing("Not checked", "lost orders", "(1)"), "Orders: 0. Payments: 1. Mismatches: 0."])
     books.capture(2)
-    assert books.found() == [(2, Rule.CHARGED_FOR_NOTHING)]
+    assert books.found() == [(2, ChargeRule.CHARGED_FOR_NOTHING)]
 
 
 @pytest.mark.parametrize(("missing", "advice"), [(0, "try again later"), (3, "--accept-lost-orders 3")])

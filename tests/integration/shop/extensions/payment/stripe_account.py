@@ -6,11 +6,11 @@ from collections.abc import AsyncIterator, Iterator
 import pytest
 from msgspec.structs import replace
 
+from bookstore.shop.extensions.payment.config import StripeConfig
 from bookstore.shop.extensions.payment.provider import BilledOrder
 from bookstore.shop.extensions.payment.stripe_provider import StripeProvider
 from bookstore.shop.rules.billing.bill_events import Report
 from bookstore.shop.rules.billing.bill_rules import apply, new_bill
-from payment.config import StripeConfig
 from tests.support.fake_stripe import FakeStripe
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, QueuedOrder
 

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from bookstore.launcher.owner_secrets import STRIPE_SECRET_KEY
 from bookstore.shop.extensions.payment import sandbox_check
+from bookstore.shop.extensions.payment.config import StripeConfig
 from bookstore.shop.extensions.payment.provider import ManualProvider
 from bookstore.shop.extensions.payment.provider_servicer import ProviderServicer
 from bookstore.shop.rules.billing.bill_events import BillEvent, Expired, Opened
@@ -18,7 +19,6 @@ from bookstore.shop.rules.billing.bill_steps import BillStep, StepKind
 from bookstore.shop.rules.convert import event_from_proto, order_record_to_proto
 from bookstore.shop.rules.record.bill import Bill, BillRefund, RefundState
 from bookstore.shop.rules.record.shop_record import ShopRecord
-from payment.config import StripeConfig
 from tests.support.fake_stripe import FakeStripe
 from tests.support.order_queue.in_memory import Context
 from tests.support.payment.payment_process import payment_process

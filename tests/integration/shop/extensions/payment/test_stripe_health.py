@@ -7,12 +7,12 @@ import pytest
 from structlog.testing import capture_logs
 
 from bookstore.shop.extensions.payment import stripe_health
+from bookstore.shop.extensions.payment.config import StripeConfig
 from bookstore.shop.extensions.payment.provider import FailureCause, Unusable
 from bookstore.shop.extensions.payment.provider_servicer import ProviderServicer
 from bookstore.shop.extensions.payment.stripe_health import Forbidden, StripeHealth
 from bookstore.shop.extensions.payment.stripe_provider import StripeProvider
 from bookstore.shop.rules.billing.bill_events import NotOpened, Opened
-from payment.config import StripeConfig
 from tests.integration.shop.extensions.payment.stripe_account import DAY_S, new_order, provider, stripe
 from tests.support.order_queue.in_memory import Context
 from tests.support.socks_proxy import all_proxy, socks_proxy

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from structlog.testing import capture_logs
 
 from bookstore.shop.extensions.payment import stripe_objects, stripe_provider
+from bookstore.shop.extensions.payment.config import StripeConfig
 from bookstore.shop.extensions.payment.provider import BilledOrder
 from bookstore.shop.extensions.payment.provider_servicer import ProviderServicer
 from bookstore.shop.extensions.payment.stripe_provider import StripeProvider
@@ -20,7 +21,6 @@ from bookstore.shop.rules.billing.bill_events import Expired, NotOpened, Receive
 from bookstore.shop.rules.convert import event_from_proto
 from bookstore.shop.rules.record.bill import BillRefund, RefundState
 from bookstore.shop.rules.record.disputes import Case, Disputed, DisputeState
-from payment.config import StripeConfig
 from tests.integration.shop.extensions.payment.stripe_account import (
     DAY_S,
     HOUR_S,

@@ -2,8 +2,8 @@
 
 import pytest
 
+from bookstore.shop.extensions.payment.config import StripeConfig
 from bookstore.shop.extensions.payment.stripe_amounts import from_units, payable_units, to_units
-from payment.config import StripeConfig
 from utils.config import ConfigError, from_environment
 from utils.rpc.errors import FailedPrecondition
 
