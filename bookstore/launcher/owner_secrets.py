@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, TypeAlias
 
+from utils.api import stripe_key
 from utils.cluster.topology import BACK_OFFICE, ORCHESTRATOR, PAYMENT
 from utils.config import ConfigError
 from utils.storage.durable_files import sync_directory, write_durably
@@ -123,13 +124,13 @@ def _unquoted(text: str) -> str:
 
 
 def _stripe_key(value: str) -> str:
-    from bookstore.shop.extensions.payment.config import StripeConfig  # noqa: PLC0415 - the launcher's other users need no service's code
-
-    return "a live key" if StripeConfig(secret_key=value).is_live else "a sandbox key"
+    key = value.strip()
+    stripe_key.check_key(key)
+    return "a live key" if stripe_key.is_live_key(key) else "a sandbox key"
 
 
 def _smtp_url(value: str) -> str:
-    from utils.api.smtp_url import is_off, parse_smtp_url  # noqa: PLC0415 - as above
+    from utils.api.smtp_url import is_off, parse_smtp_url  # noqa: PLC0415 - the launcher's other users do not need it
 
     if is_off(value):
         return "email is turned off"

@@ -3,6 +3,7 @@
 import re
 from dataclasses import dataclass
 
+from utils.api.stripe_key import check_key, is_live_key
 from utils.config import ConfigError, variable
 
 
@@ -15,9 +16,7 @@ class StripeConfig:
     api_base: str | None = variable("STRIPE_API_BASE", default=None)
 
     def __post_init__(self) -> None:
-        if self.key and not re.fullmatch(r"[sr]k_(live|test)_[A-Za-z0-9_]+", self.key):
-            found = "is a publishable key" if self.key.startswith("pk_") else "is not a Stripe key"
-            raise ConfigError(f"STRIPE_SECRET_KEY {found}: use the secret key, which starts with sk_test_ or sk_live_")
+        check_key(self.key)
         if self.api_base and not re.fullmatch(r"https?://[^\s/@]+/?", self.api_base):
             raise ConfigError("STRIPE_API_BASE must be an address without a path, such as http://127.0.0.1:12111")
 
@@ -27,4 +26,4 @@ class StripeConfig:
 
     @property
     def is_live(self) -> bool:
-        return self.key.startswith(("sk_live_", "rk_live_"))
+        return is_live_key(self.key)
