@@ -4,33 +4,25 @@ import asyncio
 import contextlib
 import hashlib
 import random
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
-from msgspec.structs import replace
 from psycopg.sql import SQL, Identifier
 
 from bookstore.backup import archive, tables
 from bookstore.backup.create import BACK_OFFICE, KEYS
+from bookstore.backup.extension import Extension
 from bookstore.backup.ownership import ORDER_ID_KEY
+from bookstore.backup.restored import Restored
 from bookstore.backup.target import Target
 from bookstore.errors import InvalidInputError, RefusedError
 from bookstore.launcher import participants
-from bookstore.shop.extensions.order_queue import commands, log_format
-from bookstore.shop.extensions.order_queue.machine import ShopMachine
-from bookstore.shop.rules.billing.bill_rules import new_bill
-from bookstore.shop.rules.billing.bill_steps import BillStep, StepKind, next_step
-from bookstore.shop.rules.changes.mail_changes import FinishMail
-from bookstore.shop.rules.record.mail import MailState
-from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.database_machine import DatabaseMachine
 from order_queue.witnesses import marks_store
 from utils.cluster.topology import NODE_PREFIXES, PAYMENT
 from utils.db_client.keys import OFFICE_TOKENS_PREFIX
-from utils.domain.order_result import OrderState
+from utils.extensions import load_extension
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.raft.core.founding import FOUNDING_ID_MAX
 from utils.raft.core.messages import LogBase, RaftSnapshot
@@ -40,7 +32,7 @@ from utils.raft.io.storage import FileStorage
 from utils.settings import stored
 from utils.storage.durable_files import create_file, sync_directory
 from utils.storage.format_levels import NEWEST_LEVEL, Stored, version_at
-from utils.storage.formats import FormatTooNewError
+from utils.storage.formats import ForeignFormatError, FormatTooNewError
 from utils.two_phase_commit.decision_log import DecisionLog
 
 # An order's number is its index in the queue's log. Customers still have the numbers of the orders that are newer than
@@ -60,22 +52,28 @@ _NEWEST_VERSIONS: Final = {
 }
 
 
-@dataclass
-class Restored:
-    manifest: archive.Manifest
-    is_live: bool = False
-    # The numbers of the orders whose waiting email was dropped.
-    dropped_mail: list[str] = field(default_factory=list)
-    # The numbers of the card orders that lapse, because the backup does not know their payment pages.
-    lapsed: list[str] = field(default_factory=list)
-    # The added participants whose journals reached no volume.
-    without_volume: list[str] = field(default_factory=list)
+class _Snapshot(NamedTuple):
+    state: bytes
+    log_index: int
 
 
 def verify(path: Path, identities: Sequence[Any] = ()) -> archive.Manifest:
     """Reads the whole archive, and changes nothing. Raises InvalidInputError or OSError."""
+    manifest, _ = _verified_queue(path, identities)
+    return manifest
+
+
+def _verified_queue(path: Path, identities: Sequence[Any]) -> tuple[archive.Manifest, bytes]:
+    """Verifies the archive, and returns its manifest and the queue's snapshot."""
+    headers: dict[str, bytes] = {}
+    queue = b""
     with archive.reading(path, identities) as (manifest, parts):
-        headers = {name: next(pieces, b"")[:_HEADER_BYTES] for name, pieces in parts}
+        for name, pieces in parts:
+            if name == ORDER_QUEUE:
+                queue = b"".join(pieces)
+                headers[name] = queue[:_HEADER_BYTES]
+            else:
+                headers[name] = next(pieces, b"")[:_HEADER_BYTES]
     is_expected = (
         manifest.clusters.keys() == NODE_PREFIXES.keys()
         and all(map(participants.is_valid_name, _added_participants(manifest)))
@@ -88,7 +86,7 @@ def verify(path: Path, identities: Sequence[Any] = ()) -> archive.Manifest:
         version = manifest.tables[name].schema_version if name in manifest.tables else _version_in(header)
         if name in _NEWEST_VERSIONS and version > _NEWEST_VERSIONS[name]:
             raise InvalidInputError(f"{path} has {name} of format {version}: use a later version")
-    return manifest
+    return manifest, queue
 
 
 def _added_participants(manifest: archive.Manifest) -> list[str]:
@@ -111,25 +109,38 @@ def read_keys(path: Path, identities: Sequence[Any] = ()) -> dict[str, bytes]:
 
 def restore(path: Path, target: Target, identities: Sequence[Any] = ()) -> Restored:
     """Raises ShopError or OSError, and then leaves no shop behind."""
-    manifest = verify(path, identities)
+    restored, queue = _prepare(path, identities)
+    manifest = restored.manifest
     backup_id = manifest.created_at.isoformat()
     if target.finish_interrupted(backup_id):
-        return _describe(path, target, identities)
+        restored.without_volume = target.without_volume(manifest.journals)
+        return restored
     is_repeated = target.is_unfinished()
     with target.claimed(manifest.sample_books, backup_id, _added_participants(manifest)) as database_url:
+        restored.without_volume = target.without_volume(manifest.journals)
         try:
-            return asyncio.run(_restore(path, target, database_url, identities, is_repeated=is_repeated))
-        except FormatTooNewError as error:
-            raise InvalidInputError(f"{path} has {error.what} of format {error.version}: use a later version") from None
+            with _refusing_unreadable(path):
+                writing = _restore(
+                    path,
+                    target,
+                    database_url,
+                    identities,
+                    queue=queue,
+                    is_live=restored.is_live,
+                    is_repeated=is_repeated,
+                )
+                asyncio.run(writing)
         except StorageFullError as error:
             raise RefusedError(str(error)) from error
+    return restored
 
 
 def restore_records(
     path: Path, data_directory: Path, database_url: str, identities: Sequence[Any] = ()
 ) -> dict[str, int]:
     """Loads the rows that a running shop lacks or has in an older state, and counts them. Raises ShopError."""
-    verify(path, identities)
+    # A program that cannot read the backup's queue cannot read its rows either.
+    _prepare(path, identities)
 
     async def load() -> dict[str, int]:
         counts: dict[str, int] = {}
@@ -147,19 +158,38 @@ def restore_records(
     return asyncio.run(load())
 
 
-def _describe(path: Path, target: Target, identities: Sequence[Any]) -> Restored:
-    """Returns what a restore of this backup has done, and writes nothing."""
-    with archive.reading(path, identities) as (manifest, parts):
-        restored = Restored(manifest, without_volume=target.without_volume(manifest.journals))
-        for name, pieces in parts:
-            if name == ORDER_QUEUE:
-                restored_queue(b"".join(pieces), manifest.clusters[name].index, restored)
-    return restored
+def _prepare(path: Path, identities: Sequence[Any]) -> tuple[Restored, _Snapshot]:
+    """Returns the report and the new queue's snapshot, and writes nothing. Raises ShopError or OSError.
+
+    Only the queue's state tells whether the backup was made with the shop, so it is read before anything is written.
+    """
+    manifest, state = _verified_queue(path, identities)
+    restored = Restored(manifest)
+    with _refusing_unreadable(path):
+        state, index = restored_queue(state, manifest.clusters[ORDER_QUEUE].index, restored)
+    return restored, _Snapshot(state, index)
+
+
+@contextlib.contextmanager
+def _refusing_unreadable(path: Path) -> Iterator[None]:
+    try:
+        yield
+    except ForeignFormatError as error:
+        raise RefusedError(f"{path} cannot be restored, because {error.cause}") from None
+    except FormatTooNewError as error:
+        raise InvalidInputError(f"{path} has {error.what} of format {error.version}: use a later version") from None
 
 
 async def _restore(
-    path: Path, target: Target, database_url: str, identities: Sequence[Any], *, is_repeated: bool
-) -> Restored:
+    path: Path,
+    target: Target,
+    database_url: str,
+    identities: Sequence[Any],
+    *,
+    queue: _Snapshot,
+    is_live: bool,
+    is_repeated: bool,
+) -> None:
     has_a_shop = RefusedError("PostgreSQL has the orders or covers of a shop, and a restore never overwrites a shop")
     async with tables.connect(database_url) as postgres:
         # A killed restore may have committed its rows.
@@ -168,12 +198,17 @@ async def _restore(
         with archive.reading(path, identities) as (manifest, parts):
             if has_rows and not manifest.tables:
                 raise has_a_shop
-            restored = Restored(manifest, without_volume=target.without_volume(manifest.journals))
             for name, pieces in parts:
                 if name == DB_NODE:
-                    database = b"".join(pieces)
-                elif name in manifest.clusters:
-                    _write_cluster(target, name, b"".join(pieces), restored)
+                    database = restored_database(b"".join(pieces), is_live=is_live)
+                    _write_cluster(target, name, _Snapshot(database, manifest.clusters[name].index), manifest)
+                elif name == ORDER_QUEUE:
+                    _write_cluster(target, name, queue, manifest)
+                elif name == ORDER_EXECUTOR:
+                    decisions = b"".join(pieces)
+                    # Find out now if the nodes could not read the snapshot.
+                    DecisionLog().restore(decisions)
+                    _write_cluster(target, name, _Snapshot(decisions, manifest.clusters[name].index), manifest)
                 elif name in manifest.tables and has_rows:
                     if not await _has_exactly(postgres, name, manifest.tables[name], pieces):
                         raise has_a_shop
@@ -185,12 +220,9 @@ async def _restore(
                     file.parent.mkdir(exist_ok=True, mode=0o700)
                     create_file(file, pieces, overwrite=True)
                     sync_directory(file.parent)
-        # The database comes last, because the queue knows whether the shop is live.
-        _write_cluster(target, DB_NODE, database, restored)
         # A shop without orders may have used this PostgreSQL, and its marks would stop the restored one.
         await postgres.execute(SQL("DROP TABLE IF EXISTS {}").format(Identifier(marks_store.TABLE)))
         await tables.commit(postgres)
-    return restored
 
 
 async def _has_exactly(
@@ -217,17 +249,10 @@ async def _has_exactly(
     return await digest() == found
 
 
-def _write_cluster(target: Target, cluster: str, state: bytes, restored: Restored) -> None:
+def _write_cluster(target: Target, cluster: str, snapshot: _Snapshot, manifest: archive.Manifest) -> None:
     """Gives every node the same snapshot. It has no configuration, so the peers come from the nodes' settings."""
-    position = restored.manifest.clusters[cluster]
-    index, term = position.index, position.term
-    if cluster == ORDER_QUEUE:
-        state, index = restored_queue(state, index, restored)
-    elif cluster == DB_NODE:
-        state = restored_database(state, is_live=restored.is_live)
-    else:
-        # Find out now if the nodes could not read the snapshot.
-        DecisionLog().restore(state)
+    state, index = snapshot
+    term = manifest.clusters[cluster].term
     # The restored log diverges from the original one, whose disks may still turn up.
     founding_id = random.randint(1, FOUNDING_ID_MAX)
     for node in target.nodes(cluster):
@@ -259,51 +284,11 @@ def restored_database(state: bytes, *, is_live: bool) -> bytes:
 
 
 def restored_queue(state: bytes, index: int, restored: Restored) -> tuple[bytes, int]:
-    """Returns the snapshot and the log index with which the new shop's queue starts, and fills in `restored`.
-
-    After the backup, the old shop may have opened a payment page for each card order that had none. A second page
-    would let the customer pay twice, so those orders lapse.
-    """
-    machine = ShopMachine()
-    machine.restore(state)
-    machine.queue.restore([_lapsing(record, restored) for record in machine.queue.snapshot()])
-    machine.rewrite_completed(lambda record: _lapsing(record, restored))
-    restored.lapsed.sort()
+    """Returns the snapshot and the log index with which the new shop's queue starts, and fills in `restored`."""
+    extension = load_extension("backup", Extension)()
+    machine, index = extension.restored_machine(state, index, restored)
     restored.is_live = machine.is_live
-    # A counter would repeat if the same backup were restored twice, so the series is named after the time.
-    machine.ledger.series = f"{datetime.now(UTC):%y%m%d%H%M%S}"
-    index = _drop_waiting_mail(machine, index, restored)
     # The new clusters have founding ids, which release 1.0 cannot read. An earlier release restores the backup itself.
-    machine.apply(index + 1, log_format.activation(NEWEST_LEVEL))
+    machine.apply(index + 1, machine.activation(NEWEST_LEVEL))
     encode = machine.capture()
     return encode(), index + SKIPPED_INDEXES
-
-
-def _lapsing(record: ShopRecord, restored: Restored) -> ShopRecord:
-    """Makes a card order without a payment page overdue. The executors then close its bill, and return its copies.
-
-    A pending order cannot simply be rejected, because its commit may be decided.
-    """
-    order = record.order
-    if order is None or order.terms is None:
-        return record
-    bill = new_bill(order) if record.state is OrderState.PENDING else record.bill
-    if bill is None or next_step(bill) != BillStep(StepKind.OPEN):
-        return record
-    restored.lapsed.append(record.number)
-    # The email about a lapsed order says that the customer was not charged, which may be wrong here.
-    order = replace(order, terms=replace(order.terms, due_at_ms=order.accepted_at_ms), notify=False)
-    return replace(record, order=order, bill=record.bill and replace(bill, due_at_ms=order.accepted_at_ms))
-
-
-def _drop_waiting_mail(machine: ShopMachine, index: int, restored: Restored) -> int:
-    """The shop went on after the backup and sent these messages, so they would arrive twice. Returns the new index."""
-    while waiting := list(machine.work.mails()):
-        for order_id, number in waiting:
-            index += 1
-            command = commands.ChangeOrder(order_id, FinishMail(number, MailState.SKIPPED))
-            result = machine.apply(index, log_format.encode(command))
-            assert isinstance(result, commands.Changed)
-            restored.dropped_mail.append(result.record.number)
-    restored.dropped_mail = sorted(set(restored.dropped_mail))
-    return index

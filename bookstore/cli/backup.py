@@ -24,6 +24,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from bookstore.backup import archive, create, keys, listing, report, restore
+from bookstore.backup.restored import Restored
 from bookstore.backup.schedule import MODES, REMOVED_MAX, Job, Schedule
 from bookstore.backup.series import BEFORE_UPGRADE, Series, dated
 from bookstore.backup.target import Target
@@ -312,7 +313,7 @@ def _target(data_directory: Path) -> Target:
     return Target(data_directory, cluster_nodes, remote.database_url, remote.sample_books)
 
 
-def _show(data_directory: Path, restored: restore.Restored) -> None:
+def _show(data_directory: Path, restored: Restored) -> None:
     print(f"Restored the shop as it was on {restored.manifest.created_at:%Y-%m-%d at %H:%M} UTC.")
     if restored.dropped_mail:
         numbers = ", ".join(restored.dropped_mail)

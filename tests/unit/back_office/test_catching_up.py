@@ -5,7 +5,8 @@ from unittest import mock
 
 import pytest
 
-from bookstore.backup.restore import Restored, restored_database, restored_queue
+from bookstore.backup.restore import restored_database, restored_queue
+from bookstore.backup.restored import Restored
 from bookstore.shop.books import catalogue
 from bookstore.shop.extensions.order_queue.commands import SetLive
 from bookstore.shop.fulfilment import packing

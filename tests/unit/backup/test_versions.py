@@ -9,6 +9,7 @@ import pytest
 
 from bookstore.backup import archive, restore
 from bookstore.backup.create import BACK_OFFICE, KEYS
+from bookstore.backup.restored import Restored
 from bookstore.backup.target import Target
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
@@ -61,6 +62,6 @@ def test_a_backup_with_a_newer_part_is_refused_before_anything_is_written(part: 
 def test_a_restored_shop_starts_finished(tmp_path: Path) -> None:
     machine = ShopMachine()
     manifest = write(tmp_path / "shop.backup", RELEASE_1_1)
-    state, _ = restore.restored_queue(machine.snapshot(), 1, restore.Restored(manifest))
+    state, _ = restore.restored_queue(machine.snapshot(), 1, Restored(manifest))
     machine.restore(state)
     assert machine.active_level == NEWEST_LEVEL

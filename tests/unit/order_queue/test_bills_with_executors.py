@@ -9,6 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.backup import restore
+from bookstore.backup.restored import Restored
 from bookstore.shop.books import movements
 from bookstore.shop.extensions.order_executor.bills import Bills
 from bookstore.shop.rules.billing import bill_events as events
@@ -209,7 +210,7 @@ async def test_a_restored_card_order_gets_no_second_page_and_the_owner_hears_of_
     order = replace(words.billed(1), accepted_at_ms=1)
     queue.commit(replace(words.enqueue(1), order=order), *([] if is_pending else [approval]))
     queue.commit(replace(words.enqueue(2), order=words.billed(2, PaymentMethod.PREPAYMENT)))
-    restored = restore.Restored(mock.Mock())
+    restored = Restored(mock.Mock())
     queue.machine.restore(restore.restored_queue(queue.machine.snapshot(), 0, restored)[0])
     assert restored.lapsed == ["000-013"]
     refund = events.RefundReported(RefundState.SUCCEEDED, "", "re_old", 2_999, payment_id="pi_old")

@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.backup import restore
+from bookstore.backup.restored import Restored
 from bookstore.shop.extensions.orchestrator.mail.moment import moment_of
 from bookstore.shop.extensions.order_queue import commands
 from bookstore.shop.rules.accounts.ledger import entries_of
@@ -208,7 +209,7 @@ def test_sandbox_payments_take_no_real_number_and_a_restore_begins_a_new_series(
     queue = MemoryQueue()
     numbers = [Order(page, queue=queue).record.entries[1].document for page in ("cs_live_1", "cs_test_1", "cs_live_2")]
     assert numbers == ["INV-000001", "TEST-INV-000001", "INV-000002"]
-    queue.machine.restore(restore.restored_queue(queue.machine.snapshot(), 99, restore.Restored(mock.Mock()))[0])
+    queue.machine.restore(restore.restored_queue(queue.machine.snapshot(), 99, Restored(mock.Mock()))[0])
     assert re.fullmatch(r"INV-\d{12}-000001", Order("cs_live_3", queue=queue).record.entries[1].document)
 
 
