@@ -12,7 +12,8 @@ from bookstore.launcher.system import POSTGRES
 from utils.cluster.topology import BACK_OFFICE
 from utils.source import PACKAGES, ROOT
 
-_SHARED: Final = ("utils", "bookstore/shop")
+_EXTENSIONS: Final = "bookstore/shop/extensions"
+_RULES: Final = "bookstore/shop/rules"
 _OF_BACK_OFFICE: Final = ("bookstore", "orchestrator", "payment")
 _OF_LAUNCHER: Final = ("bookstore/launcher", "bookstore/cli/up.py", "lab")
 
@@ -66,8 +67,14 @@ def _force_polling() -> bool | None:
 def _uses(process: Supervised, files: Collection[Path]) -> bool:
     if process.name == POSTGRES:
         return False
-    own = _OF_BACK_OFFICE if process.name == BACK_OFFICE else (process.spec.command[-1],)
-    return _any_within(files, (*own, *_SHARED))
+    own = _OF_BACK_OFFICE if process.name == BACK_OFFICE else _folders_of(process.spec.command[-1])
+    return _any_within(files, (*own, "utils"))
+
+
+def _folders_of(service: str) -> tuple[str, ...]:
+    """A service loads nothing of the shop except its own extension, and the rules that this uses."""
+    extension = f"{_EXTENSIONS}/{service}"
+    return (service, extension, _RULES) if (ROOT / extension).is_dir() else (service,)
 
 
 def _any_within(files: Collection[Path], folders: Collection[str]) -> bool:

@@ -182,6 +182,12 @@ async def test_dev_waits_for_a_save_after_each_typo(launcher: Launcher) -> None:
     [
         ("db_node/new.py", "Restarting db-node1, db-node2, db-node3."),
         ("orchestrator/new.html", "Restarting orchestrator, back_office."),
+        ("bookstore/shop/extensions/payment/new.py", "Restarting payment-service, back_office."),
+        (
+            "bookstore/shop/rules/new.py",
+            r"Restarting (order_(queue|executor)_\d, ){6}payment-service, orchestrator, back_office.",
+        ),
+        ("bookstore/shop/sales/new.py", "Restarting back_office."),
         ("utils/new.py", r"Restarting (?!.*postgres)(\S+, ){15}back_office."),
         ("lab/new.py", "Restart `make dev` yourself."),
     ],
