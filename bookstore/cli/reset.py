@@ -10,6 +10,8 @@ from bookstore.cli.nodes import Commands
 from bookstore.launcher import data_files, etcd_keys, state, stored_shop
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.operation.confirmation import require_confirmation
+from utils.extensions import SHOP_IS_MISSING, has_shop
+from utils.storage.formats import ForeignFormatError
 
 
 def add_parser(commands: Commands) -> None:
@@ -50,10 +52,19 @@ def _stop_if_confirmed(data_directory: Path, arguments: argparse.Namespace, conf
 
 
 async def _require_confirmation(data_directory: Path, confirm: str) -> None:
-    if await stored_shop.is_live(data_directory):
+    if danger := await _why_dangerous(data_directory):
         name = await stored_shop.name(data_directory)
         consequence = (
-            f"The shop “{name}” is live. A reset deletes its orders, invoices, books and settings for good, "
+            f"The shop “{name}” {danger}. A reset deletes its orders, invoices, books and settings for good, "
             "and keeps only its backups."
         )
         require_confirmation(confirm, name=name, consequence=consequence)
+
+
+async def _why_dangerous(data_directory: Path) -> str:
+    """Returns "" for a demonstration."""
+    try:
+        return "is live" if await stored_shop.is_live(data_directory) else ""
+    except ForeignFormatError:
+        # What a program without the shop has written is always a demonstration.
+        return "" if has_shop() else f"may be live: its orders cannot be read, because {SHOP_IS_MISSING}"

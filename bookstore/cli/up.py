@@ -32,10 +32,11 @@ from bookstore.launcher.system import POSTGRES, ProcessSpec, recording_file
 from lab.live_shop import CLOSED
 from lab.server import Lab
 from utils.config import ConfigError
-from utils.extensions import has_shop
+from utils.extensions import WRITTEN_WITH_SHOP, has_shop
 from utils.runtime import portability
 from utils.runtime.retries import keep_running
 from utils.runtime.tasks import Tasks, background
+from utils.storage.formats import ForeignFormatError
 
 console = Console(soft_wrap=True, emoji=False)
 
@@ -66,6 +67,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     # A program that calls this function may pass only the arguments of `up`.
     is_dev = getattr(arguments, "is_dev", False)
     try:
+        _refuse_data_of_shop(data_directory)
         with claim(data_directory, is_empty=arguments.empty, on_free_ports=free, settings_file=file) as plan:
             secrets.refuse_conflicts(data_directory, plan.own_settings)
             _copy_old_data(data_directory)
@@ -78,8 +80,16 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
             asyncio.run(_run(plan, postgres_spec, on_free_ports=free, is_dev=is_dev))
     except CannotStart as error:
         sys.exit(_with_advice(error, data_directory))
+    except ForeignFormatError as error:
+        sys.exit(f"Nothing was started: the data in {data_directory} cannot be used, because {error.cause}.")
     except (PostgresError, ConfigError) as error:
         sys.exit(str(error))
+
+
+def _refuse_data_of_shop(data_directory: Path) -> None:
+    """Raises ForeignFormatError in a checkout alone, before `claim` has written anything."""
+    if not has_shop() and asyncio.run(stored_shop.is_live(data_directory)):
+        raise ForeignFormatError("a live shop", WRITTEN_WITH_SHOP)
 
 
 def _copy_old_data(data_directory: Path) -> None:

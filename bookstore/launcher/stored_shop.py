@@ -9,6 +9,7 @@ come from an earlier release or from a backup, or its launcher may have been kil
 | A node is behind, or its files are damaged or lost. | The node with the newest log is read. |
 | The newest entries are not committed. | They count, which errs towards a live shop. |
 | A store cannot be read, as while etcd is down. | It is left out. Its nodes report the cause when they run. |
+| Only one of the data and this program has the shop. | The queue's log raises ForeignFormatError. |
 | No store can be read. | The shop is live if its launcher has ever scheduled backups. |
 """
 
@@ -17,12 +18,13 @@ import io
 import shutil
 import tempfile
 from pathlib import Path
+from typing import Final
 
 import msgspec
 
 from bookstore.launcher import backups, etcd_keys
 from bookstore.launcher.state import LIVE_MARKER
-from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.operation import extension
 from db_node.database_machine import DatabaseMachine
 from utils.cluster.topology import CLUSTER_NODES_MAX, nodes_of
 from utils.config import ConfigError, from_environment
@@ -40,10 +42,13 @@ from utils.raft.state_machine import StateMachine
 from utils.settings import stored
 from utils.settings.schema import ShopSettings
 from utils.storage.format_levels import FLOOR_LEVEL
-from utils.storage.formats import FormatTooNewError
+from utils.storage.formats import ForeignFormatError, FormatTooNewError
+
+_QUEUE_MACHINE: Final = extension.installed().queue_machine
 
 
 async def is_live(data_directory: Path) -> bool:
+    """Raises ForeignFormatError if only the queue could say so, and this program cannot read its log."""
     # Release 1.5 has no live marker, but it schedules backups only for a live shop.
     if (data_directory / LIVE_MARKER).exists() or backups.file_name(data_directory):
         return True
@@ -56,8 +61,8 @@ async def name(data_directory: Path) -> str:
 
 
 async def is_below_floor(data_directory: Path) -> bool:
-    """Whether the queue has data, and a start would raise its format level."""
-    machine = ShopMachine()
+    """Whether the queue has data, and a start would raise its format level. Raises ForeignFormatError."""
+    machine = _QUEUE_MACHINE()
     await _replay(data_directory, ORDER_QUEUE, machine)
     return machine.last_command != 0 and machine.active_level < FLOOR_LEVEL
 
@@ -72,7 +77,7 @@ async def _database_is_live(data_directory: Path) -> bool:
 
 
 async def _queue_is_live(data_directory: Path) -> bool:
-    machine = ShopMachine()
+    machine = _QUEUE_MACHINE()
     await _replay(data_directory, ORDER_QUEUE, machine)
     return machine.is_live
 
@@ -93,14 +98,18 @@ def _settings_in(values: dict[str, int | str]) -> ShopSettings:
 
 
 async def _replay(data_directory: Path, cluster: str, machine: StateMachine) -> None:
-    """Applies as much of the cluster's log as possible."""
-    # Any error is possible, because `reset` is the way out after a student's change has broken a state machine.
-    # The log lines that a node would write, as about repairs, would mislead the owner here.
-    with contextlib.suppress(Exception), contextlib.redirect_stdout(io.StringIO()):
-        if cluster in etcd_keys.clusters_on_etcd(data_directory):
-            await _replay_etcd(data_directory, cluster, machine)
-        else:
-            _replay_raft(data_directory, cluster, machine)
+    """Applies as much of the cluster's log as possible. Raises ForeignFormatError."""
+    try:
+        # The log lines that a node would write, as about repairs, would mislead the owner here.
+        with contextlib.redirect_stdout(io.StringIO()):
+            if cluster in etcd_keys.clusters_on_etcd(data_directory):
+                await _replay_etcd(data_directory, cluster, machine)
+            else:
+                _replay_raft(data_directory, cluster, machine)
+    except ForeignFormatError:
+        raise
+    except Exception:  # noqa: BLE001 - `reset` is the way out after a student's change has broken a state machine
+        return
 
 
 async def _replay_etcd(data_directory: Path, cluster: str, machine: StateMachine) -> None:

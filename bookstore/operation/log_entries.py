@@ -7,7 +7,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from bookstore.shop.extensions.order_queue import log_format
+from bookstore.operation import extension
 from db_node import database_machine
 from payment import payment_machine
 from utils.db_client.keys import IDENTITY_KEY, OFFICE_PREFIX, SETTINGS_PREFIX
@@ -84,7 +84,7 @@ def _own_command(data: bytes) -> object:
 
 
 _DECODERS: Final[Mapping[str, Callable[[bytes], object]]] = {
-    "order_queue": log_format.COMMAND.decode,
+    "order_queue": extension.installed().queue_command.decode,
     "order_executor": decision_log.COMMANDS.decode,
     "db_node": _database_command,
     "payment": payment_machine.COMMAND.decode,
