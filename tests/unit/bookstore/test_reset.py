@@ -14,11 +14,14 @@ from bookstore.cli.reset import _reset
 from bookstore.launcher import state
 from bookstore.shop.extensions.order_queue import log_format
 from bookstore.shop.extensions.order_queue.commands import SetLive
+from order_queue.machine import QueueMachine
 from tests.support.bookstore.stored_logs import LIVE, settings_command, write_command, write_log
 from tests.support.command import bookstore, output_of
 from utils.db_client.keys import IDENTITY_KEY
 from utils.domain.shop_identity import ShopIdentity
+from utils.extensions import WRITTEN_WITHOUT_SHOP
 from utils.settings.schema import ShopSettings
+from utils.storage.format_levels import NEWEST_LEVEL
 
 IN_TEST_MODE = settings_command(ShopSettings(name="Quay Books"))
 
@@ -81,6 +84,13 @@ def test_a_shop_that_is_live_is_deleted_only_with_its_name(tmp_path: Path, prepa
 def test_a_demonstration_is_deleted_without_a_question(tmp_path: Path, command: bytes) -> None:
     write_log(shop := tmp_path / "shop", "db-node1", command)
     assert output_of(shop, "reset") == f"No bookstore runs.\nDeleted {shop}.\n"
+
+
+def test_the_data_of_a_checkout_alone_is_not_started_but_is_deleted_without_a_question(tmp_path: Path) -> None:
+    write_log(shop := tmp_path / "shop", "order_queue_1", QueueMachine().activation(NEWEST_LEVEL))
+    assert WRITTEN_WITHOUT_SHOP in bookstore(shop, "up", "--free-ports").stderr
+    output_of(shop, "reset")
+    assert not shop.exists()
 
 
 def test_the_refusal_of_make_reset_names_a_command_that_takes_the_option(
