@@ -5,6 +5,8 @@ import threading
 from collections import Counter
 from collections.abc import Collection
 
+from utils.domain.order import QueuedOrder
+
 # A heap entry is (rank, position, order id). The smallest entry has the highest priority.
 _HeapEntry = tuple[int, int, str]
 
@@ -14,11 +16,16 @@ _REMOVED_SURPLUS_MAX = 64
 _BIN_WIDTH = 32
 
 
-class OrderHeap:
-    """Orders with the most books come first, and ties go to the earliest arrival. Thread-safe.
+def priority_of(order: QueuedOrder) -> int:
+    """Orders with more books run first. docs/develop/recipes.md shows how to choose another priority."""
+    return order.quantity
 
-    If `ageing` is set, an order is ranked as if it gained one book for every `ageing` log positions that it waits. All
-    orders age at the same rate, so the relative priority of two orders never changes.
+
+class OrderHeap:
+    """Orders with the highest priority come first, and ties go to the earliest arrival. Thread-safe.
+
+    If `ageing` is set, an order is ranked as if its priority rose by one for every `ageing` log positions that it
+    waits. All orders age at the same rate, so the relative priority of two orders never changes.
 
     `push` takes O(log n) steps. Deletion is lazy: an entry stays in the heap until it reaches the top or the heap is
     rebuilt, so `remove` takes amortised O(log n) steps.
@@ -34,10 +41,10 @@ class OrderHeap:
         self._present: dict[str, _HeapEntry] = {}
         self._histogram = _Histogram(has_ageing=ageing > 0)
 
-    def push(self, order_id: str, *, quantity: int, position: int) -> None:
+    def push(self, order_id: str, *, priority: int, position: int) -> None:
         with self._lock:
             assert order_id not in self._present, f"order {order_id} is already in the heap"
-            rank = position - quantity * self._ageing if self._ageing else -quantity
+            rank = position - priority * self._ageing if self._ageing else -priority
             entry = self._present[order_id] = (rank, position, order_id)
             heapq.heappush(self._heap, entry)
             self._histogram.add(entry)

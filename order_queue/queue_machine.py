@@ -1,8 +1,8 @@
 """The state machine of the pending orders. Every node applies the same commands in the same order.
 
 - For each order id, the first Enqueue or RecordRejection wins, and so does the first result. Neither can be replaced.
-- An order's position is the log index of its Enqueue. Orders with more books come first, and ties go to the lower
-  position.
+- An order's position is the log index of its Enqueue. Orders run by their priority (order_heap.py), and ties go to
+  the lower position.
 - Dequeuing an order does not change the state. The order stays pending until its result is committed, so it survives
   the executor that took it (claims.py).
 - When too many orders are pending, new orders are refused. Results are always accepted.
@@ -16,7 +16,7 @@ from typing import Protocol
 from msgspec import msgpack
 from msgspec.structs import replace
 
-from order_queue.order_heap import OrderHeap
+from order_queue.order_heap import OrderHeap, priority_of
 from order_queue.queue_commands import (
     Bounds,
     Completed,
@@ -150,7 +150,7 @@ class QueueCore:
     def _push(self, record: OrderRecord) -> None:
         assert record.order is not None, "a pending order has its content"
         self._pending[record.order_id] = record
-        self._heap.push(record.order_id, quantity=record.order.quantity, position=record.position)
+        self._heap.push(record.order_id, priority=priority_of(record.order), position=record.position)
         self._sizes[record.order_id] = len(msgpack.encode(record))
         self.pending_bytes += self._sizes[record.order_id]
         self._completed.on_pending(record)

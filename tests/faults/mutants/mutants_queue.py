@@ -88,8 +88,8 @@ def ignores_the_size_of_an_order(patch: pytest.MonkeyPatch) -> None:
     """Mutant: orders are dequeued first come, first served, no matter how many books they contain."""
     push = OrderHeap.push
 
-    def plain(self: OrderHeap, order_id: str, *, quantity: int, position: int) -> None:
-        push(self, order_id, quantity=1, position=position)
+    def plain(self: OrderHeap, order_id: str, *, priority: int, position: int) -> None:
+        push(self, order_id, priority=1, position=position)
 
     patch.setattr(OrderHeap, "push", plain)
 
@@ -105,7 +105,9 @@ def runs_an_evicted_order_again(patch: pytest.MonkeyPatch) -> None:
     """Mutant: retrying an order that the queue has evicted executes the order a second time."""
     known = QueueCore._known
     patch.setattr(
-        QueueCore, "_known", lambda self, order_id: None if self._shop.is_evicted(order_id) else known(self, order_id)
+        QueueCore,
+        "_known",
+        lambda self, order_id: None if self._completed.is_evicted(order_id) else known(self, order_id),
     )
 
 

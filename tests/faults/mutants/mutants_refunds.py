@@ -10,12 +10,12 @@ from bookstore.shop.extensions.order_executor.refunds import Refunds
 from bookstore.shop.extensions.order_queue.change_servicer import OrderChanger
 from bookstore.shop.extensions.order_queue.commands import Changed
 from bookstore.shop.extensions.order_queue.machine import ShopMachine
+from bookstore.shop.extensions.order_queue.rows import SHOP_ROWS
 from bookstore.shop.rules.changes.change import Cause
 from bookstore.shop.rules.changes.money import RefundAll
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from db_node.database_machine import DatabaseMachine, Restock
 from order_queue.queue_commands import Evicted
-from order_queue.records import record_store
 from payment.payments import CardPayment, CardPaymentState, Payments
 from tests.faults.simulation.mutation import mutant
 from utils.domain.order_result import OrderState
@@ -170,6 +170,6 @@ def evicts_a_pending_refund(patch: pytest.MonkeyPatch) -> None:
 def a_late_leader_writes_over_what_is_newer(patch: pytest.MonkeyPatch) -> None:
     """Mutant: PostgreSQL shows a completed refund as still pending."""
     newer = " AND order_records.changed_index < EXCLUDED.changed_index"
-    insert = record_store._INSERT.as_string()
+    insert = SHOP_ROWS.insert.as_string()
     assert newer in insert
-    patch.setattr(record_store, "_INSERT", insert.replace(newer, ""))
+    patch.setattr(SHOP_ROWS, "insert", insert.replace(newer, ""))

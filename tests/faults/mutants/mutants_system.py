@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 
 from bookstore.shop.extensions.order_queue import log_format
+from bookstore.shop.extensions.order_queue.servicer import ShopQueueServicer
 from db_node.database_machine import DatabaseMachine
 from db_node.keyspace import Keyspace
 from order_queue.claims import Claims
 from order_queue.queue_machine import QueueCore
 from order_queue.replica import QueueReplica
-from order_queue.servicer import QueueServicer
 from order_queue.snapshot_format import CapturedState
 from payment.rebuild import CommitReader
 from tests.faults.simulation.mutation import mutant
@@ -40,9 +40,9 @@ _CELL = "tests/faults/system/test_sample.py::test_a_lasting_fault_does_not_stop_
 @mutant(killer=f"{_ONE_AIM}[after_an_acknowledgement]")
 def acknowledges_without_a_commit(patch: pytest.MonkeyPatch) -> None:
     """Mutant: Enqueue acknowledges an order after 0.25 s without a commit, so a power failure loses the order."""
-    enqueue = QueueServicer.Enqueue
+    enqueue = ShopQueueServicer.Enqueue
 
-    async def hasty(self: QueueServicer, request: pb.EnqueueRequest, context: CallContext) -> pb.EnqueueResponse:
+    async def hasty(self: ShopQueueServicer, request: pb.EnqueueRequest, context: CallContext) -> pb.EnqueueResponse:
         call = asyncio.create_task(enqueue(self, request, context))
         await asyncio.wait([call], timeout=0.25 + request.wait_ms / 1_000)
         if call.done():
@@ -51,7 +51,7 @@ def acknowledges_without_a_commit(patch: pytest.MonkeyPatch) -> None:
         record = pb.OrderRecord(order_id=order.order_id, state=pb.OrderRecord.STATE_PENDING, order=order)
         return pb.EnqueueResponse(record=record)
 
-    patch.setattr(QueueServicer, "Enqueue", hasty)
+    patch.setattr(ShopQueueServicer, "Enqueue", hasty)
 
 
 @mutant(killer=f"{_ONE_AIM}[before_a_response]")
@@ -168,7 +168,7 @@ def ready_leader_skips_the_barrier(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a deposed leader of the queue denies the orders that its successor has acknowledged."""
     confirm = QueueReplica.confirm_leadership
 
-    async def confirm_unless_ready(self: QueueReplica[Any], context: CallContext | None) -> None:
+    async def confirm_unless_ready(self: QueueReplica, context: CallContext | None) -> None:
         if not self.node.status.ready:
             await confirm(self, context)
 

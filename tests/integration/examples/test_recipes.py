@@ -61,6 +61,27 @@ print(command.order.plastic_free, level)
 """
 
 
+RANK_THREE_ORDERS = """
+from orchestrator.api.schemas import parse_checkout
+from orchestrator.model.stages import PricedCheckout
+from order_queue import log_format
+from order_queue.machine import QueueMachine
+from order_queue.queue_commands import Bounds, Enqueue
+from utils.clocks.vector_clock import VectorClock
+from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem
+from utils.wire import convert
+
+queue = QueueMachine()
+for index, (name, method, books) in enumerate([("a", "Standard", 1), ("b", "Standard", 5), ("c", "Express", 1)], 1):
+    request = parse_checkout({"shippingMethod": method})
+    priced = PricedCheckout(name * 32, request, (), (PricedItem("Emma", books, 9),), (), 0, 9 * books, "")
+    accepted = priced.accepted(PaymentInstrument(PaymentMethod.CARD, "visa", "1111"), (), 0, VectorClock())
+    received = convert.queued_order_from_proto(convert.queued_order_to_proto(accepted))
+    queue.apply(index, log_format.encode(Enqueue(received, b"", Bounds(9, 9))))
+print(*(record.order_id[0] for record in queue.queue.first_pending(3)), queue.active_level)
+"""
+
+
 def follow(recipe: str, folder: Path) -> None:
     """Copies the packages that the recipe edits to `folder`, and edits them there."""
     files = {path: text for path, text in edited_files(recipe).items() if not path.startswith("tests/")}
@@ -95,6 +116,13 @@ def test_a_new_field_of_the_checkout_reaches_the_queues_log_at_a_new_level(tmp_p
     follow("Add a field to the checkout", tmp_path)
     python_output(tmp_path, "-m", "utils.pb.generate")
     assert python_output(tmp_path, "-c", CARRY_THE_NEW_FIELD) == f"True {NEWEST_LEVEL + 1}\n"
+
+
+@pytest.mark.skipif("is_express" in QueuedOrder.__struct_fields__, reason="the recipe was followed")
+def test_an_express_order_overtakes_a_larger_one(tmp_path: Path) -> None:
+    follow("Choose another priority", tmp_path)
+    python_output(tmp_path, "-m", "utils.pb.generate")
+    assert python_output(tmp_path, "-c", RANK_THREE_ORDERS) == f"c b a {NEWEST_LEVEL + 1}\n"
 
 
 def test_the_override_file_mounts_the_participants_volumes_where_they_are_filled() -> None:

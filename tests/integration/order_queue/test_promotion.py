@@ -97,7 +97,9 @@ async def test_lost_changes_of_evicted_orders_are_reported_until_restored_or_acc
             order_id(1), Erase()
         )
     assert next_leader.missing == 3
-    await Eraser(ShopReplica(*queue.shared, archive=queue.store)).erase_old(after_days=0)
+    searches = ShopRecordStore(queue.postgres.dsn)
+    await Eraser(ShopReplica(*queue.shared, archive=searches)).erase_old(after_days=0)
+    await searches.close()
     assert queue.in_memory() == [3]
 
     await queue.store.write([in_backup])

@@ -21,13 +21,16 @@ from bookstore.shop.rules.changes.money import FinishRefund, RefundAll
 from bookstore.shop.rules.changes.personal_data import Erase, EraseAll
 from bookstore.shop.rules.orders.order_filter import RecordFilter
 from bookstore.shop.rules.record.shop_record import ShopRecord
+from order_queue.machine import QueueMachine
 from order_queue.queue_commands import Enqueue
 from order_queue.records import record_store
 from order_queue.records.record_store import RecordStore
+from order_queue.records.rows import RowFormat
 from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer, distant
 from utils.clocks.history import unpack
 from utils.domain.order import PaymentMethod
+from utils.storage.formats import ForeignFormatError
 
 
 @pytest.fixture
@@ -357,3 +360,23 @@ async def test_a_timeout_at_the_start_of_a_batch_is_an_ordinary_failure(
             await store.write(records)
     await store.write(records)
     assert await store.read(records[1].order_id) == records[1]
+
+
+async def test_a_checkout_alone_reads_its_own_rows_and_refuses_those_of_the_shop(
+    postgres: PostgresServer, store: RecordStore
+) -> None:
+    machine = QueueMachine()
+    commands = (words.enqueue(3), words.rejection(4), words.complete(words.approved(3)))
+    for index, command in enumerate(commands, 11):
+        machine.apply(index, encode(command))
+    records = machine.first_unrecorded(2)
+    alone = RecordStore(postgres.dsn, RowFormat())
+    try:
+        await alone.write(records)
+        await alone.write(records)
+        assert await alone.page(0, 10) == sorted(records, key=lambda record: record.position)
+        await store.write(completed(1))
+        with pytest.raises(ForeignFormatError, match="written with the shop"):
+            await alone.read(words.order_id(1))
+    finally:
+        await alone.close()

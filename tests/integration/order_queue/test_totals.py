@@ -8,9 +8,9 @@ import pytest
 
 from bookstore.shop.extensions.order_queue.commands import Command
 from bookstore.shop.extensions.order_queue.log_format import encode
+from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
 from bookstore.shop.extensions.order_queue.wakeups import shop_topics_of
 from order_queue.records import totals
-from order_queue.records.record_store import RecordStore
 from order_queue.records.totals import CountingMachine, Outcome
 from order_queue.wakeups import Wakeups
 from tests.support.fake_consensus import FakeConsensus
@@ -31,7 +31,7 @@ async def test_each_order_counts_once_wherever_it_is_stored(
         for command in commands:
             node.apply(encode(command))
 
-    class BusyStore(RecordStore):
+    class BusyStore(ShopRecordStore):
         """Fails once. During each query, the queue completes and records another order."""
 
         queries = 0

@@ -4,10 +4,10 @@ import asyncio
 from collections.abc import Coroutine
 from typing import Any
 
+from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
 from bookstore.shop.rules.orders.order_filter import RecordFilter
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_queue.queue_commands import Bounds
-from order_queue.records.record_store import RecordStore
 from tests.support.order_queue import words
 from tests.support.order_queue.in_memory import Context, MemoryQueue
 from utils.pb import order_queue_pb2 as pb
@@ -16,7 +16,7 @@ from utils.wire.convert import queued_order_to_proto, reason_to_proto
 WAIT_MS = 20_000
 
 
-class FakeArchive(RecordStore):
+class FakeArchive(ShopRecordStore):
     """A fake archive that holds records provided by the test. If `failure` is set, the archive raises that error."""
 
     def __init__(self) -> None:
@@ -30,6 +30,9 @@ class FakeArchive(RecordStore):
         if self.failure is not None:
             raise self.failure
         return self.records.get(order_id)
+
+    async def page(self, after_position: int, count: int) -> list[ShopRecord]:
+        return await self.find(RecordFilter(after=after_position), count)
 
     async def find(self, wanted: RecordFilter, count: int) -> list[ShopRecord]:
         if self.failure is not None:

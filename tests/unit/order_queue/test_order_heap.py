@@ -10,7 +10,7 @@ from order_queue.order_heap import OrderHeap
 def heap_of(*orders: tuple[str, int, int]) -> OrderHeap:
     heap = OrderHeap()
     for order_id, quantity, position in orders:
-        heap.push(order_id, quantity=quantity, position=position)
+        heap.push(order_id, priority=quantity, position=position)
     return heap
 
 
@@ -22,7 +22,7 @@ def test_most_books_come_first_and_ties_go_to_the_earliest_arrival() -> None:
 def test_removed_orders_do_not_pile_up_in_the_heap() -> None:
     heap = heap_of(("large", 99, 0))
     for position in range(1, 2_000):
-        heap.push(f"{position}", quantity=1, position=position)
+        heap.push(f"{position}", priority=1, position=position)
         heap.remove(f"{position}")
     assert len(heap._heap) < 100
     assert heap.first(2) == ["large"]
@@ -52,14 +52,14 @@ def test_counting_the_orders_ahead_does_not_look_at_every_order() -> None:
 def test_with_ageing_an_order_overtakes_larger_orders_that_arrive_much_later() -> None:
     heap = OrderHeap(ageing=10)
     for order_id, quantity, position in (("small", 1, 1), ("at once", 3, 20), ("just in time", 3, 21), ("late", 3, 22)):
-        heap.push(order_id, quantity=quantity, position=position)
+        heap.push(order_id, priority=quantity, position=position)
     assert heap.first(4) == ["at once", "small", "just in time", "late"]
 
 
 def test_an_order_is_not_pushed_twice() -> None:
     heap = heap_of(("a", 3, 1))
     with pytest.raises(AssertionError, match="already in the heap"):
-        heap.push("a", quantity=3, position=2)
+        heap.push("a", priority=3, position=2)
 
 
 @given(st.lists(st.tuples(st.integers(1, 5), st.booleans()), max_size=200), st.integers(0, 20))
@@ -67,7 +67,7 @@ def test_it_agrees_with_a_sorted_list(steps: list[tuple[int, bool]], count: int)
     heap = heap_of()
     model: list[tuple[int, int, str]] = []
     for position, (quantity, remove_first) in enumerate(steps):
-        heap.push(f"{position}", quantity=quantity, position=position)
+        heap.push(f"{position}", priority=quantity, position=position)
         model.append((-quantity, position, f"{position}"))
         model.sort()
         if remove_first:
@@ -83,7 +83,7 @@ def test_it_agrees_with_a_sorted_list(steps: list[tuple[int, bool]], count: int)
 def test_the_orders_ahead_are_those_that_leave_the_heap_earlier(steps: list[tuple[int, bool]], ageing: int) -> None:
     heap = OrderHeap(ageing=ageing)
     for number, (quantity, is_removed) in enumerate(steps):
-        heap.push(f"{number}", quantity=quantity, position=20 * number)
+        heap.push(f"{number}", priority=quantity, position=20 * number)
         if is_removed:
             heap.remove(f"{number}")
     claimed = heap.first(len(steps))[::3]
@@ -108,7 +108,7 @@ class _StopsInside(set[str]):
 @pytest.mark.parametrize(
     "call",
     [
-        lambda heap: heap.push("c", quantity=1, position=3),
+        lambda heap: heap.push("c", priority=1, position=3),
         lambda heap: heap.remove("a"),
         lambda heap: heap.first(2),
         lambda heap: heap.ahead_of("b"),

@@ -223,13 +223,13 @@ async def test_the_rebuild_waits_for_lost_order_records_but_restores_the_others(
     world.queue.evict(1)
     await world.sell(2)
     await world.lose_disk()
-    postgres, keeper = AsyncMock(**{"find.return_value": []}), AsyncMock(missing=1)
+    postgres, keeper = AsyncMock(**{"page.return_value": []}), AsyncMock(missing=1)
     world.archive = Stub(ShopArchiveServicer(ShopReplica(*world.queue.shared, archive=postgres, keeper=keeper)))
     rebuilding = asyncio.create_task(world.rebuild())
     await eventually_async(lambda: rebuilding.done() or world.listings > 2, "the orders have been read")
     assert not rebuilding.done()
     assert [capture.order_id for capture in await world.captures()] == [words.order_id(2)]
-    postgres.find.return_value, keeper.missing = [world.queue.archive.records[words.order_id(1)]], 0
+    postgres.page.return_value, keeper.missing = [world.queue.archive.records[words.order_id(1)]], 0
     await rebuilding
     assert (await world.refund(1)).startswith("REF-")
 
