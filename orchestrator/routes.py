@@ -13,7 +13,6 @@ from orchestrator.api.checkout_check import check_checkout
 from orchestrator.api.current_request import preferences, preferred_wait_s, request_body
 from orchestrator.api.history_responses import clock_response, event_text
 from orchestrator.api.order_responses import OrderResponses
-from orchestrator.api.quotes import quote
 from orchestrator.api.responses import book_response, json_response
 from orchestrator.catalogue.book_finder import BookFinder
 from orchestrator.catalogue.catalogue_cache import CatalogueCache
@@ -25,6 +24,7 @@ from orchestrator.identity import Client
 from orchestrator.model import problems
 from orchestrator.model.history import CollectedHistory
 from orchestrator.model.readiness import Component
+from orchestrator.quotes import quote
 from orchestrator.status.shiviz import shiviz_log
 from orchestrator.web.admission import LEASE_S, SLOT, Slot
 from utils.api.origins import ALIAS

@@ -78,10 +78,8 @@ def test_an_excerpt_of_the_tour_equals_its_source(path, code):
     assert any(re.search(pattern, source) for pattern in patterns), f"update docs/learn/tour.md from {path}:\n{code}"
 
 
-def test_the_import_rule_covers_every_file_of_the_tour():
-    (rule,) = (one for one in PROJECT["tool"]["importlinter"]["contracts"] if one["name"].endswith("import the shop"))
-    covered = tuple(f"{module}.".replace(".", "/") for module in rule["source_modules"])
-    assert [path for path, _ in excerpts() if not f"{path.removesuffix('.py')}/".startswith(covered)] == []
+def test_the_tour_quotes_only_the_checkout():
+    assert [path for path, _ in excerpts() if path.startswith("bookstore/")] == []
 
 
 def test_each_requirement_names_a_test_that_exists():

@@ -8,10 +8,9 @@ from pathlib import Path
 import pytest
 from argon2 import PasswordHasher, profiles
 
-from bookstore.back_office import login
+from bookstore.back_office import command as cli, login
 from bookstore.back_office.store import FILE_NAME, LINK_LIFETIME_S, SESSION_LIFETIME_S, Store
 from bookstore.cli import hints
-from bookstore.shop.commands import back_office as cli
 from tests.support.back_office.local_office import LocalOffice, Page, local_office
 from tests.support.wording import Containing
 from tests.unit.back_office.logging_in import (

@@ -21,7 +21,7 @@ _COMMANDS_AFTER: Final = {
         "payments": Command("bookstore.shop.commands.payments", "try Stripe payments in a sandbox"),
     },
     "ai": {
-        "back-office": Command("bookstore.shop.commands.back_office", "get into the back office"),
+        "back-office": Command("bookstore.back_office.command", "get into the back office"),
         "audit": Command(
             "bookstore.shop.commands.audit", "check the orders against payments, refunds, reservations and stock"
         ),
