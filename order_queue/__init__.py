@@ -6,7 +6,7 @@ and reports the result. A claim removes nothing, so an order survives the execut
 Read in this order:
 
 1. queue_commands.py: the three commands in the log.
-2. queue_machine.py and order_heap.py: the state that every node derives from them.
+2. queue_core.py and order_heap.py: the state that every node derives from them.
 3. claims.py: which orders an executor is working on. Only the leader knows this.
 4. servicer.py: the RPCs. They propose through replica.py, and wait in wakeups.py.
 5. node.py: how one process is assembled.

@@ -1,4 +1,4 @@
-"""The state machine that a queue node replicates: the pending orders (queue_machine.py), and the completed ones.
+"""The state machine that a queue node replicates: the pending orders (queue_core.py), and the completed ones.
 
 It decodes each entry of the log, applies it, and reads and writes snapshots. New orders are refused when too many are
 pending or not yet in PostgreSQL.
@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from order_queue import log_format, queue_commands as commands, snapshot_format
 from order_queue.completed.retention import RetainedOrders
 from order_queue.memory import DEFAULT_MIB, MIB, MemoryUse
-from order_queue.queue_machine import QueueCore
+from order_queue.queue_core import QueueCore
 from order_queue.snapshot_format import SNAPSHOT, CapturedState, QueueState
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderState
@@ -160,7 +160,7 @@ class QueueMachine(RetainedOrders):
         """Counts the completed orders that cannot be evicted, by a description for the owner."""
         return {"waiting for PostgreSQL": self.unrecorded_count}
 
-    # The `CompletedOrders` interface of queue_machine.py.
+    # The `CompletedOrders` interface of queue_core.py.
 
     def completed_record(self, order_id: str) -> OrderRecord | None:
         return self._load(order_id)

@@ -8,7 +8,7 @@ A servicer's command passes these parts in turn:
     consensus        replicates it, and then applies it on every node:
     ObservedMachine  copies the state at an exact log index, so that an audit can compare the replicas
     CountingMachine  counts completed orders for the metrics, and its base WakingMachine wakes the waiting calls
-    QueueMachine     changes the state, with queue_machine.py for the pending orders
+    QueueMachine     changes the state, with queue_core.py for the pending orders
 """
 
 import contextlib

@@ -30,7 +30,7 @@ BUGS = {
         "def work(self, transaction: Transaction) -> Charge:\n",
         "transaction.items[0].quantity == 6",
     ),
-    7: ("order_queue/queue_machine.py", '"a pending order has its content"\n', "record.order.quantity == 7"),
+    7: ("order_queue/queue_core.py", '"a pending order has its content"\n', "record.order.quantity == 7"),
 }
 SERVICES = {4: "order_executor", 5: "database", 6: "payment"}
 
@@ -78,7 +78,7 @@ def test_each_bug_delays_only_its_order_until_it_is_cancelled_or_fixed(
             )
 
         eventually(names_every_order, lambda: bookstore("status"), 60)
-        assert "order_queue/queue_machine.py" in bookstore("status")
+        assert "order_queue/queue_core.py" in bookstore("status")
         assert bookstore("orders", "list", "--state", "pending").count("raised KeyError") == len(failing)
         for copies in (4, 5):
             assert "is cancelled" in bookstore("orders", "cancel", failing[copies])

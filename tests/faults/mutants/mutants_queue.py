@@ -12,7 +12,7 @@ from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_queue.claims import Claims
 from order_queue.order_heap import OrderHeap
 from order_queue.queue_commands import MarkRecorded
-from order_queue.queue_machine import QueueCore
+from order_queue.queue_core import QueueCore
 from order_queue.records.recorder import BATCH_MAX, OrderRecorder
 from order_queue.servicer import QueueServicer
 from tests.faults.simulation.mutation import mutant

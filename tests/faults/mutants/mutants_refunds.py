@@ -21,7 +21,7 @@ from tests.faults.simulation.mutation import mutant
 from utils.domain.order_result import OrderState
 from utils.rpc.errors import Unavailable
 
-_QUEUE = "tests/unit/order_queue/test_refunds.py::test_"
+_QUEUE = "tests/unit/shop/extensions/order_queue/test_refunds.py::test_"
 _RECORDS = "tests/integration/order_queue/test_record_store.py::test_"
 _DATABASE = "tests/unit/db_node/test_database_machine.py::test_"
 _PAYMENT = "tests/unit/payment/test_payments.py::test_"

@@ -13,7 +13,7 @@ from bookstore.shop.extensions.order_queue.servicer import ShopQueueServicer
 from db_node.database_machine import DatabaseMachine
 from db_node.keyspace import Keyspace
 from order_queue.claims import Claims
-from order_queue.queue_machine import QueueCore
+from order_queue.queue_core import QueueCore
 from order_queue.replica import QueueReplica
 from order_queue.snapshot_format import CapturedState
 from payment.rebuild import CommitReader

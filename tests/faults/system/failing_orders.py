@@ -13,7 +13,7 @@ from db_node.keyspace import Keyspace
 from order_executor import queue_client
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.order_in_flight import OrderInFlight
-from order_queue import queue_machine, servicer
+from order_queue import queue_core as queue_machine, servicer
 from payment.payments import Payments
 from tests.faults.system.customers import Order
 from tests.faults.system.shop import SimulatedShop

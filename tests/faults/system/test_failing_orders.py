@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from order_queue.queue_machine import QueueCore
+from order_queue.queue_core import QueueCore
 from payment.payments import Payments
 from tests.faults.system import added_participant, faults, seeds, states
 from tests.faults.system.added_participant import NAME, AddedParticipant, Seats

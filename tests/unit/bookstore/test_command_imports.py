@@ -31,7 +31,7 @@ def test_each_listed_command_has_its_own_help(name, monkeypatch, capsys):
         ("books import a.csv", "bookstore.shop.book_lists.encodings", HEAVY),
         ("down", "psutil", f"{HEAVY} {NOT_FOR_BOOKS} rich bookstore.shop.connection"),
         ("reset", "order_queue.machine", "psycopg bookstore.shop.connection"),
-        ("status", "rich", "db_node.database_machine order_queue.queue_machine httpx2 psycopg"),
+        ("status", "rich", "db_node.database_machine order_queue.queue_core httpx2 psycopg"),
         ("db list", "grpc", f"{HEAVY} {NOT_FOR_BOOKS} bookstore.shop.book_lists"),
     ],
 )

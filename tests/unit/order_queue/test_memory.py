@@ -20,11 +20,11 @@ from order_queue.config import QueueConfig
 from order_queue.queue_commands import Bounds
 from order_queue.wakeups import WakingMachine
 from tests.support.order_queue import words
+from tests.support.order_queue.fake_store import FakeStore, recording
 from tests.support.order_queue.harness import Harness
 from tests.support.order_queue.in_memory import NO_BOUNDS, MemoryQueue
 from tests.support.waiting import eventually_async
 from tests.support.wording import Containing
-from tests.unit.order_queue.fake_store import FakeStore, recording
 from utils.raft.state_machine import capture
 from utils.rpc.errors import ResourceExhausted
 from utils.storage.formats import FormatTooNewError

@@ -1,7 +1,7 @@
 """The queue's state machine needs nothing from the shop but a place for completed orders."""
 
 from order_queue.queue_commands import Completed, Registered
-from order_queue.queue_machine import QueueCore
+from order_queue.queue_core import QueueCore
 from tests.support.order_queue.words import approved, complete, enqueue, order_id, rejection
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderState

@@ -14,9 +14,9 @@ from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_queue.queue_commands import Bounds
 from order_queue.records.recorder import BATCH_MAX, EVICT_BATCH_MAX
 from tests.support.order_queue import words
+from tests.support.order_queue.fake_store import FakeStore, recording
 from tests.support.order_queue.harness import Harness
 from tests.support.waiting import eventually_async
-from tests.unit.order_queue.fake_store import FakeStore, recording
 from utils.raft.errors import OutcomeUnknownError
 
 

@@ -14,10 +14,10 @@ from bookstore.shop.extensions.order_queue.replica import ShopReplica
 from bookstore.shop.rules.changes.money import FinishRefund, RefundAll
 from order_queue.queue_commands import Bounds, Full, InArchive
 from tests.support.order_queue import words
+from tests.support.order_queue.fake_store import FakeStore, recording
 from tests.support.order_queue.harness import WAIT_MS, Context, Harness, started
 from tests.support.order_queue.words import request_refund
 from tests.support.waiting import eventually_async
-from tests.unit.order_queue.fake_store import FakeStore, recording
 from utils.pb import refund_pb2 as pb
 from utils.raft.errors import OutcomeUnknownError
 from utils.rpc.errors import (
