@@ -1,4 +1,4 @@
-"""Runs and operates a bookstore: `cli` is the command line, `launcher` runs the processes, `shop` has the rules."""
+"""Runs and operates a bookstore: `cli` is the command line, `launcher` runs the processes, `shop` sells and ships."""
 
 import os
 

@@ -1,1 +1,1 @@
-"""The `bookstore` command: all argument parsing, printing and exit statuses."""
+"""The `bookstore` command, with the subcommands that start and operate a cluster. The shop adds its own."""

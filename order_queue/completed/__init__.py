@@ -1,1 +1,1 @@
-"""The part of the state machine that changes completed orders: refunds, shipping, bills and email."""
+"""The part of the state machine that keeps completed orders until PostgreSQL has them."""

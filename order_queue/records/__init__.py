@@ -1,1 +1,1 @@
-"""The records of completed orders in PostgreSQL: writing, searching and repairing them."""
+"""The records of completed orders in PostgreSQL: writing, reading and repairing them."""

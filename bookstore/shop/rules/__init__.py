@@ -1,12 +1,11 @@
-"""The rules of the shop, which the services and the back office share. No protocol imports them.
+"""The rules of the shop, which its extensions of the services and the back office share.
 
 Read the packages in this order:
 
-1. `settings` and `catalogue` say what the shop sells, and on which terms.
-2. `record` is what the queue stores about an order. It is the only part that the checkout and the queue know.
-3. `changes` has everything that can happen to a completed order, and `billing` has the rules of its money.
-4. `accounts` turns each change of money into the ledger's entries, and `invoices` prints them.
-5. `orders` and `mail` derive what the owner sees, and which email is due. `text` formats it for people.
+1. `record` is what the shop adds to the queue's record of an order.
+2. `changes` has everything that can happen to a completed order, and `billing` has the rules of its money.
+3. `accounts` turns each change of money into the ledger's entries, and `invoices` prints them.
+4. `orders` and `mail` derive what the owner sees, and which email is due.
 
 docs/develop/shop.md explains the design.
 """
