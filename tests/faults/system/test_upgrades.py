@@ -7,9 +7,9 @@ import pytest
 from bookstore.backup.cut import download
 from bookstore.cli import upgrade
 from bookstore.operation import advice
-from bookstore.shop.extensions.order_queue import log_format, machine
+from bookstore.shop.extensions.order_queue import log_format
 from bookstore.shop.rules.changes.personal_data import SetNote, digest
-from order_queue import snapshot_format, upgrade_gate
+from order_queue import machine, snapshot_format, upgrade_gate
 from order_queue.witnesses import cross_check
 from payment.level_follower import POLL_S
 from tests.faults.system import faults, upgrades
