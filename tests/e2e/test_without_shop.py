@@ -99,7 +99,7 @@ def test_help_lists_only_the_commands_that_work(tmp_path: Path) -> None:
     subprocess.run([sys.executable, "-c", IMPORT_EVERY_COMMAND], check=True)
 
 
-def test_up_starts_no_back_office_and_status_finds_no_problem(system: RunningSystem) -> None:
+def test_up_starts_no_back_office_and_status_checks_every_process(system: RunningSystem) -> None:
     output = system.data_directory / "up.log"
     eventually(lambda: "Watch it at work" in output.read_text(), "`up` has printed its links")
     assert "Back office" not in output.read_text()
