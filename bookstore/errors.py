@@ -1,5 +1,10 @@
 """The errors of operations on a bookstore. Their messages are written for its owner."""
 
+from typing import Final
+
+# Why a live shop refuses orders after a restore, or after its owner has accepted a loss.
+MUST_CATCH_UP: Final = "The shop's latest changes are lost, so it sells and packs nothing until you have caught up."
+
 
 class ShopError(Exception):
     """`code` is the gRPC status if a service reported the error.

@@ -31,11 +31,10 @@ from bookstore.backup.target import Target
 from bookstore.cli import hints
 from bookstore.cli.nodes import Commands, add_described, addressed_nodes, error_text, exit_on, is_remote
 from bookstore.connection import ClusterConnection
-from bookstore.errors import InvalidInputError, ShopError, UnavailableError
+from bookstore.errors import MUST_CATCH_UP, InvalidInputError, ShopError, UnavailableError
 from bookstore.launcher import backups, data_files, gitignore, participants, postgres
 from bookstore.launcher.state import read_state
 from bookstore.launcher.system import POSTGRES
-from bookstore.operation.witnesses import MUST_CATCH_UP
 from utils.cluster.topology import CLUSTER_NODES, CLUSTER_NODES_MAX, NODE_PREFIXES, PAYMENT
 from utils.config import ConfigError, from_environment, variable
 from utils.identity.permissions import ORDER_QUEUE

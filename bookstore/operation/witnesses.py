@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from bookstore.connection import ClusterConnection
-from bookstore.errors import RefusedError, ShopError
+from bookstore.errors import MUST_CATCH_UP, RefusedError, ShopError
 from bookstore.operation.clusters import FormatCommand
 from utils.cluster.witnesses import ABSTAINS, KEY, POSTGRES, VERDICT_TIMEOUT_S, names
 from utils.identity.permissions import ORDER_QUEUE
@@ -14,7 +14,6 @@ from utils.rpc.errors import ServiceError
 
 # The queue may have to read every order from PostgreSQL.
 ACCEPT_TIMEOUT_S: Final = 3_600.0
-MUST_CATCH_UP: Final = "The shop's latest changes are lost, so it sells and packs nothing until you have caught up."
 _REPAIRS: Final = {
     POSTGRES: "Start the shop with its own PostgreSQL, or with an empty one.",
     KEY: "Put the old key back and restart the shop: every backup has it (docs/operate/runbook.md).",

@@ -7,7 +7,7 @@ shipments, payments, refunds and stock counts, because that is how they catch up
 from typing import Final
 
 from bookstore.connection import TIMEOUT_S
-from bookstore.operation.witnesses import MUST_CATCH_UP
+from bookstore.errors import MUST_CATCH_UP
 from bookstore.shop.books.levels import DISPLAY_TIMEOUT_S
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError, NotFoundError, RefusedError, ShopError

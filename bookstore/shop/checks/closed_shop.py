@@ -1,6 +1,6 @@
 """Says why a live shop takes no orders although its owner has not paused it."""
 
-from bookstore.operation.witnesses import MUST_CATCH_UP
+from bookstore.errors import MUST_CATCH_UP
 from bookstore.shop import catching_up
 from utils.settings.schema import ShopSettings
 

@@ -26,7 +26,11 @@ def test_each_listed_command_has_its_own_help(name, monkeypatch, capsys):
     ("command", "needed", "unneeded"),
     [
         ("--help", "argparse", "asyncio grpc rich bookstore.shop.commands bookstore.shop.rules"),
-        ("orders list", "grpc", f"{HEAVY} PIL rich tomlkit bookstore.shop.book_lists bookstore.backup"),
+        (
+            "orders list",
+            "grpc",
+            f"{HEAVY} PIL rich tomlkit utils.pb.raft_pb2 bookstore.shop.book_lists bookstore.backup",
+        ),
         ("books show Emma", "bookstore.shop.books.catalogue", f"{HEAVY} {NOT_FOR_BOOKS} bookstore.shop.books.imports"),
         ("books import a.csv", "bookstore.shop.book_lists.encodings", HEAVY),
         ("down", "psutil", f"{HEAVY} {NOT_FOR_BOOKS} rich bookstore.shop.connection"),
