@@ -65,8 +65,8 @@ _ENGINE_CHANGE_ADVICE = (
 class QueueNode(Service):
     """One process of the queue's cluster. Every node runs the same tasks, and most of them act only on the leader."""
 
-    def __init__(self, config: QueueConfig, extension: Extension | None = None) -> None:
-        self._extension = extension or load_extension("order_queue", Extension)()
+    def __init__(self, config: QueueConfig) -> None:
+        self._extension = load_extension("order_queue", Extension)()
         self._rows = self._extension.rows
         self.machine = self._extension.new_machine(ageing=config.ageing, memory_mib=config.memory_mib)
         self.claims = Claims()

@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from bookstore.launcher.ports import reserve_ports
 from tests.support.network import Network
-from tests.support.processes import Process, kill, start_module
+from tests.support.processes import NEW_CODE, Process, kill, start_module
 from tests.support.waiting import eventually_async
 from utils.pb.raft_pb2 import GetRaftStatusRequest, GetRaftStatusResponse
 from utils.pb.raft_pb2_grpc import RaftServiceStub
@@ -44,11 +44,11 @@ class ReplicatedProcesses:
         self._directory = directory
         self.processes: dict[str, Process] = {}
 
-    async def start(self, node_id: str) -> None:
+    async def start(self, node_id: str, code: Path = NEW_CODE) -> None:
         settings = self._settings_of(node_id, self._ports[node_id], self.addresses)
         settings |= {"DATA_DIR": str(self._directory / node_id), **self.network.settings_of(node_id)}
         log = self._directory / f"{node_id}.log"
-        self.processes[node_id] = await start_module(self._module, os.environ | settings, log=log)
+        self.processes[node_id] = await start_module(self._module, os.environ | settings, log=log, code=code)
 
     async def kill(self, node_id: str) -> None:
         await kill(self.processes.pop(node_id))

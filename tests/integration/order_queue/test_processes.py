@@ -1,16 +1,20 @@
 """Queue processes that crash or are shut down gracefully."""
 
 import asyncio
+import shutil
 from pathlib import Path
 
 import psycopg
 
 from tests.support.order_queue.harness import approved
-from tests.support.order_queue.queue_cluster import WAIT_MS, queue_processes
+from tests.support.order_queue.queue_cluster import TIMEOUT_S, WAIT_MS, QueueProcesses, queue_processes
 from tests.support.order_queue.words import number_of
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
+from utils.extensions import SHOP_IS_MISSING
 from utils.pb import order_queue_pb2 as pb
+from utils.raft.io.failure import FORMAT_TOO_NEW
+from utils.source import ROOT
 
 
 async def test_a_leader_crash_loses_no_accepted_order(tmp_path: Path, postgres: PostgresServer) -> None:
@@ -62,3 +66,29 @@ async def test_a_leader_crash_loses_no_accepted_order(tmp_path: Path, postgres: 
         assert "Traceback" not in queue.log(leader)
         await queue.client.enqueue(121)
         assert await waiting == [121]
+
+
+async def test_a_node_without_the_shop_refuses_peers_that_have_it_and_loses_nothing(tmp_path: Path) -> None:
+    async with queue_processes(tmp_path, "") as queue:
+        await queue.client.enqueue(1)
+        leader = await queue.leader()
+        stranger = next(node_id for node_id in queue.node_ids if node_id != leader)
+        await queue.kill(stranger)
+        # The node returns without its data, so all that it reads comes from its peers.
+        shutil.rmtree(tmp_path / stranger)
+        for package in ("order_queue", "utils", "bookstore"):
+            shutil.copytree(ROOT / package, tmp_path / "code" / package, ignore=shutil.ignore_patterns("shop"))
+        await queue.start(stranger, tmp_path / "code")
+        assert await asyncio.wait_for(queue.processes[stranger].wait(), TIMEOUT_S) == FORMAT_TOO_NEW
+        assert SHOP_IS_MISSING in queue.log(stranger)
+        await queue.client.enqueue(2)
+
+        await queue.start(stranger)
+        await eventually_async(lambda: _has_caught_up(queue, stranger), "the node with the shop has caught up")
+        assert await queue.client.poll() == [1, 2]
+
+
+async def _has_caught_up(queue: QueueProcesses, node_id: str) -> bool:
+    committed = (await queue.leader_status()).commit_index
+    status = await queue.status(node_id)
+    return status is not None and status.last_applied >= committed
