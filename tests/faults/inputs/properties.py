@@ -10,10 +10,10 @@ import msgspec
 from google.protobuf import descriptor_pool
 from google.protobuf.descriptor import MethodDescriptor
 
+from bookstore.shop.extensions.order_queue.rows import SHOP_ROWS
 from bookstore.shop.rules.billing.bill_steps import StepKind
 from bookstore.shop.rules.convert import order_record_from_proto
 from order_executor.bully.fenced_log_client import FencedLogClient
-from order_queue.records import record_store
 from order_queue.witnesses.rules import identity_in
 from tests.faults.inputs.random_requests import ORDER_IDS, TITLES, RandomRequests
 from tests.faults.inputs.services import Node, Services
@@ -157,6 +157,6 @@ async def check_reads(services: Services) -> None:
         response = await services.queue.call("GetOrder", order_queue_pb2.GetOrderRequest(order_id=order_id))
         order_record_from_proto(response.record)
         if record.ended_index:
-            record_store._row(record)
+            SHOP_ROWS.row_of(record)
             without_backslashes = msgspec.json.encode(record).replace(rb"\\", b"")
             assert rb"\u0000" not in without_backslashes, "PostgreSQL cannot store a NUL"

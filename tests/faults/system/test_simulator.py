@@ -85,7 +85,11 @@ def test_each_node_has_its_own_clocks_and_settings() -> None:
 
 def test_the_services_still_log_the_events_that_the_simulator_waits_for() -> None:
     root = Path(__file__).parents[3]
-    source = "".join(file.read_text() for package in PACKAGES for file in (root / package).rglob("*.py"))
+    source = "".join(
+        file.read_text()
+        for package in (*PACKAGES, "bookstore/shop/extensions")
+        for file in (root / package).rglob("*.py")
+    )
     texts = (*aimed.STEPS, *aimed.RARE_STEPS, aimed.REBUILD_WAITS, resizing.JOINED, *states.LOGGED.values())
     missing = [text for text in texts if not re.search(rf'log\.\w+\(\s*"{text}"', source)]
     assert not missing

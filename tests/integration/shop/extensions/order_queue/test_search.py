@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, UnavailableError
-from bookstore.shop.extensions.order_queue import commands, record_search
+from bookstore.shop.extensions.order_queue import commands, record_search, record_store
 from bookstore.shop.extensions.order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from bookstore.shop.extensions.order_queue.record_store import ShopRecordStore
 from bookstore.shop.extensions.order_queue.replica import ShopReplica
@@ -34,7 +34,6 @@ from bookstore.shop.rules.record.entries import EntryKind, EntrySum
 from bookstore.shop.rules.record.mail import MailState
 from bookstore.shop.sales import accounts, exports, ledger_export, orders, reports, withdrawals
 from bookstore.shop.sales.orders import OrderFilter
-from order_queue.records import record_store
 from order_queue.records.archive_keeper import ArchiveKeeper
 from order_queue.records.archive_store import ArchiveStore
 from order_queue.records.record_store import RecordStore
