@@ -48,7 +48,7 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         VerificationService.SUGGESTIONS: config.suggestions,
     }
     groups = OrderGroups()
-    verification_client = stack.enter_context(closing(VerificationClient(runtime, verifiers, groups)))
+    verification_client = stack.enter_context(closing(VerificationClient(runtime, verifiers)))
     suggestions = SuggestionsClient(runtime, config.suggestions)
     database = BlockingDatabase(runtime, config.db_nodes)
     clusters, participants = _clusters_and_participants(config)
@@ -67,6 +67,7 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         node_id=config.node_id,
         timeout_s=config.verification_timeout_s,
         live_shop_uses_model=config.live_shop_uses_model,
+        groups=groups,
     )
     stack.callback(verification.close)
     identities = Identities(config.order_id_key)

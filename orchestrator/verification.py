@@ -1,20 +1,30 @@
 """Verifies an order by calling three services concurrently. The first failure stops all three calls.
 
-Each call has a worker of a thread pool, which blocks until its service responds, and returns the finding. The request's
-own thread waits for the workers, and merges their findings into a verdict.
+Concurrent orders travel as a group (clients/groups.py). For each service, a worker of a thread pool sends the group's
+calls, and hands each response to its order. The request's own thread waits for those, and merges them into a verdict.
+
+| fault | the order | the rest of its group |
+|---|---|---|
+| a service is slow for one order | waits until its deadline | gets each response when it arrives |
+| a required service hangs | is unavailable at its deadline, and cancels its calls | likewise, which frees the workers |
+| the suggestions service hangs | passes without books after SUGGESTIONS_S | likewise |
+| a required service restarts | is unavailable, and checkout.py retries it alone | likewise |
+| the client has left | is verified all the same | notices nothing |
+| the code raises for one order's call | gets that error as the call's response | notices nothing |
 """
 
 import secrets
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor, as_completed, wait
+from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from contextvars import copy_context
 from dataclasses import dataclass, field
 from typing import Final
 
+from orchestrator.clients.groups import OrderGroups
 from orchestrator.clients.verification import REQUIRED, Finding, VerificationRun, VerificationService
+from orchestrator.clients.verification_calls import Response, failure_of
 from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.model.stages import PricedCheckout
@@ -65,10 +75,17 @@ class Verification:
     """Runs an order through the three verification services, and merges their findings into a Verdict. Thread-safe."""
 
     def __init__(
-        self, client: VerificationClient, *, node_id: str, timeout_s: float, live_shop_uses_model: bool = False
+        self,
+        client: VerificationClient,
+        *,
+        node_id: str,
+        timeout_s: float,
+        live_shop_uses_model: bool = False,
+        groups: OrderGroups | None = None,
     ) -> None:
         """Without `live_shop_uses_model`, the services send a generative model nothing about a real order."""
         self._client = client
+        self._groups = groups or OrderGroups()
         self._node_id = node_id
         self._timeout_s = timeout_s
         self._live_shop_uses_model = live_shop_uses_model
@@ -83,8 +100,8 @@ class Verification:
         began_at = time.monotonic()
         with self._reserved_workers(timeout_s):
             run = self._new_run(order, deadline=began_at + timeout_s)
-            calls = self._call_services(order, run)
-            findings = _findings(order.order_id, calls)
+            responses = self._call_services(order, run)
+        findings = _findings(order.order_id, responses)
         duration_s = time.monotonic() - began_at
         metrics.record("bookstore.verification.duration", duration_s)
         duration_ms = round(duration_s * 1_000, 1)
@@ -97,37 +114,32 @@ class Verification:
         verdict = _verdict(received, findings, retract=self._client.retraction(run))
         self._client.forget(run, verdict.clock, findings.keys())
         if not verdict.reasons:
-            _require_approval(calls)
-        elif not _failure(calls[VerificationService.FRAUD_DETECTION]):
+            _require_approval(responses)
+        elif not failure_of(responses[VerificationService.FRAUD_DETECTION]):
             # A check that fraud detection did not wait for has failed, so that service takes the order for a good one.
             verdict.retract()
         return verdict
 
-    def _call_services(self, order: PricedCheckout, run: VerificationRun) -> dict[VerificationService, Future[Finding]]:
-        """Gives each service's call to a worker, and waits for as long as the order needs their findings."""
-        deadline = time.monotonic() + run.timeout_s
+    def _call_services(self, order: PricedCheckout, run: VerificationRun) -> dict[VerificationService, Response]:
+        """Has a worker call each service, and waits for as long as the order needs their responses."""
+        calls = self._client.prepare(order, run)
         try:
-            # Each worker gets a copy of the request's context, which holds its trace.
-            calls = {
-                service: self._pool.submit(copy_context().run, self._client.call, service, order, run)
-                for service in VerificationService
-            }
+            # One order of each group starts the workers for all of them.
+            if group := self._groups.join(order.order_id, "verification", calls):
+                for service in VerificationService:
+                    self._pool.submit(self._client.call, service, group)
             log.info("work handed to threads", order_id=order.order_id, run=run.run, services=list(VerificationService))
-            if cause := _first_failure([calls[service] for service in REQUIRED], run.timeout_s):
+            if cause := calls.first_failure():
                 self._client.stop(run, cause)
-                wait(calls.values(), timeout=COLLECT_S)
-            elif calls[VerificationService.FRAUD_DETECTION].result().outcome.uses_model:
-                wait(calls.values(), timeout=deadline - time.monotonic())
-            else:
-                wait(calls.values(), timeout=run.suggestions_wait_s)
+                calls.wait_for_all(COLLECT_S)
         finally:
-            # A running thread cannot be cancelled, but its RPC can. So a hung service keeps no worker after the run.
-            run.cancel_calls()
-        return calls
+            # A running thread cannot be cancelled, but its RPCs can. So a hung service keeps no worker after the runs.
+            calls.cancel()
+        return calls.responses()
 
     @contextmanager
     def _reserved_workers(self, timeout_s: float) -> Iterator[None]:
-        """Reserves an order's three workers together.
+        """Reserves three workers together, in case the order travels alone.
 
         The services wait for each other's events, so a pool that was full of partly started orders would deadlock.
         """
@@ -156,38 +168,15 @@ class Verification:
         )
 
 
-def _first_failure(calls: Sequence[Future[Finding]], timeout_s: float) -> str | None:
-    """Returns the cause as soon as one call fails, or None once all have approved the order."""
-    try:
-        for call in as_completed(calls, timeout_s):
-            if cause := _failure(call):
-                return cause
-    except TimeoutError:
-        return "unavailable"
-    return None
-
-
-def _failure(call: Future[Finding]) -> str | None:
-    """Returns why a call has not approved the order, or None if it has."""
-    if call.exception():
-        return "unavailable"
-    outcome = call.result().outcome
-    if outcome.reasons:
-        return outcome.reasons[0].code
-    return "stopped" if outcome.stopped else None
-
-
-def _findings(
-    order_id: str, calls: Mapping[VerificationService, Future[Finding]]
-) -> dict[VerificationService, Finding]:
-    """Waits for the workers to return, and leaves out the services that did not respond."""
+def _findings(order_id: str, responses: Mapping[VerificationService, Response]) -> dict[VerificationService, Finding]:
+    """Leaves out the services that did not respond."""
     findings = {}
-    for service, call in calls.items():
-        if error := call.exception():
-            message = error.message if isinstance(error, ServiceError) else type(error).__name__
-            log.warning("a verification service did not respond", order_id=order_id, peer=service, error=message)
+    for service, response in responses.items():
+        if isinstance(response, Finding):
+            findings[service] = response
         else:
-            findings[service] = call.result()
+            message = response.message if isinstance(response, ServiceError) else type(response).__name__
+            log.warning("a verification service did not respond", order_id=order_id, peer=service, error=message)
     return findings
 
 
@@ -221,11 +210,11 @@ def _verdict(
     )
 
 
-def _require_approval(calls: Mapping[VerificationService, Future[Finding]]) -> None:
+def _require_approval(responses: Mapping[VerificationService, Response]) -> None:
     """Raises unless every required service has approved the order."""
-    if not any(_failure(calls[service]) for service in REQUIRED):
+    if not any(failure_of(responses[service]) for service in REQUIRED):
         return
-    errors = {service: error for service in REQUIRED if (error := calls[service].exception())}
+    errors = {service: error for service in REQUIRED if isinstance(error := responses[service], BaseException)}
     for error in errors.values():
         if not isinstance(error, _OUTAGES):
             raise error

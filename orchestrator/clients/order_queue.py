@@ -1,5 +1,6 @@
 """A blocking client for the order queue cluster."""
 
+import time
 from collections.abc import Coroutine, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
@@ -21,7 +22,7 @@ from utils.pb import (
     order_queue_pb2 as pb,
     order_queue_pb2_grpc,
 )
-from utils.rpc.blocking import BlockingRuntime
+from utils.rpc.blocking import BlockingRuntime, PreparedCall
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.detours import Origin
 from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, ServiceError
@@ -89,12 +90,14 @@ class BlockingOrderQueue:
             wait_ms=int(wait_s * 1_000),
             unpaid_limits=fields_of(unpaid_limits) if unpaid_limits else None,
         )
+        deadline = time.monotonic() + timeout_s
 
-        async def call() -> pb.EnqueueResponse:
-            waited_s = await self._groups.wait(order.order_id, "queue")
-            return await self._enqueue(request, timeout=timeout_s - waited_s)
+        async def send() -> pb.EnqueueResponse:
+            return await self._enqueue(request, timeout=deadline - time.monotonic())
 
-        return self._opened(self._run(call()).record)
+        call = PreparedCall(send())
+        self._runtime.submit_all(self._groups.join(order.order_id, "queue", call))
+        return self._opened(self._wait_for(call).record)
 
     def record_rejection(
         self,
@@ -171,7 +174,9 @@ class BlockingOrderQueue:
             ) from error
 
     def _run(self, call: Coroutine[Any, Any, _Response]) -> _Response:
-        response = self._runtime.submit(call)
+        return self._wait_for(self._runtime.submit(call))
+
+    def _wait_for(self, response: Future[_Response]) -> _Response:
         self._shutdown.wait_for(response)
         if response.cancel():
             raise DeadlineExceeded("the queue did not respond before the shutdown deadline")

@@ -1,7 +1,6 @@
 """The three RPCs that verify an order. verification_client.py decides when they are sent, and to which replicas."""
 
 import enum
-from concurrent.futures import Future
 from typing import Any, Final
 
 import msgspec
@@ -47,8 +46,6 @@ class VerificationRun(msgspec.Struct, frozen=True):
     timeout_s: float
     # The client fills this in when the run's first call starts. A service that has no address maps to None.
     replicas: dict[VerificationService, Channel | None] = msgspec.field(default_factory=dict)
-    # Done once the order needs no further response.
-    ended: Future[None] = msgspec.field(default_factory=Future)
     # See `SuggestBooksRequest.wait_ms`.
     suggestions_wait_s: float = 0.0
     # See `RunStart.without_model`.
@@ -57,10 +54,6 @@ class VerificationRun(msgspec.Struct, frozen=True):
     @property
     def run_id(self) -> RunId:
         return RunId(order_id=self.order_id, run=self.run)
-
-    def cancel_calls(self) -> None:
-        """Cancels the RPCs that have no response yet, including any that a thread is about to start."""
-        self.ended.set_result(None)
 
 
 class Finding(msgspec.Struct, frozen=True):

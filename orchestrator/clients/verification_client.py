@@ -1,44 +1,51 @@
-"""Lets a thread make one of the three RPCs in verification.py. Each step of `_call` has a file of its own."""
+"""Lets threads make the three RPCs in verification.py. Each step of `_call` has a file of its own."""
 
-from collections.abc import Callable, Collection, Mapping
-from concurrent.futures import CancelledError, Future
+import time
+from collections.abc import Callable, Collection, Mapping, Sequence
+from concurrent.futures import Future
 from functools import partial
+from queue import SimpleQueue
 
 from msgspec.structs import replace
 
-from orchestrator.clients.groups import OrderGroups
 from orchestrator.clients.verification import RPC_OF, Finding, VerificationRun, VerificationService
+from orchestrator.clients.verification_calls import OrderCalls, response_of
 from orchestrator.clients.verification_cleanup import RunCleanup
 from orchestrator.clients.verification_replicas import VerificationReplicas
 from orchestrator.model.stages import PricedCheckout
 from utils.clocks.vector_clock import VectorClock
 from utils.pb.verification_pb2 import RunStart
-from utils.rpc.blocking import BlockingRuntime
-from utils.rpc.errors import DeadlineExceeded
+from utils.rpc.blocking import BlockingRuntime, PreparedCall
 from utils.verification.wire import DEADLINE_SHARE
 from utils.wire.convert import clock_to_proto
 
 
 class VerificationClient:
-    def __init__(
-        self, runtime: BlockingRuntime, addresses: Mapping[VerificationService, str], groups: OrderGroups | None = None
-    ) -> None:
+    def __init__(self, runtime: BlockingRuntime, addresses: Mapping[VerificationService, str]) -> None:
         self._runtime = runtime
-        self._groups = groups or OrderGroups()
         self._replicas = VerificationReplicas(runtime, addresses)
         self._cleanup = RunCleanup(runtime)
 
-    def call(self, service: VerificationService, order: PricedCheckout, run: VerificationRun) -> Finding:
-        """Blocks until the service responds, or the run times out or is cancelled. Raises ServiceError.
+    def prepare(self, order: PricedCheckout, run: VerificationRun) -> OrderCalls:
+        """Returns the order's three calls, without sending them. The run's timeout starts now."""
+        deadline = time.monotonic() + run.timeout_s
+        rpcs = {service: PreparedCall(self._call(service, order, run, deadline)) for service in VerificationService}
+        return OrderCalls(run, rpcs)
 
-        The three calls of a run must be concurrent, because the services wait for each other's events.
+    def call(self, service: VerificationService, group: Sequence[OrderCalls]) -> None:
+        """Sends a group's calls to one service, and delivers each response to its order as soon as it arrives.
+
+        Blocks until every call has ended or is cancelled. The three services must be called concurrently, because they
+        wait for each other's events.
         """
-        response = self._send(service, order, run)
-        run.ended.add_done_callback(lambda _: response.cancel())
-        try:
-            return response.result()
-        except CancelledError:
-            raise DeadlineExceeded(f"{service} took too long") from None
+        waiting: dict[Future[Finding], OrderCalls] = {calls.rpcs[service]: calls for calls in group}
+        ended: SimpleQueue[Future[Finding]] = SimpleQueue()
+        for rpc in waiting:
+            rpc.add_done_callback(ended.put)
+        self._runtime.submit_all([calls.rpcs[service] for calls in group])
+        while waiting:
+            rpc = ended.get()
+            waiting.pop(rpc).deliver(service, response_of(service, rpc))
 
     def stop(self, run: VerificationRun, cause: str) -> None:
         """Tells all three services to stop the run after a failure. Returns immediately and never raises."""
@@ -56,11 +63,11 @@ class VerificationClient:
     def close(self) -> None:
         self._cleanup.close()
 
-    def _send(self, service: VerificationService, order: PricedCheckout, run: VerificationRun) -> Future[Finding]:
-        return self._runtime.submit(self._call(service, order, run))
-
-    async def _call(self, service: VerificationService, order: PricedCheckout, run: VerificationRun) -> Finding:
-        run = replace(run, timeout_s=run.timeout_s - await self._groups.wait(run.order_id, "verification"))
+    async def _call(
+        self, service: VerificationService, order: PricedCheckout, run: VerificationRun, deadline: float
+    ) -> Finding:
+        # The order may have waited for its group.
+        run = replace(run, timeout_s=deadline - time.monotonic())
         channel = await self._replicas.channel(service, run)
         piggybacked = self._cleanup.take_unsent(service, channel)
         start = RunStart(

@@ -108,6 +108,18 @@ def test_the_first_failure_cancels_the_other_calls_at_their_services(http: httpx
     assert {stop.cause for stop in cluster.wait_for("Stop", 3, order_id=payload["orderId"])} == {"card_expired"}
 
 
+def test_an_order_whose_client_has_left_is_still_placed(orchestrator: Orchestrator, cluster: Cluster) -> None:
+    held = cluster.hooks["DetectFraud"] = Held(fraud.DetectFraudResponse(outcome=outcome()))
+    content = json.dumps(body())
+    head = f"POST /checkout HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(content)}\r\n"
+    with orchestrator.connect() as client:
+        client.sendall(f"{head}Content-Type: application/json\r\n\r\n{content}".encode())
+        assert held.begun.wait(30)
+    held.release()
+    cluster.wait_for("Enqueue")
+    assert not held.cancelled.is_set()
+
+
 def test_a_briefly_unavailable_service_is_retried(http: httpx.Client, cluster: Cluster) -> None:
     async def unavailable_once(request: Any) -> Any:
         del cluster.hooks["DetectFraud"]

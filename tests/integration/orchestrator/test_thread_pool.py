@@ -1,9 +1,6 @@
 """Tests the verification's thread pool with the real client, against services that respond when the test lets them."""
 
 import asyncio
-import sys
-import threading
-import traceback
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -17,8 +14,9 @@ from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.verification import ORDERS_MAX, Verification
 from tests.integration.orchestrator.cluster import BOOK, Cluster, Held, outcome
 from tests.integration.orchestrator.conftest import ROOT
+from tests.integration.orchestrator.workers import threads_in_a_call
 from tests.integration.verification.checkouts import order
-from tests.support.waiting import TIMEOUT_S
+from tests.support.waiting import TIMEOUT_S, eventually
 from utils.pb.fraud_detection_pb2 import DetectFraudResponse
 from utils.pb.suggestions_pb2 import SuggestBooksResponse
 from utils.pb.transaction_verification_pb2 import VerifyTransactionResponse
@@ -37,16 +35,6 @@ def verification(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> Iterator[
         closing(Verification(client, node_id="orchestrator", timeout_s=NEVER_S)) as verification,
     ):
         yield verification
-
-
-def threads_in_a_call() -> set[str]:
-    stacks = sys._current_frames()
-    return {
-        thread.name
-        for thread in threading.enumerate()
-        for frame, _ in traceback.walk_stack(stacks.get(thread.ident))
-        if frame.f_code is VerificationClient.call.__code__
-    }
 
 
 def test_the_services_are_called_concurrently(
@@ -77,7 +65,7 @@ def test_a_hung_suggestions_service_does_not_use_up_the_pool(
     with ThreadPoolExecutor(10) as requests:
         verdicts = list(requests.map(lambda _: verification.verify(order(), timeout_s=TIMEOUT_S), range(10)))
     assert {(verdict.reasons, verdict.books) for verdict in verdicts} == {((), ())}
-    assert not threads_in_a_call()
+    eventually(lambda: not threads_in_a_call(), "the workers are free")
 
 
 def test_an_order_without_three_free_workers_calls_no_service(cluster: Cluster, verification: Verification) -> None:

@@ -79,7 +79,8 @@ def test_fifty_slow_model_calls_are_cancelled(opened: Callable[..., Verification
     runs = [
         VerificationRun(secrets.token_hex(16), secrets.token_hex(8), VectorClock(), timeout_s=60) for _ in range(ORDERS)
     ]
-    calls = [shop.client._send(service, order(), run) for run in runs for service in VerificationService]
+    calls = [rpc for run in runs for rpc in shop.client.prepare(order(), run).rpcs.values()]
+    shop.runtime.submit_all(calls)
     eventually(lambda: shop.ai_server.open_requests >= ORDERS, "the model is asked about every order", TIMEOUT_S)
     assert data_of_orders(), "the search finds order data while orders are in flight"
     for run in runs:
@@ -206,7 +207,8 @@ class EventDroppingClient:
     def __init__(self, client: VerificationClient, service: str) -> None:
         self._client = client
         self._service = service
-        self.call, self.stop, self.retraction = client.call, client.stop, client.retraction
+        self.prepare, self.call = client.prepare, client.call
+        self.stop, self.retraction = client.stop, client.retraction
 
     def forget(self, run: VerificationRun, final_clock: VectorClock, services: Collection[VerificationService]) -> None:
         entries = final_clock.entries

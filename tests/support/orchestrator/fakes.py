@@ -19,6 +19,7 @@ from orchestrator.clients.database import BlockingDatabase, Stock
 from orchestrator.clients.history import HistoryClient
 from orchestrator.clients.suggestions import FoundBooks, RecommendedBooks, SuggestionsClient
 from orchestrator.clients.verification import Finding, VerificationRun, VerificationService
+from orchestrator.clients.verification_calls import OrderCalls
 from orchestrator.clients.verification_client import VerificationClient
 from orchestrator.model.history import CollectedHistory
 from orchestrator.model.problems import OrderNotFound
@@ -96,6 +97,20 @@ class Script:
         self.after_stop = after_stop
 
 
+class _ScriptedCall(Future[Finding]):
+    def __init__(self, service: VerificationService, order: PricedCheckout, run: VerificationRun) -> None:
+        super().__init__()
+        self.service, self.order, self.run = service, order, run
+
+    def respond(self, response: Finding | Exception) -> None:
+        if not self.set_running_or_notify_cancel():
+            return
+        if isinstance(response, Finding):
+            self.set_result(response)
+        else:
+            self.set_exception(response)
+
+
 class FakeServices(VerificationClient):
     """Fake verification services that record their calls. By default, every order passes.
 
@@ -104,7 +119,9 @@ class FakeServices(VerificationClient):
 
     def __init__(self, *, hanging_first: int = 0, **scripts: Script) -> None:
         self._scripts = {service: scripts.get(str(service), Script(passed(service))) for service in VerificationService}
-        self.calls: dict[VerificationService, Future[Finding]] = {}
+        self._runtime: Any = self
+        # The calls of the latest order.
+        self.calls: dict[VerificationService, Any] = {}
         self.orders: list[PricedCheckout] = []
         self.runs: list[VerificationRun] = []
         self.stops: list[str] = []
@@ -114,27 +131,30 @@ class FakeServices(VerificationClient):
         self._delayed: list[Callable[[], None]] = []
         self._lock = threading.Lock()
 
-    def _send(self, service: VerificationService, order: PricedCheckout, run: VerificationRun) -> "Future[Finding]":
-        call: Future[Finding] = Future()
-        script = self._scripts[service]
+    def prepare(self, order: PricedCheckout, run: VerificationRun) -> OrderCalls:
+        calls: dict[VerificationService, Any] = {each: _ScriptedCall(each, order, run) for each in VerificationService}
+        self.calls = calls
+        return OrderCalls(run, calls)
+
+    def submit_all(self, calls: Sequence[_ScriptedCall]) -> None:
+        """Stands in for the runtime, which would send the calls."""
         with self._lock:
-            self.calls[service] = call
-            self.orders.append(order)
-            self.runs.append(run)
-            if script.response is None:
-                self._hanging += 1
-            else:
-                respond = call.set_result if isinstance(script.response, Finding) else call.set_exception
-                self._delayed.append(partial(respond, script.response))
+            for call in calls:
+                self.orders.append(call.order)
+                self.runs.append(call.run)
+                response = self._scripts[call.service].response
+                if response is None:
+                    self._hanging += 1
+                else:
+                    self._delayed.append(partial(call.respond, response))
             while self._delayed and self._hanging >= self._hanging_first:
                 self._delayed.pop(0)()
-        return call
 
     def stop(self, run: VerificationRun, cause: str) -> None:
         self.stops.append(cause)
-        for service, call in self.calls.copy().items():
+        for service, call in self.calls.items():
             if (after_stop := self._scripts[service].after_stop) is not None:
-                call.set_result(after_stop)
+                call.respond(after_stop)
 
     def retraction(self, run: VerificationRun) -> Callable[[], None]:
         return lambda: None

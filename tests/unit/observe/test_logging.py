@@ -183,15 +183,13 @@ log.info("later", problems=bugs.problems())
 def test_a_bug_is_not_blamed_on_the_callers_of_its_service() -> None:
     *_, caller = logged("""
 import asyncio
-from concurrent.futures import Future
 from orchestrator.verification import REQUIRED, _require_approval
 from utils.observe import bugs
 from utils.rpc.dispatch import run_unary
 from utils.rpc.errors import Internal, from_status, to_status
-call = Future()
 try: asyncio.run(run_unary("Check", lambda *_: 1 / 0, None, 60))
-except Internal as error: call.set_exception(from_status(to_status(error)))
-try: _require_approval(dict.fromkeys(REQUIRED, call))
+except Internal as error: response = from_status(to_status(error))
+try: _require_approval(dict.fromkeys(REQUIRED, response))
 except Internal: log.exception("a request failed")
 log.info("recent", problems=bugs.problems())
 """)
