@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from utils.pb import fragment_pb2 as utils_dot_pb_dot_fragment__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18utils/pb/multiplex.proto\x12\x0c\x62ookstore.v1\x1a\x17utils/pb/fragment.proto\"]\n\x04\x43\x61ll\x12\n\n\x02id\x18\x01 \x01(\x04\x12\x0e\n\x06method\x18\x02 \x01(\t\x12\x0f\n\x07request\x18\x03 \x01(\x0c\x12\x12\n\ntimeout_ms\x18\x04 \x01(\r\x12\x14\n\x0ctraceparents\x18\x05 \x03(\t\"\x9e\x01\n\tCallBatch\x12!\n\x05\x63\x61lls\x18\x01 \x03(\x0b\x32\x12.bookstore.v1.Call\x12\x11\n\tcancelled\x18\x02 \x03(\x04\x12\x11\n\x04ping\x18\x03 \x01(\x04H\x00\x88\x01\x01\x12(\n\x08\x66ragment\x18\x05 \x01(\x0b\x32\x16.bookstore.v1.FragmentB\x07\n\x05_pingJ\x04\x08\x04\x10\x05R\x0freads_fragments\"E\n\x07Outcome\x12\n\n\x02id\x18\x01 \x01(\x04\x12\x12\n\x08response\x18\x02 \x01(\x0cH\x00\x12\x10\n\x06status\x18\x03 \x01(\x0cH\x00\x42\x08\n\x06result\"\xb3\x01\n\x0cOutcomeBatch\x12\'\n\x08outcomes\x18\x01 \x03(\x0b\x32\x15.bookstore.v1.Outcome\x12\x11\n\x04pong\x18\x02 \x01(\x04H\x00\x88\x01\x01\x12(\n\x08\x66ragment\x18\x04 \x01(\x0b\x32\x16.bookstore.v1.Fragment\x12\x1d\n\x15\x61\x63knowledges_fragment\x18\x05 \x01(\x08\x42\x07\n\x05_pongJ\x04\x08\x03\x10\x04R\x0freads_fragments2W\n\x10MultiplexService\x12\x43\n\x08\x45xchange\x12\x17.bookstore.v1.CallBatch\x1a\x1a.bookstore.v1.OutcomeBatch(\x01\x30\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18utils/pb/multiplex.proto\x12\x0c\x62ookstore.v1\x1a\x17utils/pb/fragment.proto\"\x7f\n\x04\x43\x61ll\x12\n\n\x02id\x18\x01 \x01(\x04\x12\x0e\n\x06method\x18\x02 \x01(\t\x12\x0f\n\x07request\x18\x03 \x01(\x0c\x12\x12\n\ntimeout_ms\x18\x04 \x01(\r\x12\x14\n\x0ctraceparents\x18\x05 \x03(\t\x12 \n\x18\x61\x63knowledgement_delay_ms\x18\x06 \x01(\r\"\x9e\x01\n\tCallBatch\x12!\n\x05\x63\x61lls\x18\x01 \x03(\x0b\x32\x12.bookstore.v1.Call\x12\x11\n\tcancelled\x18\x02 \x03(\x04\x12\x11\n\x04ping\x18\x03 \x01(\x04H\x00\x88\x01\x01\x12(\n\x08\x66ragment\x18\x05 \x01(\x0b\x32\x16.bookstore.v1.FragmentB\x07\n\x05_pingJ\x04\x08\x04\x10\x05R\x0freads_fragments\"E\n\x07Outcome\x12\n\n\x02id\x18\x01 \x01(\x04\x12\x12\n\x08response\x18\x02 \x01(\x0cH\x00\x12\x10\n\x06status\x18\x03 \x01(\x0cH\x00\x42\x08\n\x06result\"\xb3\x01\n\x0cOutcomeBatch\x12\'\n\x08outcomes\x18\x01 \x03(\x0b\x32\x15.bookstore.v1.Outcome\x12\x11\n\x04pong\x18\x02 \x01(\x04H\x00\x88\x01\x01\x12(\n\x08\x66ragment\x18\x04 \x01(\x0b\x32\x16.bookstore.v1.Fragment\x12\x1d\n\x15\x61\x63knowledges_fragment\x18\x05 \x01(\x08\x42\x07\n\x05_pongJ\x04\x08\x03\x10\x04R\x0freads_fragments2W\n\x10MultiplexService\x12\x43\n\x08\x45xchange\x12\x17.bookstore.v1.CallBatch\x1a\x1a.bookstore.v1.OutcomeBatch(\x01\x30\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,13 +33,13 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'utils.pb.multiplex_pb2', _g
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_CALL']._serialized_start=67
-  _globals['_CALL']._serialized_end=160
-  _globals['_CALLBATCH']._serialized_start=163
-  _globals['_CALLBATCH']._serialized_end=321
-  _globals['_OUTCOME']._serialized_start=323
-  _globals['_OUTCOME']._serialized_end=392
-  _globals['_OUTCOMEBATCH']._serialized_start=395
-  _globals['_OUTCOMEBATCH']._serialized_end=574
-  _globals['_MULTIPLEXSERVICE']._serialized_start=576
-  _globals['_MULTIPLEXSERVICE']._serialized_end=663
+  _globals['_CALL']._serialized_end=194
+  _globals['_CALLBATCH']._serialized_start=197
+  _globals['_CALLBATCH']._serialized_end=355
+  _globals['_OUTCOME']._serialized_start=357
+  _globals['_OUTCOME']._serialized_end=426
+  _globals['_OUTCOMEBATCH']._serialized_start=429
+  _globals['_OUTCOMEBATCH']._serialized_end=608
+  _globals['_MULTIPLEXSERVICE']._serialized_start=610
+  _globals['_MULTIPLEXSERVICE']._serialized_end=697
 # @@protoc_insertion_point(module_scope)

@@ -46,7 +46,8 @@ class Channel(StubChannel):
     """A channel to one peer at host:port, for use on a single event loop. It sends each request at most once.
 
     While it is busy, it sends at most one message every `linger_s`, so that more calls share a message. With an
-    `origin`, calls take a detour around a faulty link.
+    `origin`, calls take a detour around a faulty link. The peer may keep an empty response for up to
+    `acknowledgement_delay_s`, so that several share a message, like TCP's delayed acknowledgements.
     """
 
     def __init__(
@@ -55,12 +56,13 @@ class Channel(StubChannel):
         credentials: Credentials | None = None,
         *,
         linger_s: float = 0.0,
+        acknowledgement_delay_s: float = 0.0,
         pings_when_idle: bool = True,
         origin: Origin | None = None,
     ) -> None:
         self.address = address
         self._credentials = credentials or credentials_for(address)
-        self._calls = Calls(linger_s)
+        self._calls = Calls(linger_s, acknowledgement_delay_s)
         self._pings_when_idle = pings_when_idle
         self._origin = origin
         self._accepts_calls = True

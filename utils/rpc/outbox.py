@@ -18,14 +18,22 @@ class Outbox(Generic[_T]):
         self._messages: list[tuple[_T, int]] = []
         self._filled = asyncio.Event()
         self._closed = False
+        self._delay: asyncio.TimerHandle | None = None
 
     def __len__(self) -> int:
         return len(self._messages)
 
-    def put(self, message: _T, size_bytes: int = 0) -> None:
-        """`size_bytes` is the approximate size of the message, and may be omitted for small messages."""
+    def put(self, message: _T, size_bytes: int = 0, *, delay_s: float = 0.0) -> None:
+        """`size_bytes` is the approximate size of the message, and may be omitted for small messages.
+
+        With `delay_s`, the message waits for one without, so that it needs no write of its own. It waits at most until
+        the delay of the oldest message has passed.
+        """
         self._messages.append((message, size_bytes))
-        self._filled.set()
+        if not delay_s:
+            self._filled.set()
+        elif self._delay is None:
+            self._delay = asyncio.get_running_loop().call_later(delay_s, self._filled.set)
 
     def close(self) -> None:
         """Wakes all waiters. The remaining messages can still be taken."""
@@ -47,6 +55,9 @@ class Outbox(Generic[_T]):
                 break
             batch.append(message)
         del self._messages[: len(batch)]
+        if self._delay is not None:
+            self._delay.cancel()
+            self._delay = None
         if not self._messages and not self._closed:
             self._filled.clear()
         return batch

@@ -379,4 +379,6 @@ class _StreamCalls:
             return
         finally:
             self._running.pop(call.id, None)
-        self.outbox.put(outcome, len(outcome.response))
+        is_acknowledgement = not outcome.response and not outcome.status
+        delay_s = call.acknowledgement_delay_ms / 1_000 if is_acknowledgement else 0.0
+        self.outbox.put(outcome, len(outcome.response), delay_s=delay_s)

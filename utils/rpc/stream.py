@@ -38,6 +38,8 @@ LATE_S = 0.2
 LINGER_CALLS_MIN = 4
 # An older call is a long poll, or waits for a failed peer. It does not show that the caller is busy.
 LINGER_CALL_AGE_S_MAX = 0.5
+# With this many calls in flight, a channel asks for a prompt acknowledgement, which brings the delayed ones along.
+UNACKNOWLEDGED_MAX = 32
 # Completed calls with this many bytes in all show a busy link. The long polls of a swallowing connection have fewer.
 _TRANSFER_BYTES_MIN = 4 * 1024
 CLOSED = "the channel was closed"
@@ -46,9 +48,15 @@ CLOSED = "the channel was closed"
 class Calls:
     """One channel's calls in flight. They share their stream with the calls of other channels."""
 
-    def __init__(self, linger_s: float = 0.0) -> None:
+    def __init__(self, linger_s: float = 0.0, acknowledgement_delay_s: float = 0.0) -> None:
         self.linger_s = linger_s
+        self._acknowledgement_delay_ms = round(acknowledgement_delay_s * 1_000)
         self.began_at: dict[asyncio.Future[bytes], float] = {}
+
+    @property
+    def acknowledgement_delay_ms(self) -> int:
+        """How long the peer may delay the next call's response, if that is empty."""
+        return self._acknowledgement_delay_ms if len(self.began_at) < UNACKNOWLEDGED_MAX else 0
 
     def are_busy(self, now: float) -> bool:
         newest = list(itertools.islice(reversed(self.began_at.values()), LINGER_CALLS_MIN))
@@ -104,6 +112,7 @@ class Stream:
             request=request,
             timeout_ms=max(1, int(timeout_s * 1000)),
             traceparents=tracing.here(),
+            acknowledgement_delay_ms=calls.acknowledgement_delay_ms,
         )
         self._send(batch, len(request))
         if calls.linger_s:

@@ -3,7 +3,17 @@
 An event is sent only to the services that wait for it; a stop is sent to both peers. Each notification carries the
 sender's latest clock, so it supersedes the earlier ones.
 
-While a call to a peer is in flight, notifications of other runs are batched for up to `HOLD_S`.
+No order waits for an acknowledgement, which only ends the retries. So the sender lets the peer delay it, and one
+message acknowledges many calls.
+
+| the peer | the sender |
+|---|---|
+| has no room for a run, or refuses a notification | learns that immediately, because only empty responses wait |
+| is slow or hangs | repeats a call that has had ATTEMPT_TIMEOUT_S beyond the delay, until the run has ended |
+| stops | gets the delayed acknowledgements first |
+| crashes and restarts | repeats the unacknowledged notifications of unfinished runs, which is harmless |
+| gets a burst of calls | asks for a prompt acknowledgement, long before it would reach CALLS_MAX |
+| runs release 2.0 | gets every acknowledgement immediately. That release asks for no delay either |
 """
 
 import asyncio
@@ -17,6 +27,7 @@ from utils.pb import verification_pb2, verification_pb2_grpc
 from utils.rpc.batching import Batcher
 from utils.rpc.channel import Channel
 from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, ServiceError, Unavailable
+from utils.rpc.stream import UNACKNOWLEDGED_MAX
 from utils.runtime.delays import grown_s
 from utils.runtime.retries import retry
 from utils.runtime.tasks import Tasks
@@ -26,9 +37,10 @@ from utils.verification.runs import LocalRun
 
 log = get_logger()
 
-HOLD_S = 0.01
-# The limit on concurrent calls to one peer.
-CALLS_MAX = 8
+# This is shorter than a stream's PING_INTERVAL_S, so a delayed acknowledgement never looks like silence.
+ACKNOWLEDGEMENT_DELAY_S = 0.25
+# The limit on unacknowledged calls to one peer.
+CALLS_MAX = 2 * UNACKNOWLEDGED_MAX
 ATTEMPT_TIMEOUT_S = 1.0
 SENDERS_MAX = 64
 _SEND_AGAIN_S = 0.05
@@ -70,7 +82,8 @@ class Notifier:
                 idle = next((address for address, sender in self._senders.items() if sender.idle), None)
                 if idle is not None:
                     self._closing.start(self._senders.pop(idle).close())
-            sender = self._senders[address] = _Sender(Channel(address))
+            channel = Channel(address, acknowledgement_delay_s=ACKNOWLEDGEMENT_DELAY_S)
+            sender = self._senders[address] = _Sender(channel)
         self._senders.move_to_end(address)
         return sender
 
@@ -81,8 +94,9 @@ class _Sender:
     def __init__(self, channel: Channel) -> None:
         self._channel = channel
         self._stub = verification_pb2_grpc.VerificationPeerStub(channel)
+        # Earlier calls are nearly always in flight, so a batch must not be held back for them.
         self._batcher: Batcher[LocalRun, None] = Batcher(
-            self._send, items_max=wire.NOTIFICATIONS_MAX, calls_max=CALLS_MAX, hold_s=HOLD_S
+            self._send, items_max=wire.NOTIFICATIONS_MAX, calls_max=CALLS_MAX, hold_s=0.0
         )
 
     @property
@@ -115,7 +129,7 @@ class _Sender:
             return []
         request = verification_pb2.NotifyRequest(notifications=[wire.notification(run) for run in batch])
         try:
-            response = await self._stub.Notify(request, timeout=grown_s(ATTEMPT_TIMEOUT_S))
+            response = await self._stub.Notify(request, timeout=grown_s(ATTEMPT_TIMEOUT_S) + ACKNOWLEDGEMENT_DELAY_S)
         except _TRANSIENT:
             raise
         except ServiceError as error:

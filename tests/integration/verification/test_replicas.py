@@ -107,7 +107,7 @@ def test_a_suggestions_replica_that_misses_one_order_is_left(
 def test_all_pairs_are_tried_while_the_replicas_cannot_reach_each_other(
     shop: VerificationReplicas, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(notifier, "Channel", lambda _: Channel("127.0.0.1:1"))
+    monkeypatch.setattr(notifier, "Channel", lambda _, **options: Channel("127.0.0.1:1", **options))
     # Only the services' deadline is short, and it begins when the order arrives. The orchestrator's could pass before
     # that, and its Stop would then make both replicas respond.
     monkeypatch.setattr("orchestrator.clients.verification_client.DEADLINE_SHARE", 0.005)
@@ -124,7 +124,11 @@ def test_orders_are_verified_while_the_name_of_suggestions_has_no_address(
     shop: VerificationReplicas, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # Keep the peers from looking up the made-up name.
-    monkeypatch.setattr(notifier, "Channel", lambda address: Channel(address.replace("suggestions:", "127.0.0.1:")))
+    monkeypatch.setattr(
+        notifier,
+        "Channel",
+        lambda address, **options: Channel(address.replace("suggestions:", "127.0.0.1:"), **options),
+    )
     shop.addresses[VerificationService.SUGGESTIONS] = []
     verdict = shop.verify()
     assert (verdict.reasons, verdict.books) == ((), ())

@@ -119,6 +119,6 @@ class _Exchange:
         self._serving.cancel()
 
     async def _serve(self, callee: server.RpcServer) -> None:
-        multiplex = server._Multiplex(callee._respond, asyncio.Event())
+        multiplex = server._Multiplex(callee._respond, callee._stopping)
         async for batch in multiplex.Exchange(self._requests, SimpleNamespace(auth_context=dict)):
             self._responses.send(batch)

@@ -117,7 +117,7 @@ class Run:
         self.delivered: list[tuple[str, str]] = []
         with (
             declared(graph),
-            patch.object(notifier, "Channel", partial(Link, self)),
+            patch.object(notifier, "Channel", lambda address, **_options: Link(self, address)),
             patch.object(notifier.verification_pb2_grpc, "VerificationPeerStub", lambda link: link),
             asyncio.Runner(loop_factory=VirtualTimeLoop) as runner,
         ):
