@@ -73,3 +73,9 @@ def takes_a_cut_count_for_a_power_cut(patch: pytest.MonkeyPatch) -> None:
 def times_out_while_writing(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a candidate abandons its election before it has sent its requests for votes."""
     patch.setattr(Owner, "_is_delayed", property(lambda _: False))
+
+
+@mutant(killer=f"{_SCENARIO}a_leader_whose_own_write_completes_the_majority_commits_immediately")
+def starts_no_round_after_a_write(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a leader whose disk is slower than its follower's applies each entry only at its next heartbeat."""
+    patch.setattr(Owner, "_report_persisted", lambda owner, last: owner.core.persisted(last.index, last.term))

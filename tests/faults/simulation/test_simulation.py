@@ -12,7 +12,7 @@ from tests.faults.simulation.settings import ELECTION_TIMEOUT_MS
 from tests.faults.simulation.simulation import Report, Simulation, SimulationFailed
 from tests.faults.simulation.stage import Stage
 
-FIRST_SEED = 100
+FIRST_SEED = 300
 SEEDS_THAT_COUNT = 25
 # Some events are rare: only one seed in thirty has a dropped proposal.
 SEEDS_RUN_MAX = 200

@@ -1,8 +1,11 @@
 """Drives a node's Raft core on the event loop.
 
-The owner works in rounds. Each round feeds the core all pending input: ticks, completed writes, messages and proposals.
+The owner works in rounds. Each round feeds the core all pending input: ticks, messages and proposals.
 The round then handles one Ready, as core/ready.py specifies. A round never waits for the disk or a peer, so no other
 task runs during it. Between rounds, other code may call the core and then `wake`.
+
+A completed write starts a round only if it commits entries, or if the disk was hung or full. Otherwise the entries
+still need a follower's response, which starts its own round, however late it is.
 """
 
 import asyncio
@@ -16,7 +19,7 @@ from utils.raft.config import RaftConfig
 from utils.raft.core.configuration import Change, Move, Promote
 from utils.raft.core.core import RaftCore
 from utils.raft.core.founding import FOUNDING_ID_MAX
-from utils.raft.core.messages import Doubt, RaftMessage
+from utils.raft.core.messages import Doubt, LogEntry, RaftMessage
 from utils.raft.core.ready import (
     ConfigurationChanged,
     CoreEvent,
@@ -453,7 +456,18 @@ class Owner:
         self._send(messages)
         # It is enough to report the last entry, because if it is durable, so are all earlier ones.
         if last := next((ready.entries[-1] for ready in reversed(group) if ready.entries), None):
-            self.tell(lambda core: core.persisted(last.index, last.term))
+            self._report_persisted(last)
+
+    def _report_persisted(self, last: LogEntry) -> None:
+        core = self.core
+        assert core is not None
+        before = (core.commit_index, core.role)
+        core.persisted(last.index, last.term)
+        if (core.commit_index, core.role) != before:
+            self.wake()
+        else:
+            # The lab shows that the leader's copy is durable.
+            self._recorder.round(core, (), None, self._ticks)
 
     def _on_full(self, is_full: bool) -> None:
         """While its disk is full, a node acts as if it were stopped, so that another node becomes the leader."""

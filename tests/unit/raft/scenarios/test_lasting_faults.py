@@ -9,7 +9,9 @@ from tests.faults.simulation.node import SimulatedNode
 from tests.faults.simulation.simulation import processes_that_can_end
 from tests.faults.simulation.stage import Stage
 from tests.support.wording import Containing
+from utils.raft.core.messages import LogEntry
 from utils.raft.core.ready import RaftRole
+from utils.raft.io.owner import Owner
 
 
 @pytest.fixture(autouse=True)
@@ -40,6 +42,35 @@ def test_a_leader_with_a_longer_timeout_than_its_followers_stays_and_waits_longe
     assert leader.leads
     stage.run(5)
     stage.leader(other_than=leader)
+
+
+def test_a_write_that_commits_nothing_starts_no_round(monkeypatch) -> None:
+    stage, leader = _settled()
+    _slow_down([leader], 0.001)
+    _slow_down(stage.others(leader), 0.02)
+    wakes_by_write = []
+    report = Owner._report_persisted
+
+    def report_and_look(owner: Owner, last: LogEntry) -> None:
+        with mock.patch.object(owner, "wake", wraps=owner.wake) as wake:
+            report(owner, last)
+        wakes_by_write.append(wake.call_count)
+
+    monkeypatch.setattr(Owner, "_report_persisted", report_and_look)
+    stage.commit(leader)
+    stage.all_agree()
+    assert wakes_by_write == [0] * len(stage.nodes)
+
+
+@pytest.mark.parametrize("size", [1, 2])
+def test_a_leader_whose_own_write_completes_the_majority_commits_immediately(size: int) -> None:
+    stage, leader = _settled(size=size)
+    _slow_down([leader], 0.04)
+    # A heartbeat would also start a round, but cannot follow every write so closely.
+    for _ in range(5):
+        proposal = stage.propose(leader)
+        stage.run(0.041)
+        assert proposal.done()
 
 
 def test_slow_disks_cause_no_election_and_are_reported_until_they_are_fast_again() -> None:
