@@ -48,6 +48,20 @@ def _start(stack: contextlib.ExitStack, code: Path) -> WaitingShop:
     return WaitingShop(stack, shop)
 
 
+def _start_all(stack: contextlib.ExitStack, folders: Sequence[Path], count: int) -> list[list[WaitingShop]]:
+    """Starts `count` bookstores of each version, in the sequence A B B A.
+
+    A bookstore that starts earlier can stay a few percent faster, and this sequence favours no version.
+    """
+    shops: list[list[WaitingShop]] = [[] for _ in folders]
+    versions = list(zip(shops, folders, strict=True))
+    for _ in range(count):
+        for own, code in versions:
+            own.append(_start(stack, code))
+        versions.reverse()
+    return shops
+
+
 @contextlib.contextmanager
 def code_of(version: str) -> Iterator[Path]:
     if version == CHECKOUT:
@@ -127,7 +141,7 @@ def main() -> None:
     rounds: list[Round] = []
     with contextlib.ExitStack() as stack:
         folders = [stack.enter_context(code_of(version)) for version in versions]
-        shops = [[_start(stack, code) for _ in range(max(1, arguments.shops))] for code in folders]
+        shops = _start_all(stack, folders, max(1, arguments.shops))
         try:
             for number in range(1, max(2, arguments.rounds) + 1):
                 rounds.append(_round(shops, arguments.seconds, arguments.alone_seconds))

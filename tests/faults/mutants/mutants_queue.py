@@ -18,7 +18,6 @@ from order_queue.servicer import QueueServicer
 from tests.faults.simulation.mutation import mutant
 from utils.domain.order_result import OrderResult
 
-_CLAIMS = "tests/unit/order_queue/test_claims.py::test_"
 _DEQUEUE = "tests/unit/order_queue/test_dequeue.py::test_"
 _HEAP = "tests/unit/order_queue/test_order_heap.py::test_"
 _MACHINE = "tests/unit/order_queue/test_queue_machine.py::test_"
