@@ -196,4 +196,5 @@ def test_the_manuals_participant_votes_goes_live_and_is_restored(shopkeeper: Sho
     with shop_with_loyalty(shopkeeper, second) as http:
         assert http.get("/readyz").json()["components"]["loyalty"]["ready"]
     with contextlib.closing(sqlite3.connect(second / ".data/loyalty/loyalty.sqlite")) as journal:
-        assert journal.execute("SELECT count(*) FROM points").fetchone() == (2,)
+        # Going live has refunded the test order, so only the real order's points are left.
+        assert journal.execute("SELECT count(*) FROM points").fetchone() == (1,)
