@@ -165,14 +165,15 @@ class DatabaseClient:
             request.after_book = page.next
 
     async def find_book_keys(
-        self, names: Collection[str], title_part: str, *, timeout_s: float
+        self, names: Collection[str] = (), title_part: str = "", *, words: Collection[str] = (), timeout_s: float
     ) -> book_index_pb2.FindBookKeysResponse | None:
         """Looks books up in the primary's index. Returns None if the caller must read all books instead."""
-        if len(names) > BOOK_NAMES_MAX:
+        if len(names) + len(words) > BOOK_NAMES_MAX:
             return None
-        request = book_index_pb2.FindBookKeysRequest(names=names, title_part=title_part)
+        request = book_index_pb2.FindBookKeysRequest(names=names, title_part=title_part, words=words)
         found = await self._book_index.FindBookKeys(request, timeout=timeout_s)
-        return None if found.has_too_many else found
+        has_ignored_words = bool(words) and not found.HasField("counts")
+        return None if found.has_too_many or has_ignored_words else found
 
     async def read_revision(self, *, timeout_s: float) -> int:
         """Returns a revision that includes every completed write."""

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19utils/pb/book_index.proto\x12\x0c\x62ookstore.v1\"8\n\x13\x46indBookKeysRequest\x12\r\n\x05names\x18\x01 \x03(\t\x12\x12\n\ntitle_part\x18\x02 \x01(\t\"i\n\x14\x46indBookKeysResponse\x12\x11\n\tbook_keys\x18\x01 \x03(\t\x12\x14\n\x0chas_too_many\x18\x02 \x01(\x08\x12\x13\n\x0bpriced_keys\x18\x03 \x01(\r\x12\x13\n\x0bhas_samples\x18\x04 \x01(\x08\x32i\n\x10\x42ookIndexService\x12U\n\x0c\x46indBookKeys\x12!.bookstore.v1.FindBookKeysRequest\x1a\".bookstore.v1.FindBookKeysResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19utils/pb/book_index.proto\x12\x0c\x62ookstore.v1\"G\n\x13\x46indBookKeysRequest\x12\r\n\x05names\x18\x01 \x03(\t\x12\x12\n\ntitle_part\x18\x02 \x01(\t\x12\r\n\x05words\x18\x03 \x03(\t\".\n\nBookCounts\x12\x0f\n\x07on_sale\x18\x01 \x01(\r\x12\x0f\n\x07removed\x18\x02 \x01(\r\"\x93\x01\n\x14\x46indBookKeysResponse\x12\x11\n\tbook_keys\x18\x01 \x03(\t\x12\x14\n\x0chas_too_many\x18\x02 \x01(\x08\x12\x13\n\x0bpriced_keys\x18\x03 \x01(\r\x12\x13\n\x0bhas_samples\x18\x04 \x01(\x08\x12(\n\x06\x63ounts\x18\x05 \x01(\x0b\x32\x18.bookstore.v1.BookCounts2i\n\x10\x42ookIndexService\x12U\n\x0c\x46indBookKeys\x12!.bookstore.v1.FindBookKeysRequest\x1a\".bookstore.v1.FindBookKeysResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -32,9 +32,11 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'utils.pb.book_index_pb2', _
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_FINDBOOKKEYSREQUEST']._serialized_start=43
-  _globals['_FINDBOOKKEYSREQUEST']._serialized_end=99
-  _globals['_FINDBOOKKEYSRESPONSE']._serialized_start=101
-  _globals['_FINDBOOKKEYSRESPONSE']._serialized_end=206
-  _globals['_BOOKINDEXSERVICE']._serialized_start=208
-  _globals['_BOOKINDEXSERVICE']._serialized_end=313
+  _globals['_FINDBOOKKEYSREQUEST']._serialized_end=114
+  _globals['_BOOKCOUNTS']._serialized_start=116
+  _globals['_BOOKCOUNTS']._serialized_end=162
+  _globals['_FINDBOOKKEYSRESPONSE']._serialized_start=165
+  _globals['_FINDBOOKKEYSRESPONSE']._serialized_end=312
+  _globals['_BOOKINDEXSERVICE']._serialized_start=314
+  _globals['_BOOKINDEXSERVICE']._serialized_end=419
 # @@protoc_insertion_point(module_scope)

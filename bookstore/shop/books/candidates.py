@@ -10,6 +10,7 @@ from bookstore.shop import storage
 from bookstore.shop.book_lists.names import sku_key
 from bookstore.shop.books import catalogue_cache, lookup
 from bookstore.shop.connection import Shop
+from bookstore.shop.shop_book import ShopBook
 from utils.db_client import keys
 from utils.domain import spelling
 
@@ -22,6 +23,23 @@ def read_for_name(shop: Shop, name: str, *, sku: str = "") -> storage.Inventory:
     if not name or not inventory.unread_max or lookup.exact_matches(inventory.books, name):
         return inventory
     return read_named(shop, names, title_part=name)
+
+
+def read_for_words(shop: Shop, query: str, *, removed: bool) -> tuple[list[ShopBook], int]:
+    """Returns at least the books that `lookup.search` finds, and the number of all books.
+
+    Both are of the removed books, or else of those on sale.
+    """
+    words = lookup.search_words(query)
+    found = shop.run(shop.database.find_book_keys, words=words, timeout_s=storage.READ_ALL_TIMEOUT_S) if words else None
+    if found is None:
+        books = [book for book in catalogue_cache.read_inventory(shop).books if book.details.removed == removed]
+        return books, len(books)
+
+    entries = storage.read_books(shop, found.book_keys)
+    candidates = entries.books(currency=storage.read_settings(shop).currency, has_samples=found.has_samples)
+    books = [book for book in candidates if book.details.removed == removed]
+    return books, found.counts.removed if removed else found.counts.on_sale
 
 
 def read_named(

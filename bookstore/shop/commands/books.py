@@ -56,10 +56,10 @@ def _act(shop: Shop, arguments: argparse.Namespace) -> None:
     fields = {name: value for name in EDITABLE if (value := getattr(arguments, name, None)) is not None}
     match arguments.action:
         case "list":
-            books = catalogue.list_books(shop, include_removed=True)
-            books = [book for book in books if book.details.removed == arguments.removed]
+            books, total = candidates.read_for_words(shop, arguments.words, removed=arguments.removed)
+            books.sort(key=lambda book: book.title)
             found = catalogue.search(running_low(books) if arguments.low_stock else books, arguments.words)
-            print_books(found, len(books), book_stock.levels_or_warn(shop, found[:LISTED_MAX]))
+            print_books(found, total, book_stock.levels_or_warn(shop, found[:LISTED_MAX]))
         case "show":
             book = catalogue.get_book(shop, arguments.book, include_removed=True)
             print_book(book)

@@ -4,7 +4,7 @@ import pytest
 
 from bookstore.shop import storage
 from bookstore.shop.book_lists.rows import BookRow
-from bookstore.shop.books import browsing, candidates, catalogue, comparison, covers
+from bookstore.shop.books import browsing, candidates, catalogue, comparison, covers, lookup
 from bookstore.shop.books.lookup import find_book
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, ShopError
 from db_node import book_index
@@ -17,7 +17,8 @@ from tests.support.logos import logo
 from utils.catalogue import load_catalogue
 from utils.catalogue.details import own_book_id
 from utils.db_client.client import BOOK_NAMES_MAX
-from utils.db_client.keys import details_key, stock_key
+from utils.db_client.keys import LAB_EDITION, details_key, price_key, stock_key
+from utils.pb.book_index_pb2 import FindBookKeysResponse
 
 TITLES = ("C", "C++", "C#", "…", "!", "Éclair", "eclair", "Straße", "It", "Little Men", "snake_case", "三体", HOBBIT)
 
@@ -25,6 +26,8 @@ TITLES = ("C", "C++", "C#", "…", "!", "Éclair", "eclair", "Straße", "It", "L
 @pytest.mark.parametrize(
     "command",
     [
+        "list elp",
+        "list gon --removed",
         "show Kelp",
         "show elp",
         "edit Kelp --sku K-2 --price 3",
@@ -107,6 +110,39 @@ def test_every_name_means_the_same_among_its_candidates_as_in_the_whole_catalogu
             assert _outcome(some, name, **options) == _outcome(everything, name, **options), name
 
 
+def test_every_search_finds_and_counts_the_same_among_its_candidates_as_in_the_whole_catalogue(shop, database):
+    database.seed(load_catalogue()[0].key)
+    for number, title in enumerate(TITLES):
+        catalogue.add_book(shop, title, price="1", copies="1", sku=f"xᾳ-{number}", author="J. R. R. Bjǿrn-Łoś")
+    catalogue.edit_book(shop, add(shop, isbn=HOBBIT), title="Seaweed")
+    catalogue.remove_book(shop, "eclair")
+    catalogue.restore_book(shop, catalogue.remove_book(shop, "It").book_id)
+    database.seed("Unreadable")
+    database.seed(f"{LAB_EDITION}1")
+    unreadable = LoggedOperation(details_key("Unreadable"), '{"removed": true, "version": 99}')
+    prices = [LoggedOperation(price_key(key), 100) for key in ("Only price", "Stocked later")]
+    database.apply(Transact((unreadable, *prices), RequestId("test", 1)))
+    assert candidates.read_for_words(shop, "later", removed=False)[0] == []
+    database.apply(Transact((LoggedOperation(stock_key("Stocked later"), 1),), RequestId("test", 2)))
+
+    everything = storage.read_inventory(shop).books
+    queries = {"", "+", "kelp", "only", "j.r.r. los", "weed 0261", "0-261-10221-4", "nothing"}
+    for book in everything:
+        queries |= {book.title.upper(), book.title[1:], book.details.author, book.details.sku}
+    for removed in (False, True):
+        listed = [book for book in everything if book.details.removed == removed]
+        for query in queries:
+            some, total = candidates.read_for_words(shop, query, removed=removed)
+            assert (lookup.search(some, query), total) == (lookup.search(listed, query), len(listed)), query
+
+
+def test_a_search_reads_all_books_if_the_database_is_too_old_to_search(shop, monkeypatch):
+    add(shop)
+    monkeypatch.setattr(book_index.pb, "FindBookKeysResponse", lambda **_: FindBookKeysResponse(priced_keys=1))
+    books, total = candidates.read_for_words(shop, "elp", removed=False)
+    assert ([book.title for book in books], total) == (["Kelp"], 1)
+
+
 def test_every_row_has_the_same_outcome_among_its_candidates_as_in_the_whole_catalogue(shop, database, monkeypatch):
     monkeypatch.setattr(comparison, "suffixed_key", lambda title: f"{title} [0]")
     for number, title in enumerate(TITLES):
@@ -132,7 +168,12 @@ def test_the_index_reads_only_the_books_that_have_changed(shop, monkeypatch):
     catalogue.add_book(shop, "Fern", price="1", copies="1", sku="old")
     catalogue.edit_book(shop, "Fern", sku="new")
     indexed, put = [], book_index.NameIndex.put
-    monkeypatch.setattr(book_index.NameIndex, "put", lambda *arguments: (indexed.append(arguments[1]), put(*arguments)))
+
+    def recording_put(index, key, *names, searched):
+        indexed.append(key)
+        put(index, key, *names, searched=searched)
+
+    monkeypatch.setattr(book_index.NameIndex, "put", recording_put)
     assert catalogue.get_book(shop, "new").title == "Fern"
     assert candidates.read_named(shop, ["old"]).books == []
     assert indexed == ["Fern"]
