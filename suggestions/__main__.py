@@ -23,7 +23,7 @@ with no_garbage_collection():
     from suggestions.recommender import Recommender
     from suggestions.sales import SalesWatcher
     from suggestions.searcher import Searcher
-    from suggestions.servicer import DiscoveryServicer, SuggestionsServicer
+    from suggestions.servicer import DiscoveryServicer, SearchIndexServicer, SuggestionsServicer
     from suggestions.stock import StockWatcher
     from suggestions.vectoriser import Vectoriser
     from suggestions.vectors import VectorWorker
@@ -111,6 +111,7 @@ class SuggestionsServer(Service):
             on_covers=partial(server.set_serving, part=ALL_COVERS),
             on_changes=recommender.invalidate_caches,
         )
+        add_servicers(server, SearchIndexServicer(indexer))
         if ai is not None:
             stack.push_async_callback(ai.close)
             await ai.load()

@@ -10,7 +10,8 @@ from utils.catalogue import CatalogueBook
 from utils.catalogue.details import book_of, decode, own_book_id
 from utils.db_client.client import DatabaseClient, DatabaseEntry
 from utils.db_client.keys import DETAILS_PREFIX
-from utils.db_client.watch import Watcher
+from utils.db_client.watch import PAGE_TIMEOUT_S, Watcher
+from utils.runtime.delays import grown_s
 from utils.settings import stored
 
 CURRENT_S: Final = 10.0
@@ -52,6 +53,15 @@ class LiveCatalogue:
     def is_current(self) -> bool:
         """Whether `listings` is up to date. A copy read from a partitioned node can be complete but stale."""
         return (fresh_at := self._watcher.fresh_at) is not None and time.monotonic() - fresh_at <= CURRENT_S
+
+    @property
+    def revision(self) -> int:
+        """`updates` has yielded every change up to this revision of the database."""
+        return self._watcher.revision
+
+    async def latest_revision(self) -> int:
+        """Returns a revision that includes every completed write. Raises ServiceError."""
+        return await self._database.read_revision(timeout_s=grown_s(PAGE_TIMEOUT_S))
 
     @property
     def unedited_samples(self) -> list[CatalogueBook]:

@@ -3,13 +3,15 @@
 | what happens | what the indexer does |
 |---|---|
 | Books change. | It writes those books, and queues the ones that need a new vector. |
+| Somebody waits for the index. | It polls the catalogue immediately. |
 | The service starts, or PostgreSQL may have lost books. | It compares all books, and writes those that differ. |
 | PostgreSQL is unavailable. | It keeps the listings current, and compares all books after the recovery. |
 | The database cluster is unavailable. | It deletes nothing. An empty PostgreSQL gets the sample books. |
 """
 
+import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -22,7 +24,7 @@ from suggestions.ticks import until_next_tick_s
 from utils.catalogue import CatalogueBook
 from utils.observe import startup
 from utils.observe.logging import get_logger
-from utils.rpc.errors import ServiceError
+from utils.rpc.errors import ServiceError, Unavailable
 from utils.runtime.retries import repeat
 from utils.runtime.tasks import background
 from utils.storage.postgres import Outage
@@ -32,6 +34,7 @@ log = get_logger()
 FOLLOW_INTERVAL_S: Final = 2.0
 CHECK_INTERVAL_S: Final = 2.0
 RETRY_INTERVAL_S: Final = 0.5
+CATCH_UP_WAIT_S: Final = 1.0
 # Batches are small because preparing one blocks the event loop, which also serves orders and searches. A batch of this
 # size takes a few milliseconds.
 BOOKS_PER_BATCH: Final = 200
@@ -68,6 +71,12 @@ class Indexer:
         # The number of books that need a vector and are still being written. They join the backlog after the write,
         # because the vectoriser skips books that are not stored.
         self._unqueued = 0
+        # The backlog reflects every change up to this revision of the database.
+        self._queued_revision = -1
+        # A poll of the catalogue is either periodic or requested, and only one runs at a time.
+        self._polling = asyncio.Lock()
+        self._poll_requested = asyncio.Event()
+        self._poll_ended = asyncio.Event()
 
     async def run(self) -> None:
         """Runs until it is cancelled."""
@@ -77,12 +86,42 @@ class Indexer:
             return until_next_tick_s(CHECK_INTERVAL_S if self._has_books else RETRY_INTERVAL_S)
 
         async def follow() -> float:
-            await self._follow_catalogue()
+            await self._poll()
             return until_next_tick_s(FOLLOW_INTERVAL_S)
 
+        async def follow_on_request() -> None:
+            await self._poll_requested.wait()
+            self._poll_requested.clear()
+            await self._poll()
+
         await self._check_store()
-        async with background(repeat("check PostgreSQL", check, every_s=CHECK_INTERVAL_S)):
+        async with background(
+            repeat("check PostgreSQL", check, every_s=CHECK_INTERVAL_S),
+            repeat("follow the catalogue on request", follow_on_request, every_s=0),
+        ):
             await repeat("follow the catalogue", follow, every_s=FOLLOW_INTERVAL_S)
+
+    async def catch_up(self) -> bool:
+        """Returns whether the backlog reflects every change that was committed before this call.
+
+        It waits up to CATCH_UP_WAIT_S for that. Raises ServiceError if PostgreSQL or the database is unavailable.
+        """
+        revision = await self.catalogue.latest_revision()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(CATCH_UP_WAIT_S):
+                # A poll may reach a node that lags, so one does not always suffice.
+                while self._has_books and self._queued_revision < revision:
+                    self._poll_ended.clear()
+                    self._poll_requested.set()
+                    await self._poll_ended.wait()
+        if not self._has_books:
+            raise Unavailable("semantic search cannot index books, because PostgreSQL is unavailable")
+        return self._queued_revision >= revision
+
+    async def _poll(self) -> None:
+        async with self._polling:
+            await self._follow_catalogue()
+        self._poll_ended.set()
 
     async def _check_store(self) -> None:
         try:
@@ -113,6 +152,7 @@ class Indexer:
 
     async def _lose_store(self, cause: str) -> None:
         self._epoch, self._missed_updates = None, True
+        self._queued_revision = -1
         await self._report(False, cause)
 
     async def _report(self, has_books: bool, cause: str | Exception = "") -> None:
@@ -148,6 +188,7 @@ class Indexer:
         """Raises StoreUnavailableError."""
         if update.starts_over:
             self._reconciled = False
+            self._queued_revision = -1
             self._covers = LostCovers(self.writer)
         if update.changes_listings:
             self.on_changes()
@@ -167,6 +208,8 @@ class Indexer:
             await self._delete_unlisted()
             self._reconciled = True
             log.info("PostgreSQL matches the catalogue", books=len(self.catalogue.listings))
+        if self._reconciled and not self._missed_updates:
+            self._queued_revision = self.catalogue.revision
         if self._has_pending_words:
             self._has_pending_words = False
             await self.writer.merge_pending_words()

@@ -1,10 +1,11 @@
-"""Implements the gRPC services SuggestionsService and DiscoveryService."""
+"""Implements the gRPC services SuggestionsService, DiscoveryService and SearchIndexService."""
 
 import asyncio
 import re
 from collections.abc import Sequence
 from typing import Final
 
+from suggestions.indexer import Indexer
 from suggestions.postgres import StoreUnavailableError
 from suggestions.recommender import Recommender, Suggestions
 from suggestions.searcher import Searcher
@@ -90,6 +91,16 @@ class DiscoveryServicer(pb_grpc.DiscoveryServiceServicer):
         except StoreUnavailableError as error:
             raise Unavailable("search is temporarily unavailable") from error
         return pb.SearchBooksResponse(books=map(book_to_proto, found.books), ranking=found.ranking)
+
+
+class SearchIndexServicer(pb_grpc.SearchIndexServiceServicer):
+    """Lets `books progress` tell an empty backlog from one that has not seen the latest import yet."""
+
+    def __init__(self, indexer: Indexer) -> None:
+        self._indexer = indexer
+
+    async def CatchUp(self, request: pb.CatchUpRequest, context: CallContext) -> pb.CatchUpResponse:
+        return pb.CatchUpResponse(has_caught_up=await self._indexer.catch_up())
 
 
 def _deadline(run: LocalRun, wait_ms: int) -> float:

@@ -21,6 +21,7 @@ from utils.pb import (
     outbox_pb2_grpc,
     payment_pb2_grpc,
     refund_pb2_grpc,
+    suggestions_pb2_grpc,
 )
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.replicas import ReplicaChannel
@@ -81,6 +82,7 @@ class Shop(ClusterConnection):
 
         suggestions = self._open(ReplicaChannel, split_addresses(suggestions_node))
         self.suggestions = stub_of(introspection_pb2_grpc.IntrospectionServiceStub, suggestions, "suggestions_node")
+        self.search_index = stub_of(suggestions_pb2_grpc.SearchIndexServiceStub, suggestions, "suggestions_node")
         self.covers = stub_of(covers_pb2_grpc.CoverServiceStub, suggestions, "suggestions_node")
 
     def run_for_order(

@@ -17,6 +17,7 @@ SERVED = {
     "bookstore.v1.FraudDetectionService": ("fraud_detection",),
     "bookstore.v1.SuggestionsService": ("suggestions",),
     "bookstore.v1.DiscoveryService": ("suggestions",),
+    "bookstore.v1.SearchIndexService": ("suggestions",),
     "bookstore.v1.CoverService": ("suggestions",),
     "bookstore.v1.VerificationPeer": VERIFICATION_SERVICES,
     "bookstore.v1.OrderQueueService": ("order_queue",),

@@ -52,6 +52,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "Forget": (ORCHESTRATOR,),
     },
     "bookstore.v1.DiscoveryService": {"RecommendBooks": (ORCHESTRATOR,), "SearchBooks": (ORCHESTRATOR,)},
+    "bookstore.v1.SearchIndexService": {"CatchUp": _OWNER},
     "bookstore.v1.CoverService": {"PutCover": _OWNER, "GetCover": (ORCHESTRATOR, BACK_OFFICE)},
     # Queueing and executing an order.
     "bookstore.v1.OrderQueueService": {

@@ -26,7 +26,7 @@ from utils.pb import order_pb2 as utils_dot_pb_dot_order__pb2
 from utils.pb import verification_pb2 as utils_dot_pb_dot_verification__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1autils/pb/suggestions.proto\x12\x0c\x62ookstore.v1\x1a\x14utils/pb/order.proto\x1a\x1butils/pb/verification.proto\"\x83\x01\n\x13SuggestBooksRequest\x12%\n\x05start\x18\x01 \x01(\x0b\x32\x16.bookstore.v1.RunStart\x12\x0e\n\x06titles\x18\x02 \x03(\t\x12\x15\n\rcustomer_hash\x18\x03 \x01(\t\x12\r\n\x05limit\x18\x04 \x01(\r\x12\x0f\n\x07wait_ms\x18\x05 \x01(\r\"t\n\x14SuggestBooksResponse\x12)\n\x07outcome\x18\x01 \x01(\x0b\x32\x18.bookstore.v1.RunOutcome\x12!\n\x05\x62ooks\x18\x02 \x03(\x0b\x32\x12.bookstore.v1.Book\x12\x0e\n\x06source\x18\x03 \x01(\t\"6\n\x15RecommendBooksRequest\x12\x0e\n\x06titles\x18\x01 \x03(\t\x12\r\n\x05limit\x18\x02 \x01(\r\"\\\n\x16RecommendBooksResponse\x12!\n\x05\x62ooks\x18\x01 \x03(\x0b\x32\x12.bookstore.v1.Book\x12\x0e\n\x06source\x18\x02 \x01(\t\x12\x0f\n\x07reasons\x18\x03 \x03(\t\"2\n\x12SearchBooksRequest\x12\r\n\x05query\x18\x01 \x01(\t\x12\r\n\x05limit\x18\x02 \x01(\r\"I\n\x13SearchBooksResponse\x12!\n\x05\x62ooks\x18\x01 \x03(\x0b\x32\x12.bookstore.v1.Book\x12\x0f\n\x07ranking\x18\x02 \x01(\t2k\n\x12SuggestionsService\x12U\n\x0cSuggestBooks\x12!.bookstore.v1.SuggestBooksRequest\x1a\".bookstore.v1.SuggestBooksResponse2\xc3\x01\n\x10\x44iscoveryService\x12[\n\x0eRecommendBooks\x12#.bookstore.v1.RecommendBooksRequest\x1a$.bookstore.v1.RecommendBooksResponse\x12R\n\x0bSearchBooks\x12 .bookstore.v1.SearchBooksRequest\x1a!.bookstore.v1.SearchBooksResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1autils/pb/suggestions.proto\x12\x0c\x62ookstore.v1\x1a\x14utils/pb/order.proto\x1a\x1butils/pb/verification.proto\"\x83\x01\n\x13SuggestBooksRequest\x12%\n\x05start\x18\x01 \x01(\x0b\x32\x16.bookstore.v1.RunStart\x12\x0e\n\x06titles\x18\x02 \x03(\t\x12\x15\n\rcustomer_hash\x18\x03 \x01(\t\x12\r\n\x05limit\x18\x04 \x01(\r\x12\x0f\n\x07wait_ms\x18\x05 \x01(\r\"t\n\x14SuggestBooksResponse\x12)\n\x07outcome\x18\x01 \x01(\x0b\x32\x18.bookstore.v1.RunOutcome\x12!\n\x05\x62ooks\x18\x02 \x03(\x0b\x32\x12.bookstore.v1.Book\x12\x0e\n\x06source\x18\x03 \x01(\t\"6\n\x15RecommendBooksRequest\x12\x0e\n\x06titles\x18\x01 \x03(\t\x12\r\n\x05limit\x18\x02 \x01(\r\"\\\n\x16RecommendBooksResponse\x12!\n\x05\x62ooks\x18\x01 \x03(\x0b\x32\x12.bookstore.v1.Book\x12\x0e\n\x06source\x18\x02 \x01(\t\x12\x0f\n\x07reasons\x18\x03 \x03(\t\"2\n\x12SearchBooksRequest\x12\r\n\x05query\x18\x01 \x01(\t\x12\r\n\x05limit\x18\x02 \x01(\r\"I\n\x13SearchBooksResponse\x12!\n\x05\x62ooks\x18\x01 \x03(\x0b\x32\x12.bookstore.v1.Book\x12\x0f\n\x07ranking\x18\x02 \x01(\t\"\x10\n\x0e\x43\x61tchUpRequest\"(\n\x0f\x43\x61tchUpResponse\x12\x15\n\rhas_caught_up\x18\x01 \x01(\x08\x32k\n\x12SuggestionsService\x12U\n\x0cSuggestBooks\x12!.bookstore.v1.SuggestBooksRequest\x1a\".bookstore.v1.SuggestBooksResponse2\xc3\x01\n\x10\x44iscoveryService\x12[\n\x0eRecommendBooks\x12#.bookstore.v1.RecommendBooksRequest\x1a$.bookstore.v1.RecommendBooksResponse\x12R\n\x0bSearchBooks\x12 .bookstore.v1.SearchBooksRequest\x1a!.bookstore.v1.SearchBooksResponse2\\\n\x12SearchIndexService\x12\x46\n\x07\x43\x61tchUp\x12\x1c.bookstore.v1.CatchUpRequest\x1a\x1d.bookstore.v1.CatchUpResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -45,8 +45,14 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_SEARCHBOOKSREQUEST']._serialized_end=547
   _globals['_SEARCHBOOKSRESPONSE']._serialized_start=549
   _globals['_SEARCHBOOKSRESPONSE']._serialized_end=622
-  _globals['_SUGGESTIONSSERVICE']._serialized_start=624
-  _globals['_SUGGESTIONSSERVICE']._serialized_end=731
-  _globals['_DISCOVERYSERVICE']._serialized_start=734
-  _globals['_DISCOVERYSERVICE']._serialized_end=929
+  _globals['_CATCHUPREQUEST']._serialized_start=624
+  _globals['_CATCHUPREQUEST']._serialized_end=640
+  _globals['_CATCHUPRESPONSE']._serialized_start=642
+  _globals['_CATCHUPRESPONSE']._serialized_end=682
+  _globals['_SUGGESTIONSSERVICE']._serialized_start=684
+  _globals['_SUGGESTIONSSERVICE']._serialized_end=791
+  _globals['_DISCOVERYSERVICE']._serialized_start=794
+  _globals['_DISCOVERYSERVICE']._serialized_end=989
+  _globals['_SEARCHINDEXSERVICE']._serialized_start=991
+  _globals['_SEARCHINDEXSERVICE']._serialized_end=1083
 # @@protoc_insertion_point(module_scope)

@@ -216,3 +216,78 @@ class DiscoveryService:
             timeout,
             metadata,
             _registered_method=True)
+
+
+class SearchIndexServiceStub:
+    """Missing associated documentation comment in .proto file."""
+
+    def __init__(self, channel):
+        """Constructor.
+
+        Args:
+            channel: A grpc.Channel.
+        """
+        self.CatchUp = channel.unary_unary(
+                '/bookstore.v1.SearchIndexService/CatchUp',
+                request_serializer=utils_dot_pb_dot_suggestions__pb2.CatchUpRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_suggestions__pb2.CatchUpResponse.FromString,
+                _registered_method=True)
+
+
+class SearchIndexServiceServicer:
+    """Missing associated documentation comment in .proto file."""
+
+    def CatchUp(self, request, context):
+        """Reads the catalogue's changes now, and waits briefly for that. Once the service has caught up, its counter
+        suggestions.books_without_vector includes every change that was committed before the call. Fails with UNAVAILABLE
+        if PostgreSQL or the database is unavailable.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+
+def add_SearchIndexServiceServicer_to_server(servicer, server):
+    rpc_method_handlers = {
+            'CatchUp': grpc.unary_unary_rpc_method_handler(
+                    servicer.CatchUp,
+                    request_deserializer=utils_dot_pb_dot_suggestions__pb2.CatchUpRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_suggestions__pb2.CatchUpResponse.SerializeToString,
+            ),
+    }
+    generic_handler = grpc.method_handlers_generic_handler(
+            'bookstore.v1.SearchIndexService', rpc_method_handlers)
+    server.add_generic_rpc_handlers((generic_handler,))
+    server.add_registered_method_handlers('bookstore.v1.SearchIndexService', rpc_method_handlers)
+
+
+ # This class is part of an EXPERIMENTAL API.
+class SearchIndexService:
+    """Missing associated documentation comment in .proto file."""
+
+    @staticmethod
+    def CatchUp(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.SearchIndexService/CatchUp',
+            utils_dot_pb_dot_suggestions__pb2.CatchUpRequest.SerializeToString,
+            utils_dot_pb_dot_suggestions__pb2.CatchUpResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)

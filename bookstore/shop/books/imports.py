@@ -4,13 +4,11 @@ import_preview.py plans the writes, and import_progress.py explains how an inter
 """
 
 import datetime as dt
-import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import IO, Final
 
 import msgspec
 
-from bookstore.connection import TIMEOUT_S
 from bookstore.shop import storage
 from bookstore.shop.book_lists.choices import Choices
 from bookstore.shop.book_lists.currencies import prices_in
@@ -37,20 +35,15 @@ from utils.db_client.client import Operation
 from utils.db_client.keys import IMPORT_PREFIX
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.movements import MovementKind
-from utils.observe.counters import BOOKS_WITHOUT_VECTOR
-from utils.pb.introspection_pb2 import GetCountersRequest
 
 __all__ = [
     "ImportPreview", "OnProgress", "apply_import", "check_import", "preview_import", "read_list", "read_memory",
-    "record_export", "remember_choices", "shortages_after", "wait_until_indexed",
+    "record_export", "remember_choices", "shortages_after",
 ]  # fmt: skip
 
 # The keys with this prefix hold the Memory of a header row. A database value has at most this length.
 _MEMORY_PREFIX: Final = f"{IMPORT_PREFIX}choices:"
 _MEMORY_LENGTH_MAX: Final = 16_384
-_POLL_INTERVAL_S: Final = 1.0
-# The suggestions service detects newly imported books within this time.
-_DETECTION_DELAY_S: Final = 5.0
 OnProgress = Callable[[int], None]
 
 
@@ -204,20 +197,6 @@ def record_export(shop: Shop) -> None:
     """Call this when the owner gets an export of the books, so that a count that is typed into it is trusted."""
     if export_is_old(shop):
         storage.transact(shop, [Operation(EXPORT_IS_OLD_KEY, 0)], ())
-
-
-def wait_until_indexed(shop: Shop, on_progress: Callable[[int, int], None] = lambda _done, _total: None) -> None:
-    """Blocks until semantic search has indexed every book, and reports (done, total) while it waits."""
-    detected_by = time.monotonic() + _DETECTION_DELAY_S
-    total = 0
-    while True:
-        counters = shop.run(shop.suggestions.GetCounters, GetCountersRequest(), timeout=TIMEOUT_S).counters
-        left = int(counters.get(BOOKS_WITHOUT_VECTOR, 0))
-        if not left and (total or time.monotonic() >= detected_by):
-            return
-        total = max(total, left)
-        on_progress(total - left, total)
-        time.sleep(_POLL_INTERVAL_S)
 
 
 def _batches(plan: ImportPlan) -> list[list[BookChange]]:

@@ -4,7 +4,7 @@ import argparse
 from pathlib import Path
 
 from bookstore.cli.nodes import addressed_nodes
-from bookstore.shop.books import catalogue, imports
+from bookstore.shop.books import catalogue, imports, search_index
 from bookstore.shop.books.exports import export_books
 from bookstore.shop.commands import book_import, covers
 from bookstore.shop.commands.book_output import console
@@ -36,5 +36,5 @@ def _export(nodes: list[str], file: Path) -> None:
 
 def _show_indexing(address: str) -> None:
     with Shop(suggestions_node=address) as shop, progress_bar("Books") as show:
-        imports.wait_until_indexed(shop, show)
+        search_index.wait_until_indexed(shop, show)
     console.print("Semantic search has indexed every book.")

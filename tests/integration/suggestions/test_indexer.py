@@ -27,6 +27,7 @@ from tests.support.suggestions.fake_database import FakeDatabase
 from tests.support.waiting import eventually_async
 from utils.catalogue import load_catalogue
 from utils.catalogue.details import BookDetails, book_of, details_of
+from utils.rpc.errors import Unavailable
 
 SAMPLES = load_catalogue()[:2]
 A, B = SAMPLES
@@ -87,7 +88,7 @@ class Indexing:
 
         writer, backlog = BookWriter(database_url or self.postgres.dsn), Backlog()
         self.catalogue = LiveCatalogue(SAMPLES, self.database)
-        indexer = Indexer(
+        self.indexer = Indexer(
             writer,
             self.catalogue,
             backlog,
@@ -102,7 +103,7 @@ class Indexing:
         await writer.open()
         try:
             async with asyncio.TaskGroup() as group:
-                tasks = [group.create_task(part.run()) for part in (indexer, vectoriser)]
+                tasks = [group.create_task(part.run()) for part in (self.indexer, vectoriser)]
                 yield
                 for task in tasks:
                     task.cancel()
@@ -159,6 +160,41 @@ async def test_edits_and_removals_reach_postgres_without_reading_other_books(sho
         assert (shop.worker.texts, shop.database.entries_read, shop.health) == ([text_of(corrected)], 3, [True])
         assert [book.title for book in shop.catalogue.listings.of([A.key, B.key])] == ["Kelp"]
         await until(lambda: not shop.worker.is_running)
+
+
+async def test_catching_up_queues_a_new_book_before_the_next_poll(
+    shop: Indexing, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("suggestions.indexer.until_next_tick_s", lambda _: 3_600)
+    monkeypatch.setattr("suggestions.indexer.CATCH_UP_WAIT_S", 3_600)
+    async with shop.running():
+        await until(lambda: shop.health and not shop.indexer.backlog and "Kelp" in shop.titles())
+        assert await shop.indexer.catch_up()
+        await until(lambda: not shop.indexer.backlog)
+        shop.worker.may_return.clear()
+        shop.database.put_details("Fern", KELP)
+        assert await shop.indexer.catch_up()
+        assert len(shop.indexer.backlog) == 1
+
+
+async def test_the_indexer_has_not_caught_up_while_it_writes_a_new_book(
+    shop: Indexing, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("suggestions.indexer.CATCH_UP_WAIT_S", 0.05)
+    async with shop.running():
+        await shop.expect_indexed("Book A", "Book B", "Kelp")
+        with psycopg.connect(shop.postgres.dsn) as connection:
+            connection.execute("LOCK TABLE books IN SHARE MODE")
+            shop.database.put_details("Fern", KELP)
+            assert not await shop.indexer.catch_up()
+        await eventually_async(shop.indexer.catch_up, "the indexer has caught up", 20)
+
+
+async def test_catching_up_fails_without_postgres(shop: Indexing) -> None:
+    async with shop.running(f"{shop.postgres.dsn}_missing"):
+        await until(lambda: shop.health == [False])
+        with pytest.raises(Unavailable, match="PostgreSQL is unavailable"):
+            await shop.indexer.catch_up()
 
 
 async def test_a_worker_that_is_slow_to_start_waits_for_the_next_edit(shop: Indexing) -> None:

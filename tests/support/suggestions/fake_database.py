@@ -1,4 +1,4 @@
-"""A database cluster in memory, with only the two reads that a Watcher uses."""
+"""A database cluster in memory, with only the reads that following its changes needs."""
 
 from collections.abc import Sequence
 
@@ -31,6 +31,11 @@ class FakeDatabase(DatabaseClient):
 
     def empty(self) -> None:
         self._entries, self._revision = {}, 0
+
+    async def read_revision(self, *, timeout_s: float) -> int:
+        if self.unavailable:
+            raise Unavailable("no node responds")
+        return self._revision
 
     async def read_page_stale(self, prefix: str, after_key: str, *, min_revision: int, timeout_s: float) -> Page:
         return await self.read_changes((prefix,), 0, timeout_s=timeout_s)

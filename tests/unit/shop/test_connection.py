@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.shop.books import catalogue, imports
+from bookstore.shop.books import catalogue, search_index
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError
 from bookstore.shop.fulfilment import packing
@@ -19,7 +19,7 @@ from bookstore.shop.sales import orders, refunds
         (lambda shop: orders.get_order(shop, "first"), "queue_nodes"),
         (lambda shop: packing.mark_not_shipped(shop, ["first"], operator="ada"), "queue_nodes"),
         (lambda shop: refunds.refund_order(shop, "first", operator="ada", reason="Lost."), "queue_nodes"),
-        (imports.wait_until_indexed, "suggestions_node"),
+        (search_index.wait_until_indexed, "suggestions_node"),
         (lambda shop: packing.reprint(shop, Path(), "monday"), "customers"),
     ],
 )
