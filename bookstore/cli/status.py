@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 from bookstore.cli import grown_timeouts, hints, remote_status, warnings
+from bookstore.cli.checks import Warnings
 from bookstore.cli.nodes import Commands, added_participants, addressed_nodes, exit_on, is_remote
 from bookstore.cli.table import print_table, process_table
 from bookstore.launcher import state
@@ -18,6 +19,7 @@ from utils.cluster.topology import HOST
 from utils.config import ConfigError
 from utils.rpc.channel import Channel
 from utils.rpc.transport import use_credentials
+from utils.runtime.tasks import background
 
 
 def add_parser(commands: Commands) -> None:
@@ -45,12 +47,17 @@ async def _show_status(data_directory: Path, system: state.SystemState) -> None:
         # The checks share these connections. Each would otherwise make its own TLS handshake with every process.
         for process in system.processes:
             stack.push_async_callback(Channel(f"{HOST}:{process.port}").close)
+        # Concurrent checks share their messages, and a process that hangs delays them only once.
+        (growths,) = await stack.enter_async_context(background(grown_timeouts.describe(system)))
+        (found,) = await stack.enter_async_context(background(_current_warnings(system)))
         await _show_processes(data_directory, system)
         # This raises the error that was suppressed above.
         operator_credentials(data_directory)
-        for line in await grown_timeouts.describe(system):
+        for line in await growths:
             print(line)
-        await _warn(data_directory, system)
+        # This check times the nodes' responses, so it must not run while the table blocks the event loop.
+        await warnings.print_advice(data_directory, warnings.local_clusters(system))
+        warnings.print_warnings(await found)
 
 
 async def _show_processes(data_directory: Path, system: state.SystemState) -> None:
@@ -71,7 +78,5 @@ async def _show_processes(data_directory: Path, system: state.SystemState) -> No
         )
 
 
-async def _warn(data_directory: Path, system: state.SystemState) -> None:
-    await warnings.print_advice(data_directory, warnings.local_clusters(system))
-    if system.ready:
-        warnings.print_warnings(await warnings.current_warnings(system, fresh=True))
+async def _current_warnings(system: state.SystemState) -> Warnings:
+    return await warnings.current_warnings(system, fresh=True) if system.ready else Warnings([])

@@ -5,6 +5,7 @@ A process loads templates and some modules on first use, so it would then mix tw
 
 import contextlib
 import hashlib
+import io
 import os
 from collections.abc import Iterator
 from pathlib import Path
@@ -36,18 +37,20 @@ class Code(msgspec.Struct, frozen=True):
 
 def _digest(root: Path) -> str:
     digest = hashlib.sha256()
-    for path in sorted(_files(root)):
+    for name in sorted(_files(root), key=lambda name: name.split("/")):
         # An update may be removing the file right now.
-        with contextlib.suppress(OSError):
-            digest.update(bytes(path.relative_to(root)) + hashlib.sha256(path.read_bytes()).digest())
+        with contextlib.suppress(OSError), io.FileIO(f"{root}/{name}") as file:
+            digest.update(os.fsencode(name) + hashlib.sha256(file.readall()).digest())
     return digest.hexdigest()
 
 
-def _files(root: Path) -> Iterator[Path]:
+def _files(root: Path) -> Iterator[str]:
+    """Yields paths relative to `root`. They are strings, because `Path` would take longer than reading the files."""
     for package in PACKAGES:
         for folder, subfolders, names in os.walk(root / package):
             subfolders[:] = filter(is_code, subfolders)
-            yield from (Path(folder, name) for name in filter(is_code, names))
+            relative = os.path.relpath(folder, root)
+            yield from (f"{relative}/{name}" for name in filter(is_code, names))
 
 
 def is_code(name: str) -> bool:
