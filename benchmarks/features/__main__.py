@@ -21,6 +21,17 @@ the goal that it meets least well.
 | linear | a job on all orders or books | 13 times the small shop's cost |
 | library | such a job, if the library writes similar output | twice that export, plus a command's two imports of grpc |
 
+Some work is slow by design, so the limits of `command` and `page` grow by its cost in the same run:
+
+| a row that | may also cost |
+|---|---|
+| commits log entries | one write of a key on three nodes for each entry, at most as many as in the small shop |
+| checks or sets the password | one Argon2 hash |
+| sets or removes a secret | one restart of its users, which load the catalogue, so `growth` does not apply |
+
+The goals do not judge whether a row needs all its entries, so the report shows their number. Email and the writes to
+PostgreSQL get no allowance.
+
 A row that fails is listed with its error instead of a time, and the benchmark then exits with 1. Run it on an otherwise
 idle machine. The rows are in command_rows.py, customer_rows.py and office_rows.py.
 """
@@ -39,11 +50,13 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from argon2 import PasswordHasher
+
 from benchmarks.features import calls
 from benchmarks.features.meter import Cost, Meter
 from benchmarks.features.office_rows import ORDER_PAGE
 from benchmarks.features.report import SCALE, Costs, Yardsticks, print_table
-from benchmarks.features.rows import Command, Job, Request, Row
+from benchmarks.features.rows import Command, Job, Request, Row, SlowStep
 from benchmarks.features.shop import FilledShop
 from benchmarks.features.table import ROWS
 from tests.support.environment import isolate
@@ -90,7 +103,10 @@ def measure(shops: Metered, row: Row, rounds: int) -> Costs:
     caller_ms: Callable[[], float] = calls.children_cpu_ms if isinstance(row, Command) else float
     for _ in range(rounds):
         for (shop, meter), of_shop in zip(shops, costs, strict=True):
-            calls.run(shop, row, partial(meter.timing, of_shop, caller_ms, settles=not _is_plain_read(row)))
+            settles = not _is_plain_read(row)
+            # Only these rows get an allowance for their commits. The others may stop the shop.
+            commits = shop.commits if settles and row.job is Job.ONE else int
+            calls.run(shop, row, partial(meter.timing, of_shop, caller_ms, settles=settles, commits=commits))
     return Costs(*map(_median, costs))
 
 
@@ -105,7 +121,27 @@ def _rounds(row: Row) -> int:
 
 
 def _median(costs: Sequence[Cost]) -> Cost:
-    return Cost(*map(statistics.median_low, zip(*costs, strict=True)))
+    return Cost._make(map(statistics.median_low, zip(*costs, strict=True)))
+
+
+def _own_cpu_ms() -> float:
+    return 1_000 * time.process_time()
+
+
+def _median_ms(meter: Meter, step: Callable[[], object], caller_ms: Callable[[], float], rounds: int) -> float:
+    costs: list[Cost] = []
+    for _ in range(rounds):
+        with meter.timing(costs, caller_ms, settles=True):
+            step()
+    return _median(costs).total_ms
+
+
+def _slow_step_ms(step: SlowStep, shop: FilledShop, meter: Meter) -> float:
+    match step:
+        case SlowStep.PASSWORD_HASH:
+            return _median_ms(meter, partial(PasswordHasher().hash, calls.PASSWORD), _own_cpu_ms, _CHANGE_ROUNDS)
+        case SlowStep.RESTART:
+            return _median_ms(meter, partial(shop.restart_users_of, "SMTP_URL"), float, 1)
 
 
 def measure_yardsticks(shops: Metered, rows: Sequence[Row]) -> Yardsticks:
@@ -115,15 +151,20 @@ def measure_yardsticks(shops: Metered, rows: Sequence[Row]) -> Yardsticks:
         subprocess.run([sys.executable, "-c", "import grpc"], check=True)
         imports_ms.append(calls.children_cpu_ms() - before_ms)
     large, meter = shops[-1]
+    # These come first, so that the other yardsticks warm up the restarted processes for the rows.
+    slow_steps = dict.fromkeys(row.slow_step for row in rows if row.slow_step)
+    slow_steps_ms = {step: _slow_step_ms(step, large, meter) for step in slow_steps}
     exports_ms: dict[Job, float] = {}
     for job in dict.fromkeys(row.job for row in rows if row.job not in (Job.ONE, Job.ALL)):
         costs: list[Cost] = []
-        with meter.timing(costs, lambda: 1_000 * time.process_time(), settles=False):
+        with meter.timing(costs, _own_cpu_ms, settles=False):
             large.export_with_library(job)
         exports_ms[job] = costs[0].total_ms
     return Yardsticks(
         import_grpc_ms=statistics.median(imports_ms),
         order_page_ms=measure(shops, ORDER_PAGE, _YARDSTICK_ROUNDS).small.total_ms,
+        write_ms=_median_ms(meter, large.write_one_key, _own_cpu_ms, _YARDSTICK_ROUNDS),
+        slow_steps_ms=slow_steps_ms,
         exports_ms=exports_ms,
     )
 

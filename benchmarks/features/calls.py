@@ -12,15 +12,19 @@ from urllib.parse import urlsplit
 
 import httpx2
 
-from benchmarks.features.rows import PREVIOUS, Command, Form, Request, Rest, Row, Up
+from benchmarks.features.rows import PREVIOUS, Command, Form, Request, Rest, Row, SlowStep, Up
 from benchmarks.features.samples import Samples
 from benchmarks.features.shop import TIMEOUT_S, FilledShop
 from bookstore.shop.errors import ShopError
 from tests.support.html_page import HtmlPage
 
 PASSWORD: Final = "the benchmark's password"
-SET_PASSWORD: Final = Form("/office/password/{password_token}", fields={"password": PASSWORD, "repeated": PASSWORD})
-LOG_IN: Final = Form("/office/login", fields={"password": PASSWORD})
+SET_PASSWORD: Final = Form(
+    "/office/password/{password_token}",
+    fields={"password": PASSWORD, "repeated": PASSWORD},
+    slow_step=SlowStep.PASSWORD_HASH,
+)
+LOG_IN: Final = Form("/office/login", fields={"password": PASSWORD}, slow_step=SlowStep.PASSWORD_HASH)
 # A page that says one of these has left out a part, or has not done what its form asked.
 _EXCUSES: Final = ("is not responding", "had already been sent", "no changes to save", "no longer available")
 _QUOTED_LENGTH: Final = 400
@@ -32,8 +36,16 @@ class FailedError(Exception):
     """A command or a request has not done its job."""
 
 
-# What a row can raise because of the shop. Making a sample raises the last two.
-ERRORS: Final = (FailedError, httpx2.HTTPError, subprocess.SubprocessError, TimeoutError, ShopError, RuntimeError)
+# What a row can raise because of the shop. Making a sample raises the last three.
+ERRORS: Final = (
+    FailedError,
+    httpx2.HTTPError,
+    subprocess.SubprocessError,
+    TimeoutError,
+    ShopError,
+    RuntimeError,
+    AssertionError,
+)
 
 
 def run(shop: FilledShop, row: Row, timer: Timer = nullcontext) -> None:

@@ -2,11 +2,11 @@
 
 from typing import Final
 
-from benchmarks.features.rows import Command, Job, Up
+from benchmarks.features.rows import Command, Job, SlowStep, Up
 
 _DAYS: Final = "--from {first_day} --to {last_day}"
 _REMOVE_BOOK: Final = Command("books remove {own_book.book_id}")
-_STORE_SECRET: Final = Command("secrets set SMTP_URL", typed="{smtp_url}")
+_STORE_SECRET: Final = Command("secrets set SMTP_URL", typed="{smtp_url}", slow_step=SlowStep.RESTART)
 _BACK_UP: Final = Command("backup {folder}/shop.backup", Job.ALL)
 _LOSES_A_NODE: Final = "it needs a node that is new or has lost its disk"
 
@@ -20,6 +20,8 @@ READS: Final = (
     Command("db status"),
     Command("cluster status order_queue"),
     Command("cluster log order_queue"),
+    Command("cluster log order_queue --order {order.id}", Job.ALL),
+    Command("cluster log order_queue --folder {queue_folder}", Job.ALL),
     Command("orders in-doubt"),
     Command("backups"),
     Command("settings export", shows="Quay Books"),
@@ -91,7 +93,7 @@ CHANGES: Final = (
 LAST: Final = (
     Command("orders pack", Job.ALL),
     _STORE_SECRET,
-    Command("secrets remove SMTP_URL", before=(_STORE_SECRET,)),
+    Command("secrets remove SMTP_URL", before=(_STORE_SECRET,), slow_step=SlowStep.RESTART),
     Command("cluster snapshot db_node", Job.ALL),
     Command("cluster transfer order_queue"),
     Command("down", Job.ALL),
@@ -106,6 +108,7 @@ UNTIMED: Final = (
     Command("cluster replace", untimed=_LOSES_A_NODE),
     Command("cluster remove", untimed="it would leave the shop with two nodes"),
     Command("cluster recover", untimed="it needs a cluster whose majority has lost its data"),
+    Command("orders cancel", note="a pending order", untimed="it needs an order that cannot be decided"),
     Command("orders waive", untimed="it needs a participant that has lost its vote"),
     Command("settings reopen", untimed="it needs a shop that has lost changes"),
     Command("ledger reopen", untimed="it needs a shop that has lost changes"),

@@ -24,6 +24,8 @@ _QUIET_TIMEOUT_S: Final = 60.0
 class Cost(NamedTuple):
     caller_ms: float
     shop_ms: float
+    # The number of entries that the three clusters have committed.
+    commits: int
 
     @property
     def total_ms(self) -> float:
@@ -53,19 +55,23 @@ class Meter:
         self.idle_ms_per_s = statistics.median(self._rate(_IDLE_WINDOW_S) for _ in range(_IDLE_WINDOWS))
 
     @contextmanager
-    def timing(self, costs: list[Cost], caller_ms: Callable[[], float], *, settles: bool) -> Iterator[None]:
-        """Appends the block's cost to `costs`. `caller_ms` is the caller's CPU clock.
+    def timing(
+        self, costs: list[Cost], caller_ms: Callable[[], float], *, settles: bool, commits: Callable[[], int] = int
+    ) -> Iterator[None]:
+        """Appends the block's cost to `costs`. `caller_ms` is the caller's CPU clock. `commits` is not timed.
 
         With `settles`, the cost includes the work that the block leaves to the background, and none that began earlier.
         """
         if settles:
             self.wait_until_quiet()
+        commits_before = commits()
         before, caller_before_ms = self._read(), caller_ms()
         yield
         used_ms = caller_ms() - caller_before_ms
         if settles:
             self.wait_until_quiet()
-        costs.append(Cost(used_ms, self._shop_ms(before, self._read())))
+        shop_ms = self._shop_ms(before, self._read())
+        costs.append(Cost(used_ms, shop_ms, commits() - commits_before))
 
     def wait_until_quiet(self) -> None:
         """Raises TimeoutError."""

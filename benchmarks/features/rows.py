@@ -22,6 +22,14 @@ class Job(Enum):
     INVOICES = auto()
 
 
+class SlowStep(Enum):
+    """A step that is slow by design. A row that needs it may cost that much more."""
+
+    PASSWORD_HASH = auto()
+    # Of the processes that use the secret SMTP_URL.
+    RESTART = auto()
+
+
 @dataclass(frozen=True)
 class Row:
     target: str
@@ -33,6 +41,7 @@ class Row:
     before: tuple["Row", ...] = ()
     # The row fails unless its output, or the page that it leads to, has this text.
     shows: str = ""
+    slow_step: SlowStep | None = None
     # With a reason, the row is listed but does not run.
     untimed: str = ""
 

@@ -31,6 +31,7 @@ class Samples:
         self.hundred_orders = urlencode([("order", order.id) for order in shop.paid_orders[:100]])
         self.smtp_url = shop.environment["SMTP_URL"]
         self.all_books = shop.data_directory / "books.csv"
+        self.queue_folder = shop.data_directory / "order_queue_1"
         self.first_day, self.last_day = all_days()
         self.image = shop.folder / "image.png"
         self.settings = shop.folder / "shop.toml"

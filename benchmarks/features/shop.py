@@ -6,6 +6,7 @@ import itertools
 import os
 import secrets
 import shutil
+import signal
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta
@@ -16,6 +17,8 @@ import httpx2
 
 from benchmarks.catalogue import large_shop
 from benchmarks.features.rows import Job
+from bookstore.launcher.owner_secrets import OWNER_SECRETS
+from bookstore.operation import clusters
 from bookstore.shop import settings
 from bookstore.shop.books import catalogue, covers
 from bookstore.shop.books.exports import export_books
@@ -38,6 +41,7 @@ _SETTINGS: Final = Path(__file__).with_name("shop.toml")
 _CUSTOMERS_AT_ONCE: Final = 16
 # A random name then suffices for a fraud review.
 _REVIEW_SCORE: Final = {"FRAUD_REVIEW_SCORE": "30"}
+_CLUSTERS: Final = ("db_node", "order_queue", "order_executor")
 # The filled shop has this mix, so that even the small one has a full page of each list.
 _STATES: Final = ("paid",) * 5 + ("shipped",) * 3 + ("unpaid",) * 2
 
@@ -160,6 +164,32 @@ class FilledShop:
         if state == "shipped":
             packing.mark_shipped(self.library, order.id, operator=OPERATOR)
         return order
+
+    def commits(self) -> int:
+        """Returns how many entries the three clusters have committed."""
+        total = 0
+        for name in _CLUSTERS:
+            cluster = self.library.run(clusters.describe, name, self.system.state.addresses(name), timeout_s=TIMEOUT_S)
+            total += max(node.status.commit_index for node in cluster.nodes.values())
+        return total
+
+    def write_one_key(self) -> None:
+        self.library.run(self.library.database.write, "note:yardstick", next(self._numbers), timeout_s=TIMEOUT_S)
+
+    def restart_users_of(self, secret: str) -> None:
+        """Restarts each process that uses the secret, and waits until it is healthy."""
+        for name in OWNER_SECRETS[secret].users:
+            self._restart(name)
+
+    def _restart(self, name: str) -> None:
+        old_pid = self.system.pid(name)
+        os.kill(old_pid, signal.SIGTERM)
+
+        def is_replaced() -> bool:
+            process = self.system.state.process(name)
+            return process.pid not in (None, old_pid) and process.healthy
+
+        eventually(is_replaced, f"{name} has restarted", TIMEOUT_S)
 
     def export_with_library(self, job: Job) -> None:
         """Reads all that the job's output has, and writes that output in this process."""
