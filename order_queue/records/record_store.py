@@ -26,7 +26,7 @@ _SESSION: Final = f"-c idle_in_transaction_session_timeout={TIMEOUT_S:.0f}s"
 _MIGRATION_TIMEOUT_S: Final = 120.0
 # Counting reads every order.
 _COUNT_TIMEOUT_S: Final = 120.0
-# Converting and sending a row blocks the event loop for up to a millisecond.
+# One statement writes this many rows. Converting them blocks the event loop.
 _WRITE_BATCH: Final = 25
 _RECORDED_BEFORE: Final = """
 SELECT ended_index FROM order_records WHERE recorded_at < now() - make_interval(secs => %s)
@@ -109,10 +109,10 @@ async def _set_up(connection: postgres.Connection) -> None:
 
 
 async def _write(row_format: RowFormat, records: Sequence[OrderRecord], connection: postgres.Connection) -> None:
-    async with connection.transaction(), connection.pipeline(), connection.cursor() as cursor:
+    async with connection.transaction(), connection.pipeline():
         await connection.make_transaction_durable()
         for start in range(0, len(records), _WRITE_BATCH):
-            rows = [row_format.row_of(record) for record in records[start : start + _WRITE_BATCH]]
-            await cursor.executemany(row_format.insert, rows)
+            batch = row_format.batch_of(records[start : start + _WRITE_BATCH])
+            await connection.execute(row_format.insert, (batch,))
             # psycopg yields to the event loop only if it has to wait for PostgreSQL.
             await asyncio.sleep(0)

@@ -1,14 +1,17 @@
-"""Converts a completed order to its row in the table `order_records`, and back."""
+"""Converts a completed order to its row in the table `order_records`, and back.
 
-from collections.abc import Collection
+A batch of rows travels as one JSON array. Converting some sixty parameters for each row would cost Python more than the
+row itself, and PostgreSQL would open all the table's indexes again for each statement.
+"""
+
+from collections.abc import Collection, Sequence
 from datetime import UTC, datetime
 from typing import Any, Final
 
 import msgspec
 from msgspec.structs import asdict, fields
-from psycopg.adapt import PyFormat
-from psycopg.sql import SQL, Composable, Identifier, Placeholder
-from psycopg.types.json import Jsonb
+from psycopg.sql import SQL, Composable, Identifier
+from psycopg.types.json import Json
 
 from utils.domain.order import QueuedOrder
 from utils.domain.order_record import OrderRecord
@@ -16,6 +19,9 @@ from utils.extensions import WRITTEN_WITH_SHOP
 from utils.storage.formats import ForeignFormatError
 
 Row = dict[str, Any]
+
+# This table expression has the rows of one `as_batch` parameter. A column that a row leaves out is NULL.
+BATCH: Final = SQL("json_populate_recordset(NULL::order_records, %s)")
 
 # Most columns store the field of the same name, from the record or from its order.
 _COLUMNS: Final = (
@@ -48,29 +54,33 @@ class RowFormat:
             for field in (*fields(record_type), *fields(QueuedOrder))
             if field.encode_name not in (*self._columns, *_ELSEWHERE, *unstored)
         }
-        self.insert = SQL("INSERT INTO order_records ({}) VALUES ({}) ON CONFLICT (order_id) {}").format(
-            SQL(", ").join(map(Identifier, self._columns)),
-            SQL(", ").join(map(_placeholder, self._columns)),
-            self._on_conflict(),
-        )
+        names = SQL(", ").join(map(Identifier, self._columns))
+        insert = SQL("INSERT INTO order_records ({0}) SELECT {0} FROM {1} ON CONFLICT (order_id) {2}")
+        self.insert = insert.format(names, BATCH, self._on_conflict()).as_string()
 
-    def row_of(self, record: OrderRecord) -> Row:
-        """Returns a value for every column. The result also has other keys, which `insert` ignores."""
+    def batch_of(self, records: Sequence[OrderRecord]) -> Json:
+        """Returns the parameter of `insert`. One statement can write a row only once, so it gets the newest version."""
+        newest = {record.order_id: record for record in sorted(records, key=lambda record: record.changed_index)}
+        rows = map(self._row_of, newest.values())
+        return as_batch([{name: row[name] for name in self._columns if row[name] is not None} for row in rows])
+
+    def _row_of(self, record: OrderRecord) -> Row:
+        """Returns a value for every column. The result also has other keys."""
         row: Row = dict.fromkeys(self._columns) | asdict(record)
         if (order := record.order) is not None:
             row |= asdict(order)
-            row |= {name: as_json(getattr(order, name)) for name in ("items", "suggested_books", "clock")}
             row |= {f"payment_{name}": str(value) for name, value in asdict(order.instrument).items()}
             row["accepted_at"] = datetime.fromtimestamp(order.accepted_at_ms / 1_000, UTC)
         more_fields = self._more_fields.items()
         row["more_fields"] = {name: row[name] for name, usual in more_fields if row.get(name, usual) != usual}
         for name in ("terms", "review_reasons", "adjustments", "more_fields"):
-            row[name] = as_json(row[name]) if row[name] else None
+            row[name] = row[name] or None
         return row | {
             "changed_index": record.changed_index,
             "state": record.state.value,
-            "reasons": as_json(record.reasons),
-            "story": list(record.history),
+            "fingerprint": as_bytea(record.fingerprint),
+            "delivery": as_bytea(record.delivery),
+            "story": [as_bytea(event) for event in record.history],
         }
 
     def record_of(self, row: Row) -> OrderRecord:
@@ -95,10 +105,10 @@ class RowFormat:
         return SQL("DO NOTHING")
 
 
-def as_json(value: object) -> Jsonb:
-    return Jsonb(value, dumps=msgspec.json.encode)
+def as_batch(rows: Sequence[Row]) -> Json:
+    return Json(rows, dumps=msgspec.json.encode)
 
 
-def _placeholder(column: str) -> Placeholder:
-    # In a text array, psycopg would escape and quote each event of the history.
-    return Placeholder(column, PyFormat.BINARY if column == "story" else PyFormat.AUTO)
+def as_bytea(value: bytes) -> str:
+    """Returns PostgreSQL's text form of a binary column. It would store JSON's usual base64 without decoding it."""
+    return f"\\x{value.hex()}"

@@ -157,6 +157,6 @@ async def check_reads(services: Services) -> None:
         response = await services.queue.call("GetOrder", order_queue_pb2.GetOrderRequest(order_id=order_id))
         order_record_from_proto(response.record)
         if record.ended_index:
-            SHOP_ROWS.row_of(record)
+            SHOP_ROWS.batch_of([record])
             without_backslashes = msgspec.json.encode(record).replace(rb"\\", b"")
             assert rb"\u0000" not in without_backslashes, "PostgreSQL cannot store a NUL"

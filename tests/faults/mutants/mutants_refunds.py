@@ -170,6 +170,6 @@ def evicts_a_pending_refund(patch: pytest.MonkeyPatch) -> None:
 def a_late_leader_writes_over_what_is_newer(patch: pytest.MonkeyPatch) -> None:
     """Mutant: PostgreSQL shows a completed refund as still pending."""
     newer = " AND order_records.changed_index < EXCLUDED.changed_index"
-    insert = SHOP_ROWS.insert.as_string()
+    insert = SHOP_ROWS.insert
     assert newer in insert
     patch.setattr(SHOP_ROWS, "insert", insert.replace(newer, ""))

@@ -17,7 +17,6 @@ from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
-from psycopg.types.json import Jsonb
 
 from bookstore.shop.rules.accounts.ledger import entries_of, is_simulated
 from bookstore.shop.rules.accounts.sales import sale_of_record
@@ -155,9 +154,9 @@ def columns(record: ShopRecord) -> _Row:
         "paid_cents": sale.paid_cents,
         "refunded_cents": sale.refunded_cents,
         "tax_refunded_cents": sale.tax_refunded_cents,
-        "committed_copies": Jsonb(committed) if committed else None,
-        "changing_copies": Jsonb(changing) if changing else None,
-        "implied_entries": Jsonb(msgspec.to_builtins(entries)) if entries and not record.entries else None,
+        "committed_copies": committed or None,
+        "changing_copies": changing or None,
+        "implied_entries": entries if entries and not record.entries else None,
         "entry_times": f"[{entries[0].at_ms},{entries[-1].at_ms}]" if entries else None,
         "is_simulated": is_simulated(record),
         "is_to_be_packed": LISTS["to-pack"](record),

@@ -5,7 +5,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
-from psycopg.sql import SQL, Identifier, Placeholder
+from psycopg.sql import SQL, Identifier
 
 from bookstore.shop.extensions.order_queue import record_search as search
 from bookstore.shop.extensions.order_queue.rows import SHOP_ROWS
@@ -14,6 +14,7 @@ from bookstore.shop.rules.orders.order_lists import TO_ERASE_AGAIN
 from bookstore.shop.rules.record.entries import EntrySum
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from order_queue.records.record_store import INCARNATION, STORE_ERRORS, TIMEOUT_S, RecordStore
+from order_queue.records.rows import BATCH, Row, as_batch
 from utils.observe.logging import get_logger
 from utils.runtime.tasks import Tasks
 from utils.storage import postgres
@@ -37,10 +38,11 @@ ORDER BY changed_index DESC LIMIT %s
 """
 # The `changed_index` check skips a row that was changed after it was read.
 _DERIVE: Final = SQL("""
-UPDATE order_records SET {}, derived_index = changed_index, copies_index = changed_index, ledger_index = changed_index,
-    tags_index = changed_index
-WHERE order_id = %(order_id)s AND changed_index = %(changed_index)s
-""").format(SQL(", ").join(SQL("{} = {}").format(Identifier(name), Placeholder(name)) for name in search.COLUMNS))
+UPDATE order_records SET {}, derived_index = derived.changed_index, copies_index = derived.changed_index,
+    ledger_index = derived.changed_index, tags_index = derived.changed_index
+FROM {} AS derived
+WHERE order_records.order_id = derived.order_id AND order_records.changed_index = derived.changed_index
+""").format(SQL(", ").join(SQL("{0} = derived.{0}").format(Identifier(name)) for name in search.COLUMNS), BATCH)
 
 # Selects the orders whose personal data is due for erasure. An order qualifies `age_s` seconds after it was completed
 # or, if it was shipped, `age_s` seconds after shipping.
@@ -223,5 +225,10 @@ async def _derive_batch(connection: postgres.Connection) -> bool:
     cursor = await connection.execute(_UNDERIVED, (_DERIVE_BATCH,), prepare=False)
     rows = await cursor.fetchall()
     if rows:
-        await cursor.executemany(_DERIVE, [row | search.columns(SHOP_ROWS.record_of(row)) for row in rows])
+        await connection.execute(_DERIVE, (as_batch([_derived(row) for row in rows]),), prepare=False)
     return len(rows) < _DERIVE_BATCH
+
+
+def _derived(row: Row) -> Row:
+    identity = {"order_id": row["order_id"], "changed_index": row["changed_index"]}
+    return identity | search.columns(SHOP_ROWS.record_of(row))

@@ -5,12 +5,11 @@ from typing import Final
 import msgspec
 from msgspec.structs import asdict
 from psycopg.sql import SQL, Composable, Identifier
-from psycopg.types.json import Jsonb
 
 from bookstore.shop.extensions.order_queue import record_search as search
 from bookstore.shop.rules.record.order_states import Transition
 from bookstore.shop.rules.record.shop_record import ShopRecord, as_shop_record
-from order_queue.records.rows import Row, RowFormat, as_json
+from order_queue.records.rows import Row, RowFormat, as_bytea
 from utils.domain.order_record import OrderRecord
 
 # Each of these columns holds the log index of the change from which some search columns were derived.
@@ -28,21 +27,21 @@ class ShopRowFormat(RowFormat):
     def __init__(self) -> None:
         super().__init__(ShopRecord, columns=_CHANGING, unstored=("is_test", "recorded_at_ms"))
 
-    def row_of(self, record: OrderRecord) -> Row:
+    def _row_of(self, record: OrderRecord) -> Row:
         record = as_shop_record(record)
-        row = super().row_of(record) | search.columns(record)
+        row = super()._row_of(record) | search.columns(record)
         if record.bill is not None:
             row["bill_state"] = record.bill.state.value
             row["is_to_be_sent"] = record.allows(Transition.HAND_OVER)
             row["needs_personal_data"] = record.needs_personal_data
         for name in ("bill", "mails", "entries", "withdrawals"):
-            row[name] = as_json(row[name]) if row[name] else None
+            row[name] = row[name] or None
         return row | {
             **dict.fromkeys(_MARKERS, record.changed_index),
-            "refund": None if record.refund is None else Jsonb(asdict(record.refund)),
-            "ready": record.ready and Jsonb(asdict(record.ready)),
-            "note": record.note or None,
-            "sent": Jsonb(asdict(record.sent)) if record.sent is not None and record.is_sent else None,
+            "refund": None if record.refund is None else asdict(record.refund),
+            "ready": record.ready and asdict(record.ready),
+            "note": as_bytea(record.note) if record.note else None,
+            "sent": asdict(record.sent) if record.sent is not None and record.is_sent else None,
         }
 
     def record_of(self, row: Row) -> ShopRecord:
