@@ -220,7 +220,8 @@ class Edge:
         if is_checkout and scope["method"] == "OPTIONS":
             # If its preflight were refused, a page could not read the checkout's Retry-After.
             return await self._canned.get(scope)
-        variables = environ(scope, body)
+        # The body is complete, so Werkzeug need not read it through a buffer that enforces its length.
+        variables = environ(scope, body) | {"wsgi.input_terminated": True}
         if path == _LIVENESS_PATH:
             return run_app(self._app, variables)
         variables["REMOTE_ADDR"] = await self._visitors.address(scope["client"][0], scope["headers"])

@@ -44,6 +44,9 @@ def decode_object(body: bytes) -> dict[str, Any]:
 
 
 def _check_depth(text: str) -> None:
+    # An ordinary order has too few brackets to be nested that deeply.
+    if text.count("[") + text.count("{") <= DEPTH_MAX:
+        return
     depth = 0
     for bracket in _BRACKET.finditer(_STRING.sub("", text)):
         depth += 1 if bracket[0] in "[{" else -1

@@ -23,7 +23,7 @@ def options_for_others(options: Sequence[DeliveryOption]) -> list[DeliveryOption
     """Returns the options that list exactly the countries that the remaining options leave out."""
     # If the options cover the world, each list is the complement of the rest. Only the longest is worth abbreviating.
     longest = max((option.countries for option in options), key=len, default=())
-    if longest != unlisted_countries(option for option in options if option.countries != longest):
+    if not longest or longest != unlisted_countries(option for option in options if option.countries != longest):
         return []
     return [option for option in options if option.countries == longest]
 
