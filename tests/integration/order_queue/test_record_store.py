@@ -130,6 +130,14 @@ async def test_orders_are_stored_with_all_their_fields_and_can_be_read(
     assert refused["items"] is refused["amount_cents"] is refused["accepted_at"] is None
 
 
+async def test_binary_fields_and_texts_that_need_escaping_are_read_back_unchanged(store: RecordStore) -> None:
+    every_byte = bytes(range(256))
+    (record,) = completed(1)
+    record = replace(record, delivery=every_byte, note=every_byte, confirmation_code='"\\x00" {é} \x1f 📚')
+    await store.write([record])
+    assert await store.read(record.order_id) == record
+
+
 async def test_bills_are_stored_and_filtered_as_in_the_queue(store: RecordStore) -> None:
     paid, cancelled = (
         bill_events.Received(2_999),
