@@ -48,7 +48,7 @@ class Report:
         table = table_of("condition", "figure", *self._versions, "goal", "verdict", numbers=(*self._versions, "goal"))
         for row in self.rows():
             table.add_row(*row)
-        print_table(table, markup=False)
+        print_table(table)
 
     def _failover_row(self, case: Case) -> list[str]:
         condition = CONDITIONS[case.condition]

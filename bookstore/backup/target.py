@@ -22,7 +22,7 @@ from typing import IO, Final
 import psycopg
 
 from bookstore.errors import RefusedError, UnavailableError
-from bookstore.launcher import data_files, etcd_keys, gitignore, participants, postgres, state
+from bookstore.launcher import data_files, etcd_namespace, gitignore, participants, postgres, state
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.system import POSTGRES, free_ports
@@ -96,7 +96,7 @@ class Target:
                     write_durably(self.directory / "cluster_nodes", str(self.cluster_nodes))
                     participants.remember_restored(self.directory, added)
                     data_files.ignore_in_git(self.directory)
-                    etcd_keys.create_namespace(self.directory)
+                    etcd_namespace.create_namespace(self.directory)
                     with _local_postgres(self.directory) as database_url:
                         yield database_url
                 sync_directory(self.directory)
@@ -149,7 +149,7 @@ class Target:
 
     def _written_locally(self, volumes: list[Path]) -> list[Path]:
         """Leaves out any other file, which someone may have put here after a killed restore."""
-        names = (POSTGRES, "sample_books", "cluster_nodes", etcd_keys.NAMESPACE_FILE, participants.REMEMBERED_FILE)
+        names = (POSTGRES, "sample_books", "cluster_nodes", etcd_namespace.NAMESPACE_FILE, participants.REMEMBERED_FILE)
         others = [self.directory / f"{name}{suffix}" for name in names for suffix in ("", ".partial")]
         return [path for path in (*self._without_owner_secrets(others), *volumes) if path.exists()]
 

@@ -30,7 +30,7 @@ from typing import TypeVar
 from bookstore.cli import cluster_loss, hints, order_argument, warnings
 from bookstore.cli.cluster_table import print_members
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes
-from bookstore.cli.table import print_table, table_of
+from bookstore.cli.table import Cell, print_table, table_of
 from bookstore.operation import clusters
 from utils.cluster.node_status import ask_each, ask_status
 from utils.pb import raft_pb2, raft_pb2_grpc, witness_pb2_grpc
@@ -276,9 +276,9 @@ async def _act_without_raft(addresses: Sequence[str], arguments: argparse.Namesp
     table = table_of("node", "address", "role", numbers=())
     for address, status in zip(addresses, statuses, strict=True):
         if isinstance(status, ServiceError):
-            table.add_row("-", address, "[red]does not answer[/]")
+            table.add_row("-", address, Cell("does not answer", "red"))
         else:
-            role = "[bold]leader[/]" if status.node_id == status.leader_id else "follower"
+            role = Cell("leader", "bold") if status.node_id == status.leader_id else "follower"
             table.add_row(status.node_id, address, role)
     print_table(table)
     views = [(status.term, status.leader_id) for status in statuses if not isinstance(status, ServiceError)]

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from bookstore.cli.table import print_table, table_of
+from bookstore.cli.table import Cell, print_table, table_of
 from bookstore.operation.clusters import ClusterState
 from utils.pb import raft_pb2
 
@@ -19,7 +19,7 @@ def print_members(state: ClusterState) -> None:
     member_ids = {member.node_id for member in state.newest.members}
     for node_id in state.nodes.keys() - member_ids:
         cells = ["-"] * len(_NUMBERS)
-        table.add_row(node_id, state.addresses[node_id], "[yellow]not a member[/]", *cells)
+        table.add_row(node_id, state.addresses[node_id], Cell("not a member", "yellow"), *cells)
     print_table(table)
 
 
@@ -38,12 +38,12 @@ def _known_numbers(state: ClusterState, member: raft_pb2.Member) -> dict[str, in
     return numbers
 
 
-def _role(state: ClusterState, member: raft_pb2.Member) -> str:
+def _role(state: ClusterState, member: raft_pb2.Member) -> str | Cell:
     if member.node_id not in state.nodes:
-        return "[red]does not answer[/]"
+        return Cell("does not answer", "red")
     status = state.nodes[member.node_id].status
     if status.doubt:
-        return "[yellow]recovering[/]"
+        return Cell("recovering", "yellow")
     if not member.voter:
         return "learner"
-    return "[bold]leader[/]" if status.role == "leader" else f"voter ({status.role})"
+    return Cell("leader", "bold") if status.role == "leader" else f"voter ({status.role})"

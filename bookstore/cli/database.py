@@ -18,7 +18,7 @@ from pathlib import Path
 
 from bookstore.cli import extension
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, exit_on
-from bookstore.cli.table import print_table, table_of
+from bookstore.cli.table import Cell, print_table, table_of
 from bookstore.connection import TIMEOUT_S, ClusterConnection
 from bookstore.errors import ShopError
 from utils.db_client.client import DatabaseEntry
@@ -90,7 +90,7 @@ def _show(entries: Iterable[DatabaseEntry], stale_ms: int | None = 0) -> None:
     table = table_of("key", "value", "version", "reserved", numbers=("value", "version", "reserved"))
     for entry in entries:
         table.add_row(entry.key, str(entry.value), str(entry.version), str(entry.reserved))
-    print_table(table, markup=False)
+    print_table(table)
     if stale_ms != 0:
         print(f"At most {stale_ms} ms old." if stale_ms is not None else "The age of this data is unknown.")
 
@@ -101,7 +101,7 @@ def _show_status(connection: ClusterConnection) -> None:
     statuses = connection.run(connection.database.node_statuses, timeout_s=TIMEOUT_S)
     for address, status in statuses.items():
         if isinstance(status, ServiceError):
-            table.add_row(address, "-", "[red]does not answer[/]")
+            table.add_row(address, "-", Cell("does not answer", "red"))
             continue
         table.add_row(
             address,

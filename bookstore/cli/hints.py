@@ -5,8 +5,6 @@ import shutil
 import sys
 from pathlib import Path
 
-from platformdirs import user_data_path
-
 COMMAND = "bookstore"
 # These commands are also Makefile targets.
 _MAKE = ("up", "dev", "down", "status", "reset")
@@ -19,6 +17,12 @@ def _checkout() -> Path | None:
         if (folder / "pyproject.toml").exists() and (folder / "bookstore/__main__.py").exists():
             return folder
     return None
+
+
+def _user_data_directory() -> Path:
+    from platformdirs import user_data_path  # noqa: PLC0415 - slow, and a git clone does not need it
+
+    return user_data_path(COMMAND, appauthor=False)
 
 
 def _from_here(path: Path) -> str:
@@ -34,7 +38,7 @@ def _program() -> str:
 
 
 CHECKOUT = _checkout()
-DATA_DIRECTORY = CHECKOUT / ".data" if CHECKOUT else user_data_path("bookstore", appauthor=False)
+DATA_DIRECTORY = CHECKOUT / ".data" if CHECKOUT else _user_data_directory()
 PROGRAM = _program()
 
 

@@ -12,14 +12,12 @@ from typing import Final, TypeAlias
 
 from bookstore.cli import hints
 from bookstore.errors import ShopError
-from bookstore.launcher import participants
 from bookstore.launcher.certificates import operator_credentials
 from bookstore.launcher.state import read_state
 from utils.cluster.topology import PAYMENT
 from utils.config import ConfigError, from_environment, variable
 from utils.identity.config import TlsConfig
 from utils.rpc.transport import CLEAR_TEXT, credentials_from, own_credentials, use_credentials
-from utils.text.money_text import display_amount, rewrite_amounts
 
 Commands: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"  # noqa: SLF001
 Run = Callable[[Path, argparse.Namespace], None]
@@ -90,14 +88,6 @@ def addressed_nodes(data_directory: Path, arguments: argparse.Namespace, cluster
     return system.addresses(cluster)
 
 
-def added_participants(data_directory: Path, arguments: argparse.Namespace) -> dict[str, str]:
-    """Returns the address of each participant that the user has added, by its name. Exits on failure."""
-    with exit_on(ConfigError):
-        if getattr(arguments, "nodes", None) or is_remote():
-            return participants.from_variable()
-        return participants.remembered(data_directory)
-
-
 def _remote_addresses(cluster: str) -> list[str]:
     name = _ADDRESS_VARIABLES.get(cluster, cluster.upper())
     try:
@@ -112,6 +102,8 @@ def error_text(error: Exception) -> str:
         return f"{error.filename}: {error.strerror}" if error.filename else error.strerror
     if not isinstance(error, ShopError):
         return str(error)
+    from utils.text.money_text import display_amount, rewrite_amounts  # noqa: PLC0415 - only a failure needs Babel
+
     detail = f"--{error.argument.replace('_', '-')}" if error.argument else error.code
     # Only the queue writes plain amounts. Other messages may quote what the owner has typed.
     text = rewrite_amounts(str(error), display_amount) if error.code else str(error)

@@ -10,7 +10,8 @@ from pathlib import Path
 
 import msgspec
 
-from bookstore.cli.nodes import added_participants, addressed_nodes
+from bookstore.cli.nodes import addressed_nodes
+from bookstore.cli.participants import added_participants
 from bookstore.cli.table import print_table, table_of
 from bookstore.operation.clusters import and_list
 from bookstore.operation.in_doubt import InDoubtReport, OrderInDoubt, orders_in_doubt
@@ -54,7 +55,7 @@ def _show(report: InDoubtReport, responded: list[str]) -> None:
     for order in report.orders:
         attempt = f"{order.epoch}.{order.attempt}"
         table.add_row(order.order_number, order.order_id, order.participant, attempt, _age(order), _holds(order))
-    print_table(table, markup=False)
+    print_table(table)
     if any(order.is_age_lower_bound for order in report.orders):
         print("An age with > is a lower bound: the participant does not know when it voted, as after a restart.")
 

@@ -7,11 +7,9 @@ from http import HTTPStatus
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from rich.markup import escape
-
 from bookstore.cli import grown_timeouts, warnings
 from bookstore.cli.checks import Warnings
-from bookstore.cli.table import print_table, table_of
+from bookstore.cli.table import Cell, print_table, table_of
 from bookstore.operation import servers
 from bookstore.operation.servers import State
 from utils.api import plain_http
@@ -26,10 +24,10 @@ _TIMEOUT_S: Final = 2.0
 # The orchestrator's /readyz waits for its own probes of the services.
 _READINESS_TIMEOUT_S: Final = 8.0
 _HEALTH: Final = {
-    State.SERVING: "[green]healthy[/]",
-    State.NOT_READY: "[red]not ready[/]",
-    State.LATE: "[red]does not respond in time[/]",
-    State.DOWN: "[red]down[/]",
+    State.SERVING: Cell("healthy", "green"),
+    State.NOT_READY: Cell("not ready", "red"),
+    State.LATE: Cell("does not respond in time", "red"),
+    State.DOWN: Cell("down", "red"),
 }
 
 
@@ -66,7 +64,7 @@ async def show(data_directory: Path, clusters: dict[str, list[str]], participant
 def _print_processes(processes: Sequence[_Process]) -> None:
     table = table_of("process", "address", "health", "version", numbers=())
     for process in processes:
-        table.add_row(escape(process.name), escape(process.address), _HEALTH[process.state], escape(process.version))
+        table.add_row(process.name, process.address, _HEALTH[process.state], process.version)
     print_table(table)
 
 

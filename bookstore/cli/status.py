@@ -8,7 +8,8 @@ from pathlib import Path
 
 from bookstore.cli import grown_timeouts, hints, remote_status, warnings
 from bookstore.cli.checks import Warnings
-from bookstore.cli.nodes import Commands, added_participants, addressed_nodes, exit_on, is_remote
+from bookstore.cli.nodes import Commands, addressed_nodes, exit_on, is_remote
+from bookstore.cli.participants import added_participants
 from bookstore.cli.table import print_table, process_table
 from bookstore.launcher import state
 from bookstore.launcher.certificates import operator_credentials

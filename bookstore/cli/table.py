@@ -1,45 +1,57 @@
 """Tables for the terminal. The tables of the rich library take longer to draw than a long list takes to read."""
 
 import re
-from collections.abc import Callable, Collection, Sequence
-from typing import Final
+from collections.abc import Collection, Sequence
+from typing import Final, NamedTuple
 
 from rich.cells import cell_len
-from rich.console import Console
-from rich.text import Text
 
+from bookstore.cli.terminal import Style, echo, styled
 from bookstore.launcher.state import SystemState
 from utils.cluster.topology import HOST
 
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 
 
+class Cell(NamedTuple):
+    text: str
+    style: Style | None = None
+
+
 class Table:
     """Rows of text under headings. Each row is one line, and no cell is truncated, whatever the terminal's width."""
 
     def __init__(self, columns: Sequence[str], numbers: Collection[str]) -> None:
-        self._rows = [columns]
+        self._rows = [list(columns)]
         self._is_number = [column in numbers for column in columns]
+        # Maps a row and a column to the style of that cell. Most cells have none.
+        self._styles: dict[tuple[int, int], Style | None] = {}
 
-    def add_row(self, *cells: str) -> None:
+    def add_row(self, *cells: str | Cell) -> None:
         """Missing cells are empty. A control character is shown as its escape sequence."""
-        missing = [""] * (len(self._is_number) - len(cells))
-        self._rows.append([*map(_printable, cells), *missing])
+        texts = [""] * len(self._is_number)
+        for column, cell in enumerate(cells):
+            if isinstance(cell, Cell):
+                self._styles[len(self._rows), column] = cell.style
+            texts[column] = _printable(cell.text if isinstance(cell, Cell) else cell)
+        self._rows.append(texts)
 
-    def lines(self, width_of: Callable[[str], int]) -> list[str]:
-        """Returns the headings and the rows. `width_of` measures a cell as the terminal shows it."""
-        columns = []
-        for cells, is_number in zip(zip(*self._rows, strict=True), self._is_number, strict=True):
-            widths = list(map(width_of, cells))
-            widest = max(widths)
-            gaps = (" " * (widest - width) for width in widths)
-            columns.append([gap + cell if is_number else cell + gap for cell, gap in zip(cells, gaps, strict=True)])
-        return ["  ".join(row).rstrip() for row in zip(*columns, strict=True)]
+    def lines(self) -> list[str]:
+        """Returns the headings and the rows, with their styles if standard output shows styles."""
+        columns = map(self._aligned, range(len(self._is_number)))
+        headings, *rows = ("  ".join(row).rstrip() for row in zip(*columns, strict=True))
+        return [styled(headings, "bold"), *rows]
 
-    def __rich__(self) -> Text:
-        """Lets a console print the table, with the markup in its cells."""
-        headings, *rows = self.lines(lambda cell: Text.from_markup(cell, emoji=False).cell_len)
-        return Text.from_markup("\n".join([f"[bold]{headings}[/]", *rows]), emoji=False)
+    def _aligned(self, column: int) -> list[str]:
+        texts = [row[column] for row in self._rows]
+        widths = [len(text) if text.isascii() else cell_len(text) for text in texts]
+        widest = max(widths)
+        cells = []
+        for row, (text, width) in enumerate(zip(texts, widths, strict=True)):
+            gap = " " * (widest - width)
+            shown = styled(text, self._styles.get((row, column)))
+            cells.append(gap + shown if self._is_number[column] else shown + gap)
+        return cells
 
 
 def _printable(cell: str) -> str:
@@ -51,15 +63,8 @@ def table_of(*columns: str, numbers: Collection[str]) -> Table:
     return Table(columns, numbers)
 
 
-def print_table(table: Table, *, markup: bool = True) -> None:
-    """Only a table without `markup` may be long."""
-    console = Console(soft_wrap=True)
-    if markup:
-        console.print(table)
-        return
-    headings, *rows = table.lines(lambda cell: len(cell) if cell.isascii() else cell_len(cell))
-    console.print(Text(headings, style="bold"))
-    print("".join(f"{row}\n" for row in rows), end="")
+def print_table(table: Table) -> None:
+    echo("\n".join(table.lines()))
 
 
 def process_table(
@@ -73,11 +78,11 @@ def process_table(
         columns.append("version")
     table = table_of(*columns, numbers=("pid", "restarts", "PSS MB"))
     for process in system.processes:
-        row = [
+        row: list[str | Cell] = [
             process.name,
             f"{HOST}:{process.port}",
             str(process.pid or "-"),
-            "[green]healthy[/]" if process.healthy else "[red]not healthy[/]",
+            Cell("healthy", "green") if process.healthy else Cell("not healthy", "red"),
             str(process.restarts),
         ]
         if memory is not None:
@@ -86,5 +91,5 @@ def process_table(
             row.append(versions[process.name])
         table.add_row(*row)
     if memory is not None:
-        table.add_row("[bold]all[/]", "", "", "", "", f"[bold]{sum(memory.values()) / 2**20:.0f}[/]")
+        table.add_row(Cell("all", "bold"), "", "", "", "", Cell(f"{sum(memory.values()) / 2**20:.0f}", "bold"))
     return table

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from rich.console import Console, RenderableType
 from rich.markup import escape
+from rich.text import Text
 
 from bookstore.cli import hints, secrets, warnings
 from bookstore.cli.nodes import Commands
@@ -291,7 +292,7 @@ class _StartupReport:
 
     def _show_ready(self, system: SystemState) -> None:
         took_s = asyncio.get_running_loop().time() - self._started_at
-        _say(process_table(system))
+        _say(Text.from_ansi("\n".join(process_table(system).lines())))
         _say(f"[bold green]Ready in {took_s:.1f} s:[/] open [bold]{system.page}[/]  (Ctrl-C stops)")
         if system.back_office:
             link = escape(hints.command(self._data_directory, "back-office", "link"))

@@ -15,7 +15,8 @@ import msgspec
 from platformdirs import user_data_path
 
 from bookstore.launcher import gitignore
-from bookstore.launcher.environment import inherited_by, with_own
+from bookstore.launcher.environment import with_own
+from bookstore.launcher.owner_secrets import inherited_by
 from bookstore.launcher.system import ProcessSpec
 from utils.config import ConfigError, from_environment, variable
 from utils.storage.durable_files import write_durably

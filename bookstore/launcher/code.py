@@ -13,7 +13,6 @@ from typing import Final
 
 import msgspec
 
-from utils.runtime.version import VERSION
 from utils.source import PACKAGES, ROOT
 
 _NEVER_LOADED: Final = (".md", ".proto", ".pyi", "~")
@@ -27,8 +26,8 @@ class Code(msgspec.Struct, frozen=True):
     digest: str
 
     @classmethod
-    def read(cls, root: Path = ROOT) -> "Code":
-        return cls(VERSION, str(root), _digest(root))
+    def read(cls, version: str, root: Path = ROOT) -> "Code":
+        return cls(version, str(root), _digest(root))
 
     def has_changed(self) -> bool:
         """Compares contents and not times, so a change that was undone does not count."""

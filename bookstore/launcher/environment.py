@@ -4,30 +4,14 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-from bookstore.launcher.owner_secrets import OWNER_SECRETS
-from utils.cluster.topology import BACK_OFFICE
-
 # Variables with these prefixes are removed. PGSSLMODE and PGHOSTADDR affect libpq, PYTHONPATH and PYTHONWARNINGS affect
 # our processes, GOOGLE_GEMINI_* redirects Google's client, and SSLKEYLOGFILE makes OpenSSL log TLS keys.
 _FOREIGN_PREFIXES = ("PG", "PYTHON", "GOOGLE_GEMINI_", "SSLKEYLOGFILE")
-# The back office reaches orders only through the services, which check its permissions.
-_NOT_FOR_BACK_OFFICE = ("DATABASE_URL", "FRAUD_KEY")
 
 
 def without_others(environment: Mapping[str, str]) -> dict[str, str]:
     """Returns `environment` without variables for other programs. Proxy settings stay: the AI client may need them."""
     return {name: value for name, value in environment.items() if not name.startswith(_FOREIGN_PREFIXES)}
-
-
-def inherited_by(process: str, environment: Mapping[str, str]) -> dict[str, str]:
-    """Returns `environment` without the secrets of other processes."""
-    withheld = {secret.name for secret in OWNER_SECRETS.values() if process not in secret.users}
-    return {
-        name: value
-        for name, value in environment.items()
-        if name.removesuffix("_FILE") not in withheld
-        and not (process == BACK_OFFICE and name.startswith(_NOT_FOR_BACK_OFFICE))
-    }
 
 
 def with_own(environment: Mapping[str, str], own: Mapping[str, str]) -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""Gives a shop its own keys in etcd, and deletes them with the shop.
+"""Records which data directory owns a shop's keys in etcd, and deletes them with the shop.
 
 | at `reset` | the keys |
 |---|---|
@@ -16,13 +16,12 @@ A copy of a data directory has the original's namespace. Its inode tells it from
 import asyncio
 import json
 import re
-import secrets
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
-from bookstore.launcher.state import has_node_data
+from bookstore.launcher.etcd_namespace import NAMESPACE_FILE
 from utils.cluster.topology import CLUSTER_NODES_MAX, NODE_PREFIXES, nodes_of, split_addresses
 from utils.config import ConfigError, from_environment
 from utils.etcd.client import EtcdClient
@@ -31,7 +30,6 @@ from utils.etcd.errors import EtcdError
 from utils.etcd.layout import Layout, delete_unless_led
 from utils.storage.durable_files import write_durably
 
-NAMESPACE_FILE: Final = "etcd_namespace"
 _ENDPOINTS_FILE: Final = "etcd_endpoints"
 _LAST_START_FILE: Final = "last_start.json"
 _TIMEOUT_S: Final = 5.0
@@ -41,24 +39,6 @@ class _Start(msgspec.Struct, frozen=True):
     path: str
     # The inode of the directory that created the shop's keys, or None if that is unknown.
     creator_inode: int | None
-
-
-def namespace(data_directory: Path) -> str:
-    """Returns the shop's ETCD_NAMESPACE. Call it before a new shop has any data, because that fixes it."""
-    file = data_directory / NAMESPACE_FILE
-    if file.exists():
-        return file.read_text()
-    if (data_directory / "secrets" / "order_id_key").exists() or has_node_data(data_directory):
-        # Releases up to 1.4 have no namespaces, and the shop may return to one of them.
-        return ""
-    return create_namespace(data_directory)
-
-
-def create_namespace(data_directory: Path) -> str:
-    name = secrets.token_hex(8)
-    data_directory.mkdir(parents=True, exist_ok=True)
-    write_durably(data_directory / NAMESPACE_FILE, name)
-    return name
 
 
 def claim(data_directory: Path) -> None:

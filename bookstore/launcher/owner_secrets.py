@@ -18,6 +18,8 @@ from utils.storage.durable_files import sync_directory, write_durably
 
 # A value, or the file that holds it.
 Source: TypeAlias = str | Path
+# The back office reaches orders only through the services, which check its permissions.
+_NOT_FOR_BACK_OFFICE: Final = ("DATABASE_URL", "FRAUD_KEY")
 
 
 @dataclass(frozen=True)
@@ -154,3 +156,14 @@ OWNER_SECRETS: Final = {
         OwnerSecret("GOOGLE_API_KEY", ("fraud_detection", "suggestions"), _google_key),
     )
 }
+
+
+def inherited_by(process: str, environment: Mapping[str, str]) -> dict[str, str]:
+    """Returns `environment` without the secrets of other processes."""
+    withheld = {secret.name for secret in OWNER_SECRETS.values() if process not in secret.users}
+    return {
+        name: value
+        for name, value in environment.items()
+        if name.removesuffix("_FILE") not in withheld
+        and not (process == BACK_OFFICE and name.startswith(_NOT_FOR_BACK_OFFICE))
+    }

@@ -18,7 +18,7 @@ import msgspec
 
 from bookstore.launcher import participants, postgres, state
 from bookstore.launcher.backups import LocalBackups
-from bookstore.launcher.certificates import Certificates
+from bookstore.launcher.certificate_issuer import Certificates
 from bookstore.launcher.code import Code
 from bookstore.launcher.exit_reason import FormatCommand
 from bookstore.launcher.health import Prober
@@ -30,6 +30,7 @@ from utils.cluster.topology import BACK_OFFICE, ORCHESTRATOR, ProcessState
 from utils.rpc.transport import use_credentials
 from utils.runtime.retries import keep_running
 from utils.runtime.tasks import Tasks
+from utils.runtime.version import VERSION
 
 READY_TIMEOUT_S = 120.0
 WRITE_RETRY_S = 2.0
@@ -50,7 +51,7 @@ class Runner:
         self.data_directory = plan.data_directory
         self._is_live = asyncio.Event()
         self._page = f"http://localhost:{plan.ports[PAGE]}"
-        self._code = Code.read()
+        self._code = Code.read(VERSION)
         self._changed = asyncio.Event()
         self._lab_link = ""
         self._dev_socket = ""

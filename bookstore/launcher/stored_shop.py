@@ -22,7 +22,7 @@ from typing import Final
 
 import msgspec
 
-from bookstore.launcher import backups, etcd_keys
+from bookstore.launcher import backups, etcd_keys, etcd_namespace
 from bookstore.launcher.state import LIVE_MARKER
 from bookstore.operation import extension
 from db_node.database_machine import DatabaseMachine
@@ -113,7 +113,7 @@ async def _replay(data_directory: Path, cluster: str, machine: StateMachine) -> 
 
 
 async def _replay_etcd(data_directory: Path, cluster: str, machine: StateMachine) -> None:
-    layout = Layout(cluster, etcd_keys.namespace(data_directory))
+    layout = Layout(cluster, etcd_namespace.namespace(data_directory))
     client = EtcdClient(etcd_keys.remembered_endpoints(data_directory), from_environment(EtcdAccess).etcd_credentials)
     try:
         replica = EtcdReplica(client, layout, machine, SnapshotSchedule(entries=0, log_bytes=0))

@@ -9,9 +9,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final, Literal
 
-from bookstore.launcher import etcd_keys
-from bookstore.launcher.environment import inherited_by, with_own
-from bookstore.launcher.owner_secrets import OWNER_SECRETS
+from bookstore.launcher import etcd_namespace
+from bookstore.launcher.environment import with_own
+from bookstore.launcher.owner_secrets import OWNER_SECRETS, inherited_by
 from bookstore.launcher.ports import is_in_use, reserve_ports
 from utils.cluster.topology import (
     BACK_OFFICE,
@@ -217,7 +217,7 @@ def _back_office(data_directory: Path, ports: Mapping[str, int]) -> ProcessSpec:
 def _shared_environment(data_directory: Path, ports: Mapping[str, int], database_url: str) -> dict[str, str]:
     """Returns the addresses, secrets and runtime options that the processes share. Creates any missing secret."""
     # This comes before the secrets, by which a shop of an earlier release is recognised.
-    etcd_namespace = etcd_keys.namespace(data_directory)
+    namespace = etcd_namespace.namespace(data_directory)
     return {
         "ORDER_QUEUE": _addresses(_nodes_with_ports("order_queue", ports), ports),
         "ORDER_EXECUTOR": _addresses(_nodes_with_ports("order_executor", ports), ports),
@@ -225,7 +225,7 @@ def _shared_environment(data_directory: Path, ports: Mapping[str, int], database
         "PAYMENT_SERVICE": f"{HOST}:{ports[PAYMENT]}",
         **{name.upper(): f"{HOST}:{ports[name]}" for name in VERIFICATION_SERVICES},
         "DATABASE_URL": database_url,
-        "ETCD_NAMESPACE": etcd_namespace,
+        "ETCD_NAMESPACE": namespace,
         "POSTGRES_STAND_IN": StandIn.of(data_directory).folder,
         "RECORDING_FILE": str(recording_file(data_directory)),
         "ORDER_ID_KEY": secret(data_directory, "order_id_key"),

@@ -4,10 +4,10 @@ import argparse
 from pathlib import Path
 
 from bookstore.cli.nodes import addressed_nodes
+from bookstore.cli.terminal import echo
 from bookstore.shop.books import catalogue, imports, search_index
 from bookstore.shop.books.exports import export_books
 from bookstore.shop.commands import book_import, covers
-from bookstore.shop.commands.book_output import console
 from bookstore.shop.commands.export_file import write_export
 from bookstore.shop.commands.progress import progress_bar
 from bookstore.shop.connection import Shop
@@ -31,10 +31,10 @@ def _export(nodes: list[str], file: Path) -> None:
         books = catalogue.list_books(shop)
         write_export(file, export_books(books, file.suffix))
         imports.record_export(shop)
-    console.print(f"Exported {len(books):,} books to {file}")
+    echo(f"Exported {len(books):,} books to {file}")
 
 
 def _show_indexing(address: str) -> None:
     with Shop(suggestions_node=address) as shop, progress_bar("Books") as show:
         search_index.wait_until_indexed(shop, show)
-    console.print("Semantic search has indexed every book.")
+    echo("Semantic search has indexed every book.")

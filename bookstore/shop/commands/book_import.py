@@ -8,11 +8,12 @@ from pathlib import Path
 from typing import Any, Final
 
 from bookstore.cli.nodes import addressed_nodes, operator_of
+from bookstore.cli.terminal import Style, echo
 from bookstore.shop.book_lists.choices import Choices
 from bookstore.shop.book_lists.rows import BookRows, UnclearListError
 from bookstore.shop.books import imports
 from bookstore.shop.commands import book_questions, book_stock
-from bookstore.shop.commands.book_output import NOT_APPLIED, SHOWN_MAX, console, describe_change, print_first, warn
+from bookstore.shop.commands.book_output import NOT_APPLIED, SHOWN_MAX, describe_change, print_first, warn
 from bookstore.shop.commands.progress import progress_bar
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError
@@ -84,14 +85,14 @@ def _apply(shop: Shop, preview: imports.ImportPreview, operator: str) -> None:
 
 def _show_outcome(preview: imports.ImportPreview, *, is_applied: bool, has_asked: bool) -> None:
     if has_asked and not is_applied:
-        console.print("Nothing was changed.")
+        echo("Nothing was changed.")
     elif preview.changes and is_applied:
-        console.print(
+        echo(
             "Done. The storefront and keyword search show the changes within seconds. "
             "Semantic search indexes new books in the background: watch it with `books progress`."
         )
     elif preview.changes:
-        console.print(NOT_APPLIED)
+        echo(NOT_APPLIED)
 
 
 def _choices(arguments: argparse.Namespace) -> Choices:
@@ -193,28 +194,28 @@ def _doubts_of_guess(shop: Shop, rows: BookRows, arguments: argparse.Namespace) 
 
 def _show_sources(rows: BookRows) -> None:
     if rows.layout:
-        console.print(f"Layout: {rows.layout}")
+        echo(f"Layout: {rows.layout}")
     if rows.has_memory:
-        console.print("Your earlier answers for this header row are used (--forget asks again).")
-    console.print("The fields are read from these columns (--column changes one):")
+        echo("Your earlier answers for this header row are used (--forget asks again).")
+    echo("The fields are read from these columns (--column changes one):")
     width = max(map(len, rows.sources), default=0)
     for field, source in rows.sources.items():
-        console.print(f"  {field:<{width}}  {source}")
+        echo(f"  {field:<{width}}  {source}")
 
 
-def _show_lines(heading: str, lines: Sequence[str], style: str) -> None:
+def _show_lines(heading: str, lines: Sequence[str], style: Style) -> None:
     if lines:
-        console.print(heading, style=style)
+        echo(heading, style=style)
         print_first(lines, None, "books")
 
 
 def _show_preview(preview: imports.ImportPreview, limit: int | None) -> None:
     print_first(preview.notes, limit, "notes", indent="")
     print_first(preview.changes, limit, "changes", lambda change: describe_change(change, preview.on_hand))
-    console.print(preview.counts())
+    echo(preview.counts())
     for warning in preview.warnings:
-        console.print(warning, style="yellow")
+        echo(warning, style="yellow")
     _show_lines(_HELD, preview.unclear, "yellow")
     if count := len({problem.row for problem in preview.problems}):
-        console.print("1 row has a problem:" if count == 1 else f"{count:,} rows have a problem:", style="red")
+        echo("1 row has a problem:" if count == 1 else f"{count:,} rows have a problem:", style="red")
         print_first(preview.problems, limit, "problems")

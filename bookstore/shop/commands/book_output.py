@@ -4,9 +4,8 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, TypeVar
 
-from rich.console import Console
-
 from bookstore.cli.table import print_table, table_of
+from bookstore.cli.terminal import echo
 from bookstore.shop.books.catalogue import EDITABLE
 from bookstore.shop.books.levels import Level
 from bookstore.shop.shop_book import BookChange, ShopBook
@@ -18,15 +17,12 @@ NOT_APPLIED: Final = "Nothing was changed yet: add --yes to apply these changes.
 _LONG_FIELDS: Final = ("subjects", "description")
 _T = TypeVar("_T")
 
-# Rich must not interpret :books: or [paperback] in a title as an emoji or markup.
-console = Console(soft_wrap=True, highlight=False, markup=False, emoji=False)
-
 
 def print_book(book: ShopBook) -> None:
     status = "removed" if book.details.removed else "on sale"
     for name, text in {"id": book.book_id, **_fields(book), "cover": book.details.cover, "status": status}.items():
         if text:
-            console.print(f"{name:<12} {text}")
+            echo(f"{name:<12} {text}")
 
 
 def print_books(found: Sequence[ShopBook], total: int, levels: Mapping[str, Level] | None = None) -> None:
@@ -38,8 +34,8 @@ def print_books(found: Sequence[ShopBook], total: int, levels: Mapping[str, Leve
         fields = _fields(book)
         numbers = (levels[book.key].on_hand, levels[book.key].committed) if levels else ()
         table.add_row(*(fields[column.lower()] for column in columns), *map(str, numbers), book.book_id)
-    print_table(table, markup=False)
-    console.print(f"{len(found):,} of {total:,} books" + (f", the first {LISTED_MAX}" * (len(found) > LISTED_MAX)))
+    print_table(table)
+    echo(f"{len(found):,} of {total:,} books" + (f", the first {LISTED_MAX}" * (len(found) > LISTED_MAX)))
 
 
 def print_first(
@@ -47,9 +43,9 @@ def print_first(
 ) -> None:
     shown = items[:limit]
     for item in shown:
-        console.print(indent + describe(item))
+        echo(indent + describe(item))
     if more := len(items) - len(shown):
-        console.print(f"{indent}and {more:,} more (--all shows all {name})")
+        echo(f"{indent}and {more:,} more (--all shows all {name})")
 
 
 def warn(text: str) -> None:

@@ -5,12 +5,12 @@ import sys
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
+from bookstore.cli.terminal import echo
 from bookstore.shop.book_lists.choices import VALUE_MEANINGS, Choices
 from bookstore.shop.book_lists.layouts import FIELDS, QUALIFYING
 from bookstore.shop.book_lists.outline import OutlineColumn
 from bookstore.shop.book_lists.questions import Question, still_open
 from bookstore.shop.book_lists.rows import BookRows
-from bookstore.shop.commands.book_output import console
 
 VALUE_FLAGS: Final = {meaning: f"--{meaning.replace(' ', '-')}" for meaning in VALUE_MEANINGS}
 _COLUMN_ADVICE: Final = (
@@ -49,11 +49,13 @@ def ask(rows: BookRows, *, with_counts: bool, is_strict: bool) -> Choices:
             sys.exit(f"{question.explanation} Nothing was changed. Choose a column with --column.")
         numbered = {str(number): answer for number, answer in enumerate(answers, 1)}
         lines = (f"  {number}  {answer.effect}" for number, answer in numbered.items())
-        console.print(*_introduction(question, rows), *lines, sep="\n")
+        echo("\n".join([*_introduction(question, rows), *lines]))
         choices = choices.updated(numbered[_prompt("Your answer", {number: number for number in numbered})])
     if columns := rows.open_columns(is_strict=is_strict):
-        console.print("What do these columns mean?", *(f"  {_describe_column(each)}" for each in columns), sep="\n")
-        console.print(f"A column can be one of the fields {', '.join((*FIELDS, *QUALIFYING))}.")
+        echo("What do these columns mean?")
+        for column in columns:
+            echo(f"  {_describe_column(column)}")
+        echo(f"A column can be one of the fields {', '.join((*FIELDS, *QUALIFYING))}.")
     ignores_rest = False
     for column in columns:
         menu = {"i": "ignore", "r": "ignore the rest"} | (
@@ -98,4 +100,4 @@ def _prompt(question: str, menu: Mapping[str, str], words: Sequence[str] = ()) -
                 return reply
         except (EOFError, KeyboardInterrupt):
             sys.exit("\nNothing was changed.")
-        console.print("That is not one of the answers.")
+        echo("That is not one of the answers.")

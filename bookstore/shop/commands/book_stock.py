@@ -12,12 +12,13 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from bookstore.cli.nodes import addressed_nodes, is_remote, operator_of
+from bookstore.cli.terminal import echo
 from bookstore.operation.dates import in_utc
 from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.rows import read_fields
 from bookstore.shop.books import catalogue, levels, movements, stock, totals
 from bookstore.shop.books.levels import Level
-from bookstore.shop.commands.book_output import console, copies, describe_change, warn
+from bookstore.shop.commands.book_output import copies, describe_change, warn
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError
 from bookstore.shop.shop_book import BookChange, ShopBook
@@ -55,14 +56,14 @@ def levels_or_warn(shop: Shop, books: Sequence[ShopBook]) -> dict[str, Level]:
 def print_stock(shop: Shop, book: ShopBook) -> None:
     if not (level := levels_or_warn(shop, [book]).get(book.key)):
         return
-    console.print(f"{'stock':<12} {level}")
+    echo(f"{'stock':<12} {level}")
     try:
         for holder in levels.holders(shop, book.key, book.missing) if level.committed else ():
             missing = f", {holder.missing:,} missing" if holder.missing else ""
             number = holder.record.number
-            console.print(f"{'held by':<12} order {number}: {copies(holder.copies)}{missing}")
+            echo(f"{'held by':<12} order {number}: {copies(holder.copies)}{missing}")
         for line in movements.list_movements(shop, book)[:_MOVEMENTS_SHOWN]:
-            console.print(f"{'movement':<12} {_describe_movement(line)}")
+            echo(f"{'movement':<12} {_describe_movement(line)}")
     except ShopError as error:
         warn(f"The book's orders and movements cannot be listed now: {error}")
 
@@ -71,7 +72,7 @@ def print_level(shop: Shop, book: ShopBook) -> None:
     """Adds the copies on hand to a report of the available copies, if the two differ."""
     level = levels_or_warn(shop, [book]).get(book.key) if shop.has_queue else None
     if level and (level.committed or level.missing):
-        console.print(f"{level}. {levels.claims(shop, book)}".rstrip(), style="red" if level.missing else None)
+        echo(f"{level}. {levels.claims(shop, book)}".rstrip(), style="red" if level.missing else None)
 
 
 def count(shop: Shop, book: ShopBook, on_hand: int, author: str) -> None:
@@ -119,14 +120,14 @@ def _save_count(shop: Shop, book: ShopBook, on_hand: int, seen: stock.Baseline, 
     changed = stock.set_stock(shop, book.book_id, on_hand, seen, request_id=request_id, is_count=True, operator=author)
     book = changed or book
     change = f"on hand {seen.copies:,} → {on_hand:,}" if seen.copies != on_hand else f"{on_hand:,} on hand, as recorded"
-    console.print(f"“{book.title}”: {change}, {book.copies:,} available.")
+    echo(f"“{book.title}”: {change}, {book.copies:,} available.")
     if claims := levels.claims(shop, book):
-        console.print(claims, style="red" if book.missing else None)
+        echo(claims, style="red" if book.missing else None)
 
 
 def _print_edit(change: BookChange) -> None:
     is_changed = change.after != change.before
-    console.print(describe_change(change) if is_changed else f"“{change.after.title}” is unchanged.")
+    echo(describe_change(change) if is_changed else f"“{change.after.title}” is unchanged.")
 
 
 def _describe_movement(line: movements.MovementLine) -> str:

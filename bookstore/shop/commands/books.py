@@ -19,12 +19,13 @@ import sys
 from pathlib import Path
 
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, operator_of
+from bookstore.cli.terminal import echo
 from bookstore.shop.books import candidates, catalogue, totals
 from bookstore.shop.books.browsing import running_low
 from bookstore.shop.books.catalogue import EDITABLE
 from bookstore.shop.books.lookup import find_book
 from bookstore.shop.commands import book_arguments, book_stock
-from bookstore.shop.commands.book_output import LISTED_MAX, console, copies, print_book, print_books
+from bookstore.shop.commands.book_output import LISTED_MAX, copies, print_book, print_books
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
 from utils.domain.movements import MovementKind
@@ -66,7 +67,7 @@ def _act(shop: Shop, arguments: argparse.Namespace) -> None:
             book_stock.print_stock(shop, book)
         case "add":
             book = catalogue.add_book(shop, arguments.title, operator=operator_of(arguments), **fields)
-            console.print(f"{book.describe()} is now on sale.")
+            echo(f"{book.describe()} is now on sale.")
         case "edit":
             book_stock.edit(shop, arguments, fields)
         case "count":
@@ -75,10 +76,10 @@ def _act(shop: Shop, arguments: argparse.Namespace) -> None:
         case "stock":
             _change_stock(shop, arguments)
         case "remove":
-            console.print(f"“{catalogue.remove_book(shop, arguments.book).title}” is no longer sold.")
+            echo(f"“{catalogue.remove_book(shop, arguments.book).title}” is no longer sold.")
         case "restore":
             book = catalogue.restore_book(shop, arguments.book)
-            console.print(f"“{book.title}” is on sale again, with {copies(book.copies)}.")
+            echo(f"“{book.title}” is on sale again, with {copies(book.copies)}.")
 
 
 def _change_stock(shop: Shop, arguments: argparse.Namespace) -> None:
@@ -91,8 +92,8 @@ def _change_stock(shop: Shop, arguments: argparse.Namespace) -> None:
     )
     book = changed.book
     if changed.is_repeat:
-        console.print(f"The change “{arguments.reference}” was already applied.")
-    console.print(f"“{book.title}” has {copies(book.copies)}.")
+        echo(f"The change “{arguments.reference}” was already applied.")
+    echo(f"“{book.title}” has {copies(book.copies)}.")
     book_stock.print_level(shop, book)
     if book.details.removed:
-        console.print("The book was removed: `books restore` puts it back on sale.")
+        echo("The book was removed: `books restore` puts it back on sale.")

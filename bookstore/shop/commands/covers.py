@@ -7,8 +7,9 @@ from collections import Counter
 from pathlib import Path
 
 from bookstore.cli.nodes import addressed_nodes
+from bookstore.cli.terminal import echo
 from bookstore.shop.books import covers
-from bookstore.shop.commands.book_output import NOT_APPLIED, SHOWN_MAX, console, print_first
+from bookstore.shop.commands.book_output import NOT_APPLIED, SHOWN_MAX, print_first
 from bookstore.shop.commands.progress import progress_bar
 from bookstore.shop.connection import Shop
 
@@ -27,12 +28,12 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
         elif arguments.clear:
             change = covers.clear_cover(shop, arguments.book)
             result = "has no cover to clear" if change.after == change.before else "has its generated cover again"
-            console.print(f"{change.after.describe()} {result}.")
+            echo(f"{change.after.describe()} {result}.")
         else:
             with arguments.file.open("rb") as file:
                 change = covers.set_cover(shop, arguments.book, file)
             result = "already has this cover" if change.after == change.before else "has a new cover"
-            console.print(f"{change.after.describe()} {result}.")
+            echo(f"{change.after.describe()} {result}.")
 
 
 def _suggestions_node(data_directory: Path, arguments: argparse.Namespace) -> str:
@@ -50,14 +51,12 @@ def _set_from_folder(shop: Shop, arguments: argparse.Namespace) -> None:
         report = process(shop, arguments.folder, show)
     print_first(report.changes, shown_max, "changes", _description)
     replaced = sum(bool(change.book.details.cover) for change in report.changes)
-    console.print(
-        f"Covers: {len(report.changes) - replaced:,} new, {replaced:,} replaced, {report.unchanged:,} unchanged."
-    )
+    echo(f"Covers: {len(report.changes) - replaced:,} new, {replaced:,} replaced, {report.unchanged:,} unchanged.")
     for kind, count in Counter(problem.kind for problem in report.problems).items():
-        console.print(f"Skipped {count:,} {kind} file{'s' * (count > 1)}:", style="red")
+        echo(f"Skipped {count:,} {kind} file{'s' * (count > 1)}:", style="red")
         print_first([problem for problem in report.problems if problem.kind == kind], shown_max, "problems")
     if report.changes:
-        console.print("Done. The storefront shows the covers within seconds." if arguments.yes else NOT_APPLIED)
+        echo("Done. The storefront shows the covers within seconds." if arguments.yes else NOT_APPLIED)
     if report.problems:
         sys.exit(1)
 

@@ -53,7 +53,6 @@ from pathlib import Path
 
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, is_remote, operator_of
 from bookstore.cli.order_actions import add_in_doubt
-from bookstore.launcher.system import PORTS
 from bookstore.operation import stuck_orders
 from bookstore.shop.commands import orders_emails, orders_lists, orders_money, orders_shipping
 from bookstore.shop.commands.orders_output import (
@@ -263,6 +262,8 @@ def _show_history(data_directory: Path, arguments: argparse.Namespace) -> None:
     # With --nodes, the orchestrator is assumed to be on the first node's host, at its default port.
     address = addressed_nodes(data_directory, arguments, ORCHESTRATOR)[0]
     if arguments.nodes:
+        from bookstore.launcher.system import PORTS  # noqa: PLC0415 - a local shop needs none of the launcher
+
         address = f"{address.rpartition(':')[0]}:{PORTS[ORCHESTRATOR]}"
     try:
         history = order_history.get_history(address, arguments.order_id)

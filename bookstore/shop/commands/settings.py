@@ -20,12 +20,12 @@ from typing import Final
 
 from bookstore.cli import confirmation
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, parse_addresses
+from bookstore.cli.terminal import echo
 from bookstore.connection import TIMEOUT_S
 from bookstore.shop import settings
 from bookstore.shop.books.publishers import books_by_publisher
 from bookstore.shop.checks import closed_shop, delivery_prices, duties
 from bookstore.shop.checks.settings_checklist import stripe_problem
-from bookstore.shop.commands.book_output import console
 from bookstore.shop.commands.export_file import write_export
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
@@ -79,15 +79,15 @@ def _export(data_directory: Path, arguments: argparse.Namespace) -> None:
         sys.stdout.buffer.write(content)
     else:
         write_export(arguments.file, content)
-        console.print(f"Exported the settings to {arguments.file}")
+        echo(f"Exported the settings to {arguments.file}")
 
 
 def _reopen(data_directory: Path, arguments: argparse.Namespace) -> None:
     with _connect(data_directory, arguments, writes=True) as shop:
         was_waiting = confirmation.confirmed(arguments, lambda typed: settings.reopen(shop, confirm=typed))
-        console.print("The shop has reopened." if was_waiting else "The shop was not waiting, so nothing was changed.")
+        echo("The shop has reopened." if was_waiting else "The shop was not waiting, so nothing was changed.")
         for warning in _why_no_orders(settings.read_settings(shop)):
-            console.print(warning, style="yellow")
+            echo(warning, style="yellow")
 
 
 def _connect(data_directory: Path, arguments: argparse.Namespace, *, writes: bool) -> Shop:
@@ -105,9 +105,9 @@ def _import(data_directory: Path, arguments: argparse.Namespace) -> None:
     with _connect(data_directory, arguments, writes=arguments.yes) as shop:
         preview = settings.preview_settings(shop, wanted)
         for change in preview.changes:
-            console.print(f"  {change.key}: {_describe(change)}")
+            echo(f"  {change.key}: {_describe(change)}")
         if not preview.changes:
-            console.print("The shop already has these settings.")
+            echo("The shop already has these settings.")
         try:
             settings.check_settings(preview, keep_prices=arguments.keep_prices)
         except InvalidInputError as error:
@@ -116,24 +116,24 @@ def _import(data_directory: Path, arguments: argparse.Namespace) -> None:
             sys.exit(f"{error}.\nNothing was changed. To go ahead, add --keep-prices. Immediately after, {_REPRICE}.")
         unmet = duties.warnings(preview.before, preview.after, partial(books_by_publisher, shop))
         for warning in (*_warnings(preview), *unmet):
-            console.print(warning, style="yellow")
+            echo(warning, style="yellow")
         if preview.needs_stripe_check:
             unchecked = "Stripe is not checked with --nodes. The shop needs STRIPE_SECRET_KEY."
             problem = unchecked if arguments.nodes else stripe_problem(shop, wanted.currency)
             if problem:
-                console.print(problem, style="yellow")
+                echo(problem, style="yellow")
         if not arguments.yes:
             if preview.changes:
-                console.print("Nothing was changed yet: add --yes to apply these changes.")
+                echo("Nothing was changed yet: add --yes to apply these changes.")
             return
         apply = partial(settings.apply_settings, shop, preview, keep_prices=arguments.keep_prices)
         version = confirmation.confirmed(arguments, lambda typed: apply(confirm=typed))
     if arguments.nodes:
-        console.print("Done. The storefront uses the settings within seconds.")
+        echo("Done. The storefront uses the settings within seconds.")
     elif _wait_for_storefront(addressed_nodes(data_directory, arguments, ORCHESTRATOR)[0], version):
-        console.print("Done. The storefront uses these settings now.")
+        echo("Done. The storefront uses these settings now.")
     else:
-        console.print("The settings are stored, but the storefront has not confirmed them yet: check `status`.")
+        echo("The settings are stored, but the storefront has not confirmed them yet: check `status`.")
 
 
 def _read(path: Path) -> ShopSettings:

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from bookstore.launcher.certificates import Certificates
+from bookstore.launcher.certificate_issuer import Certificates
 from tests.support.waiting import eventually_async
 from utils.runtime.tasks import background
 

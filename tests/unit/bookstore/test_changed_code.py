@@ -51,7 +51,7 @@ def status(directory: Path, started_with: Code | None, dev_socket: str = "") -> 
 def test_a_changed_template_is_reported_with_the_remedy_until_the_change_is_undone(tmp_path: Path) -> None:
     template = tmp_path / "orchestrator/templates/book.html"
     write(template, "old")
-    started_with = Code.read(tmp_path)
+    started_with = Code.read(VERSION, tmp_path)
     write(template, "new")
     versions, output = status(tmp_path, started_with)
     assert versions == [VERSION, "-"]
@@ -64,7 +64,7 @@ def test_a_changed_template_is_reported_with_the_remedy_until_the_change_is_undo
 
 
 def test_a_change_is_not_reported_under_dev(tmp_path: Path) -> None:
-    started_with = Code.read(tmp_path)
+    started_with = Code.read(VERSION, tmp_path)
     write(tmp_path / "utils/a.py", "")
     _, output = status(tmp_path, started_with, dev_socket="a socket")
     assert WARNING not in output
@@ -78,7 +78,7 @@ def test_a_shop_that_an_earlier_release_started_is_reported(tmp_path: Path) -> N
 
 def test_only_files_that_the_shop_loads_count(tmp_path: Path) -> None:
     write(tmp_path / "utils/a.py", "")
-    started_with = Code.read(tmp_path)
+    started_with = Code.read(VERSION, tmp_path)
     for name in ("utils/__pycache__/a.pyc", "utils/.a.py.swp", "utils/a.pyi", "utils/README.md", "tests/test_a.py"):
         write(tmp_path / name, "")
     assert not started_with.has_changed()

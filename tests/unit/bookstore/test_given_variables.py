@@ -8,7 +8,7 @@ from unittest import mock
 import pytest
 
 from bookstore.launcher import participants, reserved_variables
-from bookstore.launcher.certificates import Certificates
+from bookstore.launcher.certificate_issuer import Certificates
 from bookstore.launcher.lifecycle import CannotStart, claim
 from bookstore.launcher.system import PORTS, processes
 from utils.config import ConfigError, from_environment
