@@ -18,9 +18,9 @@ from msgspec.structs import replace
 from utils.cluster.witnesses import fingerprint
 from utils.domain.order import QueuedOrder
 from utils.domain.order_record import AnyRecord
-from utils.domain.personal import SEALED_PREFIX, is_sealed, with_personal_texts
+from utils.domain.personal import SEALED_PREFIX, UNREADABLE, is_sealed, may_have_sealed_texts, with_personal_texts
 from utils.observe.logging import get_logger
-from utils.storage.sealed_texts import UNREADABLE, may_have_sealed_texts, open_text, seal_text, with_discount_code
+from utils.storage.sealed_texts import open_text, seal_text, with_discount_code
 from utils.storage.sealing import CannotOpenError, Sealer
 from utils.storage.text_key import text_key_of
 

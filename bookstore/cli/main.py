@@ -118,5 +118,5 @@ def _parser() -> argparse.ArgumentParser:
     )
     commands = parser.add_subparsers(action=_Commands, required=True, metavar="command")
     for name, (_, summary) in COMMANDS.items():
-        commands.add_parser(name, help=summary)
+        commands.add_parser(name, help=summary, add_help=False)
     return parser

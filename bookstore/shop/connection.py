@@ -10,6 +10,7 @@ from bookstore.shop import errors
 from bookstore.shop.rules.convert import order_record_from_proto
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from utils.cluster.topology import split_addresses
+from utils.domain.personal import without_sealed_texts
 from utils.pb import (
     billing_pb2_grpc,
     change_pb2,
@@ -26,8 +27,6 @@ from utils.pb import (
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.replicas import ReplicaChannel
 from utils.rpc.transport import Credentials
-from utils.storage.sealed_texts import open_texts, with_discount_code
-from utils.storage.sealing import Sealer
 
 if TYPE_CHECKING:
     from bookstore.shop.customers import CustomerData
@@ -93,9 +92,8 @@ class Shop(ClusterConnection):
 
     def record_of(self, message: order_queue_pb2.OrderRecord) -> ShopRecord:
         """Converts an order from the queue, and decrypts any texts of release 1.1 that the queue could not."""
-        sealer = self.customers.sealer if self.customers else Sealer(())
-        record = with_discount_code(order_record_from_proto(message), sealer)
-        return open_texts(record, sealer)
+        record = order_record_from_proto(message)
+        return self.customers.opened(record) if self.customers else without_sealed_texts(record)
 
     def change(self, order_id: str, change: "Change", *, operator: str, wait_s: float = 0) -> ShopRecord:
         """Makes a change to an order, and waits up to `wait_s` for the executors' part. Idempotent.

@@ -7,18 +7,23 @@ from utils.cluster.witnesses import fingerprint
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
 from utils.domain.keyed_hashes import customer_hash, keyed_hash
+from utils.storage.sealed_texts import open_texts, with_discount_code
 from utils.storage.sealing import CannotOpenError, Sealer
 from utils.text import addresses
 
 
 class CustomerData:
-    """The methods also accept protobuf records, so they use only the attributes that both types have."""
+    """All methods but `opened` also accept protobuf records, so they use only the attributes that both types have."""
 
     def __init__(self, order_id_key: str, delivery_key: str = "") -> None:
         """The arguments must equal the orchestrator's ORDER_ID_KEY and DELIVERY_KEY."""
         self._order_id_key = order_id_key
         self.key_fingerprint = fingerprint(order_id_key)
         self.sealer = Sealer([*delivery_key.split(), order_id_key])
+
+    def opened(self, record: ShopRecord) -> ShopRecord:
+        """Decrypts the texts and the discount code of an order of release 1.1."""
+        return open_texts(with_discount_code(record, self.sealer), self.sealer)
 
     def delivery(self, record: ShopRecord) -> Delivery | None:
         """Returns None if the order has no delivery data, or if the data was encrypted with another key."""

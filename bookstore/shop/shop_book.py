@@ -1,6 +1,8 @@
 """Defines a book as the bookseller sees it, and a planned change to a book."""
 
 import secrets
+from collections.abc import Sequence
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -11,6 +13,8 @@ from utils.catalogue.details import BookDetails, own_book_id
 from utils.db_client.keys import without_suffix
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order import TITLE_LENGTH_MAX
+
+_BOOKS_NAMED: Final = 10
 
 
 def suffixed_key(title: str) -> str:
@@ -113,3 +117,9 @@ class BookChange(msgspec.Struct, frozen=True, gc=False):
     @property
     def copies_added(self) -> int:
         return self.after.copies - self.after.missing - (self.before.copies - self.before.missing if self.before else 0)
+
+
+def describe_books(books: Sequence[ShopBook], separator: str) -> str:
+    """Describes the first few books, and says how many more there are."""
+    more = [f"{len(books) - _BOOKS_NAMED:,} more"] if len(books) > _BOOKS_NAMED else []
+    return separator.join([*(book.describe() for book in books[:_BOOKS_NAMED]), *more])

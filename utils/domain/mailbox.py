@@ -7,7 +7,8 @@ from typing import Final
 import idna
 
 # RFC 5322's dot-atom, with the non-ASCII characters of RFC 6532. It has no character that could separate two addresses.
-_ATOM: Final = r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~\u00a1-\U0010ffff-]+"
+# The class lists the other characters, because a range over all of Unicode takes milliseconds to compile.
+_ATOM: Final = r'[^\x00-\x20"(),.:;<>@\[\\\]\x7f-\xa0]+'
 _LOCAL_PART: Final = re.compile(rf"{_ATOM}(\.{_ATOM})*")
 _LENGTH_MAX: Final = 254
 _TOP_LEVEL_DOMAIN: Final = re.compile(r"\.[^.@\s]{2,}\Z")

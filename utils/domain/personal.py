@@ -18,6 +18,8 @@ Personal: TypeAlias = Annotated[_T, _MARK]
 SEALED_PREFIX: Final = "sealed:"
 # The base64 of a ciphertext. The upper bound allows for 1,000 characters of four bytes each.
 _SEALED: Final = re.compile(SEALED_PREFIX + "[A-Za-z0-9+/=]{40,5400}")
+# This is shown in place of a text that no key decrypts. The stored text stays.
+UNREADABLE: Final = "(encrypted with a missing key)"
 
 
 @functools.cache
@@ -39,6 +41,18 @@ def erased(value: _T) -> _T:
 
 def is_sealed(text: str) -> bool:
     return _SEALED.fullmatch(text) is not None
+
+
+def may_have_sealed_texts(value: object) -> bool:
+    # Most records have no such text, and encoding one is much faster than visiting its fields.
+    return SEALED_PREFIX.encode() in msgspec.msgpack.encode(value)
+
+
+def without_sealed_texts(value: _T) -> _T:
+    """Returns the value with UNREADABLE in place of each encrypted text, for a reader that has no key."""
+    if not may_have_sealed_texts(value):
+        return value
+    return with_personal_texts(value, lambda text: UNREADABLE if is_sealed(text) else text)
 
 
 def with_personal_texts(value: _T, convert: Callable[[str], str], *, is_personal: bool = False) -> _T:

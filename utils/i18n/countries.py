@@ -2,6 +2,8 @@
 
 The printed names are CLDR's, which browsers use too. Those are read in four languages, and ISO's in all languages of
 pycountry. Invoices use both, so a change needs a new edition of them (docs/reference/formats.md).
+
+Most orders have a code or a printed name. pycountry is slow to import, so only the tables of other names import it.
 """
 
 import gettext
@@ -13,13 +15,24 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-import pycountry
 from babel import Locale
 from babel.core import get_global
 
 from utils.domain.spelling import key, line
 from utils.i18n.translation import names_locale
 
+# The alpha-2 codes of ISO 3166. Kosovo has none, but CLDR, postal services and Stripe all use XK.
+CODES: Final = tuple(
+    """
+    AD AE AF AG AI AL AM AO AQ AR AS AT AU AW AX AZ BA BB BD BE BF BG BH BI BJ BL BM BN BO BQ BR BS BT BV BW BY
+    BZ CA CC CD CF CG CH CI CK CL CM CN CO CR CU CV CW CX CY CZ DE DJ DK DM DO DZ EC EE EG EH ER ES ET FI FJ FK
+    FM FO FR GA GB GD GE GF GG GH GI GL GM GN GP GQ GR GS GT GU GW GY HK HM HN HR HT HU ID IE IL IM IN IO IQ IR
+    IS IT JE JM JO JP KE KG KH KI KM KN KP KR KW KY KZ LA LB LC LI LK LR LS LT LU LV LY MA MC MD ME MF MG MH MK
+    ML MM MN MO MP MQ MR MS MT MU MV MW MX MY MZ NA NC NE NF NG NI NL NO NP NR NU NZ OM PA PE PF PG PH PK PL PM
+    PN PR PS PT PW PY QA RE RO RS RU RW SA SB SC SD SE SG SH SI SJ SK SL SM SN SO SR SS ST SV SX SY SZ TC TD TF
+    TG TH TJ TK TL TM TN TO TR TT TV TW TZ UA UG UM US UY UZ VA VC VE VG VI VN VU WF WS XK YE YT ZA ZM ZW
+    """.split()  # noqa: SIM905
+)
 # A new language of the storefront does not belong here: its page sends codes, and issued invoices must not change.
 _LANGUAGES: Final = ("de", "es", "fr")
 # Neither ISO nor CLDR has these common names. They are normalised with `_english_key`.
@@ -79,6 +92,8 @@ _NOTHING: Final = frozenset({"country", "yourcountry", "none", "null", "undefine
 
 def load_country_names() -> None:
     """Loads the tables that `country_code` otherwise loads on first use, which is too slow for an event loop."""
+    _codes_and_printed_names()
+    _by_alpha_3()
     _in_storefront_languages()
     _in_english()
     _in_other_languages()
@@ -95,7 +110,7 @@ def may_be_country(text: str) -> bool:
 
 def country_code(text: str) -> str | None:
     """Returns one of CODES, or None if the country is unknown or ambiguous."""
-    if code := _look_up(text):
+    if code := _codes_and_printed_names().get(text) or _look_up(text):
         return code
     remarks = list(_REMARK.finditer(text))
     if not 0 < len(remarks) <= _REMARKS_MAX:
@@ -106,7 +121,7 @@ def country_code(text: str) -> str | None:
 
 def country_with_code(letters: str) -> str | None:
     """Returns one of CODES for an alpha-2 or alpha-3 code of ISO 3166, in upper case."""
-    return letters if letters in CODES else _BY_ALPHA_3.get(letters)
+    return letters if letters in CODES else _by_alpha_3().get(letters)
 
 
 def is_region(code: str, text: str) -> bool:
@@ -184,7 +199,35 @@ def _describes(code: str, remark: str) -> bool:
 
 
 @cache
+def _codes_and_printed_names() -> dict[str, str]:
+    """A shortcut: `_look_up` reads these texts too, but first loads the names in several languages."""
+    names = Locale("en").territories
+    return {text: code for code in CODES for text in (code, names.get(code, code))}
+
+
+@cache
+def _iso_names() -> dict[str, list[str]]:
+    """Maps each country's code to its usual, short and official English names."""
+    import pycountry  # noqa: PLC0415
+
+    fields = ("name", "common_name", "official_name")
+    return {
+        country.alpha_2: [name for field in fields if (name := getattr(country, field, None))]
+        for country in pycountry.countries
+    }
+
+
+@cache
+def _by_alpha_3() -> dict[str, str]:
+    import pycountry  # noqa: PLC0415
+
+    return {country.alpha_3: country.alpha_2 for country in pycountry.countries}
+
+
+@cache
 def _regions(code: str) -> set[str]:
+    import pycountry  # noqa: PLC0415
+
     names = []
     for region in pycountry.subdivisions:
         if region.country_code == code and region.code not in _DOUBTFUL_REGIONS:
@@ -196,7 +239,7 @@ def _regions(code: str) -> set[str]:
 def _in_english() -> dict[str, str]:
     full_names, short_names = [], []
     for code in CODES:
-        for name in (country_name(code), *_NAMES.get(code, ())):
+        for name in (country_name(code), *_iso_names().get(code, ())):
             for spelling in _spellings(name):
                 full_names.append((_english_key(spelling), code))
                 short_names.append((_english_key(_OPTIONAL.sub("", spelling)), code))
@@ -227,11 +270,13 @@ def _in_storefront_languages() -> dict[str, str]:
 @cache
 def _in_other_languages() -> dict[str, str]:
     """Loads about 30,000 translated country names, so lookups try this table last."""
+    import pycountry  # noqa: PLC0415
+
     names: set[tuple[str, str]] = set()
     for file in Path(pycountry.LOCALES_DIR).glob("*/LC_MESSAGES/iso3166-1.mo"):
         with file.open("rb") as opened:
             translate = gettext.GNUTranslations(opened).gettext
-        names.update((translate(name), code) for code, english in _NAMES.items() for name in english)
+        names.update((translate(name), code) for code, english in _iso_names().items() for name in english)
     return _unambiguous((line(name).casefold(), code) for name, code in names)
 
 
@@ -251,15 +296,3 @@ def _unambiguous(names: Iterable[tuple[str, str]]) -> dict[str, str]:
     for name, code in names:
         codes.setdefault(name, set()).add(code)
     return {name: next(iter(meant)) for name, meant in codes.items() if name and len(meant) == 1}
-
-
-# Maps each country's code to its usual, short and official English names.
-_NAMES: Final = {
-    country.alpha_2: [
-        name for field in ("name", "common_name", "official_name") if (name := getattr(country, field, None))
-    ]
-    for country in pycountry.countries
-}
-_BY_ALPHA_3: Final[dict[str, str]] = {country.alpha_3: country.alpha_2 for country in pycountry.countries}
-# The alpha-2 codes of ISO 3166. Kosovo has none, but CLDR, postal services and Stripe all use XK.
-CODES: Final = (*_NAMES, "XK")

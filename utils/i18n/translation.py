@@ -11,12 +11,12 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from gettext import GNUTranslations, NullTranslations
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from babel import Locale
-from babel.messages.catalog import Catalog
-from babel.messages.mofile import write_mo
-from babel.messages.pofile import read_po
+
+if TYPE_CHECKING:
+    from babel.messages.catalog import Catalog
 
 CATALOGUES: Final = Path(__file__).with_name("locale")
 ENGLISH: Final = "en"
@@ -84,11 +84,14 @@ def script_messages(language: str) -> dict[str, str | list[str]]:
     return messages
 
 
-def catalogue(language: str) -> Catalog:
+def catalogue(language: str) -> "Catalog":
+    # Babel's tools for catalogues are slow to import, and English text needs none of them.
+    from babel.messages import catalog, pofile  # noqa: PLC0415
+
     if language == ENGLISH:
-        return Catalog(ENGLISH)
+        return catalog.Catalog(ENGLISH)
     with (CATALOGUES / f"{language}.po").open("rb") as file:
-        return read_po(file, language)
+        return pofile.read_po(file, language)
 
 
 def current_translations() -> NullTranslations:
@@ -97,6 +100,10 @@ def current_translations() -> NullTranslations:
 
 @functools.cache
 def _translations(language: str) -> NullTranslations:
+    if language == ENGLISH:
+        return NullTranslations()
+    from babel.messages.mofile import write_mo  # noqa: PLC0415
+
     # Compiling takes milliseconds, so there are no .mo files that could be out of date.
     compiled = io.BytesIO()
     write_mo(compiled, catalogue(language))

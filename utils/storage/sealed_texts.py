@@ -5,18 +5,14 @@ key. The queue may lack that key, so clients still pass each record through `ope
 """
 
 import base64
-from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from utils.domain.delivery import Delivery
 from utils.domain.order_record import AnyRecord
-from utils.domain.personal import SEALED_PREFIX, is_sealed, with_personal_texts
+from utils.domain.personal import SEALED_PREFIX, UNREADABLE, is_sealed, may_have_sealed_texts, with_personal_texts
 from utils.storage.sealing import CannotOpenError, Sealer
-
-# This is shown in place of a text that no key decrypts. The stored text stays.
-UNREADABLE: Final = "(encrypted with a missing key)"
 
 
 def seal_text(text: str, order_id: str, sealer: Sealer, prefix: str = SEALED_PREFIX) -> str:
@@ -31,11 +27,6 @@ def open_text(text: str, order_id: str, sealer: Sealer, prefix: str = SEALED_PRE
         return sealer.open(base64.b64decode(text.removeprefix(prefix)), _owner(order_id)).decode()
     except ValueError:
         raise CannotOpenError from None
-
-
-def may_have_sealed_texts(value: object) -> bool:
-    # Most records have no such text, and encoding one is much faster than visiting its fields.
-    return SEALED_PREFIX.encode() in msgspec.msgpack.encode(value)
 
 
 def open_texts(record: AnyRecord, sealer: Sealer) -> AnyRecord:

@@ -4,11 +4,13 @@ frontend/page/js/editions.js does the same in the browser. It lists the terms, a
 """
 
 import functools
-
-from babel.messages.catalog import Message
+from typing import TYPE_CHECKING
 
 from utils.domain import spelling
 from utils.i18n.translation import LANGUAGES, catalogue, current_language, pgettext
+
+if TYPE_CHECKING:
+    from babel.messages.catalog import Message
 
 
 def term_text(text: str) -> str:
@@ -26,7 +28,7 @@ def english_term(kind: str, text: str) -> str:
 
 
 @functools.cache
-def _terms(language: str) -> dict[str, Message]:
+def _terms(language: str) -> dict[str, "Message"]:
     """Returns the terms by the `spelling.key` of their English names. English has no catalogue, and so no terms."""
     terms = (message for message in catalogue(language) if message.context in ("book format", "book condition"))
     return {spelling.key(str(term.id)): term for term in terms}

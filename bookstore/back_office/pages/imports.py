@@ -16,10 +16,12 @@ from bookstore.back_office import forms
 from bookstore.back_office.context import operator, record, shop
 from bookstore.back_office.pages import books
 from bookstore.back_office.pages.import_job import ImportJob, Options
-from bookstore.shop.book_lists.choices import VALUE_MEANINGS, Choices
-from bookstore.shop.book_lists.counts import Counts, counts_of
+from bookstore.shop.book_lists.choices import Choices
+from bookstore.shop.book_lists.count_columns import counts_of
+from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.layouts import FIELDS
 from bookstore.shop.book_lists.outline import OutlineColumn
+from bookstore.shop.book_lists.value_meanings import VALUE_MEANINGS
 from bookstore.shop.books import imports, totals
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 

@@ -23,7 +23,7 @@ from bookstore.shop.book_lists.columns import (
     system_columns,
     values_of,
 )
-from bookstore.shop.book_lists.counts import is_recount, may_be_counts
+from bookstore.shop.book_lists.count_columns import is_recount, may_be_counts
 from bookstore.shop.book_lists.currencies import foreign_currency, shop_currency
 from bookstore.shop.book_lists.headings import Fit, Meaning, currency_of, meaning_of, names_own_number
 from bookstore.shop.book_lists.layouts import (

@@ -10,11 +10,6 @@ from bookstore.shop.book_lists.columns import named_column, selector
 from bookstore.shop.book_lists.counts import Counts
 
 QUANTITIES: Final = frozenset({"copies", "received"})
-# What a value can mean. These texts are stored, and the last two are also roles in a record.
-FOR_SALE: Final = "for sale"
-NOT_FOR_SALE: Final = "not for sale"
-USED: Final = "used"
-VALUE_MEANINGS: Final = (FOR_SALE, NOT_FOR_SALE, USED)
 
 
 class Choices(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

@@ -12,9 +12,9 @@ import msgspec
 
 from bookstore.shop.book_lists import texts
 from bookstore.shop.book_lists.cells import Cell
-from bookstore.shop.book_lists.choices import NOT_FOR_SALE
 from bookstore.shop.book_lists.columns import Header
-from bookstore.shop.book_lists.counts import Counts, counts_of
+from bookstore.shop.book_lists.count_columns import counts_of
+from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.currencies import shop_currency
 from bookstore.shop.book_lists.headings import has_phrase, is_in_cents, words_of
 from bookstore.shop.book_lists.layouts import DATA, status_of
@@ -23,6 +23,7 @@ from bookstore.shop.book_lists.problems import CellError
 from bookstore.shop.book_lists.records import Entry, RowRecord
 from bookstore.shop.book_lists.remarks import is_withdrawing
 from bookstore.shop.book_lists.shop_time import shop_today
+from bookstore.shop.book_lists.value_meanings import NOT_FOR_SALE
 from utils.domain.money import format_cents
 from utils.domain.order import QUANTITY_MAX
 

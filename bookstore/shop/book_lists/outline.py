@@ -21,7 +21,8 @@ from bookstore.shop.book_lists.columns import (
     system_columns,
     values_of,
 )
-from bookstore.shop.book_lists.counts import Counts, counts_of
+from bookstore.shop.book_lists.count_columns import counts_of
+from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.headers import ROWS_SEARCHED, likely_header
 from bookstore.shop.book_lists.layouts import QUALIFYING, field_of
 from bookstore.shop.book_lists.remarks import hint_examples, hints_in, is_for_remarks, is_withdrawing, may_withdraw

@@ -10,7 +10,8 @@ from bookstore.errors import InvalidInputError
 from bookstore.shop.book_lists.cells import GuessedEncoding
 from bookstore.shop.book_lists.choices import Choices
 from bookstore.shop.book_lists.columns import Column, Header, selector
-from bookstore.shop.book_lists.counts import Counts, counts_of
+from bookstore.shop.book_lists.count_columns import counts_of
+from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.headings import is_certain, meaning_of
 from bookstore.shop.book_lists.layouts import FIELDS, QUALIFYING
 from bookstore.shop.book_lists.texts import shown

@@ -13,7 +13,7 @@ from bookstore.shop.book_lists.assignment import apply_choices
 from bookstore.shop.book_lists.body import body_of
 from bookstore.shop.book_lists.book_row import BookRow
 from bookstore.shop.book_lists.cells import ROWS_MAX, Cell, FileTables, Row, is_empty
-from bookstore.shop.book_lists.choices import FOR_SALE, QUANTITIES, USED, Choices
+from bookstore.shop.book_lists.choices import QUANTITIES, Choices
 from bookstore.shop.book_lists.columns import COLUMNS_MAX, Column, Header, suitability
 from bookstore.shop.book_lists.currencies import shop_currency
 from bookstore.shop.book_lists.headers import locate_table
@@ -31,6 +31,7 @@ from bookstore.shop.book_lists.records import RecordMaker, RowRecord
 from bookstore.shop.book_lists.repeated_rows import RepeatedRow, added_up
 from bookstore.shop.book_lists.statuses import ask_about_attributes
 from bookstore.shop.book_lists.surroundings import check_surroundings, context_of
+from bookstore.shop.book_lists.value_meanings import FOR_SALE, USED
 from bookstore.shop.book_lists.variants import Variants
 from utils.catalogue import works
 from utils.catalogue.attributes import TEXT_FIELDS

@@ -2,6 +2,8 @@
 
 The `name` of a book is its id, SKU, ISBN or title. An unknown name raises NotFoundError. A name that fits several books
 raises InvalidInputError, whose message lists them.
+
+The parser of book lists is slow to import, so only the functions that read or match typed fields import it.
 """
 
 import contextlib
@@ -14,11 +16,9 @@ from msgspec.structs import replace
 from bookstore.connection import TIMEOUT_S
 from bookstore.shop import storage
 from bookstore.shop.book_lists import names
-from bookstore.shop.book_lists.currencies import prices_in
-from bookstore.shop.book_lists.rows import BookRow, read_fields
-from bookstore.shop.books import candidates, catalogue_cache, matching
+from bookstore.shop.book_lists.book_row import BookRow
+from bookstore.shop.books import candidates, catalogue_cache
 from bookstore.shop.books.browsing import low_stock
-from bookstore.shop.books.comparison import Comparison
 from bookstore.shop.books.lookup import find_book, search
 from bookstore.shop.books.stock import StockChange, adjust_stock
 from bookstore.shop.connection import Shop
@@ -83,6 +83,8 @@ def get_book(shop: Shop, name: str, *, include_removed: bool = False) -> ShopBoo
 
 def add_book(shop: Shop, title: str, *, operator: str = "", **fields: Unpack[BookFields]) -> ShopBook:
     """Adds a book, which needs `price` and `copies`. Raises RefusedError if the shop already sells it."""
+    from bookstore.shop.books.comparison import Comparison  # noqa: PLC0415
+
     currency, row = _read_fields(shop, {"title": title, **fields})
     # Default to the condition "New". Otherwise the book could match a used copy that is already in the catalogue.
     stated = replace(row, condition=row.condition or "New")
@@ -201,6 +203,8 @@ def take_copies(shop: Shop, title: str, copies: int) -> int:
 
 def read_for_rows(shop: Shop, rows: Sequence[BookRow], book_ids: Iterable[str] = ()) -> storage.Inventory:
     """Returns at least the books with these ids, and those that Comparison and `check_limit` need for the rows."""
+    from bookstore.shop.books import matching  # noqa: PLC0415
+
     if len(rows) <= BOOK_NAMES_MAX:
         wanted = itertools.chain(book_ids, *map(matching.names_of, rows))
         inventory = candidates.read_named(shop, wanted, free_keys=(row.title for row in rows))
@@ -219,6 +223,9 @@ def check_limit(books: Sequence[ShopBook], changes: Sequence[BookChange]) -> Non
 
 def _read_fields(shop: Shop, fields: Mapping[str, object]) -> tuple[str, BookRow]:
     """Returns the shop's currency, and the fields as read in that currency."""
+    from bookstore.shop.book_lists.currencies import prices_in  # noqa: PLC0415
+    from bookstore.shop.book_lists.rows import read_fields  # noqa: PLC0415
+
     currency = storage.read_stored_settings(shop).settings.currency
     with prices_in(currency):
         return currency, read_fields(fields)

@@ -6,7 +6,8 @@ from functools import partial
 import msgspec
 
 from bookstore.shop import storage
-from bookstore.shop.book_lists.counts import Counts, counts_of
+from bookstore.shop.book_lists.count_columns import counts_of
+from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.headings import is_certain
 from bookstore.shop.book_lists.problems import RowProblem
 from bookstore.shop.book_lists.questions import Question

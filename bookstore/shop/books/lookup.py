@@ -6,9 +6,8 @@ from collections.abc import Callable, Sequence
 from bookstore.shop.book_lists import names
 from bookstore.shop.book_lists.identifiers import read_isbn
 from bookstore.shop.book_lists.problems import CellError
-from bookstore.shop.books.matching import candidates
 from bookstore.shop.errors import InvalidInputError, NotFoundError
-from bookstore.shop.shop_book import ShopBook
+from bookstore.shop.shop_book import ShopBook, describe_books
 from utils.domain import spelling
 
 
@@ -59,7 +58,7 @@ def find_book(books: Sequence[ShopBook], name: str, *, partial: bool = False, pr
         return _only(containing, name)
     message = f"no book is called “{name}”"
     if containing:
-        message += "; these titles contain it:\n  " + candidates(containing, "\n  ")
+        message += "; these titles contain it:\n  " + describe_books(containing, "\n  ")
     raise NotFoundError(message)
 
 
@@ -83,7 +82,9 @@ def exact_matches(books: Sequence[ShopBook], name: str) -> list[ShopBook]:
 
 def _only(books: Sequence[ShopBook], name: str) -> ShopBook:
     if len(books) > 1:
-        raise InvalidInputError(f"several books match “{name}”; name one by its id:\n  " + candidates(books, "\n  "))
+        raise InvalidInputError(
+            f"several books match “{name}”; name one by its id:\n  " + describe_books(books, "\n  ")
+        )
     return books[0]
 
 

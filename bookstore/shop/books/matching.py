@@ -2,15 +2,13 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
-from typing import Final, Literal
+from typing import Literal
 
-from bookstore.shop.book_lists import names
+from bookstore.shop.book_lists import names, similar_titles
 from bookstore.shop.book_lists.remarks import is_withdrawing
 from bookstore.shop.book_lists.rows import BookRow
-from bookstore.shop.shop_book import ShopBook
+from bookstore.shop.shop_book import ShopBook, describe_books
 from utils.catalogue.works import author_key
-
-_CANDIDATES_NAMED: Final = 10
 
 
 class MatchError(Exception):
@@ -108,7 +106,7 @@ class MatchIndex:
     def _matches_by_title(self, row: BookRow) -> list[ShopBook]:
         books = self._books(_title_keys(row), without_sku=bool(row.sku), without_isbn=bool(row.isbn))
         fitting = (book for book in books if self._may_be(row, book) and _fits_author(row, book))
-        return [book for book in fitting if not names.are_other_volumes(row.title, book.title)]
+        return [book for book in fitting if not similar_titles.are_other_volumes(row.title, book.title)]
 
     def _matches_by_former_title(self, row: BookRow) -> list[ShopBook]:
         if not row.former_title:
@@ -152,13 +150,7 @@ def corrected_title(row: BookRow, book: ShopBook) -> str:
     # A row with the book's original title comes from before the title was corrected, so keep the corrected title.
     known_titles = _past_and_present_titles(book)
     is_known = not row.title or any(names.title_key(title) in known_titles for title in (row.title, row.former_title))
-    return row.title if not is_known and names.is_typo(row.title, book.title) else book.title
-
-
-def candidates(books: Sequence[ShopBook], separator: str) -> str:
-    """Describes the first few books, and says how many more there are."""
-    more = [f"{len(books) - _CANDIDATES_NAMED:,} more"] if len(books) > _CANDIDATES_NAMED else []
-    return separator.join([*(book.describe() for book in books[:_CANDIDATES_NAMED]), *more])
+    return row.title if not is_known and similar_titles.is_typo(row.title, book.title) else book.title
 
 
 def _closest(row: BookRow, books: Iterable[ShopBook]) -> ShopBook | None:
@@ -177,7 +169,7 @@ def _closest(row: BookRow, books: Iterable[ShopBook]) -> ShopBook | None:
     best = max(map(rank, found), default=None)
     closest = [book for book in found if rank(book) == best]
     if len(closest) > 1:
-        raise MatchError(f"could be {candidates(closest, ' or ')}: add the author, ISBN, SKU or Book id")
+        raise MatchError(f"could be {describe_books(closest, ' or ')}: add the author, ISBN, SKU or Book id")
     return next(iter(closest), None)
 
 
@@ -193,7 +185,10 @@ def _fits_title(row: BookRow, book: ShopBook) -> bool:
         return True
     if row.former_title and _fits_title(row.as_former(), book):
         return True
-    return any(fits(row.title, book.title) for fits in (names.is_same_work, names.lacks_series, names.is_typo))
+    return any(
+        fits(row.title, book.title)
+        for fits in (similar_titles.is_same_work, similar_titles.lacks_series, similar_titles.is_typo)
+    )
 
 
 def _fits_author(row: BookRow, book: ShopBook) -> bool:
@@ -259,7 +254,9 @@ def _indexed_titles(book: ShopBook) -> set[str]:
     If the title was corrected, the old title is included, so that importing an older list creates no duplicate.
     """
     title, original = book.title, book.original_title
-    is_corrected = title != original and (names.is_same_work(title, original) or names.is_typo(title, original))
+    is_corrected = title != original and (
+        similar_titles.is_same_work(title, original) or similar_titles.is_typo(title, original)
+    )
     return _past_and_present_titles(book) if is_corrected else {names.title_key(title)}
 
 

@@ -6,14 +6,16 @@ from pathlib import Path
 from typing import Final
 
 from bookstore.cli.nodes import Commands, parse_address, parse_addresses
+from bookstore.shop.book_lists.value_meanings import VALUE_MEANINGS
 from bookstore.shop.books.browsing import LOW_STOCK_COPIES
 from bookstore.shop.books.catalogue import EDITABLE
-from bookstore.shop.commands import book_questions, book_stock
+from bookstore.shop.commands import book_stock
 from bookstore.shop.commands.book_output import SHOWN_MAX
 from utils.domain.movements import MovementKind
 
 ADDING: Final = (MovementKind.DELIVERY, MovementKind.RETURN)
 TAKING: Final = (MovementKind.SALE, MovementKind.LOSS)
+VALUE_FLAGS: Final = {meaning: f"--{meaning.replace(' ', '-')}" for meaning in VALUE_MEANINGS}
 
 
 def add_actions(command: argparse.ArgumentParser, actions: Commands) -> None:
@@ -80,7 +82,7 @@ def _add_import(actions: Commands) -> None:
         ("--default", "FIELD=VALUE", "use this value if the file has none, such as copies=1; repeatable"),
         *(
             (flag, "HEADER=VALUE", f"a book with this value in this column is {meaning}; repeatable")
-            for meaning, flag in book_questions.VALUE_FLAGS.items()
+            for meaning, flag in VALUE_FLAGS.items()
         ),
     ):
         parser.add_argument(flag, action="append", default=[], type=_assignment, metavar=metavar, help=summary)

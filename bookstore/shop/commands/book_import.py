@@ -11,6 +11,7 @@ from bookstore.cli.nodes import addressed_nodes, operator_of
 from bookstore.cli.terminal import Style, echo
 from bookstore.shop.book_lists.choices import Choices
 from bookstore.shop.book_lists.rows import BookRows, UnclearListError
+from bookstore.shop.book_lists.value_meanings import VALUE_MEANINGS
 from bookstore.shop.books import imports
 from bookstore.shop.commands import book_questions, book_stock
 from bookstore.shop.commands.book_output import NOT_APPLIED, SHOWN_MAX, describe_change, print_first, warn
@@ -101,7 +102,7 @@ def _choices(arguments: argparse.Namespace) -> Choices:
     if len(columns) < len(arguments.column) or len(defaults) < len(arguments.default):
         sys.exit("--column and --default may each name a field only once")
     values: dict[str, dict[str, str]] = {}
-    for meaning in book_questions.VALUE_FLAGS:
+    for meaning in VALUE_MEANINGS:
         for name, value in getattr(arguments, meaning.replace(" ", "_")):
             if values.setdefault(name, {}).setdefault(value.strip(), meaning) != meaning:
                 sys.exit(f"“{value}” in “{name}” can have only one meaning")

@@ -6,13 +6,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from bookstore.cli.terminal import echo
-from bookstore.shop.book_lists.choices import VALUE_MEANINGS, Choices
+from bookstore.shop.book_lists.choices import Choices
 from bookstore.shop.book_lists.layouts import FIELDS, QUALIFYING
 from bookstore.shop.book_lists.outline import OutlineColumn
 from bookstore.shop.book_lists.questions import Question, still_open
 from bookstore.shop.book_lists.rows import BookRows
+from bookstore.shop.book_lists.value_meanings import VALUE_MEANINGS
+from bookstore.shop.commands.book_arguments import VALUE_FLAGS
 
-VALUE_FLAGS: Final = {meaning: f"--{meaning.replace(' ', '-')}" for meaning in VALUE_MEANINGS}
 _COLUMN_ADVICE: Final = (
     "Read a column with --column FIELD=HEADER, or leave it out with --ignore HEADER. "
     f"Or give each of its values a meaning with {', '.join(VALUE_FLAGS.values())} HEADER=VALUE. "

@@ -15,7 +15,6 @@ from bookstore.cli.nodes import addressed_nodes, is_remote, operator_of
 from bookstore.cli.terminal import echo
 from bookstore.operation.dates import in_utc
 from bookstore.shop.book_lists.counts import Counts
-from bookstore.shop.book_lists.rows import read_fields
 from bookstore.shop.books import catalogue, levels, movements, stock, totals
 from bookstore.shop.books.levels import Level
 from bookstore.shop.commands.book_output import copies, describe_change, warn
@@ -85,7 +84,7 @@ def count(shop: Shop, book: ShopBook, on_hand: int, author: str) -> None:
 def edit(shop: Shop, arguments: argparse.Namespace, fields: Mapping[str, Any]) -> None:
     """Edits a book. If its copies could mean either, exits with the question before anything is changed."""
     name, author, seen = arguments.book, operator_of(arguments), None
-    total = read_fields({"copies": fields["copies"]}).copies if "copies" in fields else None
+    total = _read_copies(fields["copies"]) if "copies" in fields else None
     if total is not None and arguments.counts == Counts.ON_HAND:
         totals.require_queue(shop)
         book = catalogue.get_book(shop, name, include_removed=True)
@@ -110,9 +109,15 @@ def edit(shop: Shop, arguments: argparse.Namespace, fields: Mapping[str, Any]) -
 
 def parse_count(text: str) -> int:
     with contextlib.suppress(InvalidInputError):
-        if (total := read_fields({"copies": text}).copies) is not None:
+        if (total := _read_copies(text)) is not None:
             return total
     raise argparse.ArgumentTypeError(f"{text!r} is not a number of copies; `stock` adds or takes copies")
+
+
+def _read_copies(text: str) -> int | None:
+    from bookstore.shop.book_lists.rows import read_fields  # noqa: PLC0415 - slow, and most actions read no total
+
+    return read_fields({"copies": text}).copies
 
 
 def _save_count(shop: Shop, book: ShopBook, on_hand: int, seen: stock.Baseline, author: str) -> None:

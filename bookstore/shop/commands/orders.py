@@ -67,7 +67,7 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.fulfilment import packing, privacy
-from bookstore.shop.sales import order_history, orders, pending
+from bookstore.shop.sales import orders, pending
 from bookstore.shop.sales.order_search import could_be_contact
 from bookstore.shop.sales.orders import OrderOutcome
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT
@@ -259,6 +259,8 @@ def _show_erased(outcome: OrderOutcome) -> None:
 
 
 def _show_history(data_directory: Path, arguments: argparse.Namespace) -> None:
+    from bookstore.shop.sales import order_history  # noqa: PLC0415 - no other action needs an HTTP client
+
     # With --nodes, the orchestrator is assumed to be on the first node's host, at its default port.
     address = addressed_nodes(data_directory, arguments, ORCHESTRATOR)[0]
     if arguments.nodes:

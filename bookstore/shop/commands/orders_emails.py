@@ -8,7 +8,6 @@ from bookstore.cli.order_actions import add_change
 from bookstore.shop.commands.orders_output import say
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
-from bookstore.shop.fulfilment import delivery
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales import emails, orders
 from bookstore.shop.storage import read_settings
@@ -32,6 +31,8 @@ def show_emails(record: ShopRecord) -> None:
 
 
 def _contact(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    from bookstore.shop.fulfilment import delivery  # noqa: PLC0415 - the checkout's rules are slow to import
+
     record = delivery.correct_contact(shop, given.order_id, given.contact, operator=operator)
     number = record.number
     details = shop.require_customers().delivery(record)

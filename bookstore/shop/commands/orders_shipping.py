@@ -11,7 +11,7 @@ from bookstore.cli.order_actions import add_change
 from bookstore.shop.commands.orders_money import TENDERS
 from bookstore.shop.commands.orders_output import read_settings_or_warn, say, show_delivery, show_withdrawals
 from bookstore.shop.connection import Shop
-from bookstore.shop.fulfilment import collection, delivery, packing
+from bookstore.shop.fulfilment import collection, packing
 from bookstore.shop.rules.record.order_states import FulfilmentState
 from bookstore.shop.sales import notes, orders, withdrawals
 from bookstore.shop.sales.order_facts import due_cents, money
@@ -111,6 +111,8 @@ def _close_withdrawal(shop: Shop, given: argparse.Namespace, operator: str) -> N
 
 
 def _address(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    from bookstore.shop.fulfilment import delivery  # noqa: PLC0415 - the checkout's rules are slow to import
+
     changes = {field: text for field in Address.__struct_fields__ if (text := getattr(given, field)) is not None}
     if not changes and given.name is None:
         sys.exit("Give the fields to change: --name, --street, --street2, --city, --state, --zip or --country.")

@@ -10,7 +10,6 @@ from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.fulfilment.packing import delete_slips
 from bookstore.shop.rules.changes.personal_data import Erase, EraseAll
 from bookstore.shop.rules.orders.order_lists import TO_ERASE_AGAIN
-from bookstore.shop.rules.phones import phone_of
 from bookstore.shop.rules.record.bill import BillState
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from bookstore.shop.sales.orders import OrderFilter, OrderOutcome, get_order, list_orders
@@ -87,6 +86,8 @@ def _has_statement_by(customers: CustomerData, record: ShopRecord, email: str) -
 def _require_one_customer(customers: CustomerData, records: list[ShopRecord], contact: str) -> None:
     if "@" in contact:
         return
+    from bookstore.shop.rules.phones import phone_of  # noqa: PLC0415 - slow, and only a phone number needs it
+
     deliveries = [customers.delivery(record) for record in records]
     phones = [phone_of(delivery) for delivery in deliveries if delivery]
     codes = sorted({f"+{phone.country_code}" for phone in phones if phone})

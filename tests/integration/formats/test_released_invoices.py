@@ -30,7 +30,7 @@ def every_country_name() -> list[str]:
     english = map(countries.country_name, countries.CODES)
     with_remarks = [name + remark for name, remark in itertools.product(english, specimens.REMARKS)]
     known = (countries._in_english(), countries._in_storefront_languages(), countries._in_other_languages())
-    return sorted(set(with_remarks).union(countries._BY_ALPHA_3, *known))
+    return sorted(set(with_remarks).union(countries._by_alpha_3(), *known))
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,7 @@
 
 import argparse
 import contextlib
+import functools
 import io
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -11,10 +12,10 @@ import psycopg
 import pytest
 from PIL import Image
 
+from bookstore.cli import terminal
 from bookstore.shop.books import catalogue, covers
 from bookstore.shop.books.cover_images import encode_cover
 from bookstore.shop.commands import books
-from bookstore.shop.commands.book_output import console
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, UnavailableError
 from orchestrator.clients.suggestions import SuggestionsClient
@@ -81,6 +82,15 @@ def services(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Services]:
         yield Services(postgres, nodes, address, reader, shop)
 
 
+@contextlib.contextmanager
+def printed() -> Iterator[io.StringIO]:
+    """Collects the commands' output, without the log lines that the services in this process print."""
+    output = io.StringIO()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(terminal, "print", functools.partial(print, file=output), raising=False)
+        yield output
+
+
 def image(colour: tuple[int, int, int]) -> io.BytesIO:
     file = io.BytesIO()
     Image.new("RGB", (20, 30), colour).save(file, "PNG")
@@ -100,7 +110,7 @@ def test_a_cover_can_be_set_replaced_and_cleared(services: Services, tmp_path: P
     red = covers.set_cover(services.shop, "Kelp", image(RED)).after.details.cover
     assert services.colour("Kelp") == RED
     (file := tmp_path / "photo").write_bytes(image(BLUE).read())
-    with console.capture() as output:
+    with printed() as output:
         for _ in range(2):
             services.command("cover", "Kelp", file, "--suggestions", services.suggestions_node)
         assert services.colour("Kelp") == BLUE
@@ -109,7 +119,7 @@ def test_a_cover_can_be_set_replaced_and_cleared(services: Services, tmp_path: P
     assert services.colour("Kelp") is None
     assert is_served(services, red)
     results = "has a new cover", "already has this cover", "has its generated cover again", "has no cover to clear"
-    assert output.get().splitlines() == [f"“Kelp” (id {book.book_id}) {result}." for result in results]
+    assert output.getvalue().splitlines() == [f"“Kelp” (id {book.book_id}) {result}." for result in results]
 
 
 def test_a_folder_is_previewed_and_applied_and_a_repeat_changes_nothing(
@@ -125,9 +135,9 @@ def test_a_folder_is_previewed_and_applied_and_a_repeat_changes_nothing(
         (tmp_path / name).write_bytes(content)
 
     def report(*options: str) -> str:
-        with console.capture() as output, pytest.raises(SystemExit, match="1"):
+        with printed() as output, pytest.raises(SystemExit, match="1"):
             services.command("covers", tmp_path, *options)
-        return output.get()
+        return output.getvalue()
 
     assert report().splitlines()[-6:] == [
         Containing("2 new, 1 replaced, 0 unchanged"),

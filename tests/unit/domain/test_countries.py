@@ -55,3 +55,13 @@ def test_every_official_name_is_read(form: str) -> None:
     for field in ("name", "official_name", "alpha_3"):
         names |= {getattr(country, field, country.name): country.alpha_2 for country in pycountry.countries}
     assert [name for name, code in names.items() if country_code(form.format(name=name, code=code)) != code] == []
+
+
+def test_the_codes_are_those_of_iso_and_that_of_kosovo() -> None:
+    assert sorted(CODES) == sorted([*(country.alpha_2 for country in pycountry.countries), "XK"])
+
+
+def test_a_code_or_a_printed_name_means_the_same_without_the_shortcut() -> None:
+    for code in CODES:
+        for text in (code, country_name(code)):
+            assert country_code(text) == country_code(f"{text} ") == code

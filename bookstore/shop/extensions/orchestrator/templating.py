@@ -5,8 +5,8 @@ import jinja2
 from bookstore.shop.extensions.orchestrator.order_summary import after_withdrawal, refunding_cents
 from bookstore.shop.rules.record.order_states import TEMPLATE_STATES
 from utils.domain.delivery import is_tracking_url
+from utils.domain.personal import UNREADABLE
 from utils.i18n.translation import _
-from utils.storage.sealed_texts import UNREADABLE
 from utils.text.addresses import address_lines
 from utils.text.display import display_rate
 

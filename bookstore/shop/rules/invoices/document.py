@@ -10,7 +10,6 @@ import msgspec
 
 from bookstore.shop.rules.accounts.entry_lines import lines_of
 from bookstore.shop.rules.accounts.ledger import entries_of, is_simulated
-from bookstore.shop.rules.old_formats import countries as old_countries
 from bookstore.shop.rules.record.entries import Entry, EntryKind, EntryLine, LineKind, standing
 from bookstore.shop.rules.record.shop_record import ShopRecord
 from utils.domain.delivery import Delivery
@@ -130,8 +129,7 @@ def _customer_lines(delivery: Delivery | None, edition: int) -> tuple[str, ...]:
     if delivery is None:
         raise CannotOpenError
     address = delivery.billing_address or delivery.address
-    read_country = countries.country_code if edition >= 3 else old_countries.country_code
-    code = read_country(address.country) or ""
+    code = _country_code(address.country, edition) or ""
     lines = lines_in_country(code, delivery.customer.name, address, street_first=edition < 2, joins_number=edition >= 3)
     return tuple(lines)
 
@@ -166,3 +164,12 @@ def _line(order: QueuedOrder, terms: BillTerms, line: EntryLine, *, is_alone: bo
         LineKind.CHARGEBACK: pgettext("invoice", "Charged back by the bank"),
     }
     return Line(labels[line.kind], line.cents)
+
+
+def _country_code(text: str, edition: int) -> str | None:
+    if edition >= 3:
+        return countries.country_code(text)
+    # This module is slow to import, and only old documents need it.
+    from bookstore.shop.rules.old_formats import countries as old_countries  # noqa: PLC0415
+
+    return old_countries.country_code(text)

@@ -6,12 +6,13 @@ from typing import Any
 import msgspec
 import pytest
 
-from bookstore.shop.book_lists.choices import FOR_SALE, NOT_FOR_SALE, USED, Choices
+from bookstore.shop.book_lists.choices import Choices
 from bookstore.shop.book_lists.columns import COLUMNS_MAX, VALUES_MAX
 from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.memory import Memory
 from bookstore.shop.book_lists.questions import still_open
 from bookstore.shop.book_lists.rows import BookRows, UnclearListError
+from bookstore.shop.book_lists.value_meanings import FOR_SALE, NOT_FOR_SALE, USED
 from bookstore.shop.books.imports import read_list
 from bookstore.shop.errors import InvalidInputError
 from tests.support.wording import Containing

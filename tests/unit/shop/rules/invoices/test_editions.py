@@ -38,7 +38,7 @@ def country_tables() -> dict[str, Any]:
     return {
         "old_english": old_countries._in_english(),
         "old_translated": [old_countries._in_storefront_languages(), old_countries._in_other_languages()],
-        "english": [countries._in_english(), countries._BY_ALPHA_3],
+        "english": [countries._in_english(), countries._by_alpha_3()],
         "translated": [countries._in_storefront_languages(), countries._in_other_languages()],
         "territories": [countries._TERRITORIES, countries._AMBIGUOUS],
         "remarks": [countries._OVERSEAS.pattern, countries._NEUTRAL.pattern, countries._REMARKS_MAX],
