@@ -27,7 +27,7 @@ Some work is slow by design, so the limits of `command` and `page` grow by its c
 |---|---|
 | commits log entries | one write of a key on three nodes for each entry, at most as many as in the small shop |
 | checks or sets the password | one Argon2 hash |
-| sets or removes a secret | one restart of its users, which load the catalogue, so `growth` does not apply |
+| sets a secret | one restart of its users, which load the catalogue, so `growth` does not apply |
 
 The goals do not judge whether a row needs all its entries, so the report shows their number. Email and the writes to
 PostgreSQL get no allowance.
@@ -69,6 +69,8 @@ _ORDERS_PER_BOOK: Final = 0.15
 _READ_ROUNDS: Final = 5
 _CHANGE_ROUNDS: Final = 3
 _YARDSTICK_ROUNDS: Final = 15
+# One write costs less than the idle use varies, so a series is timed.
+_WRITES_IN_A_ROUND: Final = 30
 # The speed of a virtual machine drifts, and the idle use with it.
 _ROWS_PER_CALIBRATION: Final = 25
 
@@ -160,10 +162,11 @@ def measure_yardsticks(shops: Metered, rows: Sequence[Row]) -> Yardsticks:
         with meter.timing(costs, _own_cpu_ms, settles=False):
             large.export_with_library(job)
         exports_ms[job] = costs[0].total_ms
+    writes_ms = _median_ms(meter, partial(large.write_key, _WRITES_IN_A_ROUND), _own_cpu_ms, _CHANGE_ROUNDS)
     return Yardsticks(
         import_grpc_ms=statistics.median(imports_ms),
         order_page_ms=measure(shops, ORDER_PAGE, _YARDSTICK_ROUNDS).small.total_ms,
-        write_ms=_median_ms(meter, large.write_one_key, _own_cpu_ms, _YARDSTICK_ROUNDS),
+        write_ms=writes_ms / _WRITES_IN_A_ROUND,
         slow_steps_ms=slow_steps_ms,
         exports_ms=exports_ms,
     )

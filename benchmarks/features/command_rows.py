@@ -93,7 +93,8 @@ CHANGES: Final = (
 LAST: Final = (
     Command("orders pack", Job.ALL),
     _STORE_SECRET,
-    Command("secrets remove SMTP_URL", before=(_STORE_SECRET,), slow_step=SlowStep.RESTART),
+    # The shop's variable still supplies a value, so nothing restarts.
+    Command("secrets remove SMTP_URL", before=(_STORE_SECRET,)),
     Command("cluster snapshot db_node", Job.ALL),
     Command("cluster transfer order_queue"),
     Command("down", Job.ALL),

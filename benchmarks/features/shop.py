@@ -173,8 +173,10 @@ class FilledShop:
             total += max(node.status.commit_index for node in cluster.nodes.values())
         return total
 
-    def write_one_key(self) -> None:
-        self.library.run(self.library.database.write, "note:yardstick", next(self._numbers), timeout_s=TIMEOUT_S)
+    def write_key(self, times: int) -> None:
+        """Each write waits for the previous one, so that it has its own log entry and its own round of Raft."""
+        for number in range(times):
+            self.library.run(self.library.database.write, "note:yardstick", number, timeout_s=TIMEOUT_S)
 
     def restart_users_of(self, secret: str) -> None:
         """Restarts each process that uses the secret, and waits until it is healthy."""
