@@ -5,11 +5,10 @@ from pathlib import Path
 
 from bookstore.cli.nodes import addressed_nodes
 from bookstore.cli.terminal import echo
-from bookstore.shop.books import catalogue, imports, search_index
+from bookstore.shop.books import catalogue, imports
 from bookstore.shop.books.exports import export_books
 from bookstore.shop.commands import book_import, covers
 from bookstore.shop.commands.export_file import write_export
-from bookstore.shop.commands.progress import progress_bar
 from bookstore.shop.connection import Shop
 
 
@@ -22,8 +21,6 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
             covers.run(data_directory, arguments)
         case "export":
             _export(addressed_nodes(data_directory, arguments, "db_node"), arguments.file)
-        case "progress":
-            _show_indexing(",".join(addressed_nodes(data_directory, arguments, "suggestions")))
 
 
 def _export(nodes: list[str], file: Path) -> None:
@@ -32,9 +29,3 @@ def _export(nodes: list[str], file: Path) -> None:
         write_export(file, export_books(books, file.suffix))
         imports.record_export(shop)
     echo(f"Exported {len(books):,} books to {file}")
-
-
-def _show_indexing(address: str) -> None:
-    with Shop(suggestions_node=address) as shop, progress_bar("Books") as show:
-        search_index.wait_until_indexed(shop, show)
-    echo("Semantic search has indexed every book.")

@@ -20,7 +20,7 @@ from pathlib import Path
 
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, operator_of
 from bookstore.cli.terminal import echo
-from bookstore.shop.books import candidates, catalogue, totals
+from bookstore.shop.books import candidates, catalogue, search_index, totals
 from bookstore.shop.books.browsing import running_low
 from bookstore.shop.books.catalogue import EDITABLE
 from bookstore.shop.books.lookup import find_book
@@ -38,10 +38,12 @@ def add_parser(commands: Commands) -> None:
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     try:
-        if arguments.action in ("import", "export", "cover", "covers", "progress"):
+        if arguments.action in ("import", "export", "cover", "covers"):
             from bookstore.shop.commands import book_files  # noqa: PLC0415 - slow, and the other actions do not need it
 
             book_files.run(data_directory, arguments)
+        elif arguments.action == "progress":
+            _show_indexing(",".join(addressed_nodes(data_directory, arguments, "suggestions")))
         else:
             nodes = addressed_nodes(data_directory, arguments, "db_node")
             with Shop(database_nodes=nodes, queue_nodes=book_stock.queue_nodes(data_directory, arguments)) as shop:
@@ -51,6 +53,14 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
         has_advice = arguments.action in ("import", "stock") or isinstance(error, totals.LevelsUnavailableError)
         can_repeat = isinstance(error, UnavailableError) and not has_advice
         sys.exit(error_text(error) + (". Nothing is lost: repeat the command." if can_repeat else ""))
+
+
+def _show_indexing(address: str) -> None:
+    from bookstore.shop.commands.progress import progress_bar  # noqa: PLC0415 - the other actions do not need rich
+
+    with Shop(suggestions_node=address) as shop, progress_bar("Books") as show:
+        search_index.wait_until_indexed(shop, show)
+    echo("Semantic search has indexed every book.")
 
 
 def _act(shop: Shop, arguments: argparse.Namespace) -> None:

@@ -35,6 +35,7 @@ def test_each_listed_command_has_its_own_help(name, monkeypatch, capsys):
             f"{RARE} {LAUNCHER} http.client rich utils.pb.raft_pb2 bookstore.shop.book_lists bookstore.backup",
         ),
         ("books show Emma", "bookstore.shop.books.catalogue", f"{RARE} {LAUNCHER} {LIST_PARSER} cryptography"),
+        ("books progress", "bookstore.shop.books.search_index", f"{HEAVY} {LIST_PARSER}"),
         ("books import a.csv", "bookstore.shop.book_lists.encodings", HEAVY),
         ("down", "psutil", f"{HEAVY} PIL phonenumbers pycountry rich tomlkit bookstore.shop.connection"),
         ("reset", "order_queue.machine", "psycopg bookstore.shop.connection"),
