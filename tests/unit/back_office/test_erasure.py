@@ -47,8 +47,10 @@ def test_the_owner_reads_the_texts_of_release_1_1_although_the_queue_cannot(offi
     ship = seal_texts(Ship("monday", "RR1GB"), order_id, office.shop.require_customers().sealer)
     record = office.shop.change(order_id, ship, operator="ada")
     assert (record.tracking_url, record.order.discount_code) == ("RR1GB", "ADA-40TH")
-    office.shop.customers = CustomerData("another key")
-    assert orders.list_orders(office.shop, orders.OrderFilter())[0].tracking_url == "(encrypted with a missing key)"
+    for customers in (CustomerData("another key"), None):
+        office.shop.customers = customers
+        (listed,) = orders.list_orders(office.shop, orders.OrderFilter())
+        assert listed.tracking_url == "(encrypted with a missing key)"
 
 
 def test_the_limits_apply_to_a_text_and_not_to_its_ciphertext(office: LocalOffice) -> None:
