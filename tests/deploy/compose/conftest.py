@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.deploy.compose.images import project
 from tests.support.compose import ROOT, Compose, docker_is_there
 from tests.support.needs import skip_without
 
@@ -20,7 +21,7 @@ def compose(request: pytest.FixtureRequest) -> Iterator[Compose]:
         skip_without("docker", "no Docker engine is available")
     stash = request.config.stash
     stash[_RUNNING] = running = ExitStack()
-    compose = running.enter_context(Compose("--profile", "chaos"))
+    compose = running.enter_context(project())
     stash[_FIGURES] = compose.figures
     yield compose
     running.close()
