@@ -2,13 +2,15 @@
 
 from pathlib import Path
 
+import pytest
 from playwright.sync_api import Browser, expect
 
 from docs.builder.pages import HOME
 from tests.support.chromium import needs_chromium
 from tests.support.manual import build
 
-pytestmark = needs_chromium
+# Not in CI: it builds a site and opens it in a browser. In CI, tests/unit/test_docs.py checks a site's pages.
+pytestmark = [pytest.mark.not_in_ci, needs_chromium]
 
 COMMAND = "bookstore orders --nodes 127.0.0.1:50071,127.0.0.1:50072,127.0.0.1:50073 list"
 

@@ -201,6 +201,8 @@ def test_a_failed_restore_leaves_no_shop_and_a_killed_one_can_be_repeated(
     assert not list(volumes.directory.rglob(UNFINISHED_RESTORE))
 
 
+# Not in CI: it restores several times, for a rare condition. In CI, the test above repeats a killed restore.
+@pytest.mark.slow
 def test_a_restore_that_was_killed_after_postgresql_s_commit_is_repeated_only_over_its_own_rows(
     backed_up: tuple[Path, str], volumes: Target
 ) -> None:

@@ -13,7 +13,12 @@ from tests.support import demonstration
 from tests.support.needs import needs
 from tests.support.shop import WITHOUT_MODEL
 
-pytestmark = [pytest.mark.system, needs("curl", is_there=bool(shutil.which("curl")), otherwise="curl is not installed")]
+# Not in CI: it needs a shop of its own. In CI, test_readme.py follows the README, and kills each cluster's leader.
+pytestmark = [
+    pytest.mark.not_in_ci,
+    pytest.mark.system,
+    needs("curl", is_there=bool(shutil.which("curl")), otherwise="curl is not installed"),
+]
 
 
 def output_of(script: str, shop: RunningSystem) -> str:

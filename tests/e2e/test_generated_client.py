@@ -13,7 +13,9 @@ import pytest
 from bookstore.testing.running import RunningSystem
 from tests.support.waiting import eventually
 
-pytestmark = pytest.mark.system
+# Not in CI: generating the client takes seconds. In CI, tests/unit/orchestrator checks the responses against the same
+# description.
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 PACKAGE = "generated_client"
 CONFIG = {

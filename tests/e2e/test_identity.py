@@ -25,7 +25,9 @@ from utils.rpc.channel import Channel
 from utils.rpc.errors import InvalidArgument, PermissionDenied, Unavailable, Unimplemented
 from utils.rpc.transport import CLEAR_TEXT, Credentials, open_channel
 
-pytestmark = pytest.mark.system
+# Not in CI: it needs a shop of its own. In CI, tests/promises checks mutual TLS on a whole shop, and
+# tests/integration/rpc checks the permissions and the renewal of certificates.
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 METHODS = [f"/{service}/{method}" for service, methods in TABLE.items() for method in methods]
 STREAMS = ("/bookstore.v1.raft.RaftService/Deliver", "/bookstore.v1.MultiplexService/Exchange")

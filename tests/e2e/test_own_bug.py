@@ -18,7 +18,7 @@ from utils.api.sample_order import order_body
 from utils.cluster.topology import PAYMENT
 from utils.source import PACKAGES, ROOT
 
-# Not in CI: it needs a shop of its own. In CI, the system simulator plants a bug at every step.
+# Not in CI: it needs a shop of its own. In CI, the system simulator plants a bug in each service.
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 # For each number of copies: the file, the line after which the bug goes, and the bug's condition.

@@ -110,6 +110,8 @@ def status_of(system: RunningSystem, request: bytes) -> str:
     return response.partition(b" ")[2][:3].decode()
 
 
+# Not in CI: it sends 1,500 requests. In CI, tests/integration/orchestrator/test_hostile.py fuzzes the REST API.
+@pytest.mark.slow
 def test_no_generated_request_causes_a_server_error(system: RunningSystem) -> None:
     fuzzer = Fuzzer(1)
     requests = [fuzzer.request() for _ in range(REQUESTS)]

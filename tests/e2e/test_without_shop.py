@@ -139,6 +139,8 @@ def test_books_are_sold_through_the_api_while_all_leaders_are_down(system: Runni
         sell_through_both_routes(http)
 
 
+# Not in CI: it restarts three nodes again. In CI, the test above sells through the API while they are down.
+@pytest.mark.slow
 @needs_chromium
 def test_the_page_sells_a_book_also_while_all_leaders_are_down(system: RunningSystem, browser: Browser) -> None:
     def buy() -> None:

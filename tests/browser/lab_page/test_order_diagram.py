@@ -11,7 +11,9 @@ from tests.browser.lab_page.order_scenes import ORDER_ID, Scene
 from tests.support.chromium import needs_chromium, new_page, save_screenshot, violations
 from tests.support.lab.fake_lab import FakeLab
 
-pytestmark = needs_chromium
+# Not in CI: drawing the diagrams takes much CPU time. In CI, tests/e2e/test_event_history.py checks the events that
+# they show.
+pytestmark = [pytest.mark.not_in_ci, needs_chromium]
 
 FIRST, SECOND = "first attempt (term 4)", "second attempt (term 5)"
 AGAIN = "payment-service receives Decide again, and has already committed"

@@ -14,7 +14,9 @@ from tests.support.waiting import eventually
 from utils.cluster.topology import ProcessState, cluster_of
 from utils.observe.recording import StateChanged
 
-pytestmark = needs_chromium
+# Not in CI: drawing the lab takes much CPU time. In CI, tests/e2e/test_readme.py and the Compose step use the lab's
+# page.
+pytestmark = [pytest.mark.not_in_ci, needs_chromium]
 
 
 def log_of(page: Page, node: str) -> list[str]:

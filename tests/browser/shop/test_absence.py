@@ -38,6 +38,8 @@ def is_ready(system: RunningSystem) -> bool:
     return httpx.get(f"{system.orchestrator_url}/readyz", timeout=60, trust_env=False).is_success
 
 
+# Not in CI: it waits for the page's real timeouts. In CI, the next two tests lose a response and kill the orchestrator.
+@pytest.mark.slow
 def test_unresponsive_orchestrator_is_reported_and_the_retry_makes_one_order(
     page: Page, system: RunningSystem, in_thread: Callable[..., Any]
 ) -> None:
@@ -162,6 +164,8 @@ def test_page_works_behind_a_forwarded_https_name(browser: Browser, system: Runn
     page.context.close()
 
 
+# Not in CI: it takes many steps in a browser. In CI, the tests above retry an order after one fault each.
+@pytest.mark.slow
 def test_random_customer_gets_each_book_once(browser: Browser, system: RunningSystem) -> None:
     """For longer runs and mutation testing, use python -m tests.browser.shop."""
     customer = Customer(browser, system, seed=1)

@@ -47,6 +47,8 @@ new PerformanceObserver((list) => moved.push(...list.getEntries().flatMap(({ sou
 MOVES = "new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => done(moved))))"
 
 
+# Not in CI: each case loads the page in a new browser context, and a layout shift stops no order.
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [390, 1440])
 def test_nothing_moves_while_books_and_prices_arrive(
     browser: Browser, url: str, shop: FakeOrchestrator, width: int
@@ -78,6 +80,8 @@ def test_nothing_moves_while_books_and_prices_arrive(
     page.context.close()
 
 
+# Not in CI: each case loads the page in a new browser context, and a layout shift stops no order.
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [390, 1440])
 def test_nothing_moves_while_the_page_itself_arrives(browser: Browser, url: str, width: int) -> None:
     page = new_page(browser, viewport={"width": width, "height": 844})

@@ -21,7 +21,8 @@ from utils.domain.delivery import Delivery, DeliveryOption
 from utils.domain.order import Address
 from utils.settings.schema import Tax
 
-pytestmark = needs_chromium
+# Not in CI: it takes 60 random steps in a browser. In CI, test_form.py tests the same form with fixed steps.
+pytestmark = [pytest.mark.not_in_ci, needs_chromium]
 
 STEPS = 20
 BOOK_CENTS = 1000

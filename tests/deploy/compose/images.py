@@ -1,4 +1,4 @@
-"""`python -m tests.deploy.compose.images` builds the images of this folder's tests, which then find them in the cache."""
+"""`python -m tests.deploy.compose.images` builds the images ahead of the tests, which find them in the cache."""
 
 from tests.support.compose import Compose, docker_is_there
 from tests.support.environment import isolate

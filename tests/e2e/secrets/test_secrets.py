@@ -275,6 +275,9 @@ def model() -> Iterator[FakeGenerativeAi]:
     runtime.close()
 
 
+# Not in CI: it needs a shop of its own, with the embedding model. In CI, tests/promises searches a shop's logs, disks
+# and tables for a customer's data.
+@pytest.mark.slow
 @pytest.mark.timeout(900)
 def test_no_secret_is_left_anywhere(tmp_path: Path) -> None:
     with model() as fake, OtlpReceiver() as receiver:

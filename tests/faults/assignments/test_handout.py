@@ -36,6 +36,8 @@ def marked(handout: Path, *arguments: str | Path) -> dict:
     return json.loads(result.stdout)
 
 
+# Not in CI: each task takes seconds. In CI, the next test runs the handout's marker on three wrong files.
+@pytest.mark.slow
 @pytest.mark.parametrize("assignment", ASSIGNMENT_NAMES)
 def test_it_marks_each_task(handout, assignment):
     assert marked(handout, assignment)["message"].endswith(" is not written yet")

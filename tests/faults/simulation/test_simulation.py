@@ -59,12 +59,16 @@ def test_the_same_seed_leaves_the_same_trace() -> None:
     assert int(other.stdout.split()[-1]) == first.trace
 
 
+# Not in CI: it takes seconds, and tests only the simulator's own output.
+@pytest.mark.slow
 def test_a_failure_reports_its_seed_and_the_command_that_replays_it(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("utils.raft.core.log.RaftLog.is_candidate_up_to_date", lambda *_: True)
     with pytest.raises(SimulationFailed, match=r"replay it with: python -m tests.faults.simulation --seed \d+"):
         _run_seeds(SEEDS_RUN_MAX)
 
 
+# Not in CI: it takes seconds, and tests only the simulator's own output.
+@pytest.mark.slow
 def test_a_range_runs_exactly_its_seeds() -> None:
     command = [sys.executable, "-m", "tests.faults.simulation", "--range", "7-8"]
     output = subprocess.run(command, capture_output=True, text=True, timeout=60, check=True).stdout

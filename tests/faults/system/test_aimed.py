@@ -8,6 +8,9 @@ from tests.faults.system.run import Scenario, simulate
 from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.world.system import DATABASE, QUEUE, Setup
 
+# Not in CI: each test simulates a whole shop for seconds. In CI, test_sample.py runs aimed faults from two seeds.
+pytestmark = pytest.mark.not_in_ci
+
 ROUNDS = 4
 SMALL_THRESHOLDS = Setup(
     environment={"IN_DOUBT_S": "0.05", "EXECUTOR_IN_FLIGHT_MAX": "1"},

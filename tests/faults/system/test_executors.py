@@ -83,7 +83,8 @@ def unfinished(trap: HoldingTrap, shop: SimulatedShop) -> int:
     return len(shop.customers.orders) - leader.election.decisions.finished_count
 
 
-@pytest.mark.parametrize("election", ["raft", "bully"])
+# CI has every crash point only with Raft, because Bully is off by default.
+@pytest.mark.parametrize("election", ["raft", pytest.param("bully", marks=pytest.mark.slow)])
 @pytest.mark.parametrize(("point", "first"), ROWS)
 def test_the_next_leader_completes_the_orders_of_a_crashed_one(
     point: CrashPoint, first: str, election: str, monkeypatch: pytest.MonkeyPatch

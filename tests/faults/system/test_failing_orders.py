@@ -25,14 +25,20 @@ from utils.rpc.errors import FailedPrecondition, Internal, ServiceError
 from utils.two_phase_commit.io.journal import JournalledParticipant
 
 _UNDECIDED = [name for name, bug in BUGS.items() if not (bug.is_after_commit or bug.blocks_cancellation)]
+# Each case simulates a whole shop for seconds. So CI has only one bug in each service.
+_IN_CI = ("executor/prepare", "database/hold", "payment/commit", "queue/dequeue")
+
+
+def _case(name: str) -> object:
+    return pytest.param(name, Setup(), marks=[pytest.mark.slow] * (name not in _IN_CI))
 
 
 @pytest.mark.parametrize(
     ("name", "setup"),
     [
-        *((name, Setup()) for name in BUGS),
-        ("payment/hold", Setup(payment_nodes=3)),
-        ("payment/commit", Setup(payment_nodes=3)),
+        *map(_case, BUGS),
+        pytest.param("payment/hold", Setup(payment_nodes=3), marks=pytest.mark.slow),
+        pytest.param("payment/commit", Setup(payment_nodes=3), marks=pytest.mark.slow),
     ],
     ids=lambda value: value if isinstance(value, str) else f"{value.payment_nodes} payment nodes",
 )
@@ -48,7 +54,7 @@ def test_an_order_that_meets_a_bug_is_named_and_completes_after_the_fix(name: st
 
 @pytest.mark.parametrize(
     ("name", "setup"),
-    [*((name, Setup()) for name in _UNDECIDED), ("payment/hold", Setup(bully=True))],
+    [*map(_case, _UNDECIDED), pytest.param("payment/hold", Setup(bully=True), marks=pytest.mark.slow)],
     ids=lambda value: value if isinstance(value, str) else "Bully" if value.bully else "Raft",
 )
 def test_the_owner_cancels_an_undecided_order_while_its_bug_stays(name: str, setup: Setup) -> None:
@@ -86,6 +92,8 @@ def test_an_order_that_meets_a_bug_in_the_queue_is_refused_and_orders_nothing() 
     simulate(scenario)
 
 
+# Not in CI: it simulates a whole shop for seconds, for a rare condition.
+@pytest.mark.slow
 def test_hundreds_of_failing_orders_hold_nothing_and_do_not_slow_a_healthy_one(monkeypatch: pytest.MonkeyPatch) -> None:
     hold = Payments.hold
 
@@ -216,6 +224,8 @@ def test_a_cancellation_survives_the_death_of_the_leader_that_recorded_it() -> N
 _FAILING_SEED, _PARTICIPANT_SEED = 18, 19
 
 
+# Not in CI: it tests the simulator's random runs, which take seconds each.
+@pytest.mark.slow
 def test_random_runs_create_failing_orders_and_a_failing_participant() -> None:
     reached: set[str] = set()
     for seed in (_FAILING_SEED, _PARTICIPANT_SEED):
@@ -227,6 +237,8 @@ def test_random_runs_create_failing_orders_and_a_failing_participant() -> None:
     }
 
 
+# Not in CI: it tests the simulator's random runs, which take seconds each.
+@pytest.mark.slow
 def test_a_random_run_finds_a_hold_that_is_released_twice(monkeypatch: pytest.MonkeyPatch) -> None:
     def without_savepoint(_participant: object, request: Callable[[], object]) -> object:
         try:

@@ -33,6 +33,8 @@ def test_the_guarantees_hold_in_each_plot(seed: int) -> None:
     simulate(*seeds.plan(seed), seed=seed)
 
 
+# Not in CI: it simulates a whole shop for seconds, for a rare condition.
+@pytest.mark.slow
 def test_a_new_leader_of_the_queue_hands_out_no_refund_that_is_already_complete() -> None:
     seed = 844_563_163_105
     simulate(*seeds.plan(seed), seed=seed)
@@ -54,6 +56,8 @@ def test_the_guarantees_hold_under_aimed_faults_with_small_thresholds() -> None:
     }
 
 
+# Not in CI: its seeds take seconds each. In CI, tests/integration/raft adds and removes nodes.
+@pytest.mark.slow
 def test_the_guarantees_hold_while_clusters_grow_and_shrink() -> None:
     reached: set[str] = set()
     for seed in (23, 25):

@@ -64,6 +64,8 @@ def with_customers(plot: Scenario, setup: Setup | None = None) -> Report:
     return simulate(scenario, setup)
 
 
+# Not in CI: it simulates a whole shop for seconds. In CI, a snapshot crosses a slow link.
+@pytest.mark.slow
 def test_an_import_crosses_a_slow_link() -> None:
     with_customers(partial(transfers.import_a_batch, speed=SLOWEST))
 
@@ -73,6 +75,8 @@ def test_a_snapshot_crosses_a_slow_link() -> None:
     assert "a node installs its leader's snapshot" in reached(report.events)
 
 
+# Not in CI: it simulates a whole shop for seconds. In CI, a snapshot crosses a slow link.
+@pytest.mark.slow
 def test_large_pages_cross_a_slow_link() -> None:
     with_customers(partial(transfers.read_the_books, speed=SLOWEST))
 

@@ -91,6 +91,8 @@ async def refusal(shop: SimulatedShop) -> str:
     return refused.value.message
 
 
+# Not in CI: each seed takes seconds. In CI, the next test upgrades node by node, and goes back.
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_the_guarantees_hold_through_random_upgrades_and_downgrades(seed: int) -> None:
     simulate(*upgrades.plan(seed, PREVIOUS), seed=seed)
@@ -120,6 +122,8 @@ def test_a_shop_upgrades_node_by_node_while_it_sells_and_goes_back(
     simulate(scenario, Setup(release=PREVIOUS, payment_nodes=payment_nodes))
 
 
+# Not in CI: it simulates a whole shop for seconds, for a rare condition.
+@pytest.mark.slow
 @pytest.mark.parametrize(("down", "bully"), [(PAYMENT, False), (DATABASE, False), (PAYMENT, True)])
 def test_the_previous_release_finishes_a_cancellation_that_a_participant_has_missed(down: str, bully: bool) -> None:
     async def scenario(shop: SimulatedShop) -> None:
@@ -161,6 +165,8 @@ def test_an_old_shop_reaches_the_floor_although_a_node_is_down(old: Release, pay
     simulate(scenario, Setup(release=old, payment_nodes=payment_nodes))
 
 
+# Not in CI: it simulates a whole shop for seconds, for a rare condition.
+@pytest.mark.slow
 @pytest.mark.parametrize("delay_ms", [0, 1, 5])
 def test_the_leader_can_lose_power_around_the_activation(delay_ms: int, monkeypatch: pytest.MonkeyPatch) -> None:
     activation = log_format.activation
@@ -184,6 +190,8 @@ def test_the_leader_can_lose_power_around_the_activation(delay_ms: int, monkeypa
     simulate(scenario, Setup(release=OLD_AT_15))
 
 
+# Not in CI: it simulates a whole shop for seconds, for a rare condition.
+@pytest.mark.slow
 def test_a_shop_that_the_previous_release_left_below_the_floor_reaches_it_once_every_node_has_the_key() -> None:
     async def scenario(shop: SimulatedShop) -> None:
         async def check_that_the_floor_waits() -> None:
@@ -211,6 +219,8 @@ def test_a_shop_that_the_previous_release_left_below_the_floor_reaches_it_once_e
     simulate(scenario, Setup(release=OLD_AT_15))
 
 
+# Not in CI: it simulates a whole shop for seconds, for a rare condition.
+@pytest.mark.slow
 @pytest.mark.parametrize("earlier", [PREVIOUS, OLD_AT_15])
 def test_the_floor_hides_no_loss_of_the_queue_and_the_previous_release_still_runs(earlier: Release) -> None:
     async def scenario(shop: SimulatedShop) -> None:
@@ -266,6 +276,8 @@ def test_finishing_needs_every_member_up_and_upgraded() -> None:
     simulate(scenario, Setup(release=PREVIOUS, payment_nodes=3))
 
 
+# Not in CI: it simulates a whole shop for seconds, for a rare condition.
+@pytest.mark.slow
 @pytest.mark.usefixtures("later_level")
 def test_an_upgrade_stays_finished_if_the_queue_is_lost_immediately() -> None:
     async def scenario(shop: SimulatedShop) -> None:

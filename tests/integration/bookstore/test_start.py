@@ -23,6 +23,8 @@ WAIT_S = 60
 PROXIES = ("http_proxy", "https_proxy", "all_proxy", "grpc_proxy")
 
 
+# Not in CI: it starts a shop of its own, for a rare condition.
+@pytest.mark.slow
 @pytest.mark.system
 def test_settings_for_other_programs_do_no_harm(tmp_path: Path) -> None:
     with socket.create_server((HOST, 0)) as proxy:
@@ -42,6 +44,8 @@ def test_settings_for_other_programs_do_no_harm(tmp_path: Path) -> None:
                 proxy.accept()
 
 
+# Not in CI: it starts a shop of its own, for a rare condition.
+@pytest.mark.slow
 @pytest.mark.system
 def test_a_wrong_setting_is_named_and_the_start_is_abandoned(tmp_path: Path) -> None:
     with pytest.raises(RuntimeError, match="cannot start: configuration: LOG_LEVEL must be one of"):

@@ -16,7 +16,8 @@ from utils.pb import database_pb2 as pb, database_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.errors import DeadlineExceeded, NotLeader, Unavailable
 
-pytestmark = [needs_etcd, pytest.mark.asyncio(loop_scope="module")]
+# Not in CI: it starts processes with an engine that is off by default. In CI, test_faults.py tests that engine.
+pytestmark = [pytest.mark.not_in_ci, needs_etcd, pytest.mark.asyncio(loop_scope="module")]
 
 BOOK = "Book A"
 

@@ -15,6 +15,10 @@ from tests.support.order_executor.crash_points import ROWS, CrashPoint, Trap
 from tests.support.order_executor.world import World, order_id, queued_order
 from tests.support.waiting import eventually_async
 
+# Not in CI: it runs in real time, with an engine that is off by default. In CI, the simulator has the same crash
+# points.
+pytestmark = pytest.mark.not_in_ci
+
 ORDERS = 8
 
 

@@ -147,6 +147,8 @@ async def test_a_rolling_upgrade_and_its_rollback_commit_with_every_leader_and_l
     await cluster.check_acknowledged()
 
 
+# Not in CI: it starts a cluster of release 1.0, for a rare condition.
+@pytest.mark.slow
 async def test_a_node_of_release_1_0_is_refused_while_it_runs_and_exits_when_it_returns(
     cluster: MixedCluster, tmp_path_factory: pytest.TempPathFactory, capfd: pytest.CaptureFixture[str]
 ) -> None:
