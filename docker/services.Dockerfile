@@ -50,6 +50,9 @@ ENV PATH=/opt/venv/bin:$PATH PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 OPENBL
 COPY --from=packages /opt/venv /opt/venv
 
 FROM common AS services
+# The backups mount the back office's volume here, and run as root. Podman would give an empty volume to root if the
+# mount point did not exist, and the back office could then not store its password.
+RUN install --directory --owner=bookstore /shop/back_office
 COPY --from=source /app /app
 COPY --from=source /app/docker/bookstore /usr/local/bin/
 # Tells `bookstore secrets` that it must not store a secret in the container.
