@@ -1,7 +1,9 @@
 """Keeps the shop's active format level (utils/storage/format_levels.py), and refuses the commands of a later one.
 
-One entry in the queue's log raises the level, so an upgrade is finished atomically. Payment polls for the level, and a
-stale value only makes it write an older format.
+While a shop is upgraded node by node, a new node must write nothing that an old one cannot read. Suppose that the
+active level is 17, and the new release knows level 18. Every node then keeps writing the formats of 17, and a command
+that needs 18 is refused, until the owner runs `upgrade finish`. That proposes one entry of the queue's log, so the
+level rises atomically. The payment service polls for the level. If its value is stale, it only writes an older format.
 
 | what happens | the result | who is told |
 |---|---|---|
@@ -12,8 +14,9 @@ stale value only makes it write an older format.
 | The whole queue loses its data. | The witnesses restore the level before the shop opens. | `status`, as for any loss |
 | An old release starts after the level rose. | It exits at the new format, and changes nothing. | its exit reason |
 
-No command is written below the floor level. A leader that finds a lower level first raises it with the same entry, and
-without the owner. The previous release does the same, so it leaves a shop below the floor only if it had to refuse.
+The floor is the oldest level that this release can still write. A leader that finds a lower level, because the owner
+never finished an earlier upgrade, raises it to the floor by itself before it proposes any command. The previous release
+does the same, so a shop is still below the floor only if that release had to refuse.
 
 | what happens below the floor | the result |
 |---|---|
