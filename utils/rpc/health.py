@@ -16,8 +16,6 @@ class Health:
     responded_at: float = -math.inf
     # When the direct link last failed, or None if the peer has responded on it since.
     failed_at: float | None = None
-    # The same time, which stays after a response.
-    last_failed_at: float = -math.inf
     # True if the latest ping took longer than LATE_S. `on_late` is called for each such ping.
     is_late: bool = False
     on_late: list[Callable[[], None]] = field(default_factory=list)

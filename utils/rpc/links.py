@@ -21,9 +21,6 @@ from utils.rpc.stream import LATE_S
 
 # A link works if this many pings in a row each return within LATE_S. A single one may pass between two resets.
 _PINGS: Final = 4
-# Pings of earlier checks count for this long, unless the link has failed since. A live shop checks itself every minute,
-# so a healthy link needs only one new ping.
-_PING_KEPT_S: Final = 300.0
 _SUSPECT_TIMEOUT_S: Final = 1.5
 # A link that fails now and then stays reported between two of its detours.
 _DETOUR_KEPT_S: Final = 6 * COMPARE_INTERVAL_S
@@ -50,8 +47,6 @@ class Links(LinkServiceServicer):
         self._channels: dict[str, Channel] = {}
         # When each caller last said that it takes a detour to this node.
         self._detoured_at: dict[str, float] = {}
-        # When each address responded to the latest pings in a row.
-        self._prompt_at: dict[str, list[float]] = {}
         for address in self._configured:
             self._channel(address)
         self.origin = Origin(server.node_id, tuple(others))
@@ -91,11 +86,11 @@ class Links(LinkServiceServicer):
             self._check_known(address, "CheckLinks", context)
         peers = [self._channel(address).peer for address in addresses]
         if request.suspects:
-            results = await asyncio.gather(*map(self._works_after_reconnecting, peers))
+            results = await asyncio.gather(*map(_works_after_reconnecting, peers))
         elif request.without_pings:
             results = [not peer.health.is_link_suspected for peer in peers]
         else:
-            results = await asyncio.gather(*map(self._is_steady, peers))
+            results = await asyncio.gather(*map(_is_steady, peers))
         self._expire_detours()
         return pb.CheckLinksResponse(
             node_id=self._server.node_id,
@@ -103,32 +98,6 @@ class Links(LinkServiceServicer):
             unreachable=[address for address, works in zip(addresses, results, strict=True) if not works],
             detoured_callers=list(self._detoured_at),
         )
-
-    async def _is_steady(self, peer: Peer) -> bool:
-        """Pings at least once, because a link that no call uses has no recent record."""
-        oldest = max(asyncio.get_running_loop().time() - _PING_KEPT_S, peer.health.last_failed_at)
-        # The series stays removed if a ping fails, or if the check is cancelled.
-        prompt_at = [at for at in self._prompt_at.pop(peer.address, ()) if at > oldest]
-        while await responds(peer, LATE_S):
-            prompt_at.append(asyncio.get_running_loop().time())
-            if len(prompt_at) >= _PINGS:
-                self._prompt_at[peer.address] = prompt_at[1 - _PINGS :]
-                return True
-        return False
-
-    async def _works_after_reconnecting(self, peer: Peer) -> bool:
-        """An idle connection may lead to a process that has been replaced."""
-        peer.reconnect()
-        self._prompt_at.pop(peer.address, None)
-        earlier_failure = peer.health.failed_at
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(_SUSPECT_TIMEOUT_S):
-                # A busy machine delays pings, but it does not reset connections.
-                while peer.health.failed_at in (None, earlier_failure):
-                    if await self._is_steady(peer):
-                        return True
-                    await asyncio.sleep(LATE_S / 2)
-        return False
 
     def _check_known(self, address: str, method: str, context: CallContext) -> None:
         if address not in self._configured and address != self._leader_address():
@@ -152,3 +121,25 @@ def _named_caller(request: pb.ServeForwardedRequest, context: CallContext) -> Id
         return Identity.from_uri(request.caller)
     except ValueError as error:
         refuse(InvalidArgument(str(error)), request.method, context.caller)
+
+
+async def _is_steady(peer: Peer) -> bool:
+    """A link that no call uses has no recent record, so it needs pings."""
+    for _ in range(_PINGS):
+        if not await responds(peer, LATE_S):
+            return False
+    return True
+
+
+async def _works_after_reconnecting(peer: Peer) -> bool:
+    """An idle connection may lead to a process that has been replaced."""
+    peer.reconnect()
+    earlier_failure = peer.health.failed_at
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(_SUSPECT_TIMEOUT_S):
+            # A busy machine delays pings, but it does not reset connections.
+            while peer.health.failed_at in (None, earlier_failure):
+                if await _is_steady(peer):
+                    return True
+                await asyncio.sleep(LATE_S / 2)
+    return False

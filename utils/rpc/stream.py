@@ -158,7 +158,7 @@ class Stream:
 
     def _fail(self, why: str, *, timed_out: bool = False) -> None:
         if not self.closed:
-            self._health.failed_at = self._health.last_failed_at = self._loop.time()
+            self._health.failed_at = self._loop.time()
             self.close(why, timed_out=timed_out)
 
     def _time_out(self, call_id: int, method: str, timeout_s: float) -> None:

@@ -192,25 +192,6 @@ async def test_status_names_a_link_that_no_call_needs_yet(
     assert await status() == ["The network from db3 to executor2"]
 
 
-async def test_a_link_needs_one_ping_if_it_has_passed_recent_checks_and_not_failed_since(
-    network: MemoryNetwork,
-) -> None:
-    async def pings_from_payment() -> int:
-        network.called.clear()
-        assert await faulty_links({"payment": ("payment",)}, Host("owner")) == []
-        # The owner pings the node once too.
-        return network.called.count("Ping") - 1
-
-    assert [await pings_from_payment(), await pings_from_payment()] == [3 * 4, 3]
-    network.delays["payment", "executor1"] = DEAD
-    await latency_after(0, connect(network, "payment", ("executor1",), ReplicaChannel))
-    network.delays.clear()
-    await asyncio.sleep(30)
-    assert [await pings_from_payment(), await pings_from_payment()] == [4 + 2, 3]
-    await asyncio.sleep(600)
-    assert await pings_from_payment() == 3 * 4
-
-
 @faults
 async def test_the_records_of_health_name_a_faulty_link_that_calls_use(network: MemoryNetwork, fault: float) -> None:
     clusters = {"order_executor": EXECUTORS, "payment": ("payment",)}
