@@ -75,10 +75,7 @@ def posted(record: ShopRecord, entries: tuple[Entry, ...], posting: Posting) -> 
         return after
     if order.terms and order.terms.seller:
         after = _with_differences(order, bill, entries, posting, old_documents.undocumented_write_offs(entries))
-    misrounded = _misrounded(after)
-    # A second pass finds nothing in the first entries of an undisputed order, which every checkout posts.
-    if entries or misrounded or bill.all_disputes or bill.stored_disputes:
-        after = _with_differences(order, bill, after, posting, misrounded)
+    after = _with_differences(order, bill, after, posting, _misrounded(after))
     described = list(entries)
     for entry in after[len(entries) :]:
         described.append(_described(record, order, bill, (*described, entry), posting))
