@@ -17,9 +17,9 @@ from bookstore.launcher.exit_reason import FormatCommand, plain_command, problem
 from bookstore.launcher.health import Prober
 from bookstore.launcher.log_files import older_part
 from bookstore.launcher.system import ProcessSpec, environment_now
-from utils.cluster.topology import HOST
+from utils.cluster.topology import HOST, ORCHESTRATOR
 from utils.runtime.delays import process_delay
-from utils.runtime.portability import cut_beginning, die_with_parent, killed_if_orphaned
+from utils.runtime.portability import cut_beginning, die_with_parent, killed_if_orphaned, stay_on_one_of_two_cores
 from utils.runtime.retries import Backoff, keep_running, repeat
 from utils.runtime.tasks import Tasks
 
@@ -235,7 +235,7 @@ class Supervisor:
                     stdout=log,
                     stderr=log,
                     start_new_session=True,
-                    preexec_fn=die_with_parent,
+                    preexec_fn=partial(_prepare_child, supervised.name),
                 )
         except OSError as error:
             # The disk may be full, or the machine out of processes.
@@ -330,6 +330,15 @@ async def _terminate(supervised: Supervised) -> None:
     except TimeoutError:
         process.kill()
         await process.wait()
+
+
+def _prepare_child(name: str) -> None:
+    """Runs in the child process, before its program starts."""
+    die_with_parent()
+    # The orchestrator's request threads keep handing the GIL to each other, which costs less on one core. If it shares
+    # two cores with the other services, it never needs more than one. On a larger machine, that could limit it.
+    if name == ORCHESTRATOR:
+        stay_on_one_of_two_cores()
 
 
 def _written_after(position: int, path: Path) -> str:

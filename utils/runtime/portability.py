@@ -193,6 +193,15 @@ def wake_without_preempting() -> None:
                 os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 
 
+def stay_on_one_of_two_cores() -> None:
+    """On Linux with exactly two cores, confines this thread and those that it starts to the second one."""
+    if sys.platform == "linux" and hasattr(os, "sched_setaffinity"):
+        with contextlib.suppress(OSError):
+            cores = os.sched_getaffinity(0)
+            if len(cores) == 2:
+                os.sched_setaffinity(0, {max(cores)})
+
+
 def localhost_listens(port: int) -> bool:
     """Returns whether a browser would find a server at localhost:port. It tries ::1 as well as 127.0.0.1."""
     for family, host in ((socket.AF_INET, "127.0.0.1"), (socket.AF_INET6, "::1")):

@@ -14,6 +14,7 @@ import pytest
 from bookstore.launcher.supervisor import Supervised, Supervisor
 from bookstore.launcher.system import ProcessSpec
 from tests.integration.bookstore.fake_prober import WAIT_S, FakeProber
+from tests.support.platforms import needs_linux
 
 SLEEPER = "import time; print('up', flush=True); time.sleep(600)"
 IGNORES_SIGTERM = "import signal, time; signal.signal(signal.SIGTERM, signal.SIG_IGN); time.sleep(600)"
@@ -66,6 +67,24 @@ async def test_a_killed_process_is_restarted_and_counted(watched: Watched) -> No
     assert watched["second"].restarts == 1
     assert watched["second"].exit_status == -signal.SIGKILL
     assert watched["first"].restarts == 0
+
+
+@needs_linux("CPU affinity")
+@pytest.mark.parametrize("cores", [1, 2, 3])
+async def test_only_the_orchestrator_stays_on_one_core_and_only_if_there_are_two(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cores: int
+) -> None:
+    usable = psutil.Process().cpu_affinity()
+    # The highest core must exist, because it is the one that is chosen.
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _pid: {usable[-1] - lower for lower in range(cores)})
+    watched = Watched(tmp_path, orchestrator=SLEEPER, other=SLEEPER)
+    watched.supervisor.start()
+    try:
+        await watched.until(lambda: watched.supervisor.all_healthy)
+        assert psutil.Process(watched["orchestrator"].pid).cpu_affinity() == (usable[-1:] if cores == 2 else usable)
+        assert psutil.Process(watched["other"].pid).cpu_affinity() == usable
+    finally:
+        await watched.supervisor.stop()
 
 
 @pytest.mark.parametrize("cause", ["exit", "signal"])
