@@ -27,9 +27,14 @@ def archive_of(commit: str, *packages: str) -> bytes:
     return subprocess.check_output(["git", "archive", commit, *packages], cwd=NEW_CODE)
 
 
+def unpack_unchanged(archive: bytes, directory: Path) -> None:
+    """Use this for a commit's images, which install that commit's own packages."""
+    subprocess.run(["tar", "-xf", "-"], input=archive, cwd=directory, check=True)
+
+
 def unpack(archive: bytes, directory: Path) -> Path:
     """Unpacks a commit's code into `directory`, patches it to run on today's packages, and returns the directory."""
-    subprocess.run(["tar", "-xf", "-"], input=archive, cwd=directory, check=True)
+    unpack_unchanged(archive, directory)
     _keep_first_certificate(directory / "utils" / "rpc" / "transport.py")
     _use_granian_3(directory)
     return directory

@@ -50,6 +50,8 @@ def run(seed: int, say: Callable[[str], None], before_removal: Callable[[], None
         ExitStack() as stack,
     ):
         stack.callback(before_removal)
+        # The chores keep the logs too, but they start only after the installation.
+        stack.callback(cluster.keep_logs)
         secrets = {"STRIPE_SECRET_KEY": stripe.key, "SMTP_URL": f"{mail.url}?tls=off"}
         shop = KubernetesShop(cluster, secrets, _SETTINGS | {"STRIPE_API_BASE": stripe.url})
         say(f"the cluster is ready; installing {RELEASE}")

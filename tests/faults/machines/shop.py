@@ -16,7 +16,7 @@ from bookstore.launcher.system import DB_NODES, QUEUE_NODES
 from tests.faults.machines.cluster import CONTROL_ADDRESS, KEYS, POD_LOGS, STATE, Cluster, is_ready
 from tests.faults.machines.programs import CACHE, run, unpack_images
 from tests.support.compose import BUILD_TIMEOUT_S, ROOT, Compose
-from tests.support.released import PREVIOUS_RELEASE, released_code
+from tests.support.released import PREVIOUS_RELEASE, archive_of, unpack_unchanged
 from tests.support.waiting import eventually
 from utils.cluster.topology import PAYMENT
 from utils.identity.files import CERTIFICATE, TlsFiles
@@ -53,7 +53,7 @@ def build_images() -> None:
     """Stands in for `docker push`, because the cluster reaches no registry."""
     shutil.rmtree(_RELEASED_CODE, ignore_errors=True)
     _RELEASED_CODE.mkdir()
-    released_code(_RELEASED_CODE, commit=RELEASE)
+    unpack_unchanged(archive_of(RELEASE), _RELEASED_CODE)
     if not all(run("docker", "images", "--quiet", f"bookstore-{name}:{RELEASE}") for name in _IMAGES):
         _build(_RELEASED_CODE, RELEASE)
     _build(ROOT, _CHECKOUT)
