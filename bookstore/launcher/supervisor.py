@@ -336,7 +336,7 @@ def _prepare_child(name: str) -> None:
     """Runs in the child process, before its program starts."""
     die_with_parent()
     # The orchestrator's request threads keep handing the GIL to each other, which costs less on one core. If it shares
-    # two cores with the other services, it never needs more than one. On a larger machine, that could limit it.
+    # two cores with the other services, its checkouts need less than one. On a larger machine, one could be too few.
     if name == ORCHESTRATOR:
         stay_on_one_of_two_cores()
 
