@@ -18,6 +18,8 @@ _VEHICLE_CODES = {
     "A": "AT", "B": "BE", "D": "DE", "E": "ES", "F": "FR", "FL": "LI", "H": "HU", "I": "IT", "L": "LU", "M": "MT",
     "N": "NO", "P": "PT", "RSM": "SM", "S": "SE", "SF": "FI", "SLO": "SI", "UK": "GB", "V": "VA",
 }  # fmt: skip
+# These abbreviate "postal code" in the country's language, and are also the code of a country with the same format.
+_ABBREVIATIONS = {"TR": "PK"}
 # These places have their own country codes, but their postal codes also fit another country. The first match counts.
 _TERRITORIES = {
     "AU": ("CC", "CX", "NF"),
@@ -52,27 +54,31 @@ class AddressRules:
         """Returns whether the postal code matches the country's format, ignoring spaces and punctuation."""
         if self.foreign_country_of(postal_code):
             return False
-        bare = _without_prefix(postal_code)
-        return self.form is None or any(_matches(self.form, code) for code in (postal_code, bare, self.country + bare))
+        return self.form is None or _has_format_of(self.country, postal_code)
 
     def foreign_country_of(self, postal_code: str) -> str:
         """Returns "IT" for "I-00184", unless this country is Italy. Returns "" if no prefix names another country."""
         prefix = _COUNTRY_LETTERS.match(postal_code.strip().upper())
-        if not self.country or prefix is None:
-            return ""
-        # The letters may be part of the code itself, as in the British "E1 6AN" and the Irish "D02 X285".
-        if self.form is None:
-            may_be_own = not prefix["hyphen"] or not _without_prefix(postal_code).isdecimal()
-        else:
-            may_be_own = _matches(self.form, postal_code)
-        if may_be_own:
-            return ""
-        # Without a hyphen, they may also be a state's, as in "CA 94105".
-        if not prefix["hyphen"] and is_region(self.country, prefix["letters"]):
+        if not self.country or prefix is None or self._is_own_prefix(prefix, postal_code):
             return ""
         named = _VEHICLE_CODES.get(prefix["letters"]) or country_with_code(prefix["letters"]) or self.country
         shares_codes = named in _TERRITORIES.get(self.country, ()) or self.country in _TERRITORIES.get(named, ())
-        return "" if named == self.country or shares_codes else named
+        # Most letters are some country's code. Singapore's "S238823" is not Swedish, because it has six digits.
+        return named if named != self.country and not shares_codes and _has_format_of(named, postal_code) else ""
+
+    def _is_own_prefix(self, prefix: re.Match[str], postal_code: str) -> bool:
+        letters, own_format = prefix["letters"], _format_of(self.country)
+        # Where there are no postal codes, people enter box numbers, such as "N-4843" in the Bahamas.
+        if own_format is None or letters == _ABBREVIATIONS.get(self.country):
+            return True
+        # The letters may be part of the code itself, as in the British "E1 6AN" and the Irish "D02 X285".
+        if _matches(own_format, postal_code):
+            return True
+        # They may also be a state's, as in "CA 94105". After a hyphen, the code must lie in that state: "MA-02139".
+        if not prefix["hyphen"]:
+            return is_region(self.country, letters)
+        start = _starts_by_region(self.country).get(letters)
+        return bool(start and re.match(start, _without_prefix(postal_code)))
 
     def territory_of(self, postal_code: str) -> str:
         """Returns "RE" for France's 97400, which is in Réunion. Returns "" for a code of the country proper."""
@@ -100,16 +106,37 @@ def _rules(code: str) -> AddressRules:
     # In Google's list of required fields, A is the street, C the city and Z the postal code. The default is AC.
     required = data.get("require", "AC")
     needs_postal_code = "Z" in required
-    forms = [data["zip"]] if "zip" in data else []
-    if code in _ALSO_IN_USE:
-        forms.append(_ALSO_IN_USE[code])
     return AddressRules(
         country=code,
         needs_city="C" in required and code not in _CITY_STATES,
         needs_postal_code=needs_postal_code,
-        form=re.compile("|".join(forms)) if needs_postal_code and forms else None,
+        form=_format_of(code) if needs_postal_code else None,
         example=data.get("zipex", "").partition(",")[0],
     )
+
+
+@cache
+def _format_of(country: str) -> re.Pattern[str] | None:
+    """Returns None if the country has no postal codes."""
+    try:
+        form = load_validation_data(country)[country].get("zip")
+    except ValueError:
+        return None
+    if country in _ALSO_IN_USE:
+        form = f"{form}|{_ALSO_IN_USE[country]}"
+    return re.compile(form) if form else None
+
+
+@cache
+def _starts_by_region(country: str) -> dict[str, str]:
+    """Maps the key of each of the country's regions to a pattern for the start of its postal codes."""
+    regions = load_validation_data(country).items()
+    return {path.removeprefix(f"{country}/"): data["zip"] for path, data in regions if "/" in path and "zip" in data}
+
+
+def _has_format_of(country: str, postal_code: str) -> bool:
+    form, bare = _format_of(country), _without_prefix(postal_code)
+    return form is not None and any(_matches(form, code) for code in (postal_code, bare, country + bare))
 
 
 @cache

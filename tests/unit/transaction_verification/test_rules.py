@@ -112,6 +112,8 @@ def test_no_contact_crashes(contact: str) -> None:
         ("〒060-0001", "Japan"), ("LT01103", "Lietuva"), ("D10115", "Germany"), ("CEP 01310-100", "Brasil"),
         ("CA 94105", "US"), ("RM 00184", "IT"), ("PLZ 10115", "DE"), ("D - 10115", "DE"), ("E1 6AN", "GB"),
         ("D02 X285", "IE"), ("B1636", "AR"), ("F-97400", "RE"), ("FL-9490", "CH"), ("I-47890", "SM"), ("L-1234", "LU"),
+        ("S238823", "SG"), ("TK 105 57", "GR"), ("AE 09012", "US"), ("MA-02139", "US"), ("MH-400001", "IN"),
+        ("PK 34000", "TR"), ("D-24", "IE"), ("B-1636", "AR"), ("N-4843", "BS"),
     ],
 )  # fmt: skip
 def test_postal_codes_of_their_country_pass(postal_code: str, country: str) -> None:
