@@ -36,6 +36,12 @@ _PUNCTUATION: Final = "‘’“”–—…".encode("cp1252")
 # With a few accents, several encodings score nearly the same. Those with this share of the best score count as equal.
 _LIKELY_SHARE: Final = 0.9
 _COMMONEST: Final = "cp1252"
+# A few Western names can score higher in another Windows code page, where "Nesbø" is "Nesbř". Against those pages, this
+# share is enough for the commonest encoding. Their own languages leave it about 0.6 at most.
+_WINDOWS_SHARE: Final = 0.75
+# A text in one of these alphabets has whole words of non-ASCII bytes. Single ones are accents, as in "Déjà".
+_OTHER_ALPHABETS: Final = ("cp1251", "cp1253", "cp1255", "cp1256", "cp866", "koi8-r")
+_NON_ASCII_WORD: Final = re.compile(rb"[\x80-\xff]{3}")
 _NON_ASCII: Final = re.compile(r"[^\x00-\x7f]")
 _WORD: Final = re.compile(r"(?:\w|[^\x00-\x7f]){1,30}")
 _WORDS_SHOWN: Final = 12
@@ -48,7 +54,10 @@ def detect(data: bytes) -> str:
     encoding = next(iter(_likely(data, (*_UNICODE, *LEGACY))), "utf-8")
     if _is_unicode(encoding) or data.isascii():
         return encoding
-    likely = _likely(_passages(data), LEGACY) or [encoding]
+    sample = _passages(data)
+    likely = _likely(sample, LEGACY) or [encoding]
+    if likely[0].startswith("cp125") and _COMMONEST in _likely(sample, LEGACY, _WINDOWS_SHARE):
+        return _COMMONEST
     return _COMMONEST if _COMMONEST in likely else likely[0]
 
 
@@ -109,11 +118,13 @@ def decoded_chunks(chunks: Iterable[bytes], encoding: str) -> Iterator[str]:
         raise InvalidInputError(message, argument="encoding") from None
 
 
-def _likely(data: bytes, candidates: Iterable[str]) -> list[str]:
+def _likely(data: bytes, candidates: Iterable[str], share: float = _LIKELY_SHARE) -> list[str]:
     """Returns the encoding that chardet prefers, and then those that it finds nearly as good."""
     # The import is slow, and most commands read no file.
     import chardet  # noqa: PLC0415
 
+    if not _NON_ASCII_WORD.search(data):
+        candidates = [each for each in candidates if each not in _OTHER_ALPHABETS]
     # By default, chardet would miss an accent that comes late in a large file.
     found = chardet.detect_all(
         data,
@@ -124,7 +135,7 @@ def _likely(data: bytes, candidates: Iterable[str]) -> list[str]:
         compat_names=False,
         empty_input_encoding=None,
     )
-    least = _LIKELY_SHARE * found[0]["confidence"]
+    least = share * found[0]["confidence"]
     return [each["encoding"] for each in found if each["encoding"] and each["confidence"] >= least]
 
 

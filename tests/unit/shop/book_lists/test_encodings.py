@@ -60,6 +60,13 @@ def test_another_encoding_is_a_question_whose_answer_reads_the_file(title: str, 
     assert values(read_list(io.BytesIO(data), choices=answer), "title") == [(title,)]
 
 
+@pytest.mark.parametrize("rows", ["Déjà Dead,Kathy Reichs,9", "The Snowman,Jo Nesbø,9\nUnmanned,José Marzán,9"])
+def test_a_few_western_names_in_an_english_list_are_not_taken_for_another_language(rows: str) -> None:
+    english = "The Long Way Home,Ann Reed,9\n" * 20
+    (answer,) = question_about(f"Title,Author,Price\n{english}{rows}\n".encode("cp1252")).answers()
+    assert answer.encoding == "cp1252"
+
+
 def test_the_sample_words_show_a_rare_letter_after_many_common_ones() -> None:
     rows = "".join(f"Café{number},9\n" for number in range(50))
     assert "Café0, Brontë." in question_about(f"Title,Price\n{rows}Brontë,9\n".encode("cp1252")).reason
