@@ -8,6 +8,8 @@ from typing import Final
 _CONTROL: Final = re.compile(r"[\x80-\x97\x99-\x9f]")
 # A garbled letter becomes at least two characters. The second half of "à" may have become a plain space.
 _SUSPECT: Final = re.compile(r"[^\x00-\x7f]{2}|Ã ")
+# ftfy overlooks these if the text has no other garbled letter: "å" as in "HÃ¥kan", and a closing quotation mark.
+_CERTAIN: Final = re.compile("Ã¥|â€")
 _CHARACTERS_BEFORE: Final = 10
 _CHARACTERS_AFTER: Final = 40
 # ftfy takes the end of a quoted Portuguese word in capitals, such as «IRMÃ», for a garbled letter.
@@ -28,6 +30,8 @@ def is_garbled(text: str) -> bool:
     suspect = None if text.isascii() else _SUSPECT.search(text)
     if suspect is None:
         return False
+    if _CERTAIN.search(text):
+        return True
     # The import is slow, and most commands read no file.
     import ftfy  # noqa: PLC0415
 

@@ -97,6 +97,8 @@ def test_accents_that_are_garbled_in_the_file_do_not_go_on_sale() -> None:
     [
         "Ã–l und Salz",
         "Ã„pfel",
+        "PÃ¥ spaning",
+        "Kelpâ€",
         "Le goÃ»t",
         "Ã  la carte",
         "Å\x81Ã³dÅº",
