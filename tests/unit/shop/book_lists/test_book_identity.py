@@ -185,7 +185,13 @@ def test_a_subtitle_is_not_taken_for_the_title() -> None:
 
 
 @pytest.mark.parametrize("is_strict", [True, False])
-@pytest.mark.parametrize("heading", ["N° ISBN", "Référence", "", "Code EAN13", "Product code", "ISBN (10 digits)"])
+@pytest.mark.parametrize(
+    "heading",
+    [
+        "N° ISBN", "Référence", "", "Code EAN13", "Product code", "ISBN (10 digits)", "ISBNs", "ISBN/ISSN",
+        "ISBN (no hyphens)", "Bestell-Nr.", "Kod EAN",
+    ],
+)  # fmt: skip
 def test_a_column_of_isbns_is_recognised_by_its_values(heading: str, is_strict: bool) -> None:
     found = read(f"Titre;{heading};Prix", f"Kelp;{KELP_10};9", "Dulse;;7", f"Salt;{SALT};8", is_strict=is_strict)
     assert values(found, "isbn") == [(KELP,), ("",), (SALT,)]
