@@ -17,8 +17,10 @@ VOLUME: Final = re.compile(
 # pandas writes 2.0 for every number of a column that has an empty cell.
 _WHOLE_NUMBER: Final = re.compile(r"(\d{1,4})(?:[.,]00?)?")
 _WORD: Final = re.compile(r"[\w+#]+")
-_BEFORE_SUBTITLE: Final = re.compile(r"[:;(\[]|\s[-–—/]\s|[.,?!]\s")
-_FINAL_BRACKETS: Final = re.compile(r"\([^()]*\)$|\[[^\[\]]*\]$")
+_BEFORE_SUBTITLE: Final = re.compile(r"[:;(\[|—]|\s[-–/]\s|[.,?!]\s")
+_AFTER_SUBTITLE: Final = re.compile(r"[:()\[\]|—]|\s[-–]\s")
+# So many words are the subtitle even if no punctuation sets them off.
+_UNMISTAKABLE_WORDS: Final = 3
 # A title keeps the language of the column's heading.
 _MARKERS: Final = {
     "tome": "Tome", "band": "Band", "bd": "Band", "teil": "Teil", "tomo": "Tomo", "deel": "Deel", "part": "Part",
@@ -84,10 +86,11 @@ def _has_subtitle(title: str, subtitle: str) -> bool:
     """True for "Tides: North (Paperback)" and "North", but not for "Poems and Letters" and "Letters"."""
     if not has_words(title, subtitle):
         return False
-    endings = []
-    for text in (title, _FINAL_BRACKETS.sub("", title)):
-        endings += [text, *(text[mark.end() :] for mark in _BEFORE_SUBTITLE.finditer(text))]
-    return _padded(subtitle) in map(_padded, endings)
+    if len(_WORD.findall(subtitle)) >= _UNMISTAKABLE_WORDS and _padded(title).endswith(_padded(subtitle)):
+        return True
+    starts = [0, *(mark.end() for mark in _BEFORE_SUBTITLE.finditer(title))]
+    ends = [len(title), *(mark.start() for mark in _AFTER_SUBTITLE.finditer(title))]
+    return any(_padded(title[start:end]) == _padded(subtitle) for start in starts for end in ends)
 
 
 def _padded(text: str) -> str:
