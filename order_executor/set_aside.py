@@ -8,13 +8,15 @@ import asyncio
 import math
 from typing import Final
 
+from order_executor.retry_policy import BACKOFF
 from utils.runtime.retries import Backoff
 
-_BACKOFF: Final = Backoff(first_s=0.25, longest_s=5.0)
+# The cause may be an outage behind an added participant, so an order waits no longer than after any other outage.
+_BACKOFF: Final = Backoff(first_s=0.25, longest_s=BACKOFF.longest_s)
 # The pause between two turns while retries still fail, and the one after a fix, which lets the orders drain quickly.
 _PAUSE_S: Final = 0.1
 _DRAINING_PAUSE_S: Final = 0.01
-# The bug counts as fixed when no retry has failed for this long.
+# The cause counts as fixed when one of the orders has finished, or when no retry has failed for this long.
 _CALM_S: Final = 1.0
 
 
@@ -37,7 +39,8 @@ class SetAside:
         return self._failures[order_id]
 
     def discard(self, order_id: str) -> None:
-        self._failures.pop(order_id, None)
+        if self._failures.pop(order_id, None) is not None:
+            self._failed_at = -math.inf
 
     async def wait_for_turn(self, order_id: str) -> None:
         await asyncio.sleep(_BACKOFF.delay_s(self._failures.get(order_id, 1)))

@@ -17,8 +17,8 @@ from utils.rpc.errors import Internal, ServiceError
 log = get_logger()
 
 BUG_EVENT: Final = "alarm: the code raised an exception for an order"
-# A failing order is retried every few seconds, so its traceback is repeated about twice an hour.
-_LOGGED_EVERY: Final = 500
+# A failing order is retried about once a second, so its traceback is repeated about twice an hour.
+_LOGGED_EVERY: Final = 2_000
 
 
 def report_bug(error: Exception, service: str, order_id: str = "") -> Internal:

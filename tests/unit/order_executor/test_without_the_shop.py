@@ -35,7 +35,7 @@ async def test_an_order_with_a_bill_is_set_aside_with_its_cause_while_the_others
     world = world_with_a_bill()
     setup = Setup(world, extension=Extension())
     async with setup.running():
-        await eventually_async(lambda: world.queue.handed_out.count(BILLED) > 5, "the order is tried again", 60)
+        await eventually_async(lambda: world.queue.handed_out.count(BILLED) > 10, "the order is tried again", 60)
         leading = setup.executor.leading
         assert leading is not None
         (problem,) = leading.failing.report(lambda waiting: remedy(leading, waiting))
