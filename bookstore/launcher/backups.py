@@ -70,8 +70,11 @@ def earlier_default_folder(data_directory: Path) -> Path:
 def all_default_folders(data_directory: Path) -> list[Path]:
     """Returns the existing default folders of all the user's shops, including those that were moved or deleted."""
     # For a shop outside a clone, the earlier default folder is today's root.
-    folders = (*sorted(_default_root().glob("*")), _default_root(), earlier_default_folder(data_directory))
-    return [folder for folder in dict.fromkeys(folders) if folder.is_dir()]
+    folders = [_default_root(), earlier_default_folder(data_directory)]
+    # HOME may be another account's, as under a process manager that changes only the user.
+    with contextlib.suppress(OSError):
+        folders = [*sorted(_default_root().iterdir()), *folders]
+    return list(filter(os.path.isdir, dict.fromkeys(folders)))
 
 
 def ignore_in_git(path: Path, *, is_series: bool) -> None:

@@ -4,8 +4,10 @@ import argparse
 import asyncio
 import contextlib
 import errno
+import os
 import shutil
 from pathlib import Path
+from typing import Any
 from unittest import mock
 
 import pytest
@@ -13,7 +15,7 @@ import pytest
 from bookstore.backup import keys
 from bookstore.cli import backup
 from bookstore.launcher import data_files, state, supervisor
-from bookstore.launcher.backups import LocalBackups, default_folder
+from bookstore.launcher.backups import LocalBackups, all_default_folders, default_folder
 from tests.support.bookstore.runners import unstarted
 from utils.config import ConfigError
 
@@ -40,6 +42,20 @@ def test_a_reset_keeps_the_backups_and_the_next_shop_does_not_take_them_for_its_
     shop.mkdir()
     assert file.exists()
     assert file_of(shop) != file
+
+
+def test_a_home_that_cannot_be_read_hides_only_its_own_backups(shop: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    real_stat = os.stat
+
+    def stat(path: Path, **options: Any) -> os.stat_result:
+        # Permissions would not stop root.
+        if str(path).startswith(os.environ["XDG_DATA_HOME"]):
+            raise PermissionError(errno.EACCES, "Permission denied", path)
+        return real_stat(path, **options)
+
+    (beside := shop.with_name("shop-backups")).mkdir()
+    monkeypatch.setattr(os, "stat", stat)
+    assert all_default_folders(shop) == [beside]
 
 
 def test_a_folder_that_the_owner_named_is_not_created(shop: Path, monkeypatch: pytest.MonkeyPatch) -> None:
