@@ -107,7 +107,7 @@ class Series:
 
     def _folders(self) -> list[Path]:
         earlier = [backups.earlier_default_folder(self.data_directory)] if self._is_default() else []
-        return [self.path.parent, *earlier]
+        return list(dict.fromkeys((self.path.parent, *earlier)))
 
     def _is_default(self) -> bool:
         return self.path.parent == backups.default_folder(self.data_directory)

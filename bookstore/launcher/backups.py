@@ -49,9 +49,14 @@ def interval_s(text: str) -> int:
 
 
 def default_folder(data_directory: Path) -> Path:
-    """Each data directory has its own folder. It is outside the clone, so that `git clean` does not delete it."""
+    """Each data directory has its own folder. It is outside the clone, so that `git clean` does not delete it.
+
+    A service account may have no home that it can write to. Its folder is then beside the data directory.
+    """
     readable = re.sub(r"\W+", "-", f"{data_directory.parent.name} {data_directory.name}").strip("-")[-50:]
-    return _default_root() / f"{readable}-{hashlib.sha256(bytes(data_directory)).hexdigest()[:8]}"
+    folder = _default_root() / f"{readable}-{hashlib.sha256(bytes(data_directory)).hexdigest()[:8]}"
+    nearest = next(filter(os.path.exists, (folder, *folder.parents)))
+    return folder if os.access(nearest, os.W_OK | os.X_OK) else earlier_default_folder(data_directory)
 
 
 def create_default_folder(data_directory: Path) -> Path:
@@ -148,7 +153,7 @@ class LocalBackups:
         }
         if variables != remembered and (remembered or settings != _Settings()):
             write_durably(data_directory / _REMEMBERED, json.dumps(variables))
-        # The folder may be missing or read-only, and nothing is written there any more.
+        # The folder may be missing or read-only.
         with contextlib.suppress(OSError):
             ignore_in_git(earlier_default_folder(data_directory) / "shop.backup", is_series=True)
 

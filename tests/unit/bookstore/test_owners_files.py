@@ -10,8 +10,9 @@ from unittest import mock
 import pytest
 
 from bookstore.backup import archive
+from bookstore.backup.series import Series
 from bookstore.launcher import lifecycle, postgres, rollback_copy, system
-from bookstore.launcher.backups import LocalBackups
+from bookstore.launcher.backups import LocalBackups, file_name
 from bookstore.launcher.postgres_programs import PostgresError
 from tests.support.bookstore.repositories import added_by_git, git
 from tests.support.command import bookstore, output_of
@@ -180,6 +181,15 @@ def test_the_backups_survive_git_clean_and_any_clone_lists_them(clone: Path, tmp
     assert not shop.exists()
     for data_directory in (shop, tmp_path / "new clone/.data"):
         assert f"{line})" in output_of(data_directory, "backups")
+
+
+def test_an_account_without_a_home_has_its_backups_beside_the_data_directory(tmp_path: Path) -> None:
+    os.environ["XDG_DATA_HOME"] = f"{os.devnull}/.local/share"
+    start(shop := tmp_path / "shop")
+    backup = write_backup(shop)
+    assert backup.parent == tmp_path / "shop-backups"
+    series = Series(backup.with_name(file_name(shop)), shop)
+    assert series.own() == [backup]
 
 
 def test_clones_of_the_same_name_have_separate_default_folders(tmp_path: Path) -> None:
