@@ -8,6 +8,7 @@ data directory, add it here. Otherwise `reset` keeps it.
 | a file that is listed here, or its `.partial` | deletes it |
 | a folder that is listed here | deletes it if it holds nothing else |
 | a symbolic link in place of either | removes only the link, so that the next shop does not find the old data |
+| the `.DS_Store` that macOS leaves in a folder | deletes it, because a restore and initdb need an empty folder |
 | anything else | keeps it |
 """
 
@@ -30,6 +31,7 @@ from utils.config import ConfigError
 Layout: TypeAlias = Mapping[str | re.Pattern[str], "Layout | None"]
 # A file is written under this suffix, and then renamed.
 _PARTIAL: Final = ".partial"
+_FINDER_FILE: Final = ".DS_Store"
 
 
 def _files(*names: str | re.Pattern[str]) -> Layout:
@@ -198,7 +200,8 @@ def _foreign(folder: Path, layout: Layout) -> Iterator[Path]:
 
 
 def _is_listed(path: Path, layout: Layout) -> bool:
-    is_file_name = any(_matches(path.name, name) for name, contents in layout.items() if contents is None)
+    file_names = (_FINDER_FILE, *(name for name, contents in layout.items() if contents is None))
+    is_file_name = any(_matches(path.name, name) for name in file_names)
     contents = _layout_of_folder(path.name, layout)
     if path.is_symlink():
         # A wildcard would match every link of the owner's.

@@ -100,6 +100,13 @@ def test_reset_deletes_only_the_shops_files_and_names_the_others(tmp_path: Path)
     assert "  logs/visitors.log\n" in output
 
 
+def test_reset_leaves_nothing_of_a_shop_that_was_opened_in_the_finder(tmp_path: Path) -> None:
+    start(shop := tmp_path / "shop")
+    create(shop, ".DS_Store", "postgres/.DS_Store")
+    output_of(shop, "reset")
+    assert not shop.exists()
+
+
 def test_reset_deletes_the_journal_of_an_added_participant(tmp_path: Path) -> None:
     shop = create(tmp_path / "shop", "system.lock", "loyalty/points.sqlite", "loyalty/loyalty.py", "other/my.sqlite")
     (shop / "participants.json").write_text('{"loyalty": "127.0.0.1:1"}')
