@@ -13,6 +13,7 @@ data directory, add it here. Otherwise `reset` keeps it.
 """
 
 import contextlib
+import logging
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
@@ -26,6 +27,8 @@ from bookstore.launcher.state import LIVE_MARKER, LOCK_FILE, STATE_FILE
 from bookstore.launcher.system import PORTS, POSTGRES
 from utils.cluster.topology import BACK_OFFICE, CLUSTER_NODES_MAX, NODE_PREFIXES, PAYMENT
 from utils.config import ConfigError
+
+_log = logging.getLogger(__name__)
 
 # The contents of a folder, by glob pattern or regular expression. A file has None, and a folder has its own layout.
 Layout: TypeAlias = Mapping[str | re.Pattern[str], "Layout | None"]
@@ -145,7 +148,15 @@ def would_delete(data_directory: Path, file: Path) -> bool:
 
 
 def ignore_in_git(data_directory: Path) -> None:
-    """Makes git ignore the whole directory, or only the shop's files if the owner has files there. Raises OSError."""
+    """Makes git ignore the whole directory, or only the shop's files if the owner has files there."""
+    try:
+        _ignore_in_git(data_directory)
+    except OSError as error:
+        # The .gitignore or a folder may be another account's, which must not keep the shop from starting.
+        _log.warning("Git may not ignore the shop's secrets and data in %s: %s", data_directory, error)
+
+
+def _ignore_in_git(data_directory: Path) -> None:
     layout = _layout_of(data_directory)
     foreign = [path.relative_to(data_directory) for path in _foreign(data_directory, layout)]
     if not foreign:

@@ -171,6 +171,15 @@ def test_git_still_sees_the_owners_files_in_a_data_directory(clone: Path, own_ru
     assert set(added_by_git(clone)) == owners
 
 
+def test_a_gitignore_that_cannot_be_written_causes_only_a_warning(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    # Permissions would not stop root.
+    (tmp_path / ".gitignore").mkdir()
+    start(tmp_path)
+    assert "Git may not ignore" in caplog.text
+
+
 def test_git_ignores_the_default_backups_of_release_2_0(clone: Path) -> None:
     start(shop := clone / "new-shop")
     LocalBackups(create(shop.with_name("new-shop-backups"), "shop-1.backup").with_name("new-shop")).prepare()
