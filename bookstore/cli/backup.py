@@ -105,7 +105,8 @@ def _list(data_directory: Path, _: argparse.Namespace) -> None:
 
 
 def _line_about(backup: listing.Found) -> str:
-    notes = [_size(backup.size_bytes), "encrypted" if backup.is_encrypted else "not encrypted"]
+    encryption = "encrypted" if backup.is_encrypted else "not encrypted"
+    notes = [_size(backup.size_bytes), encryption if backup.is_readable else "your account cannot read it"]
     if backup.is_of_this_shop:
         notes.append("this shop's")
     return f"{backup.written_at:%Y-%m-%d %H:%M} UTC  {report.location(backup.path)} ({', '.join(notes)})"

@@ -9,7 +9,7 @@ from unittest import mock
 
 import pytest
 
-from bookstore.backup import archive
+from bookstore.backup import archive, listing
 from bookstore.backup.series import Series
 from bookstore.launcher import lifecycle, postgres, rollback_copy, system
 from bookstore.launcher.backups import LocalBackups, file_name
@@ -222,6 +222,15 @@ def test_the_list_has_the_backups_of_release_2_0_and_those_in_a_named_folder(tmp
     for folder in folders:
         folder.mkdir()
         assert str(write_backup(shop, folder)) in output_of(shop, "backups")
+
+
+def test_a_backup_of_another_account_is_listed_without_being_opened(tmp_path: Path) -> None:
+    start(shop := tmp_path / ".data")
+    backup = write_backup(shop)
+    # Permissions would not stop root.
+    with mock.patch("os.access", return_value=False), mock.patch.object(Path, "open", side_effect=PermissionError):
+        (found,) = listing.backups_in(backup.parent, tmp_path / "new clone/.data")
+    assert (found.path, found.is_readable) == (backup, False)
 
 
 def test_a_key_is_not_put_where_git_would_publish_or_delete_it(clone: Path, tmp_path: Path) -> None:
