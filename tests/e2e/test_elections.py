@@ -1,10 +1,13 @@
 """The guarantees also hold when the executors use leader rotation or the Bully election."""
 
+import json
 import os
 import signal
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
 import httpx
 import pytest
@@ -21,6 +24,7 @@ from utils.cluster.topology import PAYMENT, nodes_of
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 ORDERS = 40
+STAYING_ON = ("rotation postponed: orders are slow", "leadership was not handed over")
 
 
 @contextmanager
@@ -33,12 +37,22 @@ def running(directory: Path, **settings: str) -> Iterator[tuple[RunningSystem, h
         yield system, http
 
 
+def executors_events(system: RunningSystem) -> list[dict[str, Any]]:
+    logs = (system.data_directory / "logs").glob("order_executor_*.log")
+    return [json.loads(line) for log in logs for line in log.read_text().splitlines() if line.startswith("{")]
+
+
 def test_leadership_rotates_after_every_order(tmp_path: Path) -> None:
     with running(tmp_path, LEADERSHIP_ROTATION="every:1") as (system, http):
-        log, (_, epoch) = CustomersLog(system), executor_leader(system)
+        log = CustomersLog(system)
         log.order(http, ORDERS)
         log.check(http)
-        assert executor_leader(system)[1] >= epoch + ORDERS - 1
+    events = executors_events(system)
+    orders_by_epoch = Counter(event["epoch"] for event in events if event["event"] == "decided")
+    # On a busy machine, a leader may have to stay on, and then says so.
+    stayed_on = {event["epoch"] for event in events if event["event"] in STAYING_ON}
+    assert orders_by_epoch.total() == ORDERS
+    assert {orders for epoch, orders in orders_by_epoch.items() if epoch not in stayed_on} == {1}
 
 
 def test_bully_the_highest_leads_is_killed_and_leads_again(tmp_path: Path) -> None:

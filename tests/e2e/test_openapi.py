@@ -30,6 +30,8 @@ def test_every_response_conforms_to_the_openapi_file(system: RunningSystem) -> N
             "--phases", "examples,coverage,fuzzing",
             "--max-examples", "25",
             "--seed", "1",
+            # The default of 10 s would measure the machine, on which other tests start their shops.
+            "--request-timeout", "120",
             "--generation-database", "none",
             "--no-color",
         ],
