@@ -104,7 +104,7 @@ def customers(title: str) -> Iterator[Customers]:
 
 
 def _post_with_retries(key: str, title: str, refused: list[str]) -> Any:
-    """Posts an order and returns the response body. Retries after connection errors and 503 responses.
+    """Posts an order and returns the response body. Retries after connection errors, a 503 and `order_pending`.
 
     Appends each 503 body to `refused`. Raises AssertionError for any other error status, or TimeoutError.
     """
@@ -123,6 +123,9 @@ def _post_with_retries(key: str, title: str, refused: list[str]) -> Any:
             continue
         if response.status_code == 200:
             return response.json()
+        # The order is accepted, but a container that it needs may take longer to restart than the checkout waits.
+        if response.status_code == 504 and response.json()["error"]["code"] == "order_pending":
+            continue
         assert response.status_code == 503, response.text
         refused.append(response.text)
         waiting.wait(float(response.headers["Retry-After"]))
