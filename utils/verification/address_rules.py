@@ -18,7 +18,7 @@ _VEHICLE_CODES = {
     "A": "AT", "B": "BE", "D": "DE", "E": "ES", "F": "FR", "FL": "LI", "H": "HU", "I": "IT", "L": "LU", "M": "MT",
     "N": "NO", "P": "PT", "RSM": "SM", "S": "SE", "SF": "FI", "SLO": "SI", "UK": "GB", "V": "VA",
 }  # fmt: skip
-# These abbreviate "postal code" in the country's language, and are also the code of a country with the same format.
+# In Turkey, "PK" abbreviates "postal code". It is also the code of Pakistan, whose postal codes have the same format.
 _ABBREVIATIONS = {"TR": "PK"}
 # These places have their own country codes, but their postal codes also fit another country. The first match counts.
 _TERRITORIES = {

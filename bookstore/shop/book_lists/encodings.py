@@ -36,8 +36,8 @@ _PUNCTUATION: Final = "‘’“”–—…".encode("cp1252")
 # With a few accents, several encodings score nearly the same. Those with this share of the best score count as equal.
 _LIKELY_SHARE: Final = 0.9
 _COMMONEST: Final = "cp1252"
-# A few Western names can score higher in another Windows code page, where "Nesbø" is "Nesbř". Against those pages, this
-# share is enough for the commonest encoding. Their own languages leave it about 0.6 at most.
+# A few Western names can score higher in another Windows code page, where "Nesbø" is "Nesbř". So cp1252 wins against
+# such a page if it reaches this share of the best score. For a text in that page's language, it reaches about 0.6.
 _WINDOWS_SHARE: Final = 0.75
 # A text in one of these alphabets has whole words of non-ASCII bytes. Single ones are accents, as in "Déjà".
 _OTHER_ALPHABETS: Final = ("cp1251", "cp1253", "cp1255", "cp1256", "cp866", "koi8-r")

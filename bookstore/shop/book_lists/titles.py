@@ -19,7 +19,7 @@ _WHOLE_NUMBER: Final = re.compile(r"(\d{1,4})(?:[.,]00?)?")
 _WORD: Final = re.compile(r"[\w+#]+")
 _BEFORE_SUBTITLE: Final = re.compile(r"[:;(\[|—]|\s[-–/]\s|[.,?!]\s")
 _AFTER_SUBTITLE: Final = re.compile(r"[:()\[\]|—]|\s[-–]\s")
-# So many words are the subtitle even if no punctuation sets them off.
+# A subtitle with at least this many words is recognised at the end of a title, even without punctuation before it.
 _UNMISTAKABLE_WORDS: Final = 3
 # A title keeps the language of the column's heading.
 _MARKERS: Final = {
