@@ -51,14 +51,13 @@ _CHUNK_BYTES: Final = 1024 * 1024
 def detect(data: bytes) -> str:
     """Returns the likeliest encoding. Unless it is Unicode, it is only a guess."""
     # chardet names no encoding for data with many control characters, such as cells that are padded with NUL.
-    encoding = next(iter(_likely(data, (*_UNICODE, *LEGACY))), "utf-8")
+    encoding = next(iter(_scores(data, (*_UNICODE, *LEGACY))), "utf-8")
     if _is_unicode(encoding) or data.isascii():
         return encoding
-    sample = _passages(data)
-    likely = _likely(sample, LEGACY) or [encoding]
-    if likely[0].startswith("cp125") and _COMMONEST in _likely(sample, LEGACY, _WINDOWS_SHARE):
-        return _COMMONEST
-    return _COMMONEST if _COMMONEST in likely else likely[0]
+    scores = _scores(_passages(data), LEGACY)
+    best = next(iter(scores), encoding)
+    share = _WINDOWS_SHARE if best.startswith("cp125") else _LIKELY_SHARE
+    return _COMMONEST if _COMMONEST in _nearly_best(scores, share) else best
 
 
 def is_plausible(data: bytes, encoding: str) -> bool:
@@ -66,7 +65,7 @@ def is_plausible(data: bytes, encoding: str) -> bool:
     sample = _passages(data)
     try:
         text = sample.decode(encoding)
-        likely = _likely(sample, (*LEGACY, encoding))
+        likely = _nearly_best(_scores(sample, (*LEGACY, encoding)), _LIKELY_SHARE)
     except (LookupError, ValueError):
         # Either the data is not valid in this encoding, or chardet cannot judge the encoding.
         return False
@@ -118,8 +117,8 @@ def decoded_chunks(chunks: Iterable[bytes], encoding: str) -> Iterator[str]:
         raise InvalidInputError(message, argument="encoding") from None
 
 
-def _likely(data: bytes, candidates: Iterable[str], share: float = _LIKELY_SHARE) -> list[str]:
-    """Returns the encoding that chardet prefers, and then those that it finds nearly as good."""
+def _scores(data: bytes, candidates: Iterable[str]) -> dict[str, float]:
+    """Returns chardet's confidence in each encoding that can read the data, with the one that it prefers first."""
     # The import is slow, and most commands read no file.
     import chardet  # noqa: PLC0415
 
@@ -135,8 +134,17 @@ def _likely(data: bytes, candidates: Iterable[str], share: float = _LIKELY_SHARE
         compat_names=False,
         empty_input_encoding=None,
     )
-    least = share * found[0]["confidence"]
-    return [each["encoding"] for each in found if each["encoding"] and each["confidence"] >= least]
+    scores: dict[str, float] = {}
+    for each in found:
+        # Latin-1 is reported as its superset, so cp1252 can occur twice.
+        if each["encoding"]:
+            scores.setdefault(each["encoding"], each["confidence"])
+    return scores
+
+
+def _nearly_best(scores: dict[str, float], share: float) -> list[str]:
+    best = next(iter(scores.values()), 0)
+    return [encoding for encoding, score in scores.items() if score >= share * best]
 
 
 def _passages(data: bytes) -> bytes:

@@ -4,6 +4,7 @@ A part is left out only if the title already has it as that part, because it may
 """
 
 import re
+from bisect import bisect
 from typing import Final
 
 from utils.catalogue.volumes import volume_number_of, with_bare_numbers
@@ -88,10 +89,22 @@ def _has_subtitle(title: str, subtitle: str) -> bool:
         return False
     if len(_WORD.findall(subtitle)) >= _UNMISTAKABLE_WORDS and _padded(title).endswith(_padded(subtitle)):
         return True
-    starts = [0, *(mark.end() for mark in _BEFORE_SUBTITLE.finditer(title))]
-    ends = [len(title), *(mark.start() for mark in _AFTER_SUBTITLE.finditer(title))]
-    return any(_padded(title[start:end]) == _padded(subtitle) for start in starts for end in ends)
+    words, wanted = _words(title), _words(subtitle)
+    starts = {0, *_words_before(_BEFORE_SUBTITLE, title)}
+    ends = {len(words), *_words_before(_AFTER_SUBTITLE, title)}
+    return any(words[start : start + len(wanted)] == wanted for start in starts if start + len(wanted) in ends)
+
+
+def _words_before(marks: re.Pattern[str], text: str) -> list[int]:
+    """Returns, for each of these marks in the text, how many words precede it."""
+    text = text.casefold()
+    word_ends = [word.end() for word in _WORD.finditer(text)]
+    return [bisect(word_ends, mark.start()) for mark in marks.finditer(text)]
+
+
+def _words(text: str) -> list[str]:
+    return _WORD.findall(text.casefold())
 
 
 def _padded(text: str) -> str:
-    return f" {' '.join(_WORD.findall(text.casefold()))} "
+    return f" {' '.join(_words(text))} "

@@ -80,6 +80,11 @@ def test_a_title_has_its_volume_and_its_subtitle_once(cells: str, title: str) ->
     assert values(read("Title;Volume;Subtitle;Price", f"{cells};9"), "title") == [(title,)]
 
 
+def test_a_title_with_thousands_of_punctuation_marks_does_not_stall_the_import() -> None:
+    [(title,)] = values(read("Title;Subtitle;Price", f"{'a b: ' * 5_000};b a;9"), "title")
+    assert title.startswith("a b: a b: ")
+
+
 @pytest.mark.parametrize(("heading", "value"), [("Band", "A"), ("Volume", "0.0012"), ("Volume (cm3)", "450")])
 def test_another_kind_of_volume_is_an_unknown_column(heading: str, value: str) -> None:
     assert [column.name for column in unclear(f"Title,Price,{heading}", f"Kelp,9,{value}").open_columns()] == [heading]
