@@ -53,6 +53,7 @@ def test_leadership_rotates_after_every_order(tmp_path: Path) -> None:
     stayed_on = {event["epoch"] for event in events if event["event"] in STAYING_ON}
     assert orders_by_epoch.total() == ORDERS
     assert {orders for epoch, orders in orders_by_epoch.items() if epoch not in stayed_on} == {1}
+    assert len(orders_by_epoch) > ORDERS / 2, "staying on must be the exception"
 
 
 def test_bully_the_highest_leads_is_killed_and_leads_again(tmp_path: Path) -> None:
