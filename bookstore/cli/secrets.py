@@ -127,10 +127,11 @@ def _set(secret: OwnerSecret, data_directory: Path) -> None:
         for user in secret.users:
             refuse_another_value(_environment_of(user, running), running)
     refuse_another_value(os.environ, None)
-    description = secret.store(data_directory, value)
     # In a container, the directory is the read-only root.
     if not _is_in_image():
+        data_directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         data_files.ignore_in_git(data_directory)
+    description = secret.store(data_directory, value)
     print(f"Stored {secret.name}: {description}.", flush=True)
 
 

@@ -25,6 +25,8 @@ NAME: Final = "backups"
 OFF: Final = "off"
 # This file of the data directory has the variables of the last start, by name.
 _REMEMBERED: Final = "backup_settings.json"
+# The folder `bookstore` beside it, in the home, is the default data directory outside a clone.
+_ROOT: Final = "bookstore-backups"
 _BACKUP_ID: Final = "backup_id"
 # A glob pattern for the stem of any shop's `file_name`.
 STEM_PATTERN: Final = f"shop-{'[0-9a-f]' * 8}"
@@ -49,14 +51,14 @@ def interval_s(text: str) -> int:
 
 
 def default_folder(data_directory: Path) -> Path:
-    """Each data directory has its own folder. It is outside the clone, so that `git clean` does not delete it.
-
-    A service account may have no home that it can write to. Its folder is then beside the data directory.
-    """
+    """Each data directory has its own folder, in a place where `git clean` does not delete it."""
+    beside = earlier_default_folder(data_directory)
+    # The owner has put this folder on another disk, which is safer than any default.
+    if os.path.islink(beside) or os.path.ismount(beside):  # noqa: PTH114  Path's raises without permission.
+        return beside
     readable = re.sub(r"\W+", "-", f"{data_directory.parent.name} {data_directory.name}").strip("-")[-50:]
-    folder = _default_root() / f"{readable}-{hashlib.sha256(bytes(data_directory)).hexdigest()[:8]}"
-    nearest = next(filter(os.path.exists, (folder, *folder.parents)))
-    return folder if os.access(nearest, os.W_OK | os.X_OK) else earlier_default_folder(data_directory)
+    name = f"{readable}-{hashlib.sha256(bytes(data_directory)).hexdigest()[:8]}"
+    return next(filter(_can_write, (root / name for root in _default_roots(data_directory))), beside)
 
 
 def create_default_folder(data_directory: Path) -> Path:
@@ -74,11 +76,13 @@ def earlier_default_folder(data_directory: Path) -> Path:
 
 def all_default_folders(data_directory: Path) -> list[Path]:
     """Returns the existing default folders of all the user's shops, including those that were moved or deleted."""
-    # For a shop outside a clone, the earlier default folder is today's root.
-    folders = [_default_root(), earlier_default_folder(data_directory)]
-    # HOME may be another account's, as under a process manager that changes only the user.
-    with contextlib.suppress(OSError):
-        folders = [*sorted(_default_root().iterdir()), *folders]
+    folders: list[Path] = []
+    for root in _default_roots(data_directory):
+        # HOME may be another account's, as under a process manager that changes only the user.
+        with contextlib.suppress(OSError):
+            # For a shop outside a clone, the earlier default folder is today's root.
+            folders += [*sorted(root.iterdir()), root]
+    folders.append(earlier_default_folder(data_directory))
     return list(filter(os.path.isdir, dict.fromkeys(folders)))
 
 
@@ -92,9 +96,17 @@ def ignore_in_git(path: Path, *, is_series: bool) -> None:
     gitignore.add(path.parent, [pattern, f"{pattern}.partial"])
 
 
-def _default_root() -> Path:
-    """The folder `bookstore` beside it is the default data directory outside a clone."""
-    return user_data_path("bookstore-backups", appauthor=False)
+def _default_roots(data_directory: Path) -> list[Path]:
+    """The second root is for a service account, which may have no home that it can write to."""
+    in_home = user_data_path(_ROOT, appauthor=False)
+    clone = gitignore.work_tree_of(data_directory)
+    return [in_home, clone / ".git" / _ROOT] if clone else [in_home]
+
+
+def _can_write(folder: Path) -> bool:
+    """Returns whether this account can write to the folder, or create it."""
+    nearest = next(filter(os.path.exists, (folder, *folder.parents)))
+    return os.access(nearest, os.W_OK | os.X_OK)
 
 
 def file_name(data_directory: Path) -> str:

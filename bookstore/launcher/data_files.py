@@ -13,7 +13,6 @@ data directory, add it here. Otherwise `reset` keeps it.
 """
 
 import contextlib
-import logging
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
@@ -27,8 +26,6 @@ from bookstore.launcher.state import LIVE_MARKER, LOCK_FILE, STATE_FILE
 from bookstore.launcher.system import PORTS, POSTGRES
 from utils.cluster.topology import BACK_OFFICE, CLUSTER_NODES_MAX, NODE_PREFIXES, PAYMENT
 from utils.config import ConfigError
-
-_log = logging.getLogger(__name__)
 
 # The contents of a folder, by glob pattern or regular expression. A file has None, and a folder has its own layout.
 Layout: TypeAlias = Mapping[str | re.Pattern[str], "Layout | None"]
@@ -148,12 +145,17 @@ def would_delete(data_directory: Path, file: Path) -> bool:
 
 
 def ignore_in_git(data_directory: Path) -> None:
-    """Makes git ignore the whole directory, or only the shop's files if the owner has files there."""
+    """Makes git ignore the whole directory, or only the shop's files if the owner has files there.
+
+    Raises OSError.
+    """
     try:
         _ignore_in_git(data_directory)
     except OSError as error:
-        # The .gitignore or a folder may be another account's, which must not keep the shop from starting.
-        _log.warning("Git may not ignore the shop's secrets and data in %s: %s", data_directory, error)
+        # The .gitignore or a folder may be another account's. That matters only where git could take the files.
+        if gitignore.work_tree_of(data_directory / gitignore.FILE):
+            cause = f"{error.strerror}, so the shop cannot hide its secrets from git"
+            raise OSError(error.errno, cause, error.filename or data_directory) from None
 
 
 def _ignore_in_git(data_directory: Path) -> None:

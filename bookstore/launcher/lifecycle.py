@@ -44,7 +44,7 @@ class Plan(NamedTuple):
 def claim(data_directory: Path, *, is_empty: bool, on_free_ports: bool, settings_file: Path | None) -> Iterator[Plan]:
     """Locks the data directory for the block, and checks that a bookstore can start in it.
 
-    Raises CannotStart or ConfigError.
+    Raises CannotStart, ConfigError or OSError.
     """
     reserved_variables.take_over()
     _check_owner(data_directory)

@@ -171,13 +171,17 @@ def test_git_still_sees_the_owners_files_in_a_data_directory(clone: Path, own_ru
     assert set(added_by_git(clone)) == owners
 
 
-def test_a_gitignore_that_cannot_be_written_causes_only_a_warning(
-    tmp_path: Path, caplog: pytest.LogCaptureFixture
-) -> None:
-    # Permissions would not stop root.
-    (tmp_path / ".gitignore").mkdir()
-    start(tmp_path)
-    assert "Git may not ignore" in caplog.text
+def test_a_gitignore_that_cannot_be_written_stops_a_shop_only_in_a_repository(clone: Path, tmp_path: Path) -> None:
+    inside, outside = clone / "new-shop", tmp_path / "new-shop"
+    for shop in (inside, outside):
+        # Permissions would not stop root.
+        (shop / ".gitignore").mkdir(parents=True)
+    start(outside)
+    with pytest.raises(OSError, match="cannot hide its secrets"):
+        start(inside)
+    refused = bookstore(inside, "secrets", "set", "SMTP_URL", typed="smtp://user:password@localhost")
+    assert "cannot hide its secrets" in refused.stderr
+    assert not (inside / "secrets").exists()
 
 
 def test_git_ignores_the_default_backups_of_release_2_0(clone: Path) -> None:
@@ -206,6 +210,22 @@ def test_an_account_without_a_home_has_its_backups_beside_the_data_directory(tmp
     assert backup.parent == tmp_path / "shop-backups"
     series = Series(backup.with_name(file_name(shop)), shop)
     assert series.own() == [backup]
+
+
+def test_the_backups_of_an_account_without_a_home_survive_git_clean(clone: Path) -> None:
+    os.environ["XDG_DATA_HOME"] = f"{os.devnull}/.local/share"
+    start(shop := clone / ".data")
+    backup = write_backup(shop)
+    git(clone, "clean", "-xfd")
+    assert not shop.exists()
+    assert str(backup) in output_of(shop, "backups")
+
+
+def test_backups_stay_on_the_disk_to_which_the_owner_has_linked_them(tmp_path: Path) -> None:
+    start(shop := tmp_path / ".data")
+    (disk := tmp_path / "disk").mkdir()
+    (tmp_path / ".data-backups").symlink_to(disk)
+    assert write_backup(shop).resolve().parent == disk
 
 
 def test_clones_of_the_same_name_have_separate_default_folders(tmp_path: Path) -> None:
