@@ -15,7 +15,7 @@ from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.thresholds import CAPACITIES
 from tests.faults.system.world.postgres import POSTGRES
 from tests.faults.system.world.releases import CURRENT, is_from_earlier_release
-from tests.faults.system.world.system import PAYMENT
+from tests.faults.system.world.system import PAYMENT, QUEUE
 from utils.db_client.keys import stock_key
 from utils.domain.order import BRAND_TEST_DECLINED
 from utils.pb.order_queue_pb2 import OrderRecord
@@ -82,8 +82,16 @@ async def _check_refusals(shop: SimulatedShop) -> None:
         assert refusal is None, f"guarantee 4: {order.order_id} is from a request that ordered nothing: {refusal}"
     if CAPACITIES.keys().isdisjoint(shop.setup.environment):
         for order in (*customers.orders, *customers.refused):
-            is_full = any(QUEUE_FULL in refusal for refusal in order.refusals.values())
+            is_full = any(_is_for_lack_of_room(shop, refusal) for refusal in order.refusals.values())
             assert not is_full, f"guarantee 4: a queue with ample room refused {order.order_id}: {order.refusals}"
+
+
+def _is_for_lack_of_room(shop: SimulatedShop, refusal: str) -> bool:
+    """A recovered queue skips many positions, so it rightly refuses new orders until it has handed out the old ones."""
+    has_skipped = any(
+        event.text == "the owner has accepted a loss" and QUEUE in event.fields["stores"] for event in shop.events.all
+    )
+    return QUEUE_FULL in refusal and not (has_skipped and "since the oldest waiting order" in refusal)
 
 
 def _check_reasons(shop: SimulatedShop, order: Order) -> None:

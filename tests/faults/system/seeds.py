@@ -37,6 +37,8 @@ def plan(seed: int) -> tuple[Scenario, Setup]:
         setup = resizing.prepare(setup, rng)
     if plot in _WITH_LARGE_DATA:
         setup = thresholds.allow_large_data(setup)
+    if plot is fail_any_order:
+        setup = thresholds.leave_room_beside_a_stuck_order(setup)
     return partial(_play, plot), setup
 
 

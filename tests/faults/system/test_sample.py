@@ -40,6 +40,20 @@ def test_a_new_leader_of_the_queue_hands_out_no_refund_that_is_already_complete(
     simulate(*seeds.plan(seed), seed=seed)
 
 
+# Not in CI, for the same reason.
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(390_605_014_675, id="a stuck order in a small queue"),
+        pytest.param(390_605_014_791, id="the same with one executor"),
+        pytest.param(390_605_014_788, id="new orders wait for those of a recovered queue"),
+    ],
+)
+def test_the_guarantees_hold_with_a_seed_that_once_failed(seed: int) -> None:
+    simulate(*seeds.plan(seed), seed=seed)
+
+
 def test_the_guarantees_hold_under_aimed_faults_with_small_thresholds() -> None:
     reached: set[str] = set()
     for seed in (8, 21):

@@ -80,6 +80,17 @@ def allow_large_data(setup: Setup) -> Setup:
     return replace(setup, constants=constants, raft_limits=raft_limits)
 
 
+def leave_room_beside_a_stuck_order(setup: Setup) -> Setup:
+    """A queue that holds only one order is rightly full for as long as that order is stuck."""
+    name = "QUEUE_WAITING_MAX"
+    environment, uneven = dict(setup.environment), dict(setup.uneven_environment)
+    if environment.get(name) == "1":
+        environment[name] = "2"
+    if name in uneven:
+        uneven[name] = tuple(value for value in uneven[name] if value != "1")
+    return replace(setup, environment=environment, uneven_environment=uneven)
+
+
 def make_uneven(setup: Setup) -> Setup:
     shrunk = {name: values for name, values in (VARIABLES | CAPACITIES).items() if name in setup.environment}
     uneven = {name: tuple(map(str, values)) for name, values in {**shrunk, **UNEVEN_VARIABLES}.items()}
