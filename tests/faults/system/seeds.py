@@ -64,7 +64,8 @@ def usual_setup(seed: int) -> Setup:
         clock_skew_s=rng.choice(_CLOCK_SKEWS_S),
     )
     # A refused customer pauses, which would count as a slow failover. So would a longer election timeout.
-    setup = thresholds.shrink(setup, seed, may_refuse=not times_failovers)
+    # The added participant's plot needs its order to enter the queue while no other order can leave it.
+    setup = thresholds.shrink(setup, seed, may_refuse=not times_failovers and plot is not add_fail_and_remove)
     return thresholds.make_uneven(setup) if not times_failovers and rng.random() < 0.5 else setup
 
 
