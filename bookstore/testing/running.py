@@ -47,6 +47,7 @@ class RunningSystem:
         self._options = ["--empty"] if is_empty else []
         self._supervisor: subprocess.Popen[bytes] | None = None
         self._access = contextlib.ExitStack()
+        self._is_starting = False
 
     def __enter__(self) -> Self:
         self.start()
@@ -57,6 +58,13 @@ class RunningSystem:
 
     def start(self) -> None:
         """Blocks until the bookstore is ready. Raises RuntimeError with the output of `up` if it fails to start."""
+        self._is_starting = True
+        try:
+            self._start()
+        finally:
+            self._is_starting = False
+
+    def _start(self) -> None:
         self.data_directory.mkdir(parents=True, exist_ok=True)
         output = self.data_directory / "up.log"
         own_settings = self.data_directory / "testing_settings.json"
@@ -119,8 +127,9 @@ class RunningSystem:
     def address(self, name: str) -> str:
         """Returns the host:port of a process. Raises RuntimeError while the system is stopped or starting."""
         system = self.state
-        if not system.processes:
-            raise RuntimeError("the system has not started its processes yet")
+        # A channel that another thread opened now would lack the operator's certificate for good.
+        if self._is_starting or not system.processes:
+            raise RuntimeError("the system is still starting")
         return f"{HOST}:{system.process(name).port}"
 
     def pid(self, name: str) -> int:

@@ -7,6 +7,7 @@ import socket
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -18,6 +19,7 @@ from tests.support.command import bookstore as run
 from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually
 from utils.cluster.topology import HOST
+from utils.rpc.transport import CLEAR_TEXT, Credentials, credentials_for
 
 WAIT_S = 60
 PROXIES = ("http_proxy", "https_proxy", "all_proxy", "grpc_proxy")
@@ -52,6 +54,23 @@ def test_a_wrong_setting_is_named_and_the_start_is_abandoned(tmp_path: Path) -> 
         RunningSystem(tmp_path, {**ONE_NODE, "LOG_LEVEL": "loud"}).start()
     assert not state.is_locked(tmp_path)
     assert not list(tmp_path.rglob("postmaster.pid")), "PostgreSQL was not shut down"
+
+
+# Not in CI: it starts a shop of its own, for a rare condition.
+@pytest.mark.slow
+@pytest.mark.system
+def test_another_thread_gets_no_address_before_the_operators_certificate(tmp_path: Path) -> None:
+    system = RunningSystem(tmp_path, {**ONE_NODE, **WITHOUT_MODEL})
+
+    def credentials() -> Credentials | None:
+        with contextlib.suppress(RuntimeError):
+            return credentials_for(system.address("db-node1"))
+        return None
+
+    with ThreadPoolExecutor() as threads:
+        first = threads.submit(eventually, credentials, "the database has an address", WAIT_S, pause_s_max=0.02)
+        with system:
+            assert first.result() is not CLEAR_TEXT
 
 
 @contextlib.contextmanager
