@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
   title: Bookstore checkout
-  version: 2.0.0
+  version: 3.0.0
   summary: Order books and track orders.
   description: |
     Money is an integer number of the currency's minor units, which field names call cents. Every error is JSON:

@@ -1,6 +1,6 @@
 // Builds the device and browser fields of a checkout request.
 
-const APP_VERSION = "2.0.0";
+const APP_VERSION = "3.0.0";
 
 export function describeDevice() {
   const agent = navigator.userAgent;
