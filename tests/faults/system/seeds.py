@@ -39,6 +39,8 @@ def plan(seed: int) -> tuple[Scenario, Setup]:
         setup = thresholds.allow_large_data(setup)
     if plot is fail_any_order:
         setup = thresholds.leave_room_beside_a_stuck_order(setup)
+    if plot is add_fail_and_remove:
+        setup = thresholds.leave_room_while_payment_hangs(setup)
     return partial(_play, plot), setup
 
 
@@ -64,8 +66,7 @@ def usual_setup(seed: int) -> Setup:
         clock_skew_s=rng.choice(_CLOCK_SKEWS_S),
     )
     # A refused customer pauses, which would count as a slow failover. So would a longer election timeout.
-    # The added participant's plot needs its order to enter the queue while no other order can leave it.
-    setup = thresholds.shrink(setup, seed, may_refuse=not times_failovers and plot is not add_fail_and_remove)
+    setup = thresholds.shrink(setup, seed, may_refuse=not times_failovers)
     return thresholds.make_uneven(setup) if not times_failovers and rng.random() < 0.5 else setup
 
 

@@ -91,6 +91,16 @@ def leave_room_beside_a_stuck_order(setup: Setup) -> Setup:
     return replace(setup, environment=environment, uneven_environment=uneven)
 
 
+def leave_room_while_payment_hangs(setup: Setup) -> Setup:
+    """Restores the limits at which the orders that wait for payment would keep a new one from the participants."""
+    limits = {*CAPACITIES, "EXECUTOR_IN_FLIGHT_MAX"}
+    return replace(
+        setup,
+        environment={name: value for name, value in setup.environment.items() if name not in limits},
+        uneven_environment={name: values for name, values in setup.uneven_environment.items() if name not in limits},
+    )
+
+
 def make_uneven(setup: Setup) -> Setup:
     shrunk = {name: values for name, values in (VARIABLES | CAPACITIES).items() if name in setup.environment}
     uneven = {name: tuple(map(str, values)) for name, values in {**shrunk, **UNEVEN_VARIABLES}.items()}
