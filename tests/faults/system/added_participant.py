@@ -172,8 +172,14 @@ async def remove_while_down(shop: SimulatedShop, seats: AddedParticipant) -> Non
     await asyncio.sleep(shop.rng.uniform(10, 25))
     shop.events.add(NAME, IS_REMOVED)
     await seats.remove()
+    removed_at_s = shop.now_s
+
+    # `status` alone would not do, because new executors report a wait only after it has lasted for a while.
+    def has_earlier_pending() -> bool:
+        return any(order.outcome is None for order in shop.customers.orders if order.placed_at_s < removed_at_s)
+
     async with shop.within(2 * RECOVERY_S_MAX, "no order waits for a removed participant"):
-        while sold_out.outcome is None or NAME in await shop.status():
+        while has_earlier_pending() or NAME in await shop.status():
             for order in shop.customers.orders:
                 with contextlib.suppress(FailedPrecondition):
                     await shop.customers.waive(order, NAME)

@@ -49,6 +49,7 @@ def test_a_new_leader_of_the_queue_hands_out_no_refund_that_is_already_complete(
         pytest.param(390_605_014_791, id="the same with one executor"),
         pytest.param(1_075_610_904_542, id="an added participant while payment hangs"),
         pytest.param(956_270_613_073, id="the same with one order in flight"),
+        pytest.param(766_379_124_575, id="a removed participant has left commits unacknowledged"),
         pytest.param(390_605_014_788, id="new orders wait for those of a recovered queue"),
     ],
 )
