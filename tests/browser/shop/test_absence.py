@@ -79,7 +79,8 @@ def test_lost_response_is_recovered_and_the_order_link_works_in_another_browser(
         route.fetch()
         route.abort("connectionreset")
 
-    page.route("**/v2/checkout", lose_the_response, times=1)
+    # With `times=1`, Playwright would end its interception just as the page sends its next request.
+    page.route("**/v2/checkout", lose_the_response)
     order(page)
     order_id = expect_approved(page)
     assert len(posted.orders) == 1
