@@ -22,6 +22,7 @@ from order_queue.witnesses.stand_in_marks import StandInMarks
 from tests.integration.order_queue.stores import DATABASE, EXECUTORS, KEY, QUEUE, Stores
 from tests.support.order_queue import words
 from tests.support.postgres import PostgresServer
+from tests.support.waiting import eventually_async
 from tests.support.wording import Containing
 from utils.cluster.witnesses import HaltedError, gate_of_store
 from utils.domain.order_number import order_number
@@ -39,7 +40,12 @@ from utils.two_phase_commit.messages import Attempt, Decision
 @pytest.fixture
 async def stores(postgres: PostgresServer) -> AsyncIterator[Stores]:
     made = Stores(postgres.dsn)
-    assert (await made.verdict()).is_open
+
+    async def is_open() -> bool:
+        return (await made.verdict()).is_open
+
+    # On a busy machine, the first connection to PostgreSQL can take longer than one round waits for it.
+    await eventually_async(is_open, "the shop opens")
     yield made
     await made.records.close()
     await made.marks.close()
