@@ -25,7 +25,7 @@ NAME: Final = "backups"
 OFF: Final = "off"
 # This file of the data directory has the variables of the last start, by name.
 _REMEMBERED: Final = "backup_settings.json"
-# The folder `bookstore` beside it, in the home, is the default data directory outside a clone.
+# The name "bookstore" is taken: outside a clone, the default data directory has it, in the same place.
 _ROOT: Final = "bookstore-backups"
 _BACKUP_ID: Final = "backup_id"
 # A glob pattern for the stem of any shop's `file_name`.
@@ -51,7 +51,10 @@ def interval_s(text: str) -> int:
 
 
 def default_folder(data_directory: Path) -> Path:
-    """Each data directory has its own folder, in a place where `git clean` does not delete it."""
+    """Each data directory has its own folder, in a place where `git clean` does not delete it.
+
+    If the account can write to no such place, the folder is beside the data directory.
+    """
     beside = earlier_default_folder(data_directory)
     # The owner has put this folder on another disk, which is safer than any default.
     if os.path.islink(beside) or os.path.ismount(beside):  # noqa: PTH114  Path's raises without permission.
