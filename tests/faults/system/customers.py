@@ -33,7 +33,7 @@ from utils.rpc.errors import (
 STOCK: Final = {"plenty": 9_000, "some": 12, "last": 3}
 # The event of a customer whose order or rejection is stored.
 ACKNOWLEDGED: Final = "IS ACKNOWLEDGED"
-QUEUE_FULL: Final = "the queue is full"
+FINDS_QUEUE_FULL: Final = "FINDS THE QUEUE FULL"
 FRAUD: Final = "fraud_suspected"
 _BASKETS: Final = (("plenty",), ("plenty",), ("plenty", "some"), ("some", "last"))
 _PRICE_CENTS: Final = 100
@@ -293,6 +293,7 @@ class Customers:
         # The stored order keeps this time, which shows whose request it came from.
         accepted_at_ms = int(time.time() * 1_000)
         order.request.order.accepted_at_ms = accepted_at_ms
+        sent_at_s = round(self._system.now_s, 3)
         if order.fails_verification:
             call = self._queue.RecordRejection(_rejection(order), timeout=order.deadline_s)
         else:
@@ -305,8 +306,8 @@ class Customers:
                 self._note("IS UNCONFIRMED", order, why=error.message)
             else:
                 order.refusals[accepted_at_ms] = error.message
-                what = "FINDS THE QUEUE FULL" if QUEUE_FULL in error.message else "HAS ORDERED NOTHING"
-                self._note(what, order, why=error.message)
+                what = FINDS_QUEUE_FULL if "the queue is full" in error.message else "HAS ORDERED NOTHING"
+                self._note(what, order, why=error.message, sent_at_s=sent_at_s)
             return None
         except ServiceError as error:
             raise _unexpected(error) from error

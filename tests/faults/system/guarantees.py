@@ -10,9 +10,10 @@ from typing import Final
 
 from bookstore.operation import clusters, replicas
 from bookstore.shop.rules.convert import order_record_to_proto
-from tests.faults.system.customers import FRAUD, QUEUE_FULL, STOCK, Order
+from tests.faults.system.customers import FINDS_QUEUE_FULL, FRAUD, STOCK, Order
 from tests.faults.system.shop import SimulatedShop
 from tests.faults.system.thresholds import CAPACITIES
+from tests.faults.system.world.events import Event
 from tests.faults.system.world.postgres import POSTGRES
 from tests.faults.system.world.releases import CURRENT, is_from_earlier_release
 from tests.faults.system.world.system import PAYMENT, QUEUE
@@ -81,17 +82,26 @@ async def _check_refusals(shop: SimulatedShop) -> None:
         refusal = order.refusals.get(order.outcome.order.accepted_at_ms) if order.outcome else None
         assert refusal is None, f"guarantee 4: {order.order_id} is from a request that ordered nothing: {refusal}"
     if CAPACITIES.keys().isdisjoint(shop.setup.environment):
-        for order in (*customers.orders, *customers.refused):
-            is_full = any(_is_for_lack_of_room(shop, refusal) for refusal in order.refusals.values())
-            assert not is_full, f"guarantee 4: a queue with ample room refused {order.order_id}: {order.refusals}"
+        for event in shop.events.all:
+            is_wrong = event.text == FINDS_QUEUE_FULL and not _waits_for_recovered_orders(shop, event)
+            assert not is_wrong, f"guarantee 4: a queue with ample room refused an order: {event}"
 
 
-def _is_for_lack_of_room(shop: SimulatedShop, refusal: str) -> bool:
+def _waits_for_recovered_orders(shop: SimulatedShop, refusal: Event) -> bool:
     """A recovered queue skips many positions, so it rightly refuses new orders until it has handed out the old ones."""
-    has_skipped = any(
-        event.text == "the owner has accepted a loss" and QUEUE in event.fields["stores"] for event in shop.events.all
+    if "since the oldest waiting order" not in refusal.fields["why"]:
+        return False
+    recoveries_s = [
+        event.at_s
+        for event in shop.events.all
+        if event.text == "the owner has accepted a loss" and QUEUE in event.fields["stores"]
+    ]
+    return any(
+        order.placed_at_s <= recovery_s <= refusal.at_s
+        and (order.completed_at_s or shop.now_s) >= refusal.fields["sent_at_s"]
+        for recovery_s in recoveries_s
+        for order in shop.customers.orders
     )
-    return QUEUE_FULL in refusal and not (has_skipped and "since the oldest waiting order" in refusal)
 
 
 def _check_reasons(shop: SimulatedShop, order: Order) -> None:

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from tests.faults.system import added_participant, aimed, failing_orders, failovers, resizing, starvation, transfers
+from tests.faults.system.customers import FINDS_QUEUE_FULL
 from tests.faults.system.world.events import Event
 from tests.faults.system.world.patches import FENCED
 from utils.rpc.containment import BUG_EVENT
@@ -26,7 +27,7 @@ _OBSERVED: Final = {
     "the queue writes a paged snapshot": "WRITES A PAGED SNAPSHOT",
     "the queue restores a paged snapshot": "READS A PAGED SNAPSHOT",
     "payment evicts payments": "FINDS A PAYMENT EVICTED",
-    "the queue refuses an order": "FINDS THE QUEUE FULL",
+    "the queue refuses an order": FINDS_QUEUE_FULL,
     "a reset meets a full queue": "AIMS AT a full queue",
     "the queue records a rejection": "IS REJECTED BY VERIFICATION",
     "a customer without a key has ordered nothing": "LEAVES WITHOUT AN ORDER",
