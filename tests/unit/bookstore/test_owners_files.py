@@ -12,7 +12,7 @@ import pytest
 from bookstore.backup import archive, listing
 from bookstore.backup.series import Series
 from bookstore.launcher import lifecycle, postgres, rollback_copy, system
-from bookstore.launcher.backups import LocalBackups, file_name
+from bookstore.launcher.backups import LocalBackups, default_folder, file_name
 from bookstore.launcher.postgres_programs import PostgresError
 from tests.support.bookstore.repositories import added_by_git, git
 from tests.support.command import bookstore, output_of
@@ -226,6 +226,12 @@ def test_backups_stay_on_the_disk_to_which_the_owner_has_linked_them(tmp_path: P
     (disk := tmp_path / "disk").mkdir()
     (tmp_path / ".data-backups").symlink_to(disk)
     assert write_backup(shop).resolve().parent == disk
+
+
+def test_a_link_to_a_missing_disk_sends_no_backups_elsewhere(tmp_path: Path) -> None:
+    (link := tmp_path / ".data-backups").symlink_to(disk := tmp_path / "disk")
+    start(shop := tmp_path / ".data")
+    assert (default_folder(shop), disk.exists()) == (link, False)
 
 
 def test_clones_of_the_same_name_have_separate_default_folders(tmp_path: Path) -> None:
