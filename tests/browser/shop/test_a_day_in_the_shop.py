@@ -24,7 +24,8 @@ from tests.support.mail_server import MailServer
 from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually
 
-pytestmark = [pytest.mark.system, needs_chromium]
+# Not in CI: it takes minutes. In CI, test_first_order.py opens a shop, and follows one order in a browser.
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_chromium]
 
 EMMA, ISBN = f"Emma {MARKUP}", "9780141439587"
 MARY, TOM = "mary@example.org", "tom@example.org"

@@ -137,6 +137,8 @@ def test_one_forwarded_port_is_enough_to_order(browser: Browser, system: Running
     order_through_one_port(browser, system)
 
 
+# Not in CI: it orders under another address. In CI, one such test uses a forwarded port.
+@pytest.mark.slow
 def test_page_works_under_a_name_of_the_local_network(browser: Browser, system: RunningSystem) -> None:
     """Unlike localhost, such a name is no secure context, so some of the browser's APIs are missing."""
     page = new_page(browser)
@@ -146,6 +148,8 @@ def test_page_works_under_a_name_of_the_local_network(browser: Browser, system: 
     page.context.close()
 
 
+# Not in CI: it orders under another address. In CI, one such test uses a forwarded port.
+@pytest.mark.slow
 def test_page_works_behind_a_forwarded_https_name(browser: Browser, system: RunningSystem) -> None:
     def forward(route: Route) -> None:
         url = urlsplit(route.request.url)

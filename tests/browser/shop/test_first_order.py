@@ -91,7 +91,7 @@ def system(tmp_path: Path, stripe: FakeStripe, mail: MailServer) -> Iterator[Run
         yield system
 
 
-# CI has a live shop in pounds in test_a_day_in_the_shop.py.
+# Each case starts a shop, so CI runs only the one whose currency has no decimals.
 @pytest.mark.parametrize("case", [pytest.param(POUNDS, marks=pytest.mark.slow), YEN], ids=["pounds", "yen"])
 def test_guide_leads_to_a_paid_packed_and_partly_refunded_order(
     system: RunningSystem, stripe: FakeStripe, mail: MailServer, browser: Browser, tmp_path: Path, *, case: Case

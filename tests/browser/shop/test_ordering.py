@@ -127,6 +127,8 @@ def test_keyboard_alone_is_enough_and_the_focus_is_always_visible(page: Page) ->
     expect_approved(page)
 
 
+# Not in CI: it needs two browser contexts. In CI, storefront/test_page.py checks the live stock.
+@pytest.mark.slow
 def test_two_visitors_see_the_same_stock(browser: Browser, page: Page, system: RunningSystem) -> None:
     other = open_shop(browser, system, {"1984": 3})
     before = shown_stock(page, "1984")

@@ -16,6 +16,8 @@ from utils.settings.schema import Pause, ShopSettings, Stripe, Texts
 pytestmark = needs_chromium
 
 
+# Not in CI: it visits every field at each screen size.
+@pytest.mark.slow
 @pytest.mark.parametrize("height", [560, 600])
 def test_total_never_covers_the_field_that_has_the_focus(
     browser: Browser, url: str, shop: FakeOrchestrator, height: int
@@ -170,6 +172,8 @@ def test_larger_text_is_larger_everywhere_and_fits(browser: Browser, url: str) -
     page.context.close()
 
 
+# Not in CI: it checks a detail of the layout, which stops no order.
+@pytest.mark.slow
 def test_a_phone_scrolls_to_the_result_also_after_a_reload(page: Page, shop: FakeOrchestrator) -> None:
     result = hook(page, "alert-success")
     page.set_viewport_size({"width": 390, "height": 664})
@@ -183,6 +187,8 @@ def test_a_phone_scrolls_to_the_result_also_after_a_reload(page: Page, shop: Fak
     expect(result).to_be_in_viewport(ratio=1)
 
 
+# Not in CI: it checks a detail of the layout, which stops no order.
+@pytest.mark.slow
 def test_a_confirmation_that_is_taller_than_the_screen_shows_its_heading(page: Page, shop: FakeOrchestrator) -> None:
     page.set_viewport_size({"width": 390, "height": 664})
     page.locator("#book-list .add-button").evaluate_all("(buttons) => buttons.forEach((button) => button.click())")
@@ -193,6 +199,8 @@ def test_a_confirmation_that_is_taller_than_the_screen_shows_its_heading(page: P
     expect(page.get_by_text("Order completed successfully!")).to_be_in_viewport(ratio=1)
 
 
+# Not in CI: it checks the colours under a rare setting.
+@pytest.mark.slow
 def test_buttons_are_visible_in_forced_colours_mode(page: Page) -> None:
     page.emulate_media(forced_colors="active")
     expect(hook(page, "submit-button")).to_have_css("border-style", "solid")

@@ -85,6 +85,8 @@ def test_a_reload_leads_on_to_the_orders_page_and_back_leaves_the_checkout(
     assert len(shop.posted) == 1
 
 
+# Not in CI: it loads many pages, for a customer who leaves an unpaid order.
+@pytest.mark.slow
 def test_other_pages_lead_to_an_open_order_until_its_outcome_was_seen(
     page: Page, url: str, shop: FakeOrchestrator
 ) -> None:
@@ -106,6 +108,8 @@ def test_other_pages_lead_to_an_open_order_until_its_outcome_was_seen(
     expect(notice).to_have_attribute("hidden", "")
 
 
+# Not in CI: it loads many pages, for a customer who leaves an unpaid order.
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("outcome", "text", "copies"),
     [(WITHDRAWN, "back in your basket", "1"), (PAID, "already arrived", "0")],
@@ -125,6 +129,8 @@ def test_changing_an_order_restores_the_basket_only_if_its_bill_lapsed(
     expect(page.get_by_label("Country")).to_have_value("GB")
 
 
+# Not in CI: it loads many pages, for a customer who leaves an unpaid order.
+@pytest.mark.slow
 def test_a_transfer_that_the_customer_cancelled_does_not_refill_the_basket(page: Page, shop: FakeOrchestrator) -> None:
     shop.order_states = [billed("prepayment")]
     page.get_by_label("Bank transfer in advance").check()
@@ -136,6 +142,8 @@ def test_a_transfer_that_the_customer_cancelled_does_not_refill_the_basket(page:
     expect(page.locator("#basket-count")).to_have_text("0")
 
 
+# Not in CI: it loads many pages, for a customer who leaves an unpaid order.
+@pytest.mark.slow
 def test_changed_order_leaves_no_cancellation_above_the_new_payment(
     page: Page, url: str, shop: FakeOrchestrator
 ) -> None:
@@ -156,6 +164,8 @@ def test_changed_order_leaves_no_cancellation_above_the_new_payment(
     expect(page.locator(".earlier-order")).to_have_count(1)
 
 
+# Not in CI: it loads many pages, for a customer who leaves an unpaid order.
+@pytest.mark.slow
 def test_own_unpaid_order_can_be_replaced_by_a_new_basket(page: Page, url: str, shop: FakeOrchestrator) -> None:
     shop.cancelled = WITHDRAWN
     order_and_come_back(page)

@@ -67,6 +67,8 @@ def test_an_uploaded_cover_is_shown_and_a_lost_one_is_drawn(page: Page, url: str
     expect_generated(page.get_by_role("img", name="Cover of Kelp"), "own-used")
 
 
+# Not in CI: few browsers still have a basket that was saved by title.
+@pytest.mark.slow
 def test_a_basket_saved_by_title_survives_a_corrected_title(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
     shop.catalogue = [msgspec.structs.replace(NEW, key="Klep"), *BOOKS]
     lines = [{"title": "Klep", "quantity": 2}, {"title": "Necronomicon", "quantity": 1}]
@@ -83,6 +85,8 @@ def test_a_basket_saved_by_title_survives_a_corrected_title(browser: Browser, ur
     page.context.close()
 
 
+# Not in CI: few browsers still have an order that was saved by title.
+@pytest.mark.slow
 def test_a_pending_order_saved_by_title_takes_its_books_out_of_the_basket(
     browser: Browser, url: str, shop: FakeOrchestrator
 ) -> None:
@@ -127,6 +131,8 @@ def test_a_book_is_ordered_from_its_own_page(page: Page, url: str, shop: FakeOrc
     expect(page.locator("#in-basket")).to_be_empty()
 
 
+# Not in CI: it loads many pages, and only navigates between them.
+@pytest.mark.slow
 def test_a_book_s_page_leads_back_to_the_search_and_to_a_new_one(page: Page) -> None:
     search, titles = page.get_by_role("searchbox"), page.locator("#book-list .book:visible h3")
     search.fill("cyberpunk")
@@ -144,6 +150,8 @@ def test_a_book_s_page_leads_back_to_the_search_and_to_a_new_one(page: Page) -> 
     expect(titles).to_have_text(["Jane Eyre"])
 
 
+# Not in CI: it loads many pages, and only navigates between them.
+@pytest.mark.slow
 def test_the_back_button_returns_to_the_same_place_in_the_list(page: Page) -> None:
     page.get_by_role("link", name="Next page").click()
     expect(page.get_by_role("link", name="Page 2")).to_have_attribute("aria-current", "page")
@@ -178,6 +186,8 @@ def edges(elements: Locator, side: str) -> list[float]:
     return list(elements.evaluate_all(f"all => all.map(each => each.getBoundingClientRect().{side})"))
 
 
+# Not in CI: it checks a detail of the layout, which stops no order.
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [660, 820, 1100, 1280, 1920])
 def test_no_similar_book_is_alone_in_its_row(page: Page, url: str, shop: FakeOrchestrator, width: int) -> None:
     shop.recommended = [book.key for book in BOOKS[:4]]
@@ -195,6 +205,8 @@ def test_a_book_without_suggestions_has_no_list(page: Page, url: str, shop: Fake
     expect(page.locator("#similar")).to_be_hidden()
 
 
+# Not in CI: it checks a detail of the layout, which stops no order.
+@pytest.mark.slow
 def test_cards_without_a_description_leave_no_room_for_one(page: Page, shop: FakeOrchestrator) -> None:
     shop.catalogue = [msgspec.structs.replace(book, description="") for book in BOOKS if len(book.title) < 12]
     page.reload()

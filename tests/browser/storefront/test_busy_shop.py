@@ -22,6 +22,8 @@ def test_a_refused_order_is_repeated_with_its_key_and_needs_no_poll(page: Page, 
     assert first == second
 
 
+# Not in CI: it follows a long wait in a browser, for a rare condition.
+@pytest.mark.slow
 @pytest.mark.parametrize("edits_the_form", [False, True])
 def test_the_customer_sees_the_wait_and_can_end_it(page: Page, shop: FakeOrchestrator, edits_the_form: bool) -> None:
     shop.checkout_responses = [BUSY]

@@ -281,6 +281,8 @@ def test_outage_is_shown_and_the_page_recovers(page: Page, shop: FakeOrchestrato
     expect(page.locator("#catalogue-status")).to_contain_text("titles")
 
 
+# Not in CI: it reloads the page several times, for a rare condition.
+@pytest.mark.slow
 @pytest.mark.parametrize("lost", ["covers.js", "main.js", "style.css"])
 def test_page_reloads_if_a_file_fails_to_load(tab: Page, url: str, lost: str) -> None:
     """Simulates a network change while the page is loading."""
@@ -359,6 +361,8 @@ def test_page_without_a_checkout_links_to_the_basket(page: Page, url: str, shop:
     expect(page.get_by_label("Copies of The Great Gatsby")).to_have_value("2")
 
 
+# Not in CI: it takes many steps in a browser. In CI, shop/test_ordering.py orders by keyboard.
+@pytest.mark.slow
 def test_keyboard_alone_is_enough(tab: Page, url: str, shop: FakeOrchestrator) -> None:
     page = load(tab, url)
     # Unlike a click, a key press does not wait for the basket's links and the order button.
