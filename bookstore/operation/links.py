@@ -22,6 +22,8 @@ from utils.rpc.stream import LATE_S
 from utils.rpc.transport import Credentials
 
 _TIMEOUT_S: Final = 2.0
+# In the second check, a node may wait for its old connection before it tries a new one.
+_SECOND_TIMEOUT_S: Final = 3.0
 # Any process is late now and then, so only a series of late responses is reported.
 _LATE_PINGS_MIN: Final = 4
 
@@ -83,8 +85,9 @@ async def _is_late(node: _Node) -> bool:
 
 async def _check(channel: StubChannel, request: pb.CheckLinksRequest) -> pb.CheckLinksResponse:
     """The response is empty if the node is down."""
+    timeout_s = _SECOND_TIMEOUT_S if request.suspects else _TIMEOUT_S
     try:
-        return await LinkServiceStub(channel).CheckLinks(request, timeout=_TIMEOUT_S)
+        return await LinkServiceStub(channel).CheckLinks(request, timeout=timeout_s)
     except ServiceError:
         return pb.CheckLinksResponse()
 
@@ -94,7 +97,7 @@ async def _unreachable_from(caller: _Node, nodes: Sequence[_Node]) -> list[str]:
     suspects: dict[str, _Node] = {}
     for node in nodes:
         suspects |= {address: node for address in caller.report.unreachable if address in node.addresses}
-    # The second check opens new connections, which would only add to the load of a busy machine.
+    # The second check may open new connections, which would only add to the load of a busy machine.
     if not suspects or not await responds(caller.channel.peer, LATE_S / 2):
         return []
     async with asyncio.TaskGroup() as tasks:

@@ -21,6 +21,7 @@ from utils.rpc.stream import LATE_S
 
 # A link works if this many pings in a row each return within LATE_S. A single one may pass between two resets.
 _PINGS: Final = 4
+_SILENCE_S: Final = 1.0
 _SUSPECT_TIMEOUT_S: Final = 1.5
 # A link that fails now and then stays reported between two of its detours.
 _DETOUR_KEPT_S: Final = 6 * COMPARE_INTERVAL_S
@@ -86,7 +87,7 @@ class Links(LinkServiceServicer):
             self._check_known(address, "CheckLinks", context)
         peers = [self._channel(address).peer for address in addresses]
         if request.suspects:
-            results = await asyncio.gather(*map(_works_after_reconnecting, peers))
+            results = await asyncio.gather(*map(_works_on_a_second_try, peers))
         elif request.without_pings:
             results = [not peer.health.is_link_suspected for peer in peers]
         else:
@@ -131,9 +132,13 @@ async def _is_steady(peer: Peer) -> bool:
     return True
 
 
-async def _works_after_reconnecting(peer: Peer) -> bool:
-    """An idle connection may lead to a process that has been replaced."""
-    peer.reconnect()
+async def _works_on_a_second_try(peer: Peer) -> bool:
+    """Replaces a silent connection first, because it may lead to a process that no longer exists.
+
+    A connection that is only slow stays. Raft's streams share it, and closing them would start an election.
+    """
+    if not await responds(peer, _SILENCE_S):
+        peer.reconnect()
     earlier_failure = peer.health.failed_at
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(_SUSPECT_TIMEOUT_S):

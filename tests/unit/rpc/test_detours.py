@@ -14,6 +14,7 @@ from tests.support.rpc.serving import Get, stub_of
 from tests.support.startup import WAITING, Startup, messages
 from tests.unit.rpc.memory_network import DEAD, SILENT, SLOW, Host, MemoryNetwork
 from utils.rpc import errors
+from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.detours import Origin
 from utils.rpc.replicas import ReplicaChannel
@@ -190,6 +191,19 @@ async def test_status_names_a_link_that_no_call_needs_yet(
         assert await status() == []
     network.delays["db3", "executor2"] = fault
     assert await status() == ["The network from db3 to executor2"]
+
+
+@pytest.mark.parametrize(("delay_s", "is_kept"), [(SLOW, True), (SILENT, False)], ids=["slow", "silent"])
+async def test_status_replaces_a_late_connection_only_if_it_is_silent(
+    network: MemoryNetwork, delay_s: float, is_kept: bool
+) -> None:
+    """Closing the connection would also close Raft's streams, and start an election."""
+    channel = Channel("db2", Host("db1"))
+    network.stack.push_async_callback(channel.close)
+    connection = channel.peer.connection()
+    network.delays["db1", "db2"] = delay_s
+    assert await status() == ["The network from db1 to db2"]
+    assert (channel.peer.connection() is connection) == is_kept
 
 
 @faults
