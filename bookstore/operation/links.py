@@ -22,7 +22,7 @@ from utils.rpc.stream import LATE_S
 from utils.rpc.transport import Credentials
 
 _TIMEOUT_S: Final = 2.0
-# In the second check, a node may wait for its old connection before it tries a new one.
+# This must exceed both waits of a node's second check: for its old connection, and for the link (utils/rpc/links.py).
 _SECOND_TIMEOUT_S: Final = 3.0
 # Any process is late now and then, so only a series of late responses is reported.
 _LATE_PINGS_MIN: Final = 4

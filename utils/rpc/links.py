@@ -21,6 +21,7 @@ from utils.rpc.stream import LATE_S
 
 # A link works if this many pings in a row each return within LATE_S. A single one may pass between two resets.
 _PINGS: Final = 4
+# The second check waits this long for the old connection, and then tries the link for up to _SUSPECT_TIMEOUT_S.
 _SILENCE_S: Final = 1.0
 _SUSPECT_TIMEOUT_S: Final = 1.5
 # A link that fails now and then stays reported between two of its detours.

@@ -67,7 +67,7 @@ def test_an_uploaded_cover_is_shown_and_a_lost_one_is_drawn(page: Page, url: str
     expect_generated(page.get_by_role("img", name="Cover of Kelp"), "own-used")
 
 
-# Not in CI: few browsers still have a basket that was saved by title.
+# Not in CI: only an earlier release saved a basket by title.
 @pytest.mark.slow
 def test_a_basket_saved_by_title_survives_a_corrected_title(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
     shop.catalogue = [msgspec.structs.replace(NEW, key="Klep"), *BOOKS]
@@ -85,7 +85,7 @@ def test_a_basket_saved_by_title_survives_a_corrected_title(browser: Browser, ur
     page.context.close()
 
 
-# Not in CI: few browsers still have an order that was saved by title.
+# Not in CI: only an earlier release saved an order by title.
 @pytest.mark.slow
 def test_a_pending_order_saved_by_title_takes_its_books_out_of_the_basket(
     browser: Browser, url: str, shop: FakeOrchestrator

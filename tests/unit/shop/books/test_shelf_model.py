@@ -1,4 +1,4 @@
-"""Rare interleavings in the model of the shelf. tests/faults/model/test_shelf.py runs that model at random."""
+"""Runs the model of the shelf through rare interleavings. tests/faults/model/test_shelf.py runs it at random."""
 
 from collections.abc import Iterator
 
