@@ -58,6 +58,8 @@ LEVELS: Final[dict[int, dict[Stored, int]]] = {
     16: {Stored.RAFT_SNAPSHOT: 2, Stored.PAYMENT_JOURNAL: 6, Stored.PAYMENT_COMMANDS: 3},
     # Release 1.2. The queue encrypts texts with its own key (order_queue/texts.py).
     17: {Stored.INVOICE_EDITION: 3},
+    # Release 3.1. The watermarks can pass an order that is stuck.
+    18: {},
 }
 FIRST_LEVEL: Final = min(LEVELS)
 NEWEST_LEVEL: Final = max(LEVELS)
