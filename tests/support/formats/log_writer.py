@@ -12,14 +12,18 @@ from pathlib import Path
 
 import msgspec
 
+# Where the releases have the shop's queue, newest first.
+FOLDERS = ("bookstore/shop/extensions/order_queue", "order_queue/shop", "order_queue")
+
 
 def first_module(*names):
-    name = next(name for name in names if Path("order_queue", f"{name}.py").exists())
-    return importlib.import_module(f"order_queue.{name.replace('/', '.')}")
+    paths = (f"{folder}/{name}" for folder in FOLDERS for name in names)
+    path = next(path for path in paths if Path(f"{path}.py").exists())
+    return importlib.import_module(path.replace("/", "."))
 
 
 def new_machine():
-    module = first_module("shop/machine", "shop_machine", "queue_machine")
+    module = first_module("machine", "shop_machine", "queue_machine")
     kind = getattr(module, "ShopMachine", None) or module.QueueMachine
     if "heap" in inspect.signature(kind).parameters:
         return kind(first_module("order_heap").OrderHeap(threading.Lock()))
@@ -27,7 +31,7 @@ def new_machine():
 
 
 def main():
-    log_format = first_module("shop/log_format", "log_format", "commands")
+    log_format = first_module("log_format", "commands")
     stored = getattr(log_format, "COMMAND", None) or log_format.FORMAT
     machine = new_machine()
     index = 0

@@ -249,14 +249,13 @@ def record(commit: str, version: int, orders: int, code: Path) -> RecordedLog:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description="Adds a release's log to tests/support/formats/logs.")
-    parser.add_argument("release", help="such as 2.0")
+    parser.add_argument("release", help="such as 3.0")
     parser.add_argument("commit")
     parser.add_argument("version", type=int, help="the newest version of its queue's commands")
     parser.add_argument("--orders", type=int, default=400)
     arguments = parser.parse_args()
-    packages = ["order_queue", "utils", *(["shop_rules"] if arguments.version >= 16 else [])]
     with tempfile.TemporaryDirectory(prefix="bookstore-") as directory:
-        code = released_code(Path(directory), *packages, commit=arguments.commit)
+        code = released_code(Path(directory), ".", ":!tests", ":!docs", commit=arguments.commit)
         save(arguments.release, record(arguments.commit, arguments.version, arguments.orders, code))
 
 
